@@ -4,7 +4,7 @@
  * `partition + modulus`. This is linear hashing, and a wire contract like hash.ts.
  * INVARIANT: partitions split in the order of their children's numbers, so the count determines every modulus.
  */
-import { partitionOf } from './hash.ts';
+import { partitionBetween } from './hash.ts';
 import { PARTITIONS_MAX } from './limits.ts';
 
 /** The two numbers from which every key's partition follows. */
@@ -53,11 +53,15 @@ export function modulusOf(partition: number, { basePartitions, partitions }: Par
 }
 
 /** Returns the partition that owns a key, in [0, map.partitions). */
-export function ownerOf(key: Uint8Array, { basePartitions, partitions }: PartitionMap): number {
-  const level = lastDoubling(partitions, basePartitions);
-  if (level === partitions) return partitionOf(key, level);
-  const partition = partitionOf(key, 2 * level);
-  return partition < partitions ? partition : partition - level;
+export function ownerOf(key: Uint8Array, map: PartitionMap): number {
+  return ownerBetween(key, 0, key.length, map);
+}
+
+/** Returns the `ownerOf` of the key in `[start, end)` of `bytes`. */
+export function ownerBetween(bytes: Uint8Array, start: number, end: number, map: PartitionMap): number {
+  const level = lastDoubling(map.partitions, map.basePartitions);
+  const partition = partitionBetween(bytes, start, end, level === map.partitions ? level : 2 * level);
+  return partition < map.partitions ? partition : partition - level;
 }
 
 /** Returns a partition with its current modulus. */

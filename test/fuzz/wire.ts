@@ -9,6 +9,7 @@ import fc from 'fast-check';
 import { ByteBuffer } from '../../src/common/byte-buffer.ts';
 import { assert, RingkeepError } from '../../src/common/errors.ts';
 import { partitionOf } from '../../src/common/hash.ts';
+import { partitionMapOf } from '../../src/common/partition-map.ts';
 import { createHandle } from '../../src/node/core/open-requests.ts';
 import { decodeEntry, encodeEntry, UnknownEntryError } from '../../src/node/core/state/entry.ts';
 import { EntryReader } from '../../src/node/core/state/entry-reader.ts';
@@ -134,7 +135,7 @@ function admit(hello: Hello | null, asked: readonly Request[]): void {
   if (hello !== null) answerHello(hello, NODE);
   for (const one of asked) {
     const problem = checkRequest(one, NODE.valueBytesMax) ?? checkClient(one, one.clientId);
-    const unfit = checkForwarded(one, NODE.partitions);
+    const unfit = checkForwarded(one, partitionMapOf(NODE));
     if (unfit !== '') throw new RingkeepError('INVALID_ARGUMENT', unfit);
     // A router forwards requests that only the node refuses.
     sent(null, one);

@@ -143,7 +143,7 @@ export type ProcessResult =
  * or the caller's own decision.
  */
 export function isCountedError(code: string): boolean {
-  return code !== 'SESSION_TIME' && code !== 'NOT_LEADER' && code !== 'CANCELLED';
+  return !['SESSION_TIME', 'PARTITION_SPLIT', 'NOT_LEADER', 'CANCELLED'].includes(code);
 }
 
 /** Combines a process's latency histograms with its numbers of errors by operation. */

@@ -31,6 +31,11 @@ export interface OperationSpec<R = unknown> {
   resultOf: ResultOf<R>;
   keyspace: string;
   key: Uint8Array;
+  /**
+   * The modulus of the slice that the caller has planned for, even if it is the base. The operation fails with
+   * PARTITION_SPLIT if that slice has been split. With 0, each attempt uses the current modulus and follows splits.
+   */
+  modulus: number;
   /** Monotonic time in ms at which the caller gets an error. */
   deadline: number;
   /**

@@ -70,6 +70,7 @@ export class PlainSpec<R = unknown> implements OperationSpec<R> {
   signal: AbortSignal | null = null;
   #record: PlainRecord | null;
 
+  declare readonly modulus: 0;
   declare readonly condition: null;
   declare readonly delta: 0;
   declare readonly ttlMs: 0;

@@ -72,6 +72,7 @@ export function createSpec<R>(
     resultOf,
     keyspace,
     key,
+    modulus: 0,
     deadline,
     slidingTimeoutMs: 0,
     ack: 'ACK_QUORUM',

@@ -3,11 +3,13 @@
  * the attempt to a pipeline. An operation that cannot be sent yet is *parked* here. The retry loop (runner.ts) decides
  * when an operation needs another attempt, and ends operations.
  */
+
 import type { Clock } from '../../common/clock.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
+import { modulusOf } from '../../common/partition-map.ts';
 import { describeOlderServer } from '../../wire/protocol/index.ts';
 import type { ClusterInfo } from './cluster-view.ts';
-import type { SequenceWindows } from './dedup.ts';
+import { hasMoved, type SequenceWindows, type WindowUser } from './dedup.ts';
 import type { Hedging } from './hedging.ts';
 import type { HotKeys } from './hot-keys.ts';
 import type { Operation } from './operation.ts';
@@ -50,7 +52,9 @@ export class AttemptSender {
    */
   dispatch(operation: Operation, now: number): void {
     const { cluster, hotKeys, windows } = this.#host;
-    if (operation.partition < 0 && cluster.partitions > 0 && !this.#assignPartition(operation)) return;
+    if (operation.mappedCount !== cluster.partitions && !this.#assignPartition(operation)) return;
+    if (hasMoved(operation) && operation.sessionTime === 0 && !operation.maybeApplied)
+      return this.#dispatchAsNew(operation, now);
     if (operation.isSpreadable) hotKeys.markIfSalted(operation, now);
     const pipeline = this.#route(operation, now);
     if (pipeline === null) {
@@ -73,6 +77,16 @@ export class AttemptSender {
         return this.#host.fail(operation, dedupLostError(operation));
     }
     pipeline.enqueue(operation.beginAttempt(pipeline));
+  }
+
+  /** Dispatches a write that has moved to a child and needs a session time, like a new write to that child. */
+  #dispatchAsNew(write: Operation, now: number): void {
+    const { partition, sequences, waitsForAll } = write;
+    const hasFreedSequence = write.sequence !== 0 && this.#host.windows.release(write);
+    write.sequences = null;
+    write.sequence = 0;
+    this.dispatch(write, now);
+    if (hasFreedSequence) this.dispatchWaitingFor({ partition, sequences, waitsForAll });
   }
 
   /** Sends a slow read to a second replica as well. The first of the two replies is used. */
@@ -114,7 +128,7 @@ export class AttemptSender {
   }
 
   /** Dispatches the writes that have waited for the sequence number that `ended` has released. */
-  dispatchWaitingFor(ended: Operation): void {
+  dispatchWaitingFor(ended: WindowUser): void {
     const { clock, windows } = this.#host;
     const now = clock.now();
     for (let write = windows.next(ended); write !== null; write = windows.next(ended))
@@ -128,19 +142,38 @@ export class AttemptSender {
   }
 
   /**
-   * Sets `operation.partition`. If a scan or watch names a partition that does not exist, fails the operation
-   * and returns false.
+   * Sets the operation's partition and modulus, at first and again after a split. Returns false if it has instead failed
+   * an operation that names a partition which does not exist, or a coalesced request whose keys a split has separated.
    */
   #assignPartition(operation: Operation): boolean {
     const { cluster, hotKeys, clock } = this.#host;
-    operation.partition = operation.homePartition(cluster.partitions);
-    if (operation.partition < cluster.partitions) {
-      if (operation.isSpreadable && operation.isWrite) hotKeys.chooseSubCounter(operation, clock.now());
-      return true;
+    const isFirst = operation.partition < 0;
+    const home = operation.homePartition(cluster);
+    const modulus = operation.spec.modulus || modulusOf(home, cluster);
+    operation.modulus = modulus === cluster.basePartitions ? 0 : modulus;
+    // A sub-counter stays in its partition when its key moves.
+    const subCounter = operation.salting?.subCounter;
+    if (subCounter) subCounter.home = home;
+    else operation.partition = home;
+    if (home >= (operation.spec.modulus || cluster.partitions)) {
+      const text = `partition ${home} does not exist: the cluster has ${cluster.partitions} partitions`;
+      this.#failWith(operation, 'INVALID_ARGUMENT', text);
+      return false;
     }
-    const text = `partition ${operation.partition} does not exist: the cluster has ${cluster.partitions} partitions`;
-    this.#failWith(operation, 'INVALID_ARGUMENT', text);
-    return false;
+    if (operation.coalescing !== null && this.#isDivided(operation)) {
+      this.#host.onFailure(operation, new RingkeepError('CROSS_PARTITION', 'a split has separated the keys'));
+      return false;
+    }
+    operation.mappedCount = cluster.partitions;
+    if (isFirst && operation.isSpreadable && operation.isWrite)
+      hotKeys.chooseSubCounter(operation, clock.now());
+    return true;
+  }
+
+  #isDivided({ isProbe, coalescing, partition }: Operation): boolean {
+    return (
+      !isProbe && coalescing!.members.some((call) => call.homePartition(this.#host.cluster) !== partition)
+    );
   }
 
   #refuseUnsupported(operation: Operation, address: string): void {

@@ -10,6 +10,7 @@
  */
 
 import { CLIENT_CALL_BYTES } from '../../common/limits.ts';
+import type { PartitionMap } from '../../common/partition-map.ts';
 import { READS } from '../calls/index.ts';
 import { LinkedList } from './linked-list.ts';
 import type { Operation } from './operation.ts';
@@ -42,8 +43,8 @@ const READ_LEVELS = Object.values(READS);
 
 /** The callbacks into the client's retry loop (runner.ts) that the backlog needs. */
 export interface BacklogHost {
-  /** Returns the cluster's partition count, or 0 if it is not known yet. */
-  partitions(): number;
+  /** The cluster's partitions. Their count is 0 until it is known. */
+  readonly map: PartitionMap;
   /** Returns whether a write is expected to be acknowledged only once all voters have stored it. */
   waitsForAll(operation: Operation): boolean;
   /** Returns the operations that have started and not ended. */
@@ -211,15 +212,15 @@ export class Backlog {
     }
   }
 
-  /**
-   * Moves the operations submitted before the first connection into the queues of their partitions, once the
-   * partition count is known.
-   */
+  /** Moves the waiting operations into the queues of their partitions, after the first connection or a split. */
   #repartition(): void {
-    if (this.#partitions === this.#host.partitions()) return;
-    this.#partitions = this.#host.partitions();
+    if (this.#partitions === this.#host.map.partitions) return;
+    this.#partitions = this.#host.map.partitions;
     for (const operation of this.waiting()) {
-      this.#queues.get(operation.backlogQueue!)!.waiting.delete(operation);
+      const queue = this.#queues.get(operation.backlogQueue!)!;
+      // A new queue has had no replies, so the operation takes along the time that those of its old one have earned.
+      operation.deadline = queue.deadlineOf(operation);
+      queue.waiting.delete(operation);
       this.#enqueue(operation);
     }
   }
@@ -236,7 +237,7 @@ export class Backlog {
 
   #queueIdOf(operation: Operation): number {
     const { spec, isWrite } = operation;
-    const partition = this.#partitions === 0 ? -1 : operation.homePartition(this.#partitions);
+    const partition = this.#partitions === 0 ? -1 : operation.homePartition(this.#host.map);
     // Writes that wait for all voters, other writes, and reads of each level are queued separately.
     const consistency = isWrite
       ? Number(this.#host.waitsForAll(operation))

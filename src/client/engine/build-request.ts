@@ -33,6 +33,7 @@ function buildFullRequest(attempt: Attempt, id: number, timeLeftMs: number): Req
     condition: spec.condition,
     operation: spec.kind,
   };
+  if (operation.modulus > 0) request.modulus = operation.modulus;
   if (operation.isTimed) request.timed = true;
   if (operation.trace?.traceLinks) request.traceLinks = operation.trace.traceLinks;
   if (spec.transactional !== null) Object.assign(request, spec.transactional);

@@ -8,8 +8,7 @@
 
 import { NO_BYTES } from '../../common/bytes.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
-import { partitionOf } from '../../common/hash.ts';
-import { partitionOfRead } from '../../wire/protocol/index.ts';
+import { ownerOf } from '../../common/partition-map.ts';
 import { createSpec, type WithDefaults } from '../calls/index.ts';
 import { type CircuitBreakerOptions, type CircuitChange, Circuits, type ProbeResult } from './circuits.ts';
 import type { ClusterInfo } from './cluster-view.ts';
@@ -115,13 +114,13 @@ export class CircuitBreaker {
   /** Returns the partitions that an operation needs. Only the commit of a transaction has more than one. */
   #partitionsOf(operation: Operation): number[] {
     const { partition, spec } = operation;
-    const { partitions } = this.#host.cluster;
-    if (partitions === 0) return [];
+    const { cluster } = this.#host;
+    if (cluster.partitions === 0) return [];
     const commit = spec.transactional?.transact;
-    if (!commit) return [partition >= 0 ? partition : operation.homePartition(partitions)];
+    if (!commit) return [partition >= 0 ? partition : operation.homePartition(cluster)];
     return [
-      ...commit.items.map(({ key }) => partitionOf(key, partitions)),
-      ...commit.reads.map((read) => partitionOfRead(read, partitions)),
+      ...commit.items.map(({ key }) => ownerOf(key, cluster)),
+      ...commit.reads.map((read) => (read.isRange ? (read.partition ?? 0) : ownerOf(read.key, cluster))),
     ];
   }
 

@@ -3,8 +3,8 @@
  * count and the maximum value size from the first handshake reply (`Welcome`) or topology. A client in direct
  * mode also tracks partition leaders and node addresses, from pushed topologies and from the leader that a
  * NOT_LEADER error names (a leader hint).
- * INVARIANT: the cluster id and the partition count never change once known. Otherwise keys would be looked
- * up in the wrong partition.
+ * INVARIANT: the cluster id and the base count of partitions never change once known, and the count only rises.
+ * Otherwise keys would be looked up in the wrong partition.
  * INVARIANT: a partition's topology record is replaced only by one with a higher epoch, or with the same
  * epoch and a higher revision. A leader hint is used only while its epoch is not below that of the
  * partition's record.
@@ -14,6 +14,13 @@ import type { ErrorCode } from '../../common/errors.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { VALUE_BYTES_CEILING } from '../../common/limits.ts';
 import {
+  impliedCount,
+  isModulus,
+  type PartitionMap,
+  partitionMapOf,
+  type Slice,
+} from '../../common/partition-map.ts';
+import {
   applyNodeRecord,
   type NodeRecord,
   type PartitionRecord,
@@ -21,13 +28,21 @@ import {
   type Topology,
 } from '../../common/topology.ts';
 
-/** The id, partition count and value size limit of one cluster. Only the method `observe` modifies them. */
-export class ClusterInfo {
+/** What a handshake reply or a topology says about its cluster. */
+export interface ClusterFacts {
+  readonly clusterId: string;
+  readonly partitions: number;
+  readonly basePartitions?: number;
+  readonly valueBytesMax?: number;
+}
+
+/** The id, partition count and value size limit of one cluster. Only its own methods modify them. */
+export class ClusterInfo implements PartitionMap {
   /** Observes failed requests, also those that are retried. Workers learn of outages here. */
   onRequestFailure: ((partition: number | null, code: ErrorCode) => void) | null = null;
   /** The cluster's id. Empty before the first contact. */
   clusterId = '';
-  /** The number of partitions. 0 before the first contact. */
+  /** The number of partitions, which may lag behind a split. 0 before the first contact. */
   partitions = 0;
   /** The number of partitions with which the cluster was created. 0 before the first contact. */
   basePartitions = 0;
@@ -36,24 +51,51 @@ export class ClusterInfo {
    * that any cluster can be configured to accept.
    */
   valueBytesMax = VALUE_BYTES_CEILING;
+  readonly #splitListeners = new Set<() => void>();
 
   /**
    * Records the cluster properties that a server reported; a `valueBytesMax` of 0 means not reported. Returns
    * null on success, NOT_READY if the cluster has no partitions yet, or WRONG_CLUSTER if it differs from the
    * cluster seen before.
    */
-  observe(clusterId: string, partitions: number, valueBytesMax: number): RingkeepError | null {
+  observe(facts: ClusterFacts): RingkeepError | null {
+    const { clusterId, valueBytesMax = 0 } = facts;
+    const { partitions, basePartitions } = partitionMapOf(facts);
     if (partitions === 0) return new RingkeepError('NOT_READY', 'the cluster has not been formed yet');
     const sameId = this.clusterId === '' || clusterId === '' || clusterId === this.clusterId;
-    if (!sameId || (this.partitions !== 0 && partitions !== this.partitions))
+    if (!sameId || (this.partitions !== 0 && basePartitions !== this.basePartitions))
       return this.#wrongClusterError(
         `the server belongs to cluster ${clusterId} with ${partitions} partitions`,
       );
     if (this.clusterId === '') this.clusterId = clusterId;
-    this.partitions = partitions;
-    this.basePartitions = partitions;
+    this.partitions ||= partitions;
+    this.basePartitions = basePartitions;
     if (valueBytesMax > 0) this.valueBytesMax = valueBytesMax;
+    this.raiseCount(partitions);
     return null;
+  }
+
+  /**
+   * Raises the count to the lowest one at which the slice exists. Ignores a slice that this cluster cannot have.
+   * The count never falls again, so the slice must come from the cluster, or from a token that the cluster stores. For a
+   * caller's token, only set `OperationSpec.modulus`: the count then rises once a node has served the slice.
+   */
+  learn(slice: Slice): void {
+    if (slice.partition < slice.modulus && isModulus(slice.modulus, this.basePartitions))
+      this.raiseCount(impliedCount(slice, this.basePartitions));
+  }
+
+  /** Records a count that a server of this cluster has reported. Ignores an outdated one. */
+  raiseCount(partitions: number): void {
+    if (this.partitions === 0 || partitions <= this.partitions) return;
+    this.partitions = partitions;
+    for (const listener of [...this.#splitListeners]) listener();
+  }
+
+  /** Calls `listener` whenever the count has risen after the first contact. Returns a function that unsubscribes. */
+  onSplit(listener: () => void): () => void {
+    this.#splitListeners.add(listener);
+    return () => void this.#splitListeners.delete(listener);
   }
 
   /** Returns the error for a server of another cluster. `finding` says which cluster the client has reached. */

@@ -84,6 +84,8 @@ export class CoalescedRequests {
       for (const call of this.#end(coalesced)) this.#sendAlone(call, transientError);
     } else if (decision === 'probe') {
       coalesced.coalescing!.probeCount += 1;
+      // After a split, the key of this probe may be in another partition than that of the last attempt.
+      coalesced.mappedCount = 0;
       this.#host.dispatch(coalesced, this.#clock.now());
     }
     return decision !== 'keep';

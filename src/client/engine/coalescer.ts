@@ -199,6 +199,7 @@ export class Coalescer {
 
   #canCoalesce({ spec, bytes, partition }: Operation, now: number): boolean {
     if (now < (this.#disabledUntil.get(partition) ?? now)) return false;
+    if (spec.modulus > 0) return false;
     if (spec.kind === 'get') return this.#valueBytes <= VALUE_BYTES_SMALL;
     if (spec.condition !== null || spec.idempotencyKey.length > 0) return false;
     return (spec.kind === 'put' || spec.kind === 'delete') && bytes <= VALUE_BYTES_SMALL;
@@ -282,7 +283,7 @@ function isPlain(call: Operation): boolean {
 
 /** The spec of the request has no key, because each attempt takes that of one of the calls. */
 function createCoalescedRequest(calls: readonly Operation[]): Operation {
-  const { spec: first, isWrite, partition } = calls[0]!;
+  const { spec: first, isWrite, partition, modulus, mappedCount } = calls[0]!;
   const spec = createSpec(
     isWrite ? 'batch' : 'gets',
     throwUnexpectedReply,
@@ -297,6 +298,9 @@ function createCoalescedRequest(calls: readonly Operation[]): Operation {
   spec.slidingTimeoutMs = first.slidingTimeoutMs;
   const coalesced = new Operation(spec);
   coalesced.partition = partition;
+  coalesced.modulus = modulus;
+  // The first call has the oldest count. If that is outdated, the keys of all calls are mapped again.
+  coalesced.mappedCount = mappedCount;
   coalesced.coalescing = { members: calls, probeCount: 0, isPlain: calls.every(isPlain) };
   for (const call of calls) {
     call.state = 'coalesced';

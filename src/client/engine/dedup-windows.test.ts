@@ -25,7 +25,7 @@ function end(windows: SequenceWindows, operation: Operation): void {
 
 describe('sequence windows', () => {
   it('are not held back by a write that waits for every voter', () => {
-    const windows = new SequenceWindows(ACK_ALL_CLIENT_ID);
+    const windows = new SequenceWindows(ACK_ALL_CLIENT_ID, { basePartitions: 8, partitions: 8 });
     const slow = write('ACK_ALL');
     expect(windows.admit(slow)).toBe(true);
     for (let n = 0; n < 3 * SESSION_SEQUENCES_MAX; n += 1) {
@@ -40,7 +40,7 @@ describe('sequence windows', () => {
   });
 
   it('assign sequence numbers in order, and drop writes that ended while they waited', () => {
-    const windows = new SequenceWindows(ACK_ALL_CLIENT_ID);
+    const windows = new SequenceWindows(ACK_ALL_CLIENT_ID, { basePartitions: 8, partitions: 8 });
     const held = Array.from({ length: SESSION_SEQUENCES_MAX / 2 }, () => write());
     for (const operation of held) expect(windows.admit(operation)).toBe(true);
     const patient = [write(), write()];

@@ -10,6 +10,8 @@
  * pending for as long as a voter is down, and would otherwise hold back the low-water mark and block all
  * later writes. For a write at the default level, only the reply reveals the actual level, so the client
  * assumes the level of the latest reply in the same keyspace.
+ * A child partition inherits its parent's dedup table. A write that a split moves therefore stays in the parent's
+ * window, and the child's own windows have client ids that no ancestor has seen.
  * INVARIANT: a sequence number belongs to one write forever. The write holds it from its assignment until the
  * write ends, and all of its attempts carry it.
  * INVARIANT: every write with a sequence number below `lowWater` has ended for its caller, and
@@ -19,9 +21,11 @@
  * and never applied again (guarantee G4, at most once).
  * Source: docs/internals/protocol.md, "Deduplication".
  */
+
 import { NO_BYTES } from '../../common/bytes.ts';
 import { assert } from '../../common/errors.ts';
 import { SESSION_SEQUENCES_MAX, SESSION_WINDOW_MS } from '../../common/limits.ts';
+import type { PartitionMap } from '../../common/partition-map.ts';
 import type { AckName, Receipt } from '../../wire/protocol/index.ts';
 
 /** The deduplication state that a write keeps between attempts. */
@@ -52,6 +56,8 @@ export class PartitionSequences {
    * connection's handshake.
    */
   readonly clientId: Uint8Array;
+  /** The partition whose new writes take these sequence numbers. */
+  readonly partition: number;
   #next = 1;
   #lowWater = 1;
   #unfinished = 0;
@@ -72,7 +78,8 @@ export class PartitionSequences {
   /** The time of the latest call of `recordUse`, in monotonic ms. */
   #usedAt = 0;
 
-  constructor(clientId: Uint8Array = NO_BYTES) {
+  constructor(clientId: Uint8Array = NO_BYTES, partition = 0) {
+    this.partition = partition;
     this.clientId = clientId;
   }
 
@@ -212,6 +219,14 @@ export interface SequencedWrite extends WriteDedupState {
   attempts: number;
 }
 
+/** The fields of a write that select its window. */
+export type WindowUser = Pick<SequencedWrite, 'partition' | 'sequences' | 'waitsForAll'>;
+
+/** Returns whether a split has moved a write out of the partition in whose window it is. */
+export function hasMoved({ sequences, partition }: WindowUser): boolean {
+  return sequences !== null && sequences.partition !== partition;
+}
+
 interface Window<W> {
   readonly sequences: PartitionSequences;
   /**
@@ -241,11 +256,13 @@ const COMPACT_AT = 1_024;
 export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
   readonly #windows = new Map<number, Window<W>>();
   readonly #ackAllClientId: Uint8Array;
+  readonly #map: PartitionMap;
   /** The keyspaces whose default acknowledgement level was `all` in the latest reply. */
   readonly #ackAllKeyspaces = new Set<string>();
 
   /** `ackAllClientId`: 16 random bytes, the client id of writes that wait for every voter. */
-  constructor(ackAllClientId: Uint8Array) {
+  constructor(ackAllClientId: Uint8Array, map: PartitionMap) {
+    this.#map = map;
     this.#ackAllClientId = ackAllClientId;
   }
 
@@ -298,7 +315,7 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
    * Returns the next queued write that can take a sequence number, now that the write `ended` has released
    * one in the same partition. Returns null if no write is waiting or too many are still unfinished.
    */
-  next(ended: W): W | null {
+  next(ended: WindowUser): W | null {
     const window = this.#windowOf(ended);
     while (window.head < window.waiting.length && window.sequences.hasCapacity) {
       const operation = window.waiting[window.head]!;
@@ -318,9 +335,12 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
    * leader has refused that timestamp as too old.
    */
   renew(operation: W): void {
-    operation.sequences!.end(operation.sequence);
-    operation.sequences!.forgetLogTime(operation.sessionTime);
-    operation.sequence = 0;
+    // A write that has moved gives up its number when it changes windows, so that a waiting write gets its place.
+    if (!hasMoved(operation)) {
+      operation.sequences!.end(operation.sequence);
+      operation.sequences!.forgetLogTime(operation.sessionTime);
+      operation.sequence = 0;
+    }
     operation.sessionTime = 0;
     operation.attempts = 0;
   }
@@ -340,14 +360,25 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
     return spec.ack === 'ACK_ALL' || (spec.ack === 'ACK_DEFAULT' && this.#ackAllKeyspaces.has(spec.keyspace));
   }
 
-  #windowOf({ partition, waitsForAll }: W): Window<W> {
+  #windowOf(write: WindowUser): Window<W> {
+    const { waitsForAll } = write;
+    const partition = write.sequences?.partition ?? write.partition;
     const slot = partition * 2 + (waitsForAll ? 1 : 0);
     let window = this.#windows.get(slot);
     if (window === undefined) {
-      const sequences = new PartitionSequences(waitsForAll ? this.#ackAllClientId : NO_BYTES);
+      const baseId = waitsForAll ? this.#ackAllClientId : NO_BYTES;
+      const clientId = partition < this.#map.basePartitions ? baseId : this.#childClientId(slot);
+      const sequences = new PartitionSequences(clientId, partition);
       window = { sequences, waiting: [], head: 0, ended: 0 };
       this.#windows.set(slot, window);
     }
     return window;
+  }
+
+  /** Derives an id that differs for each window, and is as unlikely to be another client's as a random one. */
+  #childClientId(slot: number): Uint8Array {
+    const id = Buffer.from(this.#ackAllClientId);
+    id.writeUInt16BE(id.readUInt16BE(6) ^ slot, 6);
+    return id;
   }
 }

@@ -109,7 +109,7 @@ export class NodeConnections {
   }
 
   #onOpen(node: NodeConnection, pipeline: RequestPipeline, welcome: Welcome): void {
-    node.refusal = this.#host.cluster.observe(welcome.clusterId, welcome.partitions, welcome.valueBytesMax);
+    node.refusal = this.#host.cluster.observe(welcome);
     if (node.refusal !== null) {
       pipeline.close();
       return;

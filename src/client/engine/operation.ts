@@ -9,7 +9,8 @@
 
 import { hashBetween, hashOfKey } from '../../common/bytes.ts';
 import { assert, type Outcome, type RingkeepError } from '../../common/errors.ts';
-import { partitionBetween, partitionOf } from '../../common/hash.ts';
+import { partitionOf } from '../../common/hash.ts';
+import { ownerBetween, ownerOf, type PartitionMap } from '../../common/partition-map.ts';
 import {
   isDeduplicatedOperation,
   isWriteOperation,
@@ -51,8 +52,8 @@ export interface CoalescingState {
 export interface SubCounterPin {
   /** The id of the set of sub-counters that this one belongs to, as sent in `Request.saltSet`. */
   readonly set: number;
-  /** The home partition of the key. */
-  readonly home: number;
+  /** The home partition of the key. A split may change it. */
+  home: number;
   /** A log index of the counter's home partition at which this set of sub-counters was in use. */
   readonly homeIndex: number;
 }
@@ -109,6 +110,10 @@ export class Operation implements SequencedWrite, AnsweredOperation, Linked<Oper
   readonly bytes: number;
   /** The partition that the operation is addressed to. -1 until it has been computed. */
   partition = -1;
+  /** The modulus that its requests carry. 0 stands for the base. */
+  modulus = 0;
+  /** The count of partitions from which `partition` and `modulus` were computed. 0 if they have to be computed. */
+  mappedCount = 0;
   /**
    * The deadline in monotonic ms. It starts as `spec.deadline`. For a call without an explicit `timeoutMs`,
    * it is extended while the call waits in the client's backlog queue.
@@ -220,11 +225,15 @@ export class Operation implements SequencedWrite, AnsweredOperation, Linked<Oper
     return fields === null ? '' : nodeOfView(viewOfRequest(fields));
   }
 
-  /** Returns the partition that the operation names, or else that of its key. */
-  homePartition(partitions: number): number {
-    const { record } = this;
-    if (record !== null) return partitionBetween(record.out.bytes, record.keyAt, record.keyEnd, partitions);
-    return this.namedPartition ?? partitionOf(this.spec.key, partitions);
+  /** Returns the partition that the operation names, or else that of the key in its next request. */
+  homePartition(map: PartitionMap): number {
+    const { record, coalescing, spec } = this;
+    if (record !== null) return ownerBetween(record.out.bytes, record.keyAt, record.keyEnd, map);
+    if (coalescing !== null)
+      return coalescing.members[Math.max(0, coalescing.probeCount - 1)]!.homePartition(map);
+    return (
+      this.namedPartition ?? (spec.modulus > 0 ? partitionOf(spec.key, spec.modulus) : ownerOf(spec.key, map))
+    );
   }
 
   /** The `hashOfKey` of the operation's key. */

@@ -29,6 +29,7 @@ const head: PlainHead = {
   id: 0,
   timeLeftMs: 0,
   attempt: 0,
+  modulus: 0,
   ack: 'ACK_QUORUM',
   timed: false,
   clientId: NO_BYTES,
@@ -75,6 +76,7 @@ export function writePlainAttempt(
   head.id = id;
   head.timeLeftMs = timeLeftMs;
   head.attempt = operation.attempts;
+  head.modulus = operation.modulus;
   head.ack = operation.spec.ack;
   head.timed = operation.isTimed;
   if (sequences !== null) {

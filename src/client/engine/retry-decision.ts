@@ -276,6 +276,7 @@ export function operationError(
     rate: from?.rate,
     leader: from?.leader,
     epoch: from?.epoch,
+    modulus: from?.modulus,
     ...appliedDetails(operation),
   });
 }

@@ -164,7 +164,7 @@ export class RoutedRoutes implements Routes {
       const text = `${address} is a node, not a router; use mode "direct" to talk to nodes`;
       return new RingkeepError('UNAVAILABLE', text);
     }
-    return this.#host.cluster.observe(welcome.clusterId, welcome.partitions, welcome.valueBytesMax);
+    return this.#host.cluster.observe(welcome);
   }
 
   #onRouters(link: Link, routers: readonly RouterRecord[]): void {

@@ -24,7 +24,7 @@ import type { CircuitBreakerOptions } from './circuits.ts';
 import { ClusterInfo } from './cluster-view.ts';
 import { CoalescedRequests } from './coalesced-requests.ts';
 import { Coalescer } from './coalescer.ts';
-import { SequenceWindows } from './dedup.ts';
+import { hasMoved, SequenceWindows } from './dedup.ts';
 import { Dialer, type DialOptions } from './dialer.ts';
 import { DirectRoutes } from './direct.ts';
 import type { ClientReporter } from './events.ts';
@@ -110,10 +110,10 @@ export class OperationRunner {
     const fail = (operation: Operation, error: RingkeepError): void => this.#fail(operation, error);
     this.#options = options;
     this.#clock = clock;
-    this.#windows = new SequenceWindows(options.ackAllClientId);
+    this.#windows = new SequenceWindows(options.ackAllClientId, this.cluster);
     this.#budget = new RetryBudget(retry);
     this.#backlog = new Backlog({
-      partitions: () => this.cluster.partitions,
+      map: this.cluster,
       waitsForAll: (operation) => this.#windows.waitsForAll(operation),
       started: () => this.#started,
       begin: (operation, now) => this.#begin(operation, now),
@@ -394,7 +394,7 @@ export class OperationRunner {
       // A transaction without an id has written nothing, so its receipt says nothing about durability.
       if (!receipt.conditionFailed && receipt.transaction?.id !== '')
         this.#windows.recordDurability(operation, receipt.durability);
-      operation.sequences?.recordLogTime(receipt.logTime);
+      if (!hasMoved(operation)) operation.sequences?.recordLogTime(receipt.logTime);
       if (operation.saltSet > 0) operation.recordCommit(receipt.version);
       else session?.recordWrite(receipt);
     }
@@ -402,6 +402,9 @@ export class OperationRunner {
       session?.recordRead(value, attempt.sentGet);
       this.#coalescer.recordValueSize(value.value.length);
     }
+    // A leader serves a scan or watch only with a modulus that its partition has reached.
+    if (operation.modulus > 0 && (operation.spec.scan ?? operation.spec.watch) && operation.viewNode === '')
+      this.cluster.learn(operation);
     if (operation.isSpreadable) this.#hotKeys.recordReply(operation, attempt.saltIn, reply, now);
     if (operation.isHedgeable) this.#hedging.recordLatency(now - (attempt.hedged ?? attempt).sentAt);
   }
@@ -410,11 +413,28 @@ export class OperationRunner {
 
   #onAttemptFailure(attempt: Attempt, error: RingkeepError): void {
     const { operation, pipeline } = attempt;
+    const isSplit = error.code === 'PARTITION_SPLIT';
+    if (isSplit) this.cluster.learn({ partition: error.partition ?? 0, modulus: error.modulus ?? 0 });
     const fallsBackToHome = this.#hotKeys.fallsBackToHome(attempt, error);
-    if (attempt.hedged !== null) return;
+    // A listener for splits may have cancelled the operation.
+    if (attempt.hedged !== null || operation.state === 'ended') return;
     if (fallsBackToHome) return this.#sender.dispatch(operation, this.#clock.now());
+    if (isSplit) return this.#followSplit(operation, error);
     if (operation.isReplicaRead) pipeline.slowAt = this.#clock.now();
     this.#onFailure(operation, error, pipeline.address);
+  }
+
+  /** Continues an operation after PARTITION_SPLIT. That is no failure, so it needs no backoff and no retry budget. */
+  #followSplit(operation: Operation, error: RingkeepError): void {
+    const text = messageWithoutCode(error);
+    if (operation.isWrite && error.outcome !== 'not_applied') operation.maybeApplied = true;
+    if (operation.spec.modulus > 0) {
+      this.#failWith(operation, error.code, text, error);
+      this.#advanceBacklog(operation);
+    } else if (operation.mappedCount < this.cluster.partitions)
+      this.#sender.dispatch(operation, this.#clock.now());
+    // The refusal has told the client nothing new, so an immediate retry would be refused again.
+    else this.#onFailure(operation, new RingkeepError('UNAVAILABLE', text, error.outcome));
   }
 
   /**
@@ -431,7 +451,7 @@ export class OperationRunner {
   }
 
   #noteFailure({ partition }: Operation, { code }: RingkeepError): void {
-    this.cluster.onRequestFailure?.(partition < 0 ? null : partition, code);
+    if (code !== 'PARTITION_SPLIT') this.cluster.onRequestFailure?.(partition < 0 ? null : partition, code);
   }
 
   /** Retries, splits or fails an operation that has no attempt in flight. `address` has reported the error. */

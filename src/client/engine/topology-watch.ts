@@ -151,7 +151,7 @@ export class TopologyWatch {
   }
 
   #onTopology(topology: Topology): void {
-    this.#refusal = this.#host.cluster.observe(topology.clusterId, topology.partitions, 0);
+    this.#refusal = this.#host.cluster.observe(topology);
     if (this.#refusal !== null) {
       this.#watch?.close();
       return;

@@ -76,7 +76,7 @@ export class NodeReporter {
       role: 'node',
       nodeId: options.id,
       boot: directory.format.boot,
-      partitions: runner.core.topology()?.partitions ?? 0,
+      ...runner.core.partitionMap,
       keyBytesMax: KEY_BYTES_MAX,
       valueBytesMax: options.valueBytesMax ?? VALUE_BYTES_MAX,
       protocolMax,

@@ -5,8 +5,10 @@
  * INVARIANT: a write that was sent but not answered fails with the outcome `unknown`. Unsent requests and all
  * reads fail with the outcome `not_applied`.
  */
+
 import type { ErrorCode } from '../../common/errors.ts';
 import { VALUE_BYTES_CEILING } from '../../common/limits.ts';
+import type { PartitionMap } from '../../common/partition-map.ts';
 import { PROTOCOL_MAX } from '../../common/protocol-versions.ts';
 import type { Topology } from '../../common/topology.ts';
 import { makeHello, nodeOfView, type Reply, viewOfRequest } from '../../wire/protocol/index.ts';
@@ -150,9 +152,9 @@ export class Dispatcher {
     });
   }
 
-  /** The number of partitions in the cluster. 0 before the cluster is formed. */
-  get partitions(): number {
-    return this.#routing.partitions;
+  /** The cluster's partitions. Their count is 0 before the cluster is formed. */
+  get map(): PartitionMap {
+    return this.#routing;
   }
 
   stats(): Pick<ProxyStats, 'held' | 'nodes'> {

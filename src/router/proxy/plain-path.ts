@@ -7,10 +7,12 @@
  * INVARIANT: a get gets a slot only while `SingleFlight` knows no get of its key, and at most KEY_IN_FLIGHT_MAX gets of a
  * key have slots. They are handed over before any other get of the key joins, so none of them ever has to wait.
  */
+
 import { ByteBuffer } from '../../common/byte-buffer.ts';
 import { assert } from '../../common/errors.ts';
 import { partitionBetween } from '../../common/hash.ts';
 import { ROUTER_REQUESTS_MAX } from '../../common/limits.ts';
+import { isModulus } from '../../common/partition-map.ts';
 import {
   isPlainReceipt,
   PLAIN_GET,
@@ -78,7 +80,11 @@ export class PlainPath implements PlainEvents {
     const keyEnd = items.keyEnd(0);
     const bucket = kind === PLAIN_GET ? bucketOf(request.bytes, keyStart, keyEnd) : 0;
     if (kind === PLAIN_GET && !this.#isQuietKey(bucket, now)) return false;
-    const route = leaderRoute(partitionBetween(request.bytes, keyStart, keyEnd, routing.partitions));
+    const { modulus } = request;
+    if (modulus > 0 && !isModulus(modulus, routing.basePartitions)) return false;
+    const route = leaderRoute(
+      partitionBetween(request.bytes, keyStart, keyEnd, modulus || routing.basePartitions),
+    );
     const pipeline = route === null ? undefined : pipelines.get(route.node);
     if (route === null || pipeline === undefined || !pipeline.acceptsPlain(user)) return false;
     const memoryBytes = plainMemoryBytes(request);
@@ -199,7 +205,8 @@ export class PlainPath implements PlainEvents {
     const record = slots.read(slot);
     const { bytes, items } = record;
     const { routing, singleFlight } = this.#options;
-    const partition = partitionBetween(bytes, items.keyStart(0), items.keyEnd(0), routing.partitions);
+    const modulus = record.modulus || routing.basePartitions;
+    const partition = partitionBetween(bytes, items.keyStart(0), items.keyEnd(0), modulus);
     // The record has the header that the node got, and `createForward` takes that of the client.
     const request = record.toRequest();
     request.id = slots.clientRequestId[slot]!;

@@ -5,9 +5,11 @@
  * INVARIANT: every request gets exactly one reply with `end` set, unless its client stream has ended.
  * INVARIANT: a request and its bytes count against the limits until no node can still answer it.
  */
+
 import { every, systemClock } from '../../common/clock.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CLIENT_ID_BYTES } from '../../common/limits.ts';
+import { isModulus, type PartitionMap, partitionsMaxOf } from '../../common/partition-map.ts';
 import { TICK_MS } from '../../common/ticks.ts';
 import type { Topology } from '../../common/topology.ts';
 import type { SpanIdentity } from '../../common/tracer.ts';
@@ -121,6 +123,11 @@ export class RequestProxy implements KeyValueHandler {
     return { sessions: this.#streams.size, ...used, ...this.#dispatcher.stats() };
   }
 
+  /** The cluster's partitions, as far as this router knows them. */
+  get map(): PartitionMap {
+    return this.#dispatcher.map;
+  }
+
   get valueBytesMax(): number {
     return this.#dispatcher.valueBytesMax;
   }
@@ -187,7 +194,7 @@ export class RequestProxy implements KeyValueHandler {
    * @throws RingkeepError NOT_READY before the cluster is formed, when there are no partitions to route by
    */
   onStream(peer: Peer, connection: ReplyStream): RequestSink {
-    if (this.#dispatcher.partitions === 0) {
+    if (this.#dispatcher.map.partitions === 0) {
       const text = `the cluster is not formed yet; waiting for ${this.#options.waitingFor()}`;
       throw new RingkeepError('NOT_READY', text, 'not_applied', { retryAfterMs: NOT_READY_RETRY_MS });
     }
@@ -251,12 +258,12 @@ export class RequestProxy implements KeyValueHandler {
     // an increment of a sub-counter, for which the client chooses the partition through `saltIn`.
     request.sharedReads = 0;
     if (!isSubCounterIncrement(request)) request.saltIn = 0;
-    const { partitions } = this.#dispatcher;
-    const problem = checkForwarded(request, partitions);
+    const { map } = this.#dispatcher;
+    const problem = checkForwarded(request, map);
     if (problem !== '')
       return this.#refuse(stream, request, failureReply('INVALID_ARGUMENT', 'not_applied', problem));
     if (request.watch && !this.#acceptsWatches) return this.#refuse(stream, request, stoppingReply());
-    const forward = createForward(stream, request, partitionFor(request, partitions), now, queuedMs);
+    const forward = createForward(stream, request, partitionFor(request, map), now, queuedMs);
     if (span !== null) this.#spans?.begin(forward, span);
     const bound = this.#load.exceededBound(forward.user, forward.bytes);
     if (bound !== null) {
@@ -398,15 +405,24 @@ export class RequestProxy implements KeyValueHandler {
  * Checks that a request has the fields needed to forward it. Returns an error message, or an empty string if
  * the request is valid.
  */
-export function checkForwarded(request: Request, partitions: number): string {
+export function checkForwarded(request: Request, map: PartitionMap): string {
   if ((request.operation as string | undefined) === undefined) return 'a request without an operation';
+  const { basePartitions } = map;
+  const modulus = request.modulus || basePartitions;
+  if (!isModulus(modulus, basePartitions))
+    return `the modulus must be ${basePartitions} times a power of two, up to ${partitionsMaxOf(basePartitions)}`;
+  // The sender may have heard of a split before this router. Its request then waits for the child's leader.
+  const partitions = Math.max(map.partitions, modulus);
   const named = namedPartition(request);
   if (named !== undefined || request.operation === 'scan' || request.operation === 'watch') {
     return named !== undefined && named < partitions
       ? ''
       : `a ${request.operation} must specify a partition below ${partitions}`;
   }
-  if (isSubCounterIncrement(request) && request.saltIn! > partitions)
+  if (
+    isSubCounterIncrement(request) &&
+    request.saltIn! > (partitions > basePartitions ? partitionsMaxOf(basePartitions) : partitions)
+  )
     return `there is no partition ${request.saltIn! - 1}`;
   const anonymous = request.clientId.length !== CLIENT_ID_BYTES && isWrite(request);
   return anonymous ? `a write needs a client id of ${CLIENT_ID_BYTES} bytes` : '';
@@ -432,6 +448,6 @@ function redirectedReads(forward: ForwardedRequest, { failure }: Reply): number 
 }
 
 /** Returns the partition that a request is addressed to. */
-function partitionFor(request: Request, partitions: number): number {
-  return isSubCounterIncrement(request) ? request.saltIn! - 1 : partitionOfRequest(request, partitions);
+function partitionFor(request: Request, { basePartitions }: PartitionMap): number {
+  return isSubCounterIncrement(request) ? request.saltIn! - 1 : partitionOfRequest(request, basePartitions);
 }

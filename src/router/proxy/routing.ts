@@ -5,6 +5,7 @@
  * INVARIANT: a record is replaced only by one that is newer by (epoch, revision). A hint is dropped when a
  * newer record supersedes it or when its node is removed.
  */
+import { type PartitionMap, partitionMapOf } from '../../common/partition-map.ts';
 import {
   applyNodeRecord,
   type NodeRecord,
@@ -31,9 +32,10 @@ function isNewer(next: PartitionRecord, known: PartitionRecord | undefined): boo
 }
 
 /** The routing table. It is empty until the first call of `apply`. */
-export class Routing {
-  /** The number of partitions in the cluster. Only `apply` sets it; it is 0 before the first call. */
+export class Routing implements PartitionMap {
+  /** The number of partitions in the cluster. Only `apply` raises it; it is 0 before the first call. */
   partitions = 0;
+  basePartitions = 0;
   #clusterId = '';
   #replicationFactor = 0;
   #revision = 0;
@@ -50,7 +52,8 @@ export class Routing {
   apply(topology: Topology): boolean {
     if (this.#clusterId !== '' && topology.clusterId !== this.#clusterId) return false;
     this.#clusterId = topology.clusterId;
-    this.partitions = topology.partitions;
+    this.partitions = Math.max(this.partitions, topology.partitions);
+    this.basePartitions ||= partitionMapOf(topology).basePartitions;
     this.#replicationFactor = topology.replicationFactor;
     for (const record of topology.records) {
       const known = this.#records.get(record.partition);
@@ -124,6 +127,7 @@ export class Routing {
       clusterId: this.#clusterId,
       revision: this.#revision,
       partitions: this.partitions,
+      ...(this.partitions > this.basePartitions && { basePartitions: this.basePartitions }),
       replicationFactor: this.#replicationFactor,
       full: true,
       nodes: [...this.#nodes.values()],

@@ -27,13 +27,13 @@ interface KeyState {
 /**
  * Returns the single-flight key of a request: gets with equal keys may be combined. Returns null if the
  * request cannot be shared. READ_LINEARIZABLE and READ_QUORUM are both linearizable, but they are routed
- * differently and therefore get different keys.
+ * differently and therefore get different keys. So do gets with different moduli, of which a node serves only one.
  */
-export function sharedKey({ get, keyspace, key, attempt, tracked }: Request): string | null {
+export function sharedKey({ get, keyspace, key, attempt, tracked, modulus }: Request): string | null {
   if (get == null || tracked || (get.level !== 'READ_LINEARIZABLE' && get.level !== 'READ_QUORUM'))
     return null;
   const mode = get.level === 'READ_LINEARIZABLE' ? 'l' : goesToLeader(attempt) ? 'q' : 'v';
-  return `${mode}${keyspace.length}:${keyspace}${toLatin1(key)}`;
+  return `${modulus || ''}${mode}${keyspace.length}:${keyspace}${toLatin1(key)}`;
 }
 
 /** Tracks, for each key, the number of gets in flight and the gets that are waiting. */
@@ -96,7 +96,7 @@ export class SingleFlight {
  */
 export function sharedRequest(waiters: readonly ForwardedRequest[], now: number): Request {
   const timeLeftMs = Math.max(...waiters.map(({ deadline }) => deadline)) - now;
-  const { keyspace, key, get, attempt } = waiters[0]!.request;
+  const { keyspace, key, get, attempt, modulus } = waiters[0]!.request;
   const { user } = waiters[0]!;
   return {
     id: 0,
@@ -104,6 +104,7 @@ export function sharedRequest(waiters: readonly ForwardedRequest[], now: number)
     keyspace,
     key,
     attempt,
+    ...(modulus && { modulus }),
     sharedReads: waiters.length - 1,
     ...combineTraceParents(waiters.map(({ request }) => request.traceParent)),
     clientId: NO_BYTES,

@@ -267,6 +267,8 @@ export interface ServerIdentity {
   readonly nodeId: string;
   readonly boot: number;
   readonly partitions: number;
+  /** The number of partitions with which the cluster was created. If absent or 0, it is `partitions`. */
+  readonly basePartitions?: number;
   readonly keyBytesMax: number;
   readonly valueBytesMax: number;
   /** Id of the topology store. Set only by routers. */

@@ -6,8 +6,10 @@
  * INVARIANT: the negotiated version is the highest that both sides offer. A side that offers a lower version
  * than its build supports is treated as if it supported only that version.
  */
+
 import { RingkeepError } from '../../common/errors.ts';
 import { CLIENT_ID_BYTES, HELLO_ID_LENGTH_MAX, STREAM_IN_FLIGHT_MAX } from '../../common/limits.ts';
+import { partitionMapOf } from '../../common/partition-map.ts';
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../common/protocol-versions.ts';
 import type { ServerIdentity } from './contract.ts';
 import type { Hello, Welcome } from './messages.ts';
@@ -91,13 +93,15 @@ export function answerHello(
   if (hello.expectedNode !== '' && hello.expectedNode !== identity.nodeId) {
     throw new RingkeepError('WRONG_NODE', `this is ${identity.role} "${identity.nodeId}"`);
   }
+  const { partitions, basePartitions } = partitionMapOf(identity);
   return {
     protocol,
     clusterId: identity.clusterId,
     role: identity.role,
     nodeId: identity.nodeId,
     boot: identity.boot,
-    partitions: identity.partitions,
+    partitions,
+    ...(partitions > basePartitions && { basePartitions }),
     maxInFlight,
     keyBytesMax: identity.keyBytesMax,
     valueBytesMax: identity.valueBytesMax,

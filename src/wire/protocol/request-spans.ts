@@ -55,10 +55,11 @@ export function describeRequest(
 
 /**
  * Adds the code of a failed reply to a span's attributes, and returns it if it counts as an error.
- * SESSION_TIME does not, because it is the normal answer to a client's first write to a partition.
+ * SESSION_TIME does not, because it is the normal answer to a client's first write to a partition, nor does
+ * PARTITION_SPLIT, from which a client learns of a split.
  */
 export function describeFailure({ attributes }: RequestSpan, { failure }: Reply): string | undefined {
   if (!failure) return undefined;
   attributes['db.response.status_code'] = failure.code;
-  return failure.code === 'SESSION_TIME' ? undefined : failure.code;
+  return failure.code === 'SESSION_TIME' || failure.code === 'PARTITION_SPLIT' ? undefined : failure.code;
 }

@@ -127,6 +127,7 @@ export class SimRoutedClient implements WorkloadClient {
     const seen = spec.level === 'session' ? this.session.buildGet(partition) : null;
     const operation = checks.call({ ...spec, client: this.id, partition, input, request: '', seen }, inputs);
     const ordinary: CallSpec = {
+      modulus: 0,
       kind,
       resultOf: kind === 'get' ? asEntry : kind === 'batch' ? asBatchReceipt : asReceipt,
       keyspace: '',
