@@ -1,16 +1,16 @@
 /**
  * Makes test/golden/backups/format-N: a plain and an encrypted target of one secure cluster, each with a full backup, an
  * incremental one and an archive. manifest.json lists the keys that were written before each of four moments. A third
- * target, `set-back`, has the records of a clock that was an hour ahead.
+ * target, `set-back`, has the records of a clock that was an hour ahead. The cluster is split before and after the incremental backup.
  *
  *     npm run build && node scripts/golden/make-backup.mjs N [SUFFIX]
  *
- * Run it once for each number of the backup format (FORMAT in src/backup/files/envelope.ts), and with a suffix when a format
+ * Run it once for each number of the backup format (src/backup/files/envelope.ts), and with a suffix when a format
  * has gained optional fields. It refuses to replace a sample.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect } from '../../dist/client/index.js';
@@ -161,6 +161,7 @@ async function fill() {
   for (const target of TARGETS) await startService(target, signedIn);
   await waitForArchives();
 
+  await db.admin.splitPartitions({ partitions: 6 });
   await transact(db, 'first');
   await db.delete('fraction');
   note(db, 'fraction', { absent: true });
@@ -174,6 +175,7 @@ async function fill() {
   for (const target of TARGETS) cluster.run(['backup', 'create', ...flagsOf('--to', target), ...signedIn]);
   await waitForArchives();
 
+  await db.admin.splitPartitions({ partitions: 9 });
   await transact(db, 'second');
   await addToSalted(db, 3, 20);
   await db.admin.unsalt('salted');
@@ -192,7 +194,8 @@ async function fill() {
 
 try {
   const facts = await fill();
-  if (readFileSync(join(cluster.directory, 'plain/ringkeep-backup'))[4] !== format)
+  const archive = join(cluster.directory, 'plain/archive');
+  if (readFileSync(join(archive, readdirSync(archive).at(-1)))[4] !== format)
     throw new Error(`this build does not write format ${format}`);
   const filter = (path) => basename(path) !== '.tmp';
   for (const target of [...TARGETS, 'set-back'])

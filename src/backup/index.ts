@@ -5,12 +5,14 @@
 export { type BackupProgress, ClusterReader, createBackup } from './capture/index.ts';
 export * from './changes/index.ts';
 export {
+  ancestorIn,
   type Catalog,
   chainOf,
   DamagedFileError,
   DESCRIPTOR_FILE,
   filesOf,
   type Manifest,
+  mapOfList,
   openForReading,
   openForWriting,
   type Period,

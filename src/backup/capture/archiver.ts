@@ -11,6 +11,7 @@ import {
   DESCRIPTOR_FILE,
   decodeSegment,
   encodeSegment,
+  formatOf,
   listSegments,
   nameClockChange,
   nameSegment,
@@ -54,6 +55,7 @@ interface PendingSegment {
   readonly name: SegmentName;
   readonly previous: string | null;
   readonly bytes: Buffer;
+  readonly format: number;
   readonly until: number;
   readonly clockChange: Period | null;
 }
@@ -233,7 +235,9 @@ export class Archiver {
     const until = Math.max(Math.min(...ends.map(({ time }) => time)), (loss?.until ?? 0) + 1);
     const follower = LogFollower.atEnds(this.#reader, ends, until, targetId);
     const name = nameSegment(until, 1, randomId(), this.#writer);
-    this.#pending = { name, previous: null, bytes: encodeSegment(follower.take()), until, clockChange: null };
+    const segment = follower.take();
+    const bytes = encodeSegment(segment);
+    this.#pending = { name, previous: null, bytes, format: formatOf(segment), until, clockChange: null };
     this.last = null;
     this.#beganAt ??= until;
     this.#loss = null;
@@ -249,7 +253,7 @@ export class Archiver {
     if (clockChange !== null) this.#options.onClockChanged?.(clockChange);
     const name = nameSegment(Math.max(until, namedUntil), sequence + 1, chain, this.#writer);
     const bytes = encodeSegment({ ...segment, previous, settings });
-    this.#pending = { name, previous, bytes, until, clockChange };
+    this.#pending = { name, previous, bytes, format: formatOf(segment), until, clockChange };
     await this.#storePending();
   }
 
@@ -277,10 +281,10 @@ export class Archiver {
 
   async #storePending(): Promise<void> {
     if (this.#pending === null) return;
-    const { name, previous, bytes, until, clockChange } = this.#pending;
+    const { name, previous, bytes, format, until, clockChange } = this.#pending;
     await this.#checkTargetHas(previous);
     if (clockChange !== null) await this.#repository.writeJson(nameClockChange(clockChange), {});
-    await this.#repository.write(name.name, bytes);
+    await this.#repository.write(name.name, bytes, format);
     // The target may have been unmounted during the write.
     await this.#checkTargetHas(previous);
     this.last = name;

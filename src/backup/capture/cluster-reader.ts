@@ -1,9 +1,11 @@
 /** Makes the requests with which a backup reads a cluster: pages of rows, log entries, and an exact cut. */
+
 import { createSpec, throwUnexpectedReply } from '../../client/calls/index.ts';
 import { type KeyspaceContext, mapBounded } from '../../client/features/index.ts';
 import { sendToViews, takeSnapshot } from '../../client/transactions/index.ts';
 import { fromLatin1, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import { type PartitionMap, partitionMapOf, type Slice, slicesOf } from '../../common/partition-map.ts';
 import {
   type BackupRow,
   type LeaderClock,
@@ -52,15 +54,25 @@ function tooOldForBackups(partition: number): RingkeepError {
   return new RingkeepError('VERSION_MISMATCH', text, 'not_applied', { partition });
 }
 
-/** Reads a cluster through a connected client. Every method rejects with the errors of a scan. */
+/** Returns whether a request has failed because its slice was split, so that the caller must go on with the halves. */
+export function isSplitError(error: unknown): boolean {
+  return error instanceof RingkeepError && error.code === 'PARTITION_SPLIT';
+}
+
+/**
+ * Reads a cluster through a connected client. Every method rejects with the errors of a scan, and those that name a
+ * partition also with PARTITION_SPLIT. Without a `modulus`, they assume the one that the client knows.
+ */
 export class ClusterReader {
   readonly #context: KeyspaceContext;
-  /** The numbers of all partitions. */
-  readonly partitions: readonly number[];
 
   constructor(context: KeyspaceContext) {
     this.#context = context;
-    this.partitions = Array.from({ length: context.cluster.partitions }, (_, partition) => partition);
+  }
+
+  /** The partitions that the client knows of by now. */
+  get map(): PartitionMap {
+    return partitionMapOf(this.#context.cluster);
   }
 
   get clusterId(): string {
@@ -69,10 +81,10 @@ export class ClusterReader {
 
   /** Reads the rows from the name `from` on. `next` is where the next page starts, or null after the last one. */
   async page(
-    scan: { partition: number; from: string; valuesAfter: number; bytesMax: number },
+    scan: { partition: number; modulus?: number; from: string; valuesAfter: number; bytesMax: number },
     { signal, timeoutMs }: RequestOptions,
   ): Promise<{ rows: BackupRow[]; next: string | null }> {
-    const { from, ...fields } = scan;
+    const { from, modulus = 0, ...fields } = scan;
     const spec = createSpec(
       'scan',
       (reply, operation) => reply.rows ?? throwUnexpectedReply(reply, operation),
@@ -81,6 +93,7 @@ export class ClusterReader {
       performance.now() + timeoutMs,
     );
     spec.scan = { ...fields, cursor: fromLatin1(from), allKeyspaces: true, backup: true };
+    spec.modulus = modulus;
     spec.signal = signal;
     const { rows, backup = NO_BYTES, cursor } = await this.#context.runner.submit(spec);
     if (rows.length > 0) throw tooOldForBackups(scan.partition);
@@ -89,7 +102,7 @@ export class ClusterReader {
 
   /** Reads a partition's log without waiting for changes. Rejects with TOO_OLD if the log no longer reaches `after`. */
   async log(
-    watch: Pick<WatchOperation, 'partition'> & Partial<WatchOperation>,
+    { modulus = 0, ...watch }: Pick<Slice, 'partition'> & Partial<Slice & WatchOperation>,
     { signal, timeoutMs }: LogOptions,
   ): Promise<LogPage> {
     const spec = createSpec(
@@ -101,6 +114,7 @@ export class ClusterReader {
     );
     const everything = { from: NO_BYTES, to: NO_BYTES, allKeyspaces: true, keysOnly: false };
     spec.watch = { after: 0, now: false, bytesMax: 0, waitMs: 0, archive: true, ...everything, ...watch };
+    spec.modulus = modulus;
     if (signal !== undefined) spec.signal = signal;
     const {
       archive = NO_BYTES,
@@ -114,20 +128,24 @@ export class ClusterReader {
     return { entries: archive, index, time, more, clock, stamp };
   }
 
-  /** Resolves with the end of each partition's log. */
-  logEnds(options: LogOptions): Promise<LogPage[]> {
-    return mapBounded(
-      this.partitions,
-      (partition) => this.log({ partition, now: true }, options),
-      LOG_REQUESTS_AT_A_TIME,
-    );
+  /** Resolves with the end of each partition's log. The ends belong to one count of partitions. */
+  async logEnds(options: LogOptions): Promise<LogPage[]> {
+    const readEnd = (slice: Slice): Promise<LogPage> => this.log({ ...slice, now: true }, options);
+    for (;;) {
+      try {
+        return await mapBounded(slicesOf(this.map), readEnd, LOG_REQUESTS_AT_A_TIME);
+      } catch (error) {
+        // The refusal has raised the client's count.
+        if (!isSplitError(error)) throw error;
+      }
+    }
   }
 
   /** Takes a snapshot, and resolves with its time and its position in each partition. It closes the snapshot at once. */
   async cut(options: RequestOptions): Promise<Pick<Manifest, 'cut' | 'time'>> {
     const views = await takeSnapshot(this.#context, options);
     await sendToViews(this.#context, 'SNAPSHOT_CLOSE', views);
-    const cut = this.partitions.map((partition) => {
+    const cut = Array.from({ length: views.size }, (_, partition) => {
       const { index, patches } = views.get(partition)!;
       const rows = [...patches].map(([name, { apply, isAddition }]): BackupRow => {
         const content = apply(undefined);

@@ -5,9 +5,12 @@
  * has written its manifest. It never removes the record of another attempt, which may still be running. `prune` relies
  * on this.
  */
+
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { BACKUP_LAYERS_MAX, BACKUP_RESUME_MS, CLOCK_DIFFERENCE_ERROR_MS } from '../../common/limits.ts';
+import { type PartitionMap, sliceOf, slicesOf } from '../../common/partition-map.ts';
 import {
+  ancestorIn,
   type Backups,
   type Copy,
   DamagedFileError,
@@ -15,6 +18,7 @@ import {
   type FileRef,
   filesOf,
   filesOfImage,
+  formatOf,
   type Image,
   listSegments,
   type Manifest,
@@ -24,6 +28,7 @@ import {
   type Repository,
   readBackups,
   rightlyDated,
+  splitMarkOf,
   type Unfinished,
   unfinishedName,
 } from '../files/index.ts';
@@ -63,10 +68,19 @@ export interface CreateOptions extends RequestOptions {
   onNote?(text: string): void;
 }
 
+/**
+ * Returns whether a cluster with this many partitions can go on with the images of `copy`. They outlast splits until one
+ * of them must be copied again anyway. They are too many if the cluster was rolled back to before a split.
+ */
+function canContinue({ images }: Copy, partitions: number): boolean {
+  if (images.length >= partitions) return images.length === partitions;
+  return images.every(({ layers }) => layers.length < BACKUP_LAYERS_MAX);
+}
+
 /** Chooses the images to compare with: those of an interrupted backup, or else those of the newest complete one. */
 function chooseBase(
   { backups, unfinished }: Backups,
-  clusterId: string,
+  { clusterId, partitions }: { readonly clusterId: string; readonly partitions: number },
   fullBefore: number,
   now: number,
 ): Manifest | Unfinished | undefined {
@@ -74,10 +88,14 @@ function chooseBase(
   // A clock that was ahead has left such times. They would put off full backups, and keep an attempt resumable.
   const isFuture = (time: number): boolean => time > now + CLOCK_DIFFERENCE_ERROR_MS;
   const mustBeFull =
-    newest === undefined || newest.fullAt < fullBefore || (fullBefore > 0 && isFuture(newest.fullAt));
+    newest === undefined ||
+    !canContinue(newest, partitions) ||
+    newest.fullAt < fullBefore ||
+    (fullBefore > 0 && isFuture(newest.fullAt));
   const resumable = unfinished.filter(
     (copy) =>
       copy.clusterId === clusterId &&
+      canContinue(copy, partitions) &&
       copy.updatedAt > now - BACKUP_RESUME_MS &&
       !isFuture(copy.updatedAt) &&
       (copy.isFull || !mustBeFull),
@@ -96,11 +114,23 @@ function findMissing(
     : missingFile(file.name);
 }
 
+/** Returns, for each partition of an earlier map, the lowest of the ends of its own log and its later children's. */
+function lowestIndexes(ends: readonly LogPage[], earlier: PartitionMap): number[] {
+  const indexes: number[] = [];
+  for (const [partition, { index }] of ends.entries()) {
+    const ancestor = ancestorIn(earlier, partition);
+    indexes[ancestor] = Math.min(indexes[ancestor] ?? index, index);
+  }
+  return indexes;
+}
+
 class Attempt {
   readonly #context: CopyContext;
   readonly #options: CreateOptions;
   readonly #base: Manifest | Unfinished | undefined;
   readonly #header: Omit<Copy, 'images'>;
+  /** The partitions that have images. */
+  readonly #imageMap: PartitionMap;
   readonly #copies: PartitionCopy[];
   readonly #startIndexes: readonly number[];
   readonly #follower: LogFollower;
@@ -119,7 +149,8 @@ class Attempt {
   ) {
     const now = clusterTimeOf(ends);
     this.#clockOffsetMs = now - performance.now();
-    const base = chooseBase(found, reader.clusterId, options.fullBefore ?? 0, now);
+    const { clusterId, map } = reader;
+    const base = chooseBase(found, { clusterId, partitions: ends.length }, options.fullBefore ?? 0, now);
     const isResumed = base !== undefined && 'updatedAt' in base;
     const id = newBackupId(now);
     let files = 0;
@@ -133,10 +164,11 @@ class Attempt {
     this.#base = base;
     this.#earlier = found.backups;
     const isFull = base === undefined || (isResumed && base.isFull);
-    this.#header = { id, clusterId: reader.clusterId, fullAt: base?.fullAt ?? now, isFull };
-    this.#startIndexes = ends.map(({ index }) => index);
+    this.#imageMap = { ...map, partitions: (base?.images ?? ends).length };
+    this.#header = { id, clusterId, fullAt: base?.fullAt ?? now, isFull, ...splitMarkOf(this.#imageMap) };
+    this.#startIndexes = lowestIndexes(ends, this.#imageMap);
     this.#follower = LogFollower.atEnds(reader, ends, 0);
-    this.#copies = reader.partitions.map((partition) => {
+    this.#copies = slicesOf(this.#imageMap).map(({ partition }) => {
       const image = base?.images[partition] ?? EMPTY_IMAGE;
       const damage = findMissing(filesOfImage(image), found.dataFiles);
       if (damage !== null) return this.#copyInFull(partition, damage);
@@ -146,7 +178,8 @@ class Attempt {
   }
 
   #newCopy(partition: number, base: Image): PartitionCopy {
-    return new PartitionCopy(this.#context, partition, base, this.#startIndexes[partition]!);
+    const slice = sliceOf(partition, this.#imageMap);
+    return new PartitionCopy(this.#context, slice, base, this.#startIndexes[partition]!);
   }
 
   #copyInFull(partition: number, damage: DamagedFileError): PartitionCopy {
@@ -169,11 +202,11 @@ class Attempt {
   }
 
   async #saveProgress(): Promise<void> {
-    const copied = this.#context.reader.partitions.filter((partition) => this.#copies[partition]!.isDone);
+    const copied = [...this.#copies.keys()].filter((partition) => this.#copies[partition]!.isDone);
     const images = this.#copies.map(({ image }) => image);
     const updatedAt = Math.ceil(performance.now() + this.#clockOffsetMs);
     const progress: Unfinished = { ...this.#header, images, copied, updatedAt };
-    await this.#context.repository.writeJson(unfinishedName(progress.id), progress);
+    await this.#context.repository.writeJson(unfinishedName(progress.id), progress, formatOf(progress));
   }
 
   async run(): Promise<Manifest> {
@@ -230,15 +263,14 @@ class Attempt {
 
   async #storeLog(): Promise<void> {
     const { repository, newFileName } = this.#context;
-    this.#log.push(await repository.write(`${newFileName()}.log`, encodeSegment(this.#follower.take())));
+    const segment = this.#follower.take();
+    this.#log.push(await repository.write(`${newFileName()}.log`, encodeSegment(segment), formatOf(segment)));
   }
 
   #copy(options: RequestOptions): Promise<void> {
     // Those that an interrupted attempt has not reached come first, so that every attempt gets further.
     const copied = new Set(this.#base !== undefined && 'copied' in this.#base ? this.#base.copied : []);
-    const order = this.#context.reader.partitions.toSorted(
-      (a, b) => Number(copied.has(a)) - Number(copied.has(b)),
-    );
+    const order = [...this.#copies.keys()].sort((a, b) => Number(copied.has(a)) - Number(copied.has(b)));
     return forEachPartition(order, options.signal, async (partition, signal) => {
       try {
         await this.#copies[partition]!.run({ ...options, signal });
@@ -299,11 +331,12 @@ class Attempt {
     const manifest: Manifest = {
       ...copy,
       ...moment,
+      ...splitMarkOf({ ...this.#imageMap, partitions: moment.cut.length }),
       keys: this.#keys,
       addedBytes,
       ...(follows.length > 0 && { follows }),
     };
-    await repository.writeJson(manifestName(manifest.id), manifest);
+    await repository.writeJson(manifestName(manifest.id), manifest, formatOf(manifest));
     return manifest;
   }
 }

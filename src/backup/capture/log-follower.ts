@@ -4,16 +4,21 @@
  * INVARIANT: the entries of a new leader are collected only after all logs were checked for a rollback, because a
  * partition that was idle since the disk snapshot does not show the rollback itself.
  * INVARIANT: a partition that cannot be read delays the others by at most CHECK_WAIT_MS, but `until` waits for it.
+ * The exception is that splits are followed in the cluster's order, so that each segment has the partitions of one count.
+ * INVARIANT: a child begins where its parent's log was read up to the split, and with the parent's time.
  */
+
 import { mapBounded } from '../../client/features/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { BACKUP_FILE_BYTES, LOG_AHEAD_MS_MIN, SCAN_BYTES_MAX } from '../../common/limits.ts';
+import { type PartitionMap, parentOf, sliceOf, slicesOf } from '../../common/partition-map.ts';
 import type { LeaderClock } from '../../wire/protocol/index.ts';
-import type { Period, Segment } from '../files/index.ts';
+import { type Period, type Segment, splitMarkOf } from '../files/index.ts';
 import { checkSignal, pause } from '../pacing/index.ts';
-import { type ClusterReader, LOG_REQUESTS_AT_A_TIME, type LogPage } from './cluster-reader.ts';
+import { type ClusterReader, isSplitError, LOG_REQUESTS_AT_A_TIME, type LogPage } from './cluster-reader.ts';
 import {
   checkPosition,
+  checkSplits,
   explainReadError,
   HistoryLostError,
   type LogPosition,
@@ -62,6 +67,8 @@ interface Round {
   readonly held: Read[];
   /** The partitions that could not be read. */
   readonly failed: Set<number>;
+  /** The partitions that have been read up to a split. They wait for the check too. */
+  readonly atSplit: Set<number>;
   hasAnswer: boolean;
 }
 
@@ -90,6 +97,8 @@ export class LogFollower {
   #changedUntil = 0;
   /** True if a reply since the last `take` has come from a version that neither corrects nor reports clocks. */
   #hasOldServer = false;
+  /** The number of children that have begun since the last `take`. */
+  #children = 0;
 
   /**
    * `start` describes the logs at `positions`, as a segment that ends there would. With `archiveTarget`, the nodes keep their
@@ -164,6 +173,11 @@ export class LogFollower {
     return offsets.length > 0 ? performance.now() + Math.max(...offsets) : null;
   }
 
+  /** The partitions that are being followed. The cluster may have more by now. */
+  get #map(): PartitionMap {
+    return { ...this.#reader.map, partitions: this.#progress.length };
+  }
+
   get #intervalMs(): number {
     return Math.max(POLL_INTERVAL_MS, POLL_MS_PER_PARTITION * this.#progress.length);
   }
@@ -175,9 +189,10 @@ export class LogFollower {
 
   /** Returns whether every partition has been read up to its index in `indexes`, and after `since` by `performance.now()`. */
   hasReached(indexes: readonly number[], since: number): boolean {
-    return this.#progress.every(
-      ({ position, readAt }, partition) => position.index >= indexes[partition]! && readAt >= since,
-    );
+    return indexes.every((index, partition) => {
+      const progress = this.#progress[partition];
+      return progress !== undefined && progress.position.index >= index && progress.readAt >= since;
+    });
   }
 
   /**
@@ -191,9 +206,9 @@ export class LogFollower {
     this.#polledAt = performance.now();
     let nextAt = this.#polledAt;
     // Under heavy writes some partition is always behind. The others must still be read again.
-    this.#waiting = [...new Set([...this.#waiting, ...this.#reader.partitions])];
+    this.#waiting = [...new Set([...this.#waiting, ...this.#progress.keys()])];
     this.problem = null;
-    const round: Round = { held: [], failed: new Set(), hasAnswer: false };
+    const round: Round = { held: [], failed: new Set(), atSplit: new Set(), hasAnswer: false };
     const work = async (): Promise<void> => {
       while (this.#waiting.length > 0 && !this.isFull && !signal.aborted) {
         const partition = this.#waiting.shift()!;
@@ -208,15 +223,37 @@ export class LogFollower {
     for (const { page } of round.held) this.#bytes -= page.entries.length;
     checkSignal(signal);
     for (const result of results) if (result.status === 'rejected') throw result.reason;
-    if (round.held.length > 0) await this.#checkForRollback(round, signal);
+    await this.#checkLastSplit(round, signal);
+    if (round.held.length > 0 || round.atSplit.size > 0) await this.#checkForRollback(round, signal);
     checkSignal(signal);
     const isPartlyDown = round.hasAnswer && round.failed.size > 0;
     this.#partlyDownSince = isPartlyDown ? (this.#partlyDownSince ?? performance.now()) : null;
-    if (!this.isInDoubt) for (const read of round.held) this.#collect(read);
+    if (this.isInDoubt) return;
+    for (const read of round.held) this.#collect(read);
+    this.#followSplits(round);
+  }
+
+  /** Begins to follow the next children, as far as their parents have been read up to the split. */
+  #followSplits({ atSplit, failed }: Round): void {
+    for (;;) {
+      const { basePartitions, partitions: child } = this.#map;
+      const parent = parentOf(child, basePartitions);
+      if (!atSplit.delete(parent) || failed.has(parent)) return;
+      const progress = this.#progress[parent]!;
+      this.#progress.push({ ...progress, after: progress.position.index, entries: [], leadership: null });
+      this.#children++;
+      this.#waiting.push(parent, child);
+      this.#isBehind = true;
+    }
   }
 
   #noteFailure(partition: number, round: Round, error: unknown): void {
     if (!(error instanceof RingkeepError) || error instanceof HistoryLostError) throw error;
+    if (isSplitError(error)) {
+      round.atSplit.add(partition);
+      round.hasAnswer = true;
+      return;
+    }
     round.failed.add(partition);
     this.problem = error;
   }
@@ -228,7 +265,7 @@ export class LogFollower {
     const requestedAt = performance.now();
     const page = await this.#reader.log(
       {
-        partition,
+        ...sliceOf(partition, this.#map),
         after: position.index,
         bytesMax,
         archiveTarget: this.#archiveTarget,
@@ -247,13 +284,22 @@ export class LogFollower {
     this.#bytes += page.entries.length;
   }
 
+  /** If the newest partition cannot be read, finds out whether a rollback has removed it. */
+  async #checkLastSplit(round: Round, signal: AbortSignal): Promise<void> {
+    const newest = this.#progress.length - 1;
+    if (!round.failed.has(newest)) return;
+    await checkSplits(this.#reader, this.#map, { signal, timeoutMs: READ_TIMEOUT_MS }).catch((error) =>
+      this.#noteFailure(newest, round, error),
+    );
+  }
+
   async #checkForRollback(round: Round, signal: AbortSignal): Promise<void> {
     const options = { signal, timeoutMs: READ_TIMEOUT_MS };
     await mapBounded(
-      this.#reader.partitions.filter((partition) => !round.failed.has(partition)),
-      (partition) =>
-        checkPosition(this.#reader, partition, this.#progress[partition]!.position, options).catch((error) =>
-          this.#noteFailure(partition, round, error),
+      slicesOf(this.#map).filter(({ partition }) => !round.failed.has(partition)),
+      (slice) =>
+        checkPosition(this.#reader, slice, this.#progress[slice.partition]!.position, options).catch(
+          (error) => this.#noteFailure(slice.partition, round, error),
         ),
       LOG_REQUESTS_AT_A_TIME,
     );
@@ -305,7 +351,9 @@ export class LogFollower {
     this.#hasOldServer = false;
     const entryTimes = this.#progress.map(({ position }) => position.entryTime);
     const stamps = entryTimes.some((time) => time > 0) ? { entryTimes } : {};
-    return { previous: null, until: this.#takenUntil, parts, ...leads, ...stamps };
+    const splits = { ...splitMarkOf(this.#map), ...(this.#children > 0 && { children: this.#children }) };
+    this.#children = 0;
+    return { previous: null, until: this.#takenUntil, parts, ...leads, ...stamps, ...splits };
   }
 }
 

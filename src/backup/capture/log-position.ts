@@ -3,13 +3,23 @@
  * its logs reach the same indexes and epochs again with other entries, but those have later timestamps.
  * INVARIANT: an entry that the leader has discarded is no evidence of a rollback.
  */
+
 import { mapBounded } from '../../client/features/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { BACKUP_FILE_BYTES, LOG_AHEAD_MS_MIN, SCAN_BYTES_MAX } from '../../common/limits.ts';
+import { type PartitionMap, type Slice, slicesOf } from '../../common/partition-map.ts';
 import { type BackupEntry, unpackBackupEntries } from '../../wire/protocol/index.ts';
-import { DamagedFileError, decodeSegment, orDamage, type Repository, type Segment } from '../files/index.ts';
+import {
+  DamagedFileError,
+  decodeSegment,
+  mapOfList,
+  orDamage,
+  type Repository,
+  type Segment,
+} from '../files/index.ts';
 import {
   type ClusterReader,
+  isSplitError,
   LOG_REQUESTS_AT_A_TIME,
   type LogPage,
   type RequestOptions,
@@ -114,7 +124,7 @@ function fits(page: LogPage, after: number, { index, entryTime, lastChange, time
  */
 export async function checkPosition(
   reader: ClusterReader,
-  partition: number,
+  { partition, modulus }: Slice,
   position: LogPosition,
   options: RequestOptions,
 ): Promise<void> {
@@ -125,13 +135,38 @@ export async function checkPosition(
   for (const after of new Set([first - 1, index - 1, index].map((each) => Math.max(each, 0)))) {
     let page: LogPage;
     try {
-      page = await reader.log({ partition, after, oneEntry, bytesMax: SCAN_BYTES_MAX }, options);
+      page = await reader.log({ partition, modulus, after, oneEntry, bytesMax: SCAN_BYTES_MAX }, options);
     } catch (error) {
       if (after < index && error instanceof RingkeepError && error.code === 'TOO_OLD') continue;
-      throw explainReadError(partition, error);
+      if (!isSplitError(error)) throw explainReadError(partition, error);
+      if (after === index) return;
+      throw new HistoryLostError(partition, `it was split at or before entry ${index}`, true);
     }
     if (fits(page, after, position)) return;
     throw new HistoryLostError(partition, `its log differs at or before entry ${index}`, true);
+  }
+}
+
+/**
+ * Checks that the cluster still has the latest split of `map`, and so all others. Requests for a partition that a
+ * rollback has removed only time out, but an ancestor that answers under its former modulus has not been split.
+ * @throws HistoryLostError, or the errors of `ClusterReader.log`
+ */
+export async function checkSplits(
+  reader: ClusterReader,
+  { basePartitions, partitions }: PartitionMap,
+  options: RequestOptions,
+): Promise<void> {
+  const child = partitions - 1;
+  for (let modulus = basePartitions; modulus <= child; modulus *= 2) {
+    try {
+      await reader.log({ partition: child % modulus, modulus, now: true }, options);
+    } catch (error) {
+      if (isSplitError(error)) continue;
+      throw error;
+    }
+    const advice = reader.map.partitions > child ? '; restart this program and all other clients' : '';
+    throw new HistoryLostError(child, `the split that created it was undone${advice}`, true);
   }
 }
 
@@ -145,10 +180,14 @@ export async function isRolledBackSince(
   const segment = await orDamage(repository.read(name, decodeSegment));
   if (segment instanceof DamagedFileError) return false;
   const positions = await positionsAfter(repository, segment);
-  const isRolledBack = (partition: number): Promise<boolean> =>
-    checkPosition(reader, partition, positions[partition]!, options).then(
+  const map = mapOfList(segment, positions);
+  const showsRollback = (check: Promise<void>): Promise<boolean> =>
+    check.then(
       () => false,
       (error: unknown) => (error instanceof HistoryLostError ? error.isRolledBack : Promise.reject(error)),
     );
-  return (await mapBounded(reader.partitions, isRolledBack, LOG_REQUESTS_AT_A_TIME)).includes(true);
+  if (await showsRollback(checkSplits(reader, map, options))) return true;
+  const isRolledBack = (slice: Slice): Promise<boolean> =>
+    showsRollback(checkPosition(reader, slice, positions[slice.partition]!, options));
+  return (await mapBounded(slicesOf(map), isRolledBack, LOG_REQUESTS_AT_A_TIME)).includes(true);
 }

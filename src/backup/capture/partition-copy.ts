@@ -4,15 +4,15 @@
  * INVARIANT: `image` is valid at any time, even in the middle of the copy: any image can be the base of a backup,
  * because that backup corrects it. This is how an interrupted backup is resumed.
  */
+
 import { NO_BYTES } from '../../common/bytes.ts';
-import { BACKUP_FILE_BYTES, SCAN_BYTES_MAX } from '../../common/limits.ts';
+import { BACKUP_FILE_BYTES } from '../../common/limits.ts';
+import type { Slice } from '../../common/partition-map.ts';
 import { type BackupRow, backupRowBytes, omitValue, packBackupRows } from '../../wire/protocol/index.ts';
 import { type Chunk, type Image, mergeRows, type Repository, readLayer } from '../files/index.ts';
 import type { Throttle } from '../pacing/index.ts';
 import type { ClusterReader, RequestOptions } from './cluster-reader.ts';
-
-/** A throttled copy reads at least this many pages a second, so that it causes no bursts. */
-const PAGES_PER_SECOND_MIN = 16;
+import { SlicePages } from './slice-pages.ts';
 
 /** What the copies of all partitions share. */
 export interface CopyContext {
@@ -56,10 +56,10 @@ class OldRows {
   }
 }
 
-/** One copy of one partition. */
+/** One copy of the keys that a partition had at some time, wherever splits have moved them since. */
 export class PartitionCopy {
   readonly #context: CopyContext;
-  readonly #partition: number;
+  readonly #slice: Slice;
   readonly #base: Image;
   readonly #startIndex: number;
   readonly #chunks: Chunk[] = [];
@@ -69,9 +69,9 @@ export class PartitionCopy {
   keys = 0;
   isDone = false;
 
-  constructor(context: CopyContext, partition: number, base: Image, startIndex: number) {
+  constructor(context: CopyContext, slice: Slice, base: Image, startIndex: number) {
     this.#context = context;
-    this.#partition = partition;
+    this.#slice = slice;
     this.#base = base;
     this.#startIndex = startIndex;
   }
@@ -89,15 +89,11 @@ export class PartitionCopy {
   async run(options: RequestOptions): Promise<void> {
     const { reader, repository, throttle } = this.#context;
     const old = new OldRows(repository, this.#base);
-    const bytesMax = Math.ceil(Math.min(SCAN_BYTES_MAX, throttle.bytesPerSecond / PAGES_PER_SECOND_MIN));
+    const pages = new SlicePages(reader, throttle, this.#slice);
     let needsOldValues = false;
-    for (let from: string | null = ''; from !== null; ) {
-      const valuesAfter = needsOldValues ? 0 : this.#base.startIndex;
-      const { rows, next } = await reader.page(
-        { partition: this.#partition, from, valuesAfter, bytesMax },
-        options,
-      );
-      from = next;
+    while (!pages.isDone) {
+      const rows = await pages.read(needsOldValues ? 0 : this.#base.startIndex, options);
+      if (rows.length === 0) continue;
       needsOldValues = false;
       for (const row of rows) {
         if (old.needsLoad || (old.current !== undefined && old.current.name < row.name))
@@ -107,7 +103,7 @@ export class PartitionCopy {
           // The base lacks an old value where an interrupted copy ended. Ask for all values while that goes on.
           needsOldValues ||= row.version <= this.#base.startIndex;
           if (row.kind === 'omitted') {
-            from = row.name;
+            pages.rewind(row.name);
             break;
           }
           // The few changed values of an incremental copy must not keep their whole pages in memory.
@@ -117,11 +113,6 @@ export class PartitionCopy {
         if (before !== undefined) old.skip();
         this.keys++;
       }
-      // The node has read the omitted values too.
-      await throttle.spend(
-        next === null ? rows.reduce((sum, row) => sum + backupRowBytes(row), 0) : bytesMax,
-        options.signal,
-      );
     }
     await this.#deleteBefore(old, null);
     await this.#flush();

@@ -6,7 +6,13 @@
  */
 import { CLOCK_DIFFERENCE_ERROR_MS } from '../../common/limits.ts';
 import type { BackupEntry, BackupRow } from '../../wire/protocol/index.ts';
-import { DamagedFileError, type Period, parseSegmentName, type StoredSegment } from '../files/index.ts';
+import {
+  continuedParts,
+  DamagedFileError,
+  type Period,
+  parseSegmentName,
+  type StoredSegment,
+} from '../files/index.ts';
 import type { Inspection, ReadSegment } from '../restorable/index.ts';
 import { SeenEntries } from './seen-entries.ts';
 
@@ -84,11 +90,12 @@ export class ArchiveReader {
         listed.delete(name);
         continue;
       }
-      const { previous, parts } = segment;
+      const { previous } = segment;
       const isContinued =
         previous === null
           ? chainEnds.get(last?.chain ?? '')! > name
-          : listed.has(previous) || parts.every((part, at) => this.#seen[at]?.isContinuedBy(chain, part));
+          : listed.has(previous) ||
+            continuedParts(segment).every((part, at) => this.#seen[at]?.isContinuedBy(chain, part));
       if (last !== undefined && !isContinued)
         this.gaps.push({
           from: last.until,

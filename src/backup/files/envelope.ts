@@ -1,7 +1,7 @@
 /**
  * Wraps the content of every backup file: compresses it, encrypts it if there is a key, and adds a checksum.
  *
- *   "RKBK" | u8 format (1) | u8 encrypted | if encrypted: key salt (16), file salt (16)
+ *   "RKBK" | u8 format (1 or 2) | u8 encrypted | if encrypted: key salt (16), file salt (16)
  *   | content, compressed with Brotli | if encrypted: GCM tag (16) | u32 LE CRC-32C
  *
  * scrypt derives a master key from the operator's key and the key salt. HKDF-SHA256 derives the file's AES-256-GCM
@@ -15,8 +15,12 @@ import { brotliCompress, brotliDecompress, constants } from 'node:zlib';
 import { crc32c } from '../../common/crc32c.ts';
 import { RingkeepError } from '../../common/errors.ts';
 
+/** The format of all files that do not describe split partitions. */
+export const FIRST_FORMAT = 1;
+/** The format of those that do (./splits.ts). */
+export const SPLIT_FORMAT = 2;
+
 const MAGIC = Buffer.from('RKBK');
-const FORMAT = 1;
 const PLAIN_HEADER_BYTES = 6;
 const SALT_BYTES = 16;
 const TAG_BYTES = 16;
@@ -84,11 +88,11 @@ export class Envelope {
   }
 
   /** Returns the bytes of the file `name` with this content. */
-  async wrap(name: string, content: Uint8Array): Promise<Buffer> {
+  async wrap(name: string, content: Uint8Array, format = FIRST_FORMAT): Promise<Buffer> {
     const params = { [constants.BROTLI_PARAM_QUALITY]: 1, [constants.BROTLI_PARAM_LGWIN]: 18 };
     const compressed = await compress(content, { params, chunkSize: OUTPUT_PIECE_BYTES });
     const salts = this.isEncrypted ? [this.#keySalt ?? randomBytes(SALT_BYTES), randomBytes(SALT_BYTES)] : [];
-    const header = Buffer.concat([MAGIC, Buffer.of(FORMAT, Number(this.isEncrypted)), ...salts]);
+    const header = Buffer.concat([MAGIC, Buffer.of(format, Number(this.isEncrypted)), ...salts]);
     let parts: Buffer[] = [header, compressed];
     if (this.isEncrypted) {
       const cipher = createCipheriv(CIPHER, ...(await this.#cipherKeys(header)));
@@ -110,8 +114,8 @@ export class Envelope {
     const checked = file.subarray(0, -CRC_BYTES);
     if (checksumOf(name, [checked]) !== file.readUInt32LE(checked.length))
       throw new DamagedFileError(name, 'fails its checksum');
-    if (file[4] !== FORMAT) {
-      const text = `the backup file ${name} has format ${file[4]}, and this version reads format ${FORMAT}; upgrade Ringkeep`;
+    if (file[4] !== FIRST_FORMAT && file[4] !== SPLIT_FORMAT) {
+      const text = `the backup file ${name} has format ${file[4]}, and this version reads formats up to ${SPLIT_FORMAT}; upgrade Ringkeep`;
       throw new RingkeepError('FORMAT_TOO_NEW', text);
     }
     if ((file[5] === 1) !== this.isEncrypted)

@@ -8,4 +8,5 @@ export * from './read-ahead.ts';
 export * from './repository.ts';
 export * from './rows.ts';
 export * from './segment.ts';
+export * from './splits.ts';
 export * from './unreadable.ts';

@@ -5,6 +5,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import type { FileRef } from './repository.ts';
+import type { SplitMark } from './splits.ts';
 
 /** Consecutive rows of a layer. */
 export interface Chunk {
@@ -24,19 +25,19 @@ export interface Image {
    * differ from the layers before it.
    */
   readonly layers: readonly (readonly Chunk[])[];
-  /** The log index at which the copying of the newest layer began. */
+  /** The log index at which the copying of the newest layer began. If the partition was split, the lowest of its parts. */
   readonly startIndex: number;
 }
 
 /** What complete and unfinished backups have in common. */
-export interface Copy {
+export interface Copy extends SplitMark {
   readonly id: string;
   readonly clusterId: string;
   /** When the last full copy began, in Unix ms. */
   readonly fullAt: number;
   /** True if no complete backup has contributed layers. */
   readonly isFull: boolean;
-  /** By partition. */
+  /** By the partitions at the start of the last full copy. An image also has the keys of their later children. */
   readonly images: readonly Image[];
 }
 

@@ -36,16 +36,16 @@ export class Repository {
     return this.#envelope.isEncrypted;
   }
 
-  /** Stores a file durably. */
-  async write(name: string, content: Uint8Array): Promise<FileRef> {
-    const file = await this.#envelope.wrap(name, content);
+  /** Stores a file durably, by default in the first format. */
+  async write(name: string, content: Uint8Array, format?: number): Promise<FileRef> {
+    const file = await this.#envelope.wrap(name, content, format);
     await this.target.put(name, file);
     return { name, bytes: file.length };
   }
 
   /** Stores a value as JSON. */
-  writeJson(name: string, value: object): Promise<FileRef> {
-    return this.write(name, Buffer.from(JSON.stringify(value)));
+  writeJson(name: string, value: object, format?: number): Promise<FileRef> {
+    return this.write(name, Buffer.from(JSON.stringify(value)), format);
   }
 
   /** Reads a file, and returns what `decode` makes of its content. Throws `DamagedFileError`. */

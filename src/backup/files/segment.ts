@@ -7,6 +7,7 @@
  *
  * INVARIANT: a segment's name sorts after that of its predecessor.
  */
+import type { SplitMark } from './splits.ts';
 
 /** The moments from `from` to `until`, in Unix ms. */
 export interface Period {
@@ -22,13 +23,15 @@ export interface SegmentPart {
 }
 
 /** The content of a segment. */
-export interface Segment {
+export interface Segment extends SplitMark {
   /** The name of the predecessor. Null in the first segment of a chain, and in the log of a backup. */
   readonly previous: string | null;
   /** Together with its predecessors, the segment has every write that was acknowledged before this time. */
   readonly until: number;
   /** By partition. */
   readonly parts: readonly SegmentPart[];
+  /** How many of the last parts belong to children that begin here. Their `after` is the parent's last entry before its split. */
+  readonly children?: number;
   /** How far the logs were ahead of the cluster's time, by partition, where they were. Absent if the service or a server was older than 0.3.0. */
   readonly logAheadMs?: Readonly<Record<number, number>>;
   /** By partition, the stored timestamp of the entry at `through`, which reveals a rollback. 0 or absent like `logAheadMs`. */
@@ -38,6 +41,16 @@ export interface Segment {
 }
 
 type Header = Omit<Segment, 'parts'> & { readonly parts: [after: number, through: number, bytes: number][] };
+
+/** Returns the parts of a segment that continue those of its predecessor, by partition. */
+export function continuedParts({ parts, children = 0 }: Segment): readonly SegmentPart[] {
+  return parts.slice(0, parts.length - children);
+}
+
+/** Returns whether entries or splits lie between `indexes`, which are by partition, and the start of a segment. */
+export function beginsAfter(segment: Segment, indexes: readonly number[]): boolean {
+  return continuedParts(segment).some(({ after }, partition) => after > (indexes[partition] ?? -1));
+}
 
 /** Encodes a segment. */
 export function encodeSegment(segment: Segment): Buffer {

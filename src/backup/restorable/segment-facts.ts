@@ -1,7 +1,7 @@
 /** Condenses a segment to the few facts that decide which moments it can restore, so that a whole archive fits into memory. */
 import { BACKUP_FILE_BYTES } from '../../common/limits.ts';
 import { type BackupEntry, type EntryLink, unpackBackupEntries } from '../../wire/protocol/index.ts';
-import { decodeSegment, type Manifest, type Segment } from '../files/index.ts';
+import { beginsAfter, decodeSegment, type Manifest, type Segment } from '../files/index.ts';
 
 /** A segment with its decoded entries, by partition. */
 export interface ReadSegment extends Segment {
@@ -63,14 +63,19 @@ export function factsOf(segment: ReadSegment, backups: readonly Manifest[]): Seg
   const openCommits = commits
     .map((commit) => ({ ...commit, votes: commit.votes.filter((vote) => !finished.delete(vote)) }))
     .filter(({ votes }) => votes.length > 0);
-  const beginsAfter = backups
+  const needingPrevious = backups
     .filter(({ anchor }) => (previous ?? '') <= anchor!)
-    .filter(({ cut }) => parts.some(({ after }, partition) => after > cut[partition]!.index))
+    .filter(({ cut }) =>
+      beginsAfter(
+        segment,
+        cut.map(({ index }) => index),
+      ),
+    )
     .map(({ id }) => id);
   return {
     previous,
     until,
-    beginsAfter,
+    beginsAfter: needingPrevious,
     latestTimestamp,
     isFull: parts.reduce((sum, part) => sum + part.entries.length, 0) >= BACKUP_FILE_BYTES,
     hasClocks: logAheadMs !== undefined,

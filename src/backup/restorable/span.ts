@@ -124,7 +124,7 @@ function firstIncomplete(backup: Manifest, last: string, { facts }: ArchiveKnowl
   const finished = new Set(lineage.flatMap(({ finishedVotes }) => finishedVotes));
   return lineage
     .flatMap(({ openCommits }) => openCommits)
-    .filter(({ partition, index }) => index > backup.cut[partition]!.index)
+    .filter(({ partition, index }) => index > (backup.cut[partition]?.index ?? 0))
     .filter(({ votes }) => votes.some((vote) => !finished.has(vote)))
     .reduce((first, { timestamp }) => Math.min(first, timestamp), Number.POSITIVE_INFINITY);
 }

@@ -1,7 +1,7 @@
 /**
  * Decides which archived entries belong to a restore at a given time. It computes the order of a hybrid logical clock
  * without the clock's values: an entry is included if its timestamp is not after that time, and if these are included:
- * - the entry before it in its partition;
+ * - the entry before it in its partition, which for a child's first entry is the parent's last one before the split;
  * - for a `commit`, the votes. The archive must also have the `finish` of every participant that writes;
  * - for a `finish`, the `commit`.
  * The `finish` of an included `commit` is included in any case. Its keys were locked since the vote, so no excluded
@@ -20,7 +20,7 @@ interface PartitionFrontier {
   end: number;
   /** True once `end` is final. */
   isClosed: boolean;
-  /** The `commit` and `finish` entries after `included`, up to `end`. */
+  /** The `commit` and `finish` entries after `included`, up to `end`, and before them a child's `split`. */
   waiting: Step[];
   /** The `commit` of each `finish` entry after `included`, by the index of the `finish`. */
   readonly commits: Map<number, EntryLink>;
@@ -43,6 +43,18 @@ export class Frontier {
       waiting: [],
       commits: new Map(),
     }));
+  }
+
+  /** Adds the next partition, which was split off `parent` after its entry `index`. No later entry of the parent may have been added. */
+  addChild(parent: number, index: number): void {
+    const links = [{ partition: parent, index, writes: false }];
+    this.#partitions.push({
+      included: index,
+      end: index,
+      isClosed: this.#partitions[parent]!.isClosed,
+      waiting: [{ kind: 'write', index: index + 1, timestamp: 0, links }],
+      commits: new Map(),
+    });
   }
 
   /** Adds a partition's next entry. Returns false if it is certain not to be included. */
@@ -72,7 +84,8 @@ export class Frontier {
   }
 
   #isIncluded({ partition, index }: EntryLink): boolean {
-    return this.#partitions[partition]!.included >= index;
+    // A link may lead to a child that only a later segment has.
+    return (this.#partitions[partition]?.included ?? 0) >= index;
   }
 
   #lacksFinish({ kind, links }: Step): boolean {

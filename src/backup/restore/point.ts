@@ -2,14 +2,17 @@
  * Chooses the backup and the segments from which a requested moment is restored, or says why there are none.
  * INVARIANT: if the inspection knows an intact way to the moment, the point is such a way.
  */
+
 import { RingkeepError } from '../../common/errors.ts';
 import { BACKUP_ARCHIVE_INTERVAL_MS, BACKUP_IDLE_INTERVAL_MS } from '../../common/limits.ts';
+import type { PartitionMap } from '../../common/partition-map.ts';
 import { escapeText } from '../../common/text.ts';
 import {
   backupIdOf,
   chainOf,
-  type DamagedFileError,
+  DamagedFileError,
   type Manifest,
+  mapOfList,
   rightlyDated,
   type StoredSegment,
   startOfBackup,
@@ -155,4 +158,18 @@ export function choosePoint(inspection: Inspection, { backup, until }: Moment): 
       damagedManifests[0] ?? new RingkeepError('INVALID_ARGUMENT', 'the location has no complete backup yet')
     );
   return until === undefined ? chooseLatest(inspection) : chooseUntil(inspection, until);
+}
+
+/** Resolves with the partitions that the cluster had at a point, as the last intact segment up to its time shows them. */
+export async function mapAt(
+  inspection: Inspection,
+  { backup, segments, time }: RestorePoint,
+): Promise<PartitionMap> {
+  for (const { name } of segments.filter(({ until }) => until <= time).reverse()) {
+    const segment = await inspection.readSegment(name);
+    if (segment instanceof DamagedFileError) continue;
+    if (segment.parts.length > backup.cut.length) return mapOfList(segment, segment.parts);
+    break;
+  }
+  return mapOfList(backup, backup.cut);
 }

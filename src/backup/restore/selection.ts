@@ -1,5 +1,8 @@
 /** Selects the keys that a restore takes from a backup, and gives them their names in the cluster. */
+
 import { fromLatin1, toLatin1 } from '../../common/bytes.ts';
+import { ownerOf, type PartitionMap } from '../../common/partition-map.ts';
+import { ancestorIn } from '../files/index.ts';
 
 /** The part of a backup to restore. Without any field, it is everything. */
 export interface SelectionOptions {
@@ -13,6 +16,8 @@ export interface SelectionOptions {
   readonly asPrefix?: string | undefined;
   /** The partitions of the backup. */
   readonly partitions?: readonly number[] | undefined;
+  /** The map that `partitions` refer to. By default, it is that of the backup's images. */
+  readonly map?: PartitionMap | undefined;
 }
 
 /** The keys that begin with a prefix, in one keyspace. */
@@ -59,17 +64,24 @@ export class Selection {
     return this.destination === null && this.options.partitions === undefined;
   }
 
-  hasPartition(partition: number): boolean {
-    return this.options.partitions?.includes(partition) ?? true;
+  /** Returns whether a partition of `images` can have selected keys. */
+  hasImage(image: number, images: PartitionMap): boolean {
+    const { partitions, map = images } = this.options;
+    return partitions?.some((partition) => ancestorIn(images, partition) === ancestorIn(map, image)) ?? true;
   }
 
+  /** Returns whether a row of such an image is selected. */
   has(name: string): boolean {
-    return name.startsWith(this.#namePrefix);
+    if (!name.startsWith(this.#namePrefix)) return false;
+    const { partitions, map } = this.options;
+    return (
+      partitions === undefined || map === undefined || partitions.includes(ownerOf(splitName(name).key, map))
+    );
   }
 
   /** Returns whether a name from `first` to `last` can be selected. */
   overlaps(first: string, last: string): boolean {
-    return last >= this.#namePrefix && (first < this.#namePrefix || this.has(first));
+    return last >= this.#namePrefix && (first < this.#namePrefix || first.startsWith(this.#namePrefix));
   }
 
   /** Returns the keyspace into which a selected row is restored. */

@@ -2,14 +2,18 @@
  * Computes the keys of a cluster at a restore point, without a cluster. The layers of an image come first, then the
  * backup's log up to the cut, the cut's patches, the included entries of the archive, and last the sub-counters.
  * Each key of an image has a value that it had between the start of the log and the cut, so replaying the whole log
- * over the image gives the state at the cut.
+ * over the image gives the state at the cut. The changes of a child go to the image of its ancestor, after those of its parent.
  * INVARIANT: a damaged or missing file is either thrown or listed in `losses`. It is never skipped silently.
  */
+import { type PartitionMap, parentOf } from '../../common/partition-map.ts';
 import { type BackupEntry, type BackupRow, unpackBackupRows } from '../../wire/protocol/index.ts';
 import {
+  ancestorIn,
+  beginsAfter,
   byName,
   type Chunk,
   DamagedFileError,
+  mapOfList,
   mergeRows,
   type PartitionCut,
   type Period,
@@ -43,6 +47,12 @@ export interface StateOptions {
   readonly sortBytes?: number;
 }
 
+/** The total of a counter's sub-counters at the cut, with the first entry that has folded them since. */
+interface SubCounters {
+  readonly row: BackupRow;
+  fold: { readonly partition: number; readonly index: number } | null;
+}
+
 function patchesOf({ patches }: PartitionCut): BackupRow[] {
   return unpackBackupRows(Buffer.from(patches, 'base64'));
 }
@@ -55,8 +65,10 @@ export class RestoredState {
   readonly #frontier: Frontier;
   /** The index up to which each partition's archived entries have been read. */
   readonly #positions: number[];
-  /** The totals of each partition's sub-counters at the cut, with the first entry that has folded them since. */
-  readonly #subCounters: Map<string, { readonly row: BackupRow; foldIndex: number | null }>[];
+  /** The partitions that have images. */
+  readonly #imageMap: PartitionMap;
+  /** By image and name. */
+  readonly #subCounters: Map<string, SubCounters>[];
   readonly #visited = new Set<string>();
   readonly #losses = new Map<string, Loss>();
   /** The time up to which the archive has been read. */
@@ -74,7 +86,8 @@ export class RestoredState {
     this.#sorter = new ChangeSorter(options.sortBytes ?? BACKUP_SORT_BYTES);
     this.#positions = point.backup.cut.map(({ index }) => index);
     this.#frontier = new Frontier(this.#positions, point.until);
-    this.#subCounters = this.#positions.map(() => new Map());
+    this.#imageMap = mapOfList(point.backup, point.backup.images);
+    this.#subCounters = point.backup.images.map(() => new Map());
     this.#readUntil = point.backup.time;
     this.settings = point.backup.settings;
   }
@@ -100,9 +113,11 @@ export class RestoredState {
     }
   }
 
-  /** The partitions of the backup that the selection covers. */
+  /** The partitions of the backup's images that the selection covers. */
   get partitions(): number[] {
-    return [...this.#positions.keys()].filter((partition) => this.#options.selection.hasPartition(partition));
+    return [...this.point.backup.images.keys()].filter((image) =>
+      this.#options.selection.hasImage(image, this.#imageMap),
+    );
   }
 
   /** The highest log index, and so the highest version, that the backup or the archive has seen. */
@@ -138,8 +153,15 @@ export class RestoredState {
 
   #addRows(partition: number, rows: readonly BackupRow[]): void {
     const { selection } = this.#options;
-    if (!selection.hasPartition(partition)) return;
-    for (const row of rows) if (selection.has(row.name)) this.#sorter.add(partition, row);
+    const image = ancestorIn(this.#imageMap, partition);
+    if (!selection.hasImage(image, this.#imageMap)) return;
+    // A version identifies an entry only together with its partition. Changes have no fingerprint, so that field carries it.
+    for (const row of rows)
+      if (selection.has(row.name)) this.#sorter.add(image, { ...row, fingerprint: partition });
+  }
+
+  #subCountersOf(partition: number): Map<string, SubCounters> {
+    return this.#subCounters[ancestorIn(this.#imageMap, partition)]!;
   }
 
   async #readBackupLog(): Promise<void> {
@@ -150,11 +172,11 @@ export class RestoredState {
       else
         for (const [partition, entries] of segment.entries.entries())
           for (const { index, rows } of entries)
-            if (index <= cut[partition]!.index) this.#addRows(partition, rows);
+            if (index <= (cut[partition]?.index ?? 0)) this.#addRows(partition, rows);
     }
     for (const [partition, position] of cut.entries())
       for (const row of patchesOf(position)) {
-        if (row.kind === 'add') this.#subCounters[partition]!.set(row.name, { row, foldIndex: null });
+        if (row.kind === 'add') this.#subCountersOf(partition).set(row.name, { row, fold: null });
         else this.#addRows(partition, [row]);
       }
   }
@@ -191,7 +213,7 @@ export class RestoredState {
     const segment = fetched ?? (await this.#inspection.readSegment(name));
     if (segment instanceof DamagedFileError) return this.#loseSegment(segment);
     const { previous, parts, entries, until, settings } = segment;
-    const hasGap = (): boolean => parts.some(({ after }, partition) => after > this.#positions[partition]!);
+    const hasGap = (): boolean => beginsAfter(segment, this.#positions);
     if (previous !== null && (hasGap() || previous > this.point.backup.anchor!)) await this.#visit(previous);
     if (hasGap()) {
       const loss = this.#losses.get(previous ?? '') ?? {
@@ -202,6 +224,7 @@ export class RestoredState {
         period: { from: Math.min(this.#readUntil, until), until: parseSegmentName(previous ?? name)!.until },
       });
     }
+    this.#addChildren(segment);
     for (const [partition, { through }] of parts.entries())
       this.#addPart(partition, entries[partition]!, through);
     // After a loss, a transaction may wait for an entry that will never come.
@@ -214,6 +237,13 @@ export class RestoredState {
   #loseSegment(error: DamagedFileError): void {
     const until = parseSegmentName(error.file)?.until ?? this.#readUntil;
     this.#lose({ error, period: { from: Math.min(this.#readUntil, until), until } });
+  }
+
+  #addChildren({ parts }: ReadSegment): void {
+    for (const { after } of parts.slice(this.#positions.length)) {
+      this.#frontier.addChild(parentOf(this.#positions.length, this.#imageMap.basePartitions), after);
+      this.#positions.push(after);
+    }
   }
 
   #addPart(partition: number, entries: readonly BackupEntry[], through: number): void {
@@ -229,11 +259,11 @@ export class RestoredState {
     if (!this.#frontier.add(partition, entry)) return;
     this.#addRows(partition, entry.rows);
     const subCounters =
-      entry.kind === 'fold' ? this.#subCounters[partition]!.get(entry.rows[0]!.name) : undefined;
-    if (subCounters !== undefined) subCounters.foldIndex ??= entry.index;
+      entry.kind === 'fold' ? this.#subCountersOf(partition).get(entry.rows[0]!.name) : undefined;
+    if (subCounters !== undefined) subCounters.fold ??= { partition, index: entry.index };
   }
 
-  /** Yields the selected keys of a partition in batches, sorted by name. Throws like `load`. */
+  /** Yields the selected keys of one of `partitions` in batches, sorted by name. Throws like `load`. */
   async *rows(partition: number): AsyncGenerator<BackupRow[]> {
     const { selection } = this.#options;
     const layers = this.point.backup.images[partition]!.layers.map((layer, age) =>
@@ -247,11 +277,11 @@ export class RestoredState {
         },
       ),
     );
-    const changes = this.#sorter.sources(partition, ({ version }) =>
-      this.#frontier.includes(partition, version),
+    const changes = this.#sorter.sources(partition, ({ fingerprint: writer, version }) =>
+      this.#frontier.includes(writer, version),
     );
     const subCounters = [...this.#subCounters[partition]!.values()]
-      .filter(({ foldIndex }) => foldIndex === null || !this.#frontier.includes(partition, foldIndex))
+      .filter(({ fold }) => fold === null || !this.#frontier.includes(fold.partition, fold.index))
       .map(({ row }) => row);
     for await (const rows of mergeRows([...layers, ...changes, sourceOf(subCounters.sort(byName))])) {
       yield rows.filter(({ name }) => selection.has(name));

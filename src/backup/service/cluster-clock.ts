@@ -8,6 +8,7 @@ import { mapBounded } from '../../client/features/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CLOCK_DIFFERENCE_ERROR_MS } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
+import { type Slice, slicesOf } from '../../common/partition-map.ts';
 import { type ClusterReader, clusterTimeOf, LOG_REQUESTS_AT_A_TIME } from '../capture/index.ts';
 import { pause } from '../pacing/index.ts';
 
@@ -77,17 +78,17 @@ export class ClusterClock {
 
   async #ask(): Promise<number | null> {
     const options = { signal: this.#signal, timeoutMs: ASK_EVERY_MS };
-    const askLeader = async (partition: number): Promise<number[]> => {
+    const askLeader = async (slice: Slice): Promise<number[]> => {
       try {
         return [
-          clusterTimeOf([await this.#reader.log({ partition, now: true }, options)]) - performance.now(),
+          clusterTimeOf([await this.#reader.log({ ...slice, now: true }, options)]) - performance.now(),
         ];
       } catch (error) {
         if (error instanceof RingkeepError) return [];
         throw error;
       }
     };
-    const offsets = (await mapBounded(this.#reader.partitions, askLeader, LOG_REQUESTS_AT_A_TIME)).flat();
+    const offsets = (await mapBounded(slicesOf(this.#reader.map), askLeader, LOG_REQUESTS_AT_A_TIME)).flat();
     return offsets.length === 0 ? null : performance.now() + Math.max(...offsets);
   }
 

@@ -2,28 +2,40 @@
  * Finds the backups from before `ringkeep recover`. The service also backs up partitions that were started empty, so the
  * latest state lacks their keys. A recovery makes a partition's log index jump, which orders it and the backups without clocks.
  */
-import { type Catalog, chainOf } from '../../backup/index.ts';
+
+import { ancestorIn, type Catalog, chainOf, type Manifest, mapOfList } from '../../backup/index.ts';
+import { parentOf, partitionMapOf } from '../../common/partition-map.ts';
 import { recoveryEpochOf, type Topology } from '../../common/topology.ts';
 import { invalidArgument } from '../shared/index.ts';
+
+/** Returns the backups before the latest recovery of a partition's keys, which an ancestor may have had then. Null if there was none. */
+function backupsBefore(all: readonly Manifest[], topology: Topology, partition: number): Manifest[] | null {
+  const record = topology.records[partition];
+  if (recoveryEpochOf(record) > 0)
+    return all.filter(
+      (backup) =>
+        backup.cut[ancestorIn(mapOfList(backup, backup.cut), partition)]!.index < record!.jump!.floor,
+    );
+  const { basePartitions, partitions } = partitionMapOf(topology);
+  if (partition < basePartitions || partition >= partitions) return null;
+  const backups = backupsBefore(all, topology, parentOf(partition, basePartitions));
+  return backups?.some(({ cut }) => partition < cut.length) ? null : backups;
+}
 
 /**
  * Returns the catalog without the backups that followed the latest recovery of `partitions`, and without their archive.
  * @throws RingkeepError INVALID_ARGUMENT unless the partitions have the same backups before their recovery
  */
-export function beforeRecovery(
-  catalog: Catalog,
-  { clusterId, records }: Topology,
-  partitions: readonly number[],
-): Catalog {
-  if (catalog.backups.some((backup) => backup.clusterId !== clusterId))
+export function beforeRecovery(catalog: Catalog, topology: Topology, partitions: readonly number[]): Catalog {
+  if (catalog.backups.some((backup) => backup.clusterId !== topology.clusterId))
     throw invalidArgument(
       '--before-recovery needs the cluster that was backed up; choose a moment with --until',
     );
   const [backups = [], ...others] = partitions.map((partition) => {
-    const record = records[partition];
-    if (recoveryEpochOf(record) === 0)
+    const before = backupsBefore(catalog.backups, topology, partition);
+    if (before === null)
       throw invalidArgument(`partition ${partition} has not been recovered; run \`ringkeep recover\` first`);
-    return catalog.backups.filter(({ cut }) => cut[partition]!.index < record!.jump!.floor);
+    return before;
   });
   if (others.some(({ length }) => length !== backups.length))
     throw invalidArgument('the partitions were recovered at different times; restore them separately');

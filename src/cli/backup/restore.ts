@@ -1,4 +1,5 @@
 /** Implements `ringkeep backup restore`, which says what it will do, asks, and then restores. */
+
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import {
   choosePoint,
@@ -46,6 +47,7 @@ import { beforeRecovery } from './before-recovery.ts';
 import { formatKeys, formatMoment, summarizeDamage, withProgress } from './format.ts';
 import { describeOccupied, describePlan, describeSource, summarizeLoss } from './format-restore.ts';
 import { interruptibly, note, rateOption, readingBackups, type TargetFlags, withTarget } from './options.ts';
+import { resolvePartitions } from './restore-partitions.ts';
 import { damageRefusal, shortfallWarnings } from './restore-shortfall.ts';
 import { managedKeyspaceWarnings } from './restore-warnings.ts';
 
@@ -169,7 +171,12 @@ async function restoreState(
     restore,
     plan,
     inspection,
-  }: Planned & { readonly state: RestoredState; readonly inspection: Inspection },
+    splitWarnings,
+  }: Planned & {
+    readonly state: RestoredState;
+    readonly inspection: Inspection;
+    readonly splitWarnings: readonly string[];
+  },
   selection: Selection,
   flags: RestoreFlags,
 ): Promise<number> {
@@ -183,7 +190,7 @@ async function restoreState(
       : null;
   const cluster = `${maskUrl(resolveCluster(flags).url)} (cluster ${client.context.cluster.clusterId})`;
   const hasLosses = state.losses.length > 0;
-  const shortfall = await shortfallWarnings(client, inspection, state);
+  const shortfall = [...(await shortfallWarnings(client, inspection, state)), ...splitWarnings];
   const warnings = [
     ...shortfall,
     ...managedKeyspaceWarnings(plan, { selected: selection.options, existing, hasLosses }),
@@ -236,7 +243,6 @@ async function restoreState(
 async function restoreFrom(repository: Repository, flags: RestoreFlags): Promise<number> {
   const { keyspace, prefix, asKeyspace, asPrefix, partitions } = flags;
   for (const name of [keyspace, asKeyspace]) if (name) checkKeyspaceName(name);
-  const selection = new Selection({ keyspace, prefix, asKeyspace, asPrefix, partitions });
   let catalog = await readCatalog(repository);
   if (flags.beforeRecovery) {
     const { topology } = await clusterStatus(flags);
@@ -244,18 +250,27 @@ async function restoreFrom(repository: Repository, flags: RestoreFlags): Promise
     catalog = beforeRecovery(catalog, topology, partitions!);
   }
   const inspection = new Inspection(repository, catalog);
-  const count = choosePoint(inspection, flags).backup.cut.length;
-  if (partitions?.some((partition) => partition >= count))
-    throw invalidArgument(`the backup has the partitions 0 to ${count - 1}`);
+  const point = choosePoint(inspection, flags);
   return withClient(flags, async (client) => {
+    const resolved =
+      partitions && (await resolvePartitions(inspection, point, client.context.cluster, partitions));
+    const selection = new Selection({
+      keyspace,
+      prefix,
+      asKeyspace,
+      asPrefix,
+      partitions,
+      map: resolved?.map,
+    });
     const options = { selection, isSalvage: flags.salvage };
     const { state, result } = await findState(inspection, flags, options, (found) =>
       planRestore(client, found, selection, flags),
     ).catch((error: unknown) => {
       throw error instanceof DamagedFileError ? damageRefusal(inspection, flags, error) : error;
     });
-    return restoreState(client, { ...result, state, inspection }, selection, flags).finally(() =>
-      state.close(),
+    const splitWarnings = resolved?.warnings ?? [];
+    return restoreState(client, { ...result, state, inspection, splitWarnings }, selection, flags).finally(
+      () => state.close(),
     );
   });
 }
@@ -291,7 +306,7 @@ export function addRestoreCommand(backup: Command, setStatus: SetStatus): void {
   withFlagForEmpty(command, 'as-keyspace', '--as-default-keyspace', 'restore into the default keyspace');
   withFlagForEmpty(command, 'as-prefix', '--strip-prefix', 'remove --prefix from the restored keys')
     .addOption(
-      new Option('--partitions <list>', 'restore only these partitions of the backup, such as 3,5')
+      new Option('--partitions <list>', 'restore only the keys of these partitions, such as 3,5')
         .argParser(parsePartitions)
         .conflicts('clean'),
     )

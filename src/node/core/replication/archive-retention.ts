@@ -1,5 +1,5 @@
 /**
- * Decides how much WAL a node keeps for backup services: the entries after each replica's `archivedIndex`, on
+ * Decides how much WAL a node keeps for backup services: the entries from each replica's `firstUnarchived` on, on
  * followers as on leaders. The outcome rows of those entries stay with them (../state/outcomes.ts).
  * INVARIANT: at most `walArchiveBytes` are kept beyond `walRetentionBytes`, and none while the disk is low on space.
  * INVARIANT: without a backup service, nothing is kept or measured.
@@ -81,8 +81,8 @@ export class ArchiveRetention {
     const { options, archiveTargets } = this.#host;
     const floors = new Map<number, number>();
     if (archiveTargets.length > 0)
-      for (const [partition, { usable, archivedIndex }] of this.#replicas)
-        if (usable) floors.set(partition, archivedIndex + 1);
+      for (const [partition, replica] of this.#replicas)
+        if (replica.usable) floors.set(partition, replica.firstUnarchived);
     return { floors, bytesMax: options.walRetentionBytes + (this.#isDiskLow ? 0 : options.walArchiveBytes) };
   }
 

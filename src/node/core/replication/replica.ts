@@ -259,9 +259,18 @@ export class Replica {
     else this.machine.flushIfLarge();
   }
 
+  /** The first entry that a backup service may still need. It reads a child's entries before its split from the parent. */
+  get firstUnarchived(): number {
+    const { partition } = this;
+    const start = this.machine.ownership.splits.find(
+      ({ modulus }) => modulus / 2 <= partition && partition < modulus,
+    );
+    return Math.max(this.archivedIndex + 1, start?.index ?? 0);
+  }
+
   /** True if a backup service may still need entries that this replica could not serve as the leader. */
   get lacksArchiveLog(): boolean {
-    return this.host.archiveTargets.length > 0 && this.machine.outcomes.since > this.archivedIndex;
+    return this.host.archiveTargets.length > 0 && this.machine.outcomes.since >= this.firstUnarchived;
   }
 
   /** True while log entries that were recovered at startup remain to be decided. */
