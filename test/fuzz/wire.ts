@@ -140,10 +140,15 @@ function admit(hello: Hello | null, asked: readonly Request[]): void {
     // A router forwards requests that only the node refuses.
     sent(null, one);
     if (problem !== null) throw problem;
-    const misplaced = checkPartitions(one, partitionOfRequest(one, NODE.partitions), NODE.partitions);
+    const misplaced = checkPartitions(
+      one,
+      partitionOfRequest(one, NODE.partitions),
+      NODE.partitions,
+      partitionMapOf(NODE),
+    );
     if (misplaced !== null) throw misplaced;
     if (one.transact)
-      for (const part of splitByPartition(one.transact, NODE.partitions).values()) toPart(part, 0);
+      for (const part of splitByPartition(one.transact, partitionMapOf(NODE)).values()) toPart(part, 0);
     toReadSet((one.validate ?? one.reserve)?.reads ?? []);
     createHandle(1, one, 0, NODE.valueBytesMax);
   }

@@ -143,7 +143,7 @@ export class ClusterReader {
 
   /** Takes a snapshot, and resolves with its time and its position in each partition. It closes the snapshot at once. */
   async cut(options: RequestOptions): Promise<Pick<Manifest, 'cut' | 'time'>> {
-    const views = await takeSnapshot(this.#context, options);
+    const { views } = await takeSnapshot(this.#context, options);
     await sendToViews(this.#context, 'SNAPSHOT_CLOSE', views);
     const cut = Array.from({ length: views.size }, (_, partition) => {
       const { index, patches } = views.get(partition)!;

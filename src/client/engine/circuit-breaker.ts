@@ -9,6 +9,7 @@
 import { NO_BYTES } from '../../common/bytes.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { ownerOf } from '../../common/partition-map.ts';
+import { partitionOfRead } from '../../wire/protocol/index.ts';
 import { createSpec, type WithDefaults } from '../calls/index.ts';
 import { type CircuitBreakerOptions, type CircuitChange, Circuits, type ProbeResult } from './circuits.ts';
 import type { ClusterInfo } from './cluster-view.ts';
@@ -120,7 +121,7 @@ export class CircuitBreaker {
     if (!commit) return [partition >= 0 ? partition : operation.homePartition(cluster)];
     return [
       ...commit.items.map(({ key }) => ownerOf(key, cluster)),
-      ...commit.reads.map((read) => (read.isRange ? (read.partition ?? 0) : ownerOf(read.key, cluster))),
+      ...commit.reads.map((read) => partitionOfRead(read, cluster)),
     ];
   }
 

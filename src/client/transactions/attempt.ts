@@ -6,7 +6,7 @@
 
 import { isGeneratorFunction } from 'node:util/types';
 import { NO_BYTES } from '../../common/bytes.ts';
-import { partitionOf } from '../../common/hash.ts';
+import { modulusOf, ownerOf } from '../../common/partition-map.ts';
 import {
   batchBytes,
   checkTransactionLimits,
@@ -29,7 +29,7 @@ import {
 import type { SideWrites, WrittenKey } from '../engine/index.ts';
 import { isWithin, type KeyspaceContext, nameOf, type ScheduledCall } from '../features/index.ts';
 import { OpenCalls } from './open-calls.ts';
-import { boundsOf, type Patch, patchPage, spanOfPage, withPageReader } from './patches.ts';
+import { boundsOf, indexBySlice, patchPage, spanOfPage, withPageReader } from './patches.ts';
 import { combineWrites, patchOf } from './write-buffer.ts';
 
 const TRACKED: TransactionalFields = { tracked: true };
@@ -220,7 +220,7 @@ export class Attempt {
     const { keyspace, key } = write;
     const stored = write.increment ? await this.#readStored(name, keyspace, key) : ABSENT;
     const content = patchOf(write).apply(stored.found ? stored : undefined);
-    const partition = partitionOf(key, this.#context.cluster.partitions);
+    const partition = ownerOf(key, this.#context.cluster);
     return { ...ABSENT, ...content, found: content !== undefined, partition };
   }
 
@@ -241,29 +241,29 @@ export class Attempt {
   /** Returns a context whose scans record the ranges that they read, and show the writes made so far. */
   scanContext(context: KeyspaceContext): KeyspaceContext {
     this.checkOpen();
-    const patches = new Map<number, [string, Patch][]>();
-    for (const [name, write] of this.writes) {
-      const partition = partitionOf(write.key, context.cluster.partitions);
-      if (!patches.has(partition)) patches.set(partition, []);
-      patches.get(partition)!.push([name, patchOf(write)]);
-    }
+    const { cluster } = context;
+    const patchesIn = indexBySlice([...this.writes].map(([name, write]) => [name, patchOf(write)]));
     return withPageReader(context, async (spec) => {
       this.checkOpen();
       const { keyspace, scan } = spec;
+      const { partition } = scan!;
+      const modulus = spec.modulus || modulusOf(partition, cluster);
       this.#pendingReads++;
       const page: ScanPage = await this.#submit(({ signal = null, timeoutMs = 0 }) => ({
         ...spec,
+        modulus,
         signal,
         deadline: performance.now() + timeoutMs,
       })).catch(this.#onReadError);
       this.#pendingReads--;
       const span = spanOfPage(keyspace, scan!, page);
       const { from, to } = boundsOf(keyspace, span);
-      const read = { keyspace, key: from, to, isRange: true, partition: scan!.partition, index: page.index };
+      const read: TransactionRead = { keyspace, key: from, to, isRange: true, partition, index: page.index };
+      if (modulus > cluster.basePartitions) read.modulus = modulus;
       this.checkOpen();
       this.#grow({ reads: 1, keyBytes: transactionKeyBytes(read) });
       this.reads.push(read);
-      return patchPage(page, span, scan!.reverse === true, patches.get(scan!.partition) ?? []);
+      return patchPage(page, span, scan!.reverse === true, patchesIn({ partition, modulus }));
     });
   }
 

@@ -5,8 +5,8 @@
  * gives the same result.
  */
 
-import { partitionOf } from '../../common/hash.ts';
 import { COALESCED_BYTES_TARGET, COALESCED_OPERATIONS_MAX } from '../../common/limits.ts';
+import { ownerOf, type PartitionMap } from '../../common/partition-map.ts';
 import {
   type AckName,
   batchBytes,
@@ -40,9 +40,9 @@ export interface Member extends Commit {
 }
 
 /** Prepares a commit for `CoalescedCommit.tryAdd`. */
-export function toMember({ items, reads, ack, deadline }: Commit, partitions: number): Member {
+export function toMember({ items, reads, ack, deadline }: Commit, map: PartitionMap): Member {
   const keys = [...items, ...reads];
-  const home = partitionOf(items[0]!.key, partitions);
+  const home = ownerOf(items[0]!.key, map);
   return {
     items,
     reads,
@@ -50,7 +50,7 @@ export function toMember({ items, reads, ack, deadline }: Commit, partitions: nu
     deadline,
     written: items.map(({ keyspace, key }) => nameOf(keyspace, key)),
     read: reads.map(({ keyspace, key }) => nameOf(keyspace, key)),
-    partition: keys.every(({ key }) => partitionOf(key, partitions) === home) ? home : -1,
+    partition: keys.every(({ key }) => ownerOf(key, map) === home) ? home : -1,
     bytes: keys.reduce((sum, key) => sum + transactionKeyBytes(key), batchBytes(items)),
   };
 }

@@ -14,7 +14,10 @@ it('leaves commits to their callers once a refusal has used up most of their tim
   const coalescer = new CommitCoalescer(send);
   const commit = (key: string) => {
     const item = { keyspace: '', key: Buffer.from(key), operation: 'delete' } as const;
-    return coalescer.commit({ items: [item], reads: [], ack: 'ACK_QUORUM', deadline }, 1);
+    return coalescer.commit(
+      { items: [item], reads: [], ack: 'ACK_QUORUM', deadline },
+      { basePartitions: 1, partitions: 1 },
+    );
   };
   expect(await Promise.all(['a', 'b', 'c'].map(commit))).toEqual([null, null, null]);
   expect(send).toHaveBeenCalledTimes(1);

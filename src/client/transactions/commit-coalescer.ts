@@ -8,6 +8,7 @@
 
 import { RingkeepError } from '../../common/errors.ts';
 import { COALESCED_BYTES_TARGET, COALESCED_OPERATIONS_MAX } from '../../common/limits.ts';
+import type { PartitionMap } from '../../common/partition-map.ts';
 import type { AckName, Receipt, TransactOperation } from '../../wire/protocol/index.ts';
 import type { CallOptions } from '../calls/index.ts';
 import { copyError } from '../engine/index.ts';
@@ -66,10 +67,10 @@ export class CommitCoalescer {
    * Commits together with other transactions, and resolves with the receipt. Resolves with null if nothing was
    * written and the caller must commit alone. Rejects only with the outcome `unknown` or `applied`.
    */
-  commit(commit: Commit, partitions: number): Promise<Receipt | null> {
+  commit(commit: Commit, map: PartitionMap): Promise<Receipt | null> {
     const { items, reads } = commit;
     const isSmall = Math.max(items.length, reads.length) <= KEYS_MAX && !reads.some(({ isRange }) => isRange);
-    const member = isSmall && hasTime(commit) ? toMember(commit, partitions) : null;
+    const member = isSmall && hasTime(commit) ? toMember(commit, map) : null;
     if (member === null || member.bytes > BYTES_MAX) return Promise.resolve(null);
     return new Promise((resolve, reject) => {
       this.#waiting.push(Object.assign(member, { resolve, reject, refusals: 0 }));

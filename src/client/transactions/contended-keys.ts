@@ -1,7 +1,7 @@
 /** Chooses the keys on which a transaction takes turns with the others of its client (features/key-turns.ts). */
 
 import { NO_BYTES } from '../../common/bytes.ts';
-import { partitionOf } from '../../common/hash.ts';
+import { ownerOf, type PartitionMap } from '../../common/partition-map.ts';
 import type { WrittenKey } from '../engine/index.ts';
 import { isWithin, nameOf } from '../features/index.ts';
 import type { Attempt } from './attempt.ts';
@@ -11,7 +11,7 @@ import type { Attempt } from './attempt.ts';
  * and those that it locks for writing. A range into which it writes is represented by its first key. Readers of a key
  * take no turns, and neither do its writers in their home partition, because they can commit at the same time.
  */
-export function contendedKeys({ reads, writes }: Attempt, partitions: number): Map<string, WrittenKey> {
+export function contendedKeys({ reads, writes }: Attempt, map: PartitionMap): Map<string, WrittenKey> {
   const keys = new Map<string, WrittenKey>();
   const written = [...writes].filter(([, { check }]) => !check);
   if (written.length === 0) return keys;
@@ -25,8 +25,8 @@ export function contendedKeys({ reads, writes }: Attempt, partitions: number): M
       : writes.has(name) && !writes.get(name)!.check;
     if (isWritten) keys.set(name, { keyspace, key });
   }
-  const home = partitionOf(written[0]![1].key, partitions);
+  const home = ownerOf(written[0]![1].key, map);
   for (const [name, { keyspace, key }] of written)
-    if (partitionOf(key, partitions) !== home) keys.set(name, { keyspace, key });
+    if (ownerOf(key, map) !== home) keys.set(name, { keyspace, key });
   return keys;
 }

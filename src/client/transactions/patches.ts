@@ -7,6 +7,8 @@
 
 import { fromLatin1, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import { partitionOf } from '../../common/hash.ts';
+import type { Slice } from '../../common/partition-map.ts';
 import { CODEC_COUNTER, isInt64, keyText, parseCounter } from '../../common/text.ts';
 import { keyspaceEnd, type ScanOperation } from '../../wire/protocol/index.ts';
 import type { OperationSpec, ScanPage, ScanRow } from '../calls/index.ts';
@@ -24,6 +26,9 @@ export interface Patch {
   /** Returns the key's content after the change, given that before it. */
   apply(before: Content | undefined): Content | undefined;
 }
+
+/** A patch with the name of its key. */
+export type NamedPatch = readonly [name: string, patch: Patch];
 
 /** The names with `from <= name < to`. */
 export interface Span {
@@ -78,12 +83,26 @@ export function boundsOf(keyspace: string, { from, to }: Span): { from: Uint8Arr
   };
 }
 
+/** Returns a function that selects the patches of a slice. A scan meets new moduli if partitions split meanwhile. */
+export function indexBySlice(patches: readonly NamedPatch[]): (slice: Slice) => readonly NamedPatch[] {
+  const byModulus = new Map<number, NamedPatch[][]>();
+  return ({ partition, modulus }) => {
+    let groups = byModulus.get(modulus);
+    if (groups === undefined) {
+      groups = Array.from({ length: modulus }, () => []);
+      for (const named of patches) groups[partitionOf(named[1].key, modulus)]!.push(named);
+      byModulus.set(modulus, groups);
+    }
+    return groups[partition]!;
+  };
+}
+
 /** Applies those of a partition's patches, given with their names, that lie in a page's span. */
 export function patchPage(
   page: ScanPage,
   span: Span,
   reverse: boolean,
-  patches: Iterable<readonly [string, Patch]>,
+  patches: Iterable<NamedPatch>,
 ): ScanPage {
   const relevant = [...patches].filter(([name]) => name >= span.from && name < span.to);
   if (relevant.length === 0) return page;

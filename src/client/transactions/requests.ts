@@ -5,7 +5,9 @@
 
 import { randomBytes } from 'node:crypto';
 import { NO_BYTES } from '../../common/bytes.ts';
+import { RingkeepError } from '../../common/errors.ts';
 import { RESERVATION_MS_MAX } from '../../common/limits.ts';
+import { modulusOf } from '../../common/partition-map.ts';
 import {
   type AckName,
   partitionOfRead,
@@ -94,7 +96,7 @@ export class TransactionRequests {
   #byPartition(reads: readonly TransactionRead[]): Map<number, TransactionRead[]> {
     const groups = new Map<number, TransactionRead[]>();
     for (const read of reads) {
-      const partition = partitionOfRead(read, this.#context.cluster.partitions);
+      const partition = partitionOfRead(read, this.#context.cluster);
       if (!groups.has(partition)) groups.set(partition, []);
       groups.get(partition)!.push(read);
     }
@@ -125,7 +127,7 @@ export class TransactionRequests {
   ): Promise<Receipt | null> {
     const commit = { items, reads, ack, deadline: this.#deadline };
     try {
-      return await coalescerOf(this.#context).commit(commit, this.#context.cluster.partitions);
+      return await coalescerOf(this.#context).commit(commit, this.#context.cluster);
     } finally {
       for (const item of items) this.#context.invalidate(item.keyspace, item.key);
     }
@@ -133,18 +135,31 @@ export class TransactionRequests {
 
   /** Resolves with null if all reads showed one state of the cluster, and otherwise with a conflict. */
   async validate(reads: readonly TransactionRead[]): Promise<TransactionConflict | null> {
-    const receipts = await Promise.all(
+    const conflicts = await Promise.all(
       [...this.#byPartition(reads)].map(([partition, group]) =>
-        this.#sendValidate(partition, group, this.#deadline.nextOptions),
+        this.#sendValidate(partition, group, this.#deadline.nextOptions).then(
+          ({ transaction }) => transaction!.conflict,
+          // The refusal has raised the number of partitions, so the group is divided this time.
+          (error) =>
+            error instanceof RingkeepError && error.code === 'PARTITION_SPLIT'
+              ? this.validate(group)
+              : Promise.reject(error),
+        ),
       ),
     );
-    return receipts.map(({ transaction }) => transaction!.conflict).find(Boolean) ?? null;
+    return conflicts.find(Boolean) ?? null;
+  }
+
+  /** Sends a request whose keys have just been grouped. Rejects with PARTITION_SPLIT if that grouping is outdated. */
+  #sendTo(partition: number, spec: OperationSpec<Receipt>): Promise<Receipt> {
+    spec.modulus = modulusOf(partition, this.#context.cluster);
+    return this.#context.runner.submit(spec);
   }
 
   #sendValidate(partition: number, reads: TransactionRead[], options: CallOptions): Promise<Receipt> {
     this.#reserved.delete(partition);
     const validate = { partition, reads, reservation: this.#reservation };
-    return this.#context.runner.submit(transactionSpec(this.#context, 'validate', { validate }, options));
+    return this.#sendTo(partition, transactionSpec(this.#context, 'validate', { validate }, options));
   }
 
   /**
@@ -159,6 +174,22 @@ export class TransactionRequests {
     // Older transactions sort first, and so have priority.
     this.#reservation ||=
       this.#startedAt.toString(36).padStart(9, '0') + randomBytes(6).toString('base64url');
+    const { cluster } = this.#context;
+    const countBefore = cluster.partitions;
+    const startedAt = performance.now();
+    const { length: asked } = await this.#reserveOnce(reads, items, attemptMs);
+    // While it waited in one partition, the reservation may have lapsed or been revoked in another. A split ends it
+    // too. Asking again is cheaper than an attempt that conflicts.
+    const hasWaited = asked > 1 && performance.now() - startedAt > RESERVE_AGAIN_MS;
+    if (hasWaited || cluster.partitions > countBefore) await this.#reserveOnce(reads, items, attemptMs);
+  }
+
+  /** Asks each partition of the keys for the reservation, and resolves with their answers. */
+  #reserveOnce(
+    reads: readonly TransactionRead[],
+    items: readonly TransactionItem[],
+    attemptMs: number,
+  ): Promise<PromiseSettledResult<Receipt>[]> {
     const read = this.#byPartition([...reads, ...items.filter(({ check }) => check).map(toRead)]);
     const written = this.#byPartition(items.filter(({ check }) => !check).map(toRead));
     const durationMs = Math.ceil(Math.min(RESERVATION_MS_MAX, RESERVATION_MS_MAX / 4 + 4 * attemptMs));
@@ -167,17 +198,13 @@ export class TransactionRequests {
       this.#reserved.add(partition);
       const keys = { reads: read.get(partition) ?? [], writes: written.get(partition) ?? [] };
       const reserve = { partition, reservation: this.#reservation, durationMs, ...keys };
-      return this.#context.runner.submit(
+      return this.#sendTo(
+        partition,
         transactionSpec(this.#context, 'reserve', { reserve }, { ...this.#deadline.nextOptions, timeoutMs }),
       );
     };
     const partitions = [...new Set([...read.keys(), ...written.keys()])];
-    const startedAt = performance.now();
-    await Promise.allSettled(partitions.map(reserveIn));
-    // While it waited in one partition, the reservation may have lapsed or been revoked in another. Asking again
-    // is cheaper than an attempt that conflicts.
-    if (partitions.length > 1 && performance.now() - startedAt > RESERVE_AGAIN_MS)
-      await Promise.allSettled(partitions.map(reserveIn));
+    return Promise.allSettled(partitions.map(reserveIn));
   }
 
   /** Ends the remaining reservations in the background. They would lapse by themselves a little later. */

@@ -187,7 +187,7 @@ class Run<R> {
       this.#call.recordConflict();
     }
     const turn = this.#call.takeTurn({
-      keys: contendedKeys(this.#attempt!, this.#context.cluster.partitions),
+      keys: contendedKeys(this.#attempt!, this.#context.cluster),
       attemptMs,
       marginMs: this.#marginMs,
       timeoutCode: 'CONFLICT',
@@ -247,7 +247,7 @@ class Run<R> {
     if (items.length === 0)
       return (await this.#validate(attempt)) ?? { value, isRepeat: false, receipt: null, isFenced: false };
     this.#checkTime();
-    if (this.#call.mustTakeTurn(() => contendedKeys(attempt, this.#context.cluster.partitions)))
+    if (this.#call.mustTakeTurn(() => contendedKeys(attempt, this.#context.cluster)))
       return { conflict: null };
     let receipt: Receipt | null = null;
     // A transaction that has conflicted is likely to conflict again, which would refuse its whole group.

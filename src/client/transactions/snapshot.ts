@@ -5,9 +5,10 @@
 
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { partitionOf } from '../../common/hash.ts';
 import { READ_VIEW_IDLE_MS } from '../../common/limits.ts';
+import { ownerOf, type PartitionMap, partitionMapOf } from '../../common/partition-map.ts';
 import { checkKeyspaceName, encodeKey, type Key, type OperationSpec, type ScanPage } from '../calls/index.ts';
+import { ClusterInfo } from '../engine/index.ts';
 import {
   getMany,
   type KeyspaceContext,
@@ -50,13 +51,7 @@ export class SnapshotKeyspace<T = unknown> {
   async #read<V>(key: Key): Promise<V | undefined> {
     const bytes = encodeKey(key);
     const query = scanQuery(this.#context, rangeOfKey(bytes), 'SCAN_ROWS', {});
-    const { rows } = await readPage(
-      this.#context,
-      partitionOf(bytes, this.#context.cluster.partitions),
-      query,
-      NO_BYTES,
-      1,
-    );
+    const { rows } = await readPage(this.#context, ownerOf(bytes, this.#context.cluster), query, NO_BYTES, 1);
     return rows[0] && toScannedEntry<V>(rows[0]).value;
   }
 
@@ -143,11 +138,19 @@ export class Snapshot extends SnapshotKeyspace {
 
   /** @internal Use `db.snapshot()`. */
   static async take(context: KeyspaceContext, options: SnapshotOptions): Promise<Snapshot> {
-    const views = new Views(context, await takeSnapshot(context, options));
+    const taken = await takeSnapshot(context, options);
+    const views = new Views(context, taken.views);
+    // The views show the partitions of the snapshot's moment, so its reads must not learn of later splits.
+    const cluster = Object.assign(new ClusterInfo(), context.cluster, taken.map);
     return new Snapshot(
-      withPageReader(context, (spec) => views.readPage(spec)),
+      withPageReader({ ...context, cluster }, (spec) => views.readPage(spec)),
       views,
     );
+  }
+
+  /** @internal The partitions that `pages` reads. Later splits do not change them. */
+  get partitionMap(): PartitionMap {
+    return partitionMapOf(this.#context.cluster);
   }
 
   /** Returns a keyspace of the snapshot. The empty name stands for the default keyspace. */

@@ -13,13 +13,17 @@ function failingOnce(code: ErrorCode): KeyspaceContext {
     if (++requests === 1) throw new RingkeepError(code, 'the first step fails');
     return { view: 'view', partitions };
   };
-  return { name: '', cluster: { partitions: 1 }, runner: { submit } } as unknown as KeyspaceContext;
+  return {
+    name: '',
+    cluster: { basePartitions: 1, partitions: 1 },
+    runner: { submit },
+  } as unknown as KeyspaceContext;
 }
 
 it.each(['UNAVAILABLE', 'NOT_READY', 'NO_QUORUM'] as const)(
   'tries again after a step has timed out with %s',
   async (code) => {
-    const views = await takeSnapshot(failingOnce(code), { timeoutMs: 60_000 });
+    const { views } = await takeSnapshot(failingOnce(code), { timeoutMs: 60_000 });
     expect(views.get(0)?.view).toBe('view');
   },
 );

@@ -3,13 +3,14 @@
  * once all have paused. It then looks up what the nodes' views lack: the parts of committed transactions that
  * were still locked, and the sub-counters of salted counters.
  * INVARIANT: no node is released before all have answered their hold, and the views are used only if the
- * releases vouch for every partition.
+ * releases vouch for every partition, with moduli that divide the keys without gap or overlap.
  */
 
 import { backoff } from '../../common/backoff.ts';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CLUSTER_SNAPSHOT_HOLD_MS, CLUSTER_SNAPSHOT_HOLD_MS_MAX } from '../../common/limits.ts';
+import { impliedCount, type PartitionMap, slicesOf } from '../../common/partition-map.ts';
 import { parseCounter } from '../../common/text.ts';
 import type {
   Reply,
@@ -43,6 +44,14 @@ export interface PartitionView {
   readonly time: number;
   /** The changes that the view lacks, by key name. */
   readonly patches: Map<string, Patch>;
+}
+
+/** The open views of a snapshot. */
+export interface SnapshotViews {
+  /** The map of keys to partitions at the snapshot's moment. Later splits do not change it. */
+  readonly map: PartitionMap;
+  /** The view of each partition of that map. */
+  readonly views: Map<number, PartitionView>;
 }
 
 const OPTION_NAMES: ReadonlySet<string> = new Set(['timeoutMs', 'signal']);
@@ -113,12 +122,12 @@ class SnapshotTaker {
     this.#deadline = deadline;
   }
 
-  async take(): Promise<Map<number, PartitionView>> {
+  async take(): Promise<SnapshotViews> {
     for (let pauseMs = RETRY_MS.first; ; pauseMs = backoff(pauseMs, RETRY_MS.max, 1)) {
       const captured = new Map<number, Captured>();
       try {
         await this.#capture(captured);
-        return await this.#complete(captured);
+        return { map: this.#mapOf(captured), views: await this.#complete(captured) };
       } catch (error) {
         void sendToViews(this.#context, 'SNAPSHOT_CLOSE', captured);
         const isTransient = error instanceof RingkeepError && TRANSIENT.has(error.code);
@@ -127,12 +136,15 @@ class SnapshotTaker {
     }
   }
 
-  #step(operation: SnapshotOperation): Promise<SnapshotReply> {
+  async #step(operation: SnapshotOperation): Promise<SnapshotReply> {
     const options = this.#deadline.nextOptions;
-    return send(this.#context, asSnapshotReply, operation, {
+    const reply = await send(this.#context, asSnapshotReply, operation, {
       ...options,
       timeoutMs: Math.min(STEP_TIMEOUT_MS, options.timeoutMs!),
     });
+    for (const { partition, modulus } of reply.partitions)
+      if (modulus) this.#context.cluster.learn({ partition, modulus });
+    return reply;
   }
 
   /** Holds and releases all nodes, and adds each partition that a node vouches for to `captured`. */
@@ -155,11 +167,25 @@ class SnapshotTaker {
     };
     const releases = await Promise.allSettled(views.map(release));
     for (const result of [...holds, ...releases]) if (result.status === 'rejected') throw result.reason;
-    for (let partition = 0; partition < this.#context.cluster.partitions; partition++) {
-      if (captured.has(partition)) continue;
+  }
+
+  /**
+   * Returns the map that the captured moduli imply. A parent thereby reveals a child that has no leader yet.
+   * @throws RingkeepError UNAVAILABLE if a partition of that map was not captured with its modulus
+   */
+  #mapOf(captured: ReadonlyMap<number, Captured>): PartitionMap {
+    const { basePartitions } = this.#context.cluster;
+    const counts = [...captured.values()].map(({ partition, modulus = 0 }) =>
+      impliedCount({ partition, modulus }, basePartitions),
+    );
+    const map = { basePartitions, partitions: Math.max(basePartitions, ...counts) };
+    for (const { partition, modulus } of slicesOf(map)) {
+      const found = captured.get(partition);
+      if (found !== undefined && (found.modulus || basePartitions) === modulus) continue;
       const text = `partition ${partition} had no steady leader while the snapshot was taken, or its node answered too slowly`;
       throw new RingkeepError('UNAVAILABLE', text, 'not_applied', { partition });
     }
+    return map;
   }
 
   /** Reads the changes that the views lack. */
@@ -216,7 +242,7 @@ class SnapshotTaker {
 export async function takeSnapshot(
   context: KeyspaceContext,
   options: SnapshotOptions,
-): Promise<Map<number, PartitionView>> {
+): Promise<SnapshotViews> {
   checkOptionNames('snapshot', options, OPTION_NAMES);
   const deadline = new CallDeadline(options, timeoutOf(context, options));
   if (context.cluster.partitions === 0) await context.runner.ready(deadline.remainingMs);

@@ -177,7 +177,7 @@ export class ClientRequests implements SlotRequests {
       const message = `partition ${partition} is not valid for a copy or sub-counter of this key`;
       return this.fail(handle, new RingkeepError('INVALID_ARGUMENT', message));
     }
-    const misplaced = checkPartitions(request, home, topology.partitionCount);
+    const misplaced = checkPartitions(request, home, topology.partitionCount, this.#topology.map);
     if (misplaced !== null) return this.fail(handle, misplaced);
     const driver = this.#node.replicas.drivers.get(partition);
     const { get } = request;

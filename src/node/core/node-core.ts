@@ -182,7 +182,7 @@ export class NodeCore implements Host {
     this.#saltPolicy = new SaltPolicy({
       options,
       hotKeys: this.hotKeys,
-      partitionCount: () => this.partitionCount,
+      partitionMap: () => this.partitionMap,
       recordOf: (partition) => this.recordOf(partition),
       homeCopiesOf: (partition) => this.leadershipOf(partition)?.salting.keyCopies,
       allHomeCopies: () => this.leaderships().map(({ salting }) => salting.keyCopies),

@@ -20,6 +20,7 @@ import {
   TRANSACTION_KEY_BYTES_MAX,
   TRANSACTION_READS_MAX,
 } from '../../common/limits.ts';
+import { partitionMapOf } from '../../common/partition-map.ts';
 import {
   LINEARIZABLE_GET,
   partitionOfRequest,
@@ -46,7 +47,10 @@ type Fields = Partial<Request>;
 function codeOf(fields: Fields): string | undefined {
   const request = { ...putRequest(1), keyspace: '', put: null, ...fields };
   const home = partitionOfRequest(request, PARTITIONS);
-  return (checkRequest(request, VALUE_MAX) ?? checkPartitions(request, home, PARTITIONS))?.code;
+  return (
+    checkRequest(request, VALUE_MAX) ??
+    checkPartitions(request, home, PARTITIONS, partitionMapOf({ partitions: PARTITIONS }))
+  )?.code;
 }
 
 function transact(items: TransactionItem[], reads: TransactionRead[] = [], reservation = ''): Fields {

@@ -5,18 +5,15 @@
 
 import { bytesEqual, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import { partitionOf } from '../../common/hash.ts';
 import {
   CLUSTER_SNAPSHOT_HOLD_MS_MAX,
   KEY_BYTES_MAX,
   RESERVATION_ID_LENGTH_MAX,
   RESERVATION_MS_MAX,
 } from '../../common/limits.ts';
-import {
-  checkTransactionSize,
-  partitionOfRead,
-  type Request,
-  type TransactionRead,
-} from '../../wire/protocol/index.ts';
+import { isModulus, type PartitionMap } from '../../common/partition-map.ts';
+import { checkTransactionSize, type Request, type TransactionRead } from '../../wire/protocol/index.ts';
 import { userKey } from './state/index.ts';
 import {
   checkItem,
@@ -117,15 +114,29 @@ export function checkClusterSnapshot({ snapshot, saltIn }: Request): RingkeepErr
   return checkKey(counter.key) ?? checkKeyspace(counter.keyspace);
 }
 
-/** Checks that the reads of a transaction lie in the partitions in which they must. `home` is the request's own. */
+/** Returns whether a range's partition exists in `map`, or may exist after a split of which the node has not heard. */
+function mayExist({ partition = 0, modulus = 0 }: TransactionRead, map: PartitionMap): boolean {
+  return partition < map.partitions || (partition < modulus && isModulus(modulus, map.basePartitions));
+}
+
+/**
+ * Checks that the reads of a transaction lie in the partitions in which they must. `home` and `modulus` are the
+ * request's own, and `map` is the node's.
+ */
 export function checkReadPartitions(
   { transact, validate, reserve }: Request,
   home: number,
-  partitions: number,
+  modulus: number,
+  map: PartitionMap,
 ): RingkeepError | null {
-  if (transact?.reads.some((read) => partitionOfRead(read, partitions) >= partitions))
-    return invalidArgument(`the partition of a range must be below ${partitions}`);
+  if (transact?.reads.some((read) => read.isRange && !mayExist(read, map)))
+    return invalidArgument(`the partition of a range must be below ${map.partitions}`);
   const reads = reserve ? [...reserve.reads, ...reserve.writes] : validate?.reads;
-  if (!reads?.some((read) => partitionOfRead(read, partitions) !== home)) return null;
+  if (
+    !reads?.some(
+      ({ isRange, partition = 0, key }) => (isRange ? partition : partitionOf(key, modulus)) !== home,
+    )
+  )
+    return null;
   return new RingkeepError('CROSS_PARTITION', `all keys and ranges must be in partition ${home}`);
 }

@@ -18,6 +18,7 @@ import {
   KEYSPACE_BYTES_MAX,
   SALT_COPIES_MAX,
 } from '../../common/limits.ts';
+import type { PartitionMap } from '../../common/partition-map.ts';
 import {
   type AckName,
   batchBytes,
@@ -213,11 +214,16 @@ function checkBatch({ key, condition, batch }: Request, valueBytesMax: number): 
   return null;
 }
 
-/** Checks that the keys of a request lie in the partitions in which they must. `home` is the request's own. */
-export function checkPartitions(request: Request, home: number, partitions: number): RingkeepError | null {
+/** Checks that the keys of a request lie in the partitions in which they must. `home` and `modulus` are its own. */
+export function checkPartitions(
+  request: Request,
+  home: number,
+  modulus: number,
+  map: PartitionMap,
+): RingkeepError | null {
   const { batch, gets } = request;
-  const isElsewhere = (key: Uint8Array): boolean => partitionOf(key, partitions) !== home;
+  const isElsewhere = (key: Uint8Array): boolean => partitionOf(key, modulus) !== home;
   if (gets?.keys.some(isElsewhere) || (batch?.run && batch.items.some(({ key }) => isElsewhere(key))))
     return new RingkeepError('CROSS_PARTITION', 'all keys of a coalesced request must be in one partition');
-  return checkReadPartitions(request, home, partitions);
+  return checkReadPartitions(request, home, modulus, map);
 }

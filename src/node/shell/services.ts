@@ -7,8 +7,8 @@ import { recordCpuProfile } from '../../admin/cpu-profile.ts';
 import { hotLimit } from '../../admin/reports/index.ts';
 import type { LocalSample } from '../../admin/samples/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { partitionOf } from '../../common/hash.ts';
 import { SETTLE_MS_MAX } from '../../common/limits.ts';
+import { ownerOf, partitionMapOf } from '../../common/partition-map.ts';
 import { TICK_MS } from '../../common/ticks.ts';
 import type { StoredAccess, Topology } from '../../common/topology.ts';
 import {
@@ -152,10 +152,10 @@ async function settle(runner: CoreRunner, { id, commit, lock }: SettleRequest): 
 
 /** Builds the report of the most frequently requested keys on this node. */
 export function buildHotReply({ core }: CoreRunner, { limit, partition }: HotCall): HotReply {
-  const partitions = core.topology()?.partitions ?? 1;
-  const isWanted = (key: Uint8Array): boolean => partitionOf(key, partitions) === partition;
+  const map = partitionMapOf(core.topology() ?? { partitions: 1 });
+  const isWanted = (key: Uint8Array): boolean => ownerOf(key, map) === partition;
   const report = core.hotKeys.report(hotLimit(limit), partition === undefined ? undefined : isWanted);
-  const keys = report.keys.map((key) => ({ ...key, partition: partitionOf(key.key, partitions) }));
+  const keys = report.keys.map((key) => ({ ...key, partition: ownerOf(key.key, map) }));
   return { ...report, keys, nodes: [], salts: listSaltedKeys(core) };
 }
 

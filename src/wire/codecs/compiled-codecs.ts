@@ -1341,9 +1341,10 @@ function writeTransactionRead(writer: ProtoWriter, message: wire.TransactionRead
   if (message.isRange) writer.bool(4, message.isRange);
   if (message.to) writer.bytes(5, message.to);
   if (message.partition) writer.uint(6, message.partition);
+  if (message.modulus) writer.uint(7, message.modulus);
 }
 function readTransactionRead(reader: ProtoReader, outer: number): wire.TransactionRead {
-  const message: Writable<wire.TransactionRead> = { keyspace: '', key: EMPTY_BYTES, index: 0, isRange: false, to: EMPTY_BYTES, partition: 0 };
+  const message: Writable<wire.TransactionRead> = { keyspace: '', key: EMPTY_BYTES, index: 0, isRange: false, to: EMPTY_BYTES, partition: 0, modulus: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.keyspace = reader.text();
     else if (field === 2) message.key = reader.bytes();
@@ -1351,6 +1352,7 @@ function readTransactionRead(reader: ProtoReader, outer: number): wire.Transacti
     else if (field === 4) message.isRange = reader.bool();
     else if (field === 5) message.to = reader.bytes();
     else if (field === 6) message.partition = reader.uint();
+    else if (field === 7) message.modulus = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -1458,9 +1460,10 @@ function writeSnapshotPartition(writer: ProtoWriter, message: wire.SnapshotParti
   for (const item of message.committed) { const max = bytesMax, mark = writer.begin(4, max); writeSnapshotPart(writer, item); writer.end(mark); }
   for (const item of message.counters) { const max = bytesMax, mark = writer.begin(5, max); writeSnapshotCounter(writer, item); writer.end(mark); }
   if (message.time) writer.uint(6, message.time);
+  if (message.modulus) writer.uint(7, message.modulus);
 }
 function readSnapshotPartition(reader: ProtoReader, outer: number): wire.SnapshotPartition {
-  const message: Writable<wire.SnapshotPartition> = { partition: 0, index: 0, prepared: [], committed: [], counters: [], time: 0 };
+  const message: Writable<wire.SnapshotPartition> = { partition: 0, index: 0, prepared: [], committed: [], counters: [], time: 0, modulus: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.partition = reader.uint();
     else if (field === 2) message.index = reader.uint();
@@ -1468,6 +1471,7 @@ function readSnapshotPartition(reader: ProtoReader, outer: number): wire.Snapsho
     else if (field === 4) message.committed.push(readSnapshotPart(reader, reader.enter()));
     else if (field === 5) message.counters.push(readSnapshotCounter(reader, reader.enter()));
     else if (field === 6) message.time = reader.uint();
+    else if (field === 7) message.modulus = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;

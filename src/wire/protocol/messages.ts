@@ -193,6 +193,7 @@ export interface TransactionRead {
   isRange?: boolean;
   to?: Uint8Array; // Exclusive end of the range. Empty means the end of the keyspace.
   partition?: number; // The partition of the range. That of a single key follows from the key.
+  modulus?: number; // The Request.modulus with which the range was read. Since protocol 8.
 }
 /** Checks linearizably that nothing has written what a transaction read in one partition, and ends the transaction's reservation there. The receipt has `conflict` set if a read is invalid. Since protocol 7. */
 export interface ValidateOperation {
@@ -230,6 +231,7 @@ export interface SnapshotPartition {
   committed: SnapshotPart[]; // The parts, in other partitions, of transactions that committed here.
   counters: SnapshotCounter[];
   time?: number; // When the hold began, in Unix ms by the node's clock. No entry in the view is later.
+  modulus?: number; // The partition's modulus in the view. 0 until its first split. Since protocol 8.
 }
 /** The part of a transaction in one partition, identified by the log entry that prepared it. */
 export interface SnapshotPart {

@@ -3,7 +3,6 @@
  * transaction in the same way.
  */
 import { RingkeepError } from '../../common/errors.ts';
-import { partitionOf } from '../../common/hash.ts';
 import {
   BATCH_BYTES_MAX,
   BATCH_DEPENDENT_MAX,
@@ -11,6 +10,7 @@ import {
   TRANSACTION_KEY_BYTES_MAX,
   TRANSACTION_READS_MAX,
 } from '../../common/limits.ts';
+import { ownerOf, type PartitionMap } from '../../common/partition-map.ts';
 import { TRANSACTION_PROTOCOL } from '../../common/protocol-versions.ts';
 import { batchBytes, dependsOnValue } from './batch-items.ts';
 import type { TransactionConflict, TransactionItem, TransactionRead } from './messages.ts';
@@ -32,12 +32,9 @@ export function checkTransactionId(id: string): void {
     throw new RingkeepError('INVALID_ARGUMENT', 'the id of a transaction is three numbers, such as 3.1.42');
 }
 
-/** Returns the partition in which a key or a range was read. */
-export function partitionOfRead(
-  { isRange, partition = 0, key }: TransactionRead,
-  partitions: number,
-): number {
-  return isRange ? partition : partitionOf(key, partitions);
+/** Returns the partition that validates a read: the owner of a key, or the partition in which a range was read. */
+export function partitionOfRead({ isRange, partition = 0, key }: TransactionRead, map: PartitionMap): number {
+  return isRange ? partition : ownerOf(key, map);
 }
 
 /** Returns the bytes that a read or an item counts towards `TRANSACTION_KEY_BYTES_MAX`. */

@@ -32,6 +32,7 @@
  *         Also PeerMessage.clock_probe and clock_reply, which nodes send only to peers of this version; and
  *         Changes.clock, Changes.stamp, WatchOperation.one_entry and the clock fields of NodeVitals,
  *         which earlier versions ignore
+ *         Also TransactionRead.modulus and SnapshotPartition.modulus, which are 0 until a partition is split
  *         Also BackupTargetReport.state and BackupsRequest.start_failure, which earlier versions ignore
  *         Also PeerMessage.ping and pong, which nodes send only to peers of this version; and Heartbeat.condition,
  *         NodeRecord.avoided, MoveSettings.ignore_sick_nodes and MovesReply.avoids_sick_nodes,

@@ -6,6 +6,7 @@
  */
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import { partitionOf } from '../../../src/common/hash.ts';
+import { partitionMapOf } from '../../../src/common/partition-map.ts';
 import type { Entry, TransactionCommand } from '../../../src/node/core/state/entry.ts';
 import { userKey } from '../../../src/node/core/state/layout.ts';
 import { parseTransactionId } from '../../../src/node/core/state/transaction-steps.ts';
@@ -219,7 +220,7 @@ export class TransactionChecks {
   /** Checks that nothing had changed the keys and ranges that a transaction has read by the given moment. */
   checkCurrent(reader: string, reads: readonly TransactionRead[], { at, lengths }: Moment): void {
     for (const read of reads) {
-      const partition = partitionOfRead(read, lengths.length);
+      const partition = partitionOfRead(read, partitionMapOf({ partitions: lengths.length }));
       const from = userName(read.key);
       const covers: Covers = (name) =>
         read.isRange ? from <= name && name < userName(read.to!) : name === from;

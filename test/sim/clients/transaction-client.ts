@@ -13,6 +13,7 @@ import { type Outcome, RingkeepError } from '../../../src/common/errors.ts';
 import { partitionOf } from '../../../src/common/hash.ts';
 import type { TransactionStep } from '../../../src/common/history.ts';
 import { RESERVATION_MS_MAX } from '../../../src/common/limits.ts';
+import { partitionMapOf } from '../../../src/common/partition-map.ts';
 import type {
   Receipt,
   Reply,
@@ -254,7 +255,9 @@ export class TransactionClient {
   }
 
   #inPartition(partition: number, reads: readonly TransactionRead[]): TransactionRead[] {
-    return reads.filter((read) => partitionOfRead(read, this.partitions.length) === partition);
+    return reads.filter(
+      (read) => partitionOfRead(read, partitionMapOf({ partitions: this.partitions.length })) === partition,
+    );
   }
 
   /** Reserves the keys of an attempt for the next one, and returns their partitions. */

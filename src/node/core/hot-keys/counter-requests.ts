@@ -5,11 +5,12 @@
  * (home-counters.ts, counter-sums.ts).
  */
 
+import { ownerOf } from '../../../common/partition-map.ts';
 import { narrowBigInt } from '../../../common/text.ts';
 import type { CounterOrder, CounterOrderKind, CounterReply } from '../../../wire/protocol/index.ts';
 import type { Host } from '../host/index.ts';
 import { chooseTarget, type Leader, type Replica } from '../replication/index.ts';
-import type { CounterSet } from '../state/index.ts';
+import { type CounterSet, splitUserKey } from '../state/index.ts';
 
 /** An unanswered request about a sub-counter is resent after this time. */
 const RETRY_MS = 100;
@@ -22,8 +23,8 @@ export interface CounterResult {
 
 /** A request to another partition's leader about a sub-counter, which has not been answered yet. */
 export interface PendingCounterRequest {
-  /** The partition whose leader receives the request. */
-  readonly partition: number;
+  /** The partition whose leader receives the request. The counter's `home` can change between attempts, by a split. */
+  readonly partition: number | 'home';
   readonly message: CounterOrder;
   readonly done: (result: CounterResult) => void;
   sentAt: number;
@@ -54,7 +55,7 @@ export class CounterRequests {
     kind: CounterOrderKind,
     key: Uint8Array,
     counter: CounterSet,
-    partition: number,
+    partition: number | 'home',
     done: (result: CounterResult) => void,
   ): PendingCounterRequest {
     this.#lastRequestId += 1;
@@ -78,7 +79,11 @@ export class CounterRequests {
   }
 
   #send(pending: PendingCounterRequest): void {
-    const { partition, message } = pending;
+    const { message } = pending;
+    const partition =
+      pending.partition === 'home'
+        ? ownerOf(splitUserKey(message.key).key, this.#host.partitionMap)
+        : pending.partition;
     pending.sentAt = this.#host.now;
     const to = chooseTarget(this.#host, partition, pending.attempts);
     pending.attempts += 1;

@@ -11,6 +11,7 @@
 import { toLatin1 } from '../../../common/bytes.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import { COPIES_HELD_BYTES_MAX, COPIES_HELD_MAX } from '../../../common/limits.ts';
+import { ownerOf } from '../../../common/partition-map.ts';
 import { recoveryEpochOf } from '../../../common/topology.ts';
 import type { CopyOrder, Request, Value } from '../../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
@@ -151,11 +152,13 @@ export class HeldCopies {
 
   #serve(handle: RequestHandle, key: Uint8Array, request: Request, home: number): void {
     const name = toLatin1(key);
-    const recoveryEpoch = recoveryEpochOf(this.#host.recordOf(home));
+    const owner = ownerOf(request.key, this.#host.partitionMap);
+    const recoveryEpoch = recoveryEpochOf(this.#host.recordOf(owner));
     // A recovered home may have lost the entry that salted the key, and would then never drop this copy.
     if ((this.#held.get(name)?.homeEpoch ?? recoveryEpoch) < recoveryEpoch) this.#remove(name);
     const held = this.#held.get(name);
-    if (held?.value == null) {
+    // After a split, only a copy from the key's new home counts, and only for a client that knows that home.
+    if (held?.value?.partition !== owner || home !== owner) {
       const message = `partition ${this.#replica.partition} holds no copy of the key`;
       return this.#host.fail(
         handle,

@@ -414,6 +414,8 @@ export class HomeCopies {
    * the change is not possible now.
    */
   setCopiesAutomatically(key: Uint8Array, copies: number): void {
+    // The policy goes by the node's topology, which may lack the latest split.
+    if (!this.#leader.owns(key)) return;
     const existing = this.#find(key);
     const isChanging = (existing !== undefined && existing.change !== null) || this.#home.isCounter(key);
     const isBlocked = !this.#leader.mayAppend || this.#host.diskFull || isChanging;
@@ -467,7 +469,7 @@ export class HomeCopies {
    * Applies a decided entry that changes a key's set of copies, and replies to the clients waiting for it.
    */
   onDecided({ command, index }: Entry): void {
-    if (command.kind !== 'salt' || command.set.counter !== null) return;
+    if (command.kind !== 'salt' || command.set.counter !== null || !this.#leader.owns(command.salted)) return;
     const { salted: key, set } = command;
     const { partitions, automatic } = set;
     const salted = this.#getOrCreate(key);

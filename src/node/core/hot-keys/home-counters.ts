@@ -412,12 +412,12 @@ export class HomeCounters {
 
   /**
    * Returns whether the entry that salts a key with the set of sub-counters `id` is in this leader's log or
-   * about to be appended. If a quorum has confirmed this leader and the result is false, no leader will ever
-   * append that entry.
+   * about to be appended, and lists `partition`. If a quorum has confirmed this leader, its log owns the key, and the
+   * result is false, no leader will ever append such an entry.
    */
-  knowsSet(key: Uint8Array, id: number): boolean {
+  usesSubCounter(key: Uint8Array, id: number, partition: number): boolean {
     const sets = [this.#find(key)?.set, this.#machine.salts.subCounterSetOf(key)];
-    return sets.some((set) => set?.counter.id === id);
+    return sets.some((set) => set?.counter.id === id && set.partitions.includes(partition));
   }
 
   #onFoldDecided(key: Uint8Array, id: number): void {

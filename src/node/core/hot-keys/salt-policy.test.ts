@@ -57,7 +57,7 @@ class Lab {
     const host: PolicyHost = {
       options: { nodeId: 'n1', saltReadsPerSecond },
       hotKeys: this.hot,
-      partitionCount: () => PARTITIONS,
+      partitionMap: () => ({ basePartitions: PARTITIONS, partitions: PARTITIONS }),
       homeCopiesOf: () => (this.leads ? home : undefined),
       allHomeCopies: () => (this.leads ? [home] : []),
       recordOf: (partition) => ({ leader: { node: this.leaders[partition] } }) as unknown as PartitionRecord,

@@ -9,8 +9,8 @@
  */
 
 import { toLatin1 } from '../../../common/bytes.ts';
-import { partitionOf } from '../../../common/hash.ts';
 import { SALT_COPIES_MAX } from '../../../common/limits.ts';
+import { ownerOf, type PartitionMap } from '../../../common/partition-map.ts';
 import type { PartitionRecord } from '../../../common/topology.ts';
 import { splitUserKey, userKey } from '../state/index.ts';
 import type { HotKeyFinder, Rates } from './finder.ts';
@@ -55,7 +55,7 @@ const EWMA_WEIGHT = 0.3;
 export interface PolicyHost {
   readonly options: { readonly nodeId: string; readonly saltReadsPerSecond: number };
   readonly hotKeys: HotKeyFinder;
-  partitionCount(): number;
+  partitionMap(): PartitionMap;
   /** Returns the `HomeCopies` of a partition, or undefined if this node does not lead it. */
   homeCopiesOf(partition: number): HomeCopies | undefined;
   allHomeCopies(): Iterable<HomeCopies>;
@@ -107,7 +107,7 @@ export class SaltPolicy {
     const previous = this.#hotSince;
     this.#hotSince = new Map();
     for (const { keyspace, key, reads, writes, led: leaderReads } of report.keys) {
-      const partition = partitionOf(key, host.partitionCount());
+      const partition = ownerOf(key, host.partitionMap());
       const home = host.homeCopiesOf(partition);
       const name = userKey(keyspace, key);
       if (home === undefined || home.setOf(name) !== null) continue;

@@ -76,6 +76,8 @@ export class Salting implements Gate {
    * index of the `salt` entry, or 0 if that entry is already decided.
    */
   #inherit(key: Uint8Array, set: SaltSet, index: number): void {
+    // The decided state keeps the sets of moved keys until it reaches the `split`.
+    if (!this.#leader.owns(key)) return;
     if (isSubCounterSet(set)) this.counters.inherit(key, set, index === 0 ? 'salted' : 'appended');
     else this.keyCopies.inherit(key, set, index);
   }

@@ -2,7 +2,7 @@
  * Removes orphaned sub-counters. They are left behind when salting a counter was aborted, or when the leader
  * that unsalted it could no longer notify their partitions. The leader of the partition that stores the
  * sub-counters scans their rows, and asks the leader of each counter's own (home) partition whether they are
- * still in use.
+ * still in use. The rows that a child has inherited in a split are orphans too, because no set lists the child.
  * INVARIANT: a sub-counter is removed only after a quorum-confirmed leader of its home partition has replied
  * that the `salt` entry that would list the sub-counter is neither in the log nor about to be appended. Only
  * the leader that created the sub-counter appends that entry, and only in the same epoch, so the entry can
@@ -10,7 +10,6 @@
  */
 
 import { keyAfter } from '../../../common/bytes.ts';
-import { partitionOf } from '../../../common/hash.ts';
 import type { Page } from '../../store/index.ts';
 import type { Host } from '../host/index.ts';
 import type { Leader, Replica } from '../replication/index.ts';
@@ -23,7 +22,6 @@ import {
   rowKey,
   SUB_COUNTER_PREFIX,
   type SubCounterKey,
-  splitUserKey,
   storeRange,
   TABLE_VALUES,
 } from '../state/index.ts';
@@ -127,9 +125,8 @@ export class SubCounterSweeper {
 
   #queryHome({ counter, isOpen, key }: SubCounterKey): void {
     const salted = Buffer.from(key);
-    const home = partitionOf(splitUserKey(salted).key, this.#host.partitionCount);
     this.#pendingCount++;
-    this.#requests.send('COUNTER_ASK', salted, counter, home, ({ closed: isUnused }) => {
+    this.#requests.send('COUNTER_ASK', salted, counter, 'home', ({ closed: isUnused }) => {
       this.#pendingCount--;
       if (!isUnused || !this.#leader.mayAppend) return;
       if (isOpen) this.#leader.append({ kind: 'sub', action: 'close', salted, counter });

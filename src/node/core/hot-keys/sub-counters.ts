@@ -81,7 +81,10 @@ export class SubCounters {
    * this partition still uses it. The reply's `closed` flag is true if the sub-counter is not in use.
    */
   #replyAsHome(requester: Requester, request: CounterOrder): void {
-    const isKnown = this.#counters.knowsSet(request.key, request.set);
+    // After a split, only the counter's new home knows. The sender asks there once it has heard of the split.
+    if (!this.#leader.owns(request.key)) return;
+    // In this kind of request, `home` is the sender's partition.
+    const isKnown = this.#counters.usesSubCounter(request.key, request.set, request.home);
     this.#reply(requester, request, null, !isKnown);
   }
 

@@ -11,7 +11,7 @@ import { isInt64 } from '../../../common/text.ts';
 import { encodeCounter, readCounter, type Values } from './apply.ts';
 import type { Command, Entry, SaltCommand } from './entry.ts';
 import type { StoredValue } from './layout.ts';
-import type { SaltSet, SaltSets } from './salt-sets.ts';
+import { type SaltSets, UNSALTED } from './salt-sets.ts';
 import { closedSubCounterKey, openSubCounterKey } from './sub-counter-rows.ts';
 
 /**
@@ -27,8 +27,6 @@ export const SUB_COUNTER_RETENTION_MS = 24 * 3_600_000;
 export function canBeSalted(stored: StoredValue | null): boolean {
   return stored === null || (stored.kind === 'counter' && stored.expiresAt === 0);
 }
-
-const UNSALTED: SaltSet = { partitions: [], automatic: false, counter: null };
 
 /**
  * Applies a command that salts a key (`salt`), changes a sub-counter (`sub`), or adds the sum of the

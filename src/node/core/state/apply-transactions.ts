@@ -21,7 +21,7 @@ import {
 import type { Footprint } from './footprint-index.ts';
 import { preparedRowKey, type StoredValue } from './layout.ts';
 import { toClientValue } from './read-replies.ts';
-import type { Conflict, WriteResult } from './result.ts';
+import { type Conflict, dividedBy, type WriteResult } from './result.ts';
 import type { Lock, TransactionState } from './transaction-state.ts';
 
 type Step<Kind> = Extract<TransactionCommand, { kind: Kind }>;
@@ -141,7 +141,11 @@ function applyCommit(
   const { id, votes, code } = command;
   const { index, epoch, timestamp } = entry;
   if (code !== '') return { kind: 'refused', code };
-  const transaction = { id, votes, conflict: command.conflict ?? findExpired(entry, values) };
+  const transaction = dividedBy(command.partitions, {
+    id,
+    votes,
+    conflict: command.conflict ?? findExpired(entry, values),
+  });
   if (transaction.conflict !== null || votes.some((vote) => vote.index === 0))
     return { kind: 'condition', index, version: 0, transaction };
   const result = applyBatch(command.items, index, epoch, values);

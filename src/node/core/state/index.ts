@@ -121,7 +121,14 @@ export {
   replayDedup,
   stateAfterJump,
 } from './recovery.ts';
-export type { Conflict, ItemResult, TransactionResult, Vote, WriteResult } from './result.ts';
+export {
+  type Conflict,
+  dividedBy,
+  type ItemResult,
+  type TransactionResult,
+  type Vote,
+  type WriteResult,
+} from './result.ts';
 export { type CounterSet, isSubCounterSet, type SaltSet, SaltSets, type SubCounterSet } from './salt-sets.ts';
 export { limitExpiredResults } from './session-archive.ts';
 export { type StoreEffect, type StoreRead, StoreReadQueue } from './store-queue.ts';

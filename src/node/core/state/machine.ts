@@ -59,7 +59,7 @@ import { decodeOrReportDamage, type MachineHooks } from './machine-hooks.ts';
 import type { NewExpiries } from './new-expiries.ts';
 import { encodeOutcome, type KeyEffect, type Outcomes, outcomeRow } from './outcomes.ts';
 import { Overlay } from './overlay.ts';
-import { afterSplit, type Ownership, ownsKey } from './ownership.ts';
+import { afterSplit, type Ownership, ownsKey, type SplitCommand } from './ownership.ts';
 import { decodeResultRow, encodeResult, type WriteResult } from './result.ts';
 import { RowOverlay } from './row-overlay.ts';
 import type { SaltSets } from './salt-sets.ts';
@@ -379,7 +379,15 @@ export class Machine {
 
   /** Returns the values as an entry reads and writes them. */
   #valuesFor(entry: Entry): ExpiringValues {
-    return entry.removesExpiryRows === true ? removingExpiryRows(this.#values) : this.#values;
+    const values = entry.removesExpiryRows === true ? removingExpiryRows(this.#values) : this.#values;
+    if (entry.command.kind !== 'finish' || this.ownership.modulus === 0) return values;
+    // A recovery that loses a `split` can bring back a lock whose keys belong to the child by now.
+    return {
+      ...values,
+      write: (key, stored) => {
+        if (this.owns(key)) values.write(key, stored);
+      },
+    };
   }
 
   // ---------------------------------------------------------------- decisions
@@ -416,13 +424,20 @@ export class Machine {
       deleteExpiredResults(command.due, this.#sessions);
       applyExpireKeys(command.due, entry, this.#values);
     } else if (isSessionCommand(command)) applySessionCommand(command, entry, this.#sessions);
-    else if (command.kind === 'split') this.ownership = afterSplit(this.ownership, command, entry);
+    else if (command.kind === 'split') this.#split(command, entry);
     else if (isSaltCommand(command)) applySalt(command, entry, this.#values, this.salts);
     else if (requestId !== null && command.kind !== 'establish' && command.kind !== 'tick')
       return this.#deduplicate(entry, requestId);
     else if (isTransactionCommand(command))
       return applyStep(command, entry, this.#valuesFor(entry), this.transactions);
     return null;
+  }
+
+  #split(command: SplitCommand, entry: Entry): void {
+    this.ownership = afterSplit(this.ownership, command, entry);
+    this.salts.keepOwned((key) => this.owns(key));
+    // A child that replays an earlier split still has the state of its ancestor.
+    this.transactions.keepDecisionsOf(this.partition % command.modulus);
   }
 
   #deduplicate(entry: Entry, requestId: RequestId): WriteResult {

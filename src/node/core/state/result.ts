@@ -47,6 +47,11 @@ export interface TransactionResult {
   readonly id: string;
   readonly votes: readonly Vote[];
   readonly conflict: Conflict | null;
+  /**
+   * The number of partitions by which the coordinator has divided the items among the votes and its own part. Absent
+   * if that was the number with which the cluster was created.
+   */
+  readonly partitions?: number;
 }
 
 interface DecidedResult {
@@ -78,6 +83,7 @@ export type PackedTransaction = [
   id: string,
   votes: [partition: number, index: number, writes: boolean, items: PackedItem[]][],
   conflict: [key: Uint8Array, reason: Conflict['reason']] | null,
+  partitions?: number,
 ];
 type Packed =
   | [
@@ -110,17 +116,27 @@ export function unpackItems(items: readonly PackedItem[]): ItemResult[] {
 }
 
 /** Converts a transaction's result to the form in which it is encoded. */
-export function packTransaction({ id, votes, conflict }: TransactionResult): PackedTransaction {
-  return [
+export function packTransaction({ id, votes, conflict, partitions }: TransactionResult): PackedTransaction {
+  const packed: PackedTransaction = [
     id,
     votes.map(({ partition, index, writes, items }) => [partition, index, writes, packItems(items)]),
     conflict && [conflict.key, conflict.reason],
   ];
+  if (partitions !== undefined) packed.push(partitions);
+  return packed;
+}
+
+/** Adds `TransactionResult.partitions`, if there is any, to a new result or `commit` command. */
+export function dividedBy<Result extends TransactionResult>(
+  partitions: number | undefined,
+  result: Result,
+): Result {
+  return partitions === undefined ? result : Object.assign(result, { partitions });
 }
 
 /** Reverses `packTransaction`. */
-export function unpackTransaction([id, votes, conflict]: PackedTransaction): TransactionResult {
-  return {
+export function unpackTransaction([id, votes, conflict, partitions]: PackedTransaction): TransactionResult {
+  return dividedBy(partitions, {
     id,
     votes: votes.map(([partition, index, writes, items]) => ({
       partition,
@@ -129,7 +145,7 @@ export function unpackTransaction([id, votes, conflict]: PackedTransaction): Tra
       items: unpackItems(items),
     })),
     conflict: conflict && { key: conflict[0], reason: conflict[1] },
-  };
+  });
 }
 
 function counterText(counter: bigint | null): string | null {

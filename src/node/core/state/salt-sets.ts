@@ -7,7 +7,7 @@
  * decided index.
  */
 
-import { asBuffer, NO_BYTES, readU64, toLatin1, writeU64 } from '../../../common/bytes.ts';
+import { asBuffer, fromLatin1, NO_BYTES, readU64, toLatin1, writeU64 } from '../../../common/bytes.ts';
 import { DamagedRowError } from './layout.ts';
 
 /** Identifies the set of sub-counters that a salted counter is split into. */
@@ -32,6 +32,9 @@ export interface SaltSet {
  * sub-counters.
  */
 export type SubCounterSet = SaltSet & { readonly counter: CounterSet };
+
+/** The set of a key that is not salted. */
+export const UNSALTED: SaltSet = { partitions: [], automatic: false, counter: null };
 
 const AUTOMATIC = 1;
 const COUNTER = 2;
@@ -106,6 +109,11 @@ export class SaltSets {
     if (set.partitions.length === 0) this.#sets.delete(name);
     else this.#sets.set(name, set);
     this.encoded = this.#encode();
+  }
+
+  /** Forgets the sets of the keys that a split has given to another partition. */
+  keepOwned(owns: (key: Uint8Array) => boolean): void {
+    for (const key of [...this.#sets.keys()].map(fromLatin1)) if (!owns(key)) this.set(key, UNSALTED);
   }
 
   has(key: Uint8Array): boolean {

@@ -14,7 +14,7 @@ import { fromLatin1, NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
 import { type Footprint, FootprintIndex, NAME_OVERHEAD_BYTES } from './footprint-index.ts';
 import { DamagedRowError } from './layout.ts';
 import { type ItemResult, type PackedItem, packItems, packr, unpackItems } from './result.ts';
-import { type PackedReads, packReads, unpackReads } from './transaction-steps.ts';
+import { type PackedReads, packReads, parseTransactionId, unpackReads } from './transaction-steps.ts';
 
 /** The index of a lock whose part was lost through damage. It matches no vote, and only guards the part's keys. */
 export const LOST_PART_INDEX = 0;
@@ -130,6 +130,11 @@ export class TransactionState {
     this.#decisions.delete(id);
     this.decisionBytes -= decisionBytes(decision);
     this.#encoded = null;
+  }
+
+  /** Removes the decisions of all homes but one. A split leaves them with the parent, which participants ask. */
+  keepDecisionsOf(home: number): void {
+    for (const id of this.#decisions.keys()) if (parseTransactionId(id).home !== home) this.forget(id);
   }
 
   /** The encoded state, which is empty if there is no lock and no decision. */

@@ -3,7 +3,7 @@
  * that they have in addition to their writes. The fields are a MessagePack array, in which keys are binary:
  *
  *   prepare  id, keys read, ranges read as [from, to], partitions that the transaction writes
- *   commit   [id, votes, conflict] (result.ts), error code or ''
+ *   commit   [id, votes, conflict, after a split the number of partitions] (result.ts), error code or ''
  *   finish   id, index of the `prepare` entry or 0, index of the home's `commit` entry or 0
  *   forget   ids
  */
@@ -12,6 +12,7 @@ import { fromLatin1, toLatin1 } from '../../../common/bytes.ts';
 import type { ErrorCode } from '../../../common/errors.ts';
 import type { Footprint, NameRange } from './footprint-index.ts';
 import {
+  dividedBy,
   type PackedTransaction,
   packr,
   packTransaction,
@@ -99,8 +100,8 @@ function stepOf<Items>(
     }
     case 'commit': {
       const [result, code] = fields as [PackedTransaction, ErrorCode | ''];
-      const { id, votes, conflict } = unpackTransaction(result);
-      return { kind, id, items, votes, conflict, code };
+      const { id, votes, conflict, partitions } = unpackTransaction(result);
+      return dividedBy(partitions, { kind, id, items, votes, conflict, code });
     }
     case 'finish': {
       const [id, vote, commitIndex] = fields as [string, number, number];

@@ -12,6 +12,7 @@
 import { fromLatin1 } from '../../../common/bytes.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import { CLUSTER_SNAPSHOT_HOLD_MS, CLUSTER_SNAPSHOT_HOLD_MS_MAX } from '../../../common/limits.ts';
+import { modulusOf } from '../../../common/partition-map.ts';
 import { narrowBigInt } from '../../../common/text.ts';
 import type { SnapshotOperation, SnapshotPartition } from '../../../wire/protocol/index.ts';
 import type { StoreView } from '../../store/index.ts';
@@ -56,11 +57,13 @@ function describePartition({
   decidedIndex: index,
   transactions,
   salts,
+  ownership: { modulus },
 }: Machine): SnapshotPartition {
   const prepared = [...transactions.locks.values()].filter(({ footprint }) => footprint.writes.length > 0);
   return {
     partition,
     index,
+    modulus,
     prepared: prepared.map((lock) => ({ transaction: lock.id, partition, index: lock.index })),
     committed: [...transactions.decisions.values()].flatMap(({ id, votes }) =>
       votes.map((vote) => ({ transaction: id, partition: vote.partition, index: vote.index })),
@@ -128,11 +131,15 @@ export class ClusterSnapshots {
     this.#host.reply(handle, { result: 'snapshot', snapshot: { view, partitions } });
   }
 
-  /** Returns one partition for each node that leads any. */
+  /** Returns one partition for each node that leads any, with its modulus, since the client may not know it yet. */
   #locate(): SnapshotPartition[] {
     const byNode = new Map<string, number>();
     for (const { leader, partition } of this.#host.records()) if (leader) byNode.set(leader.node, partition);
-    return [...byNode.values()].map((partition) => bare(partition));
+    const map = this.#host.partitionMap;
+    return [...byNode.values()].map((partition) => {
+      const modulus = modulusOf(partition, map);
+      return { ...bare(partition), modulus: modulus > map.basePartitions ? modulus : 0 };
+    });
   }
 
   #hold(handle: RequestHandle, partition: number, holdMs: number): void {

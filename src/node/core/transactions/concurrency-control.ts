@@ -34,6 +34,7 @@ import type { Part, ReadSet } from './parts.ts';
 import { REPLY_MARGIN_MS } from './receipts.ts';
 import { KeptWrites, RecentWrites } from './recent-writes.ts';
 import { Reservation, Reservations } from './reservations.ts';
+import { findSplitConflict } from './split-checks.ts';
 
 /** The longest wait of a plain call for one blocker, after which its client retries. It outlasts a failover. */
 const WAIT_MS_MAX = 5_000;
@@ -131,6 +132,8 @@ export class ConcurrencyControl implements Gate {
   /** Returns a conflict if something has written a key or range since it was read, or is about to. */
   checkReads(reads: ReadSet): Conflict | null {
     if (reads.keys.size + reads.ranges.length === 0) return null;
+    const moved = findSplitConflict(this.#context, reads);
+    if (moved !== null) return moved;
     const written = this.trackWrites().findConflict(reads);
     if (written !== null || this.locks.footprints.size === 0) return written;
     const locked = this.locks.footprints.findConflict({

@@ -15,6 +15,7 @@
 
 import { assert, type ErrorCode } from '../../../common/errors.ts';
 import { OVERLOADED_RETRY_AFTER_MS, PARTITION_LOCK_BYTES_MAX } from '../../../common/limits.ts';
+import type { PartitionMap } from '../../../common/partition-map.ts';
 import { TRANSACTION_PROTOCOL } from '../../../common/protocol-versions.ts';
 import {
   batchBytes,
@@ -35,6 +36,7 @@ import {
 import {
   type Command,
   type Conflict,
+  dividedBy,
   type Entry,
   LOST_DECISIONS_KEY,
   parseTransactionId,
@@ -57,9 +59,13 @@ import {
   REPLY_MARGIN_MS,
   toSentConflict,
 } from './receipts.ts';
+import { knownMap, matchesLog } from './split-checks.ts';
 
 /** A transaction is aborted if it lacks a vote after this time, plus twice the time allowed for its values. */
 const VOTE_MS = 1_000;
+/** A transaction that has met the split of a participant is divided again at this interval, and for at most this long. */
+const SPLIT_RETRY_MS = 40;
+const SPLIT_WAIT_MS_MAX = 5_000;
 
 /** The messages of the errors with which a part is refused before it is appended. */
 export const PART_REFUSALS: Readonly<Partial<Record<ErrorCode, string>>> = {
@@ -95,6 +101,10 @@ const NEXT_PHASES: Readonly<Record<Phase, readonly Phase[]>> = {
 interface CommitAttempt {
   readonly id: string;
   readonly request: Request;
+  /** The map by which the request was divided into parts. */
+  readonly map: PartitionMap;
+  /** When the request reached the coordinator, in ms on the core's clock. */
+  readonly since: number;
   readonly own: Part;
   /** The parts of the participants, by partition. */
   readonly others: ReadonlyMap<number, TransactOperation>;
@@ -110,6 +120,15 @@ interface CommitAttempt {
   deadline: number;
 }
 
+function createCommit(
+  id: string,
+  items: Commit['items'],
+  { basePartitions, partitions }: PartitionMap,
+): Commit {
+  const commit: Commit = { kind: 'commit', id, items, votes: [], conflict: null, code: '' };
+  return dividedBy(partitions > basePartitions ? partitions : undefined, commit);
+}
+
 function advance(attempt: CommitAttempt, next: Phase): void {
   const { phase } = attempt;
   if (!NEXT_PHASES[phase].includes(next)) assert(false, `a commit does not go from ${phase} to ${next}`);
@@ -123,6 +142,8 @@ export class Coordinator {
   readonly #peers: PeerRequests;
   readonly decisions: Decisions;
   readonly #running = new Map<string, CommitAttempt>();
+  /** The aborted attempts whose requests wait for the split of a participant, and when each starts again. */
+  readonly #postponed = new Map<CommitAttempt, number>();
   #lastNumber = 0;
 
   constructor(context: TransactionContext, control: ConcurrencyControl, peers: PeerRequests) {
@@ -133,17 +154,21 @@ export class Coordinator {
   }
 
   get isIdle(): boolean {
-    return this.#running.size === 0 && this.decisions.isIdle;
+    return this.#running.size + this.#postponed.size === 0 && this.decisions.isIdle;
   }
 
   /** Handles a validated `transact` request. `client` is the 16-byte client id as a latin1 string. */
-  transact(handle: RequestHandle, request: Request, client: string): void {
+  transact(handle: RequestHandle, request: Request, client: string, since = this.#context.host.now): void {
     const { host, leader, replica, writes } = this.#context;
-    const others = splitByPartition(request.transact!, host.partitionCount);
+    const map = knownMap(this.#context);
+    // The node has heard of a split that this log lacks, so the partition has another leader.
+    if (!matchesLog(this.#context, map))
+      return replica.refuse(handle, 'NOT_LEADER', 'the leader is changing');
+    const others = splitByPartition(request.transact!, map);
     const own = toPart(others.get(replica.partition)!, leader.clock);
     others.delete(replica.partition);
     const id = transactionId(replica.partition, leader.epoch, ++this.#lastNumber);
-    const command: Commit = { kind: 'commit', id, items: own.items, votes: [], conflict: null, code: '' };
+    const command = createCommit(id, own.items, map);
     const { sequence, lowWater, sessionTime } = request;
     const commitGate: CommitGate = {
       admit: (proposal) => this.#admit(attempt, proposal),
@@ -161,6 +186,8 @@ export class Coordinator {
     const attempt: CommitAttempt = {
       id,
       request,
+      map,
+      since,
       own,
       others,
       proposal,
@@ -182,6 +209,7 @@ export class Coordinator {
     if (attempt.phase === 'ended') return null;
     if (this.#context.host.protocolGate < TRANSACTION_PROTOCOL)
       return this.#fail(attempt, 'VERSION_MISMATCH');
+    if (!matchesLog(this.#context, attempt.map)) return this.#fail(attempt, 'NOT_LEADER');
     if (attempt.phase === 'refused') return this.#report(attempt, command as Commit);
     if (this.#control.coversSaltedCounter(attempt.own.footprint))
       return this.#fail(attempt, 'COUNTER_SALTED');
@@ -254,6 +282,7 @@ export class Coordinator {
     const part = attempt.others.get(partition)!;
     attempt.requests.delete(partition);
     if (conflict) return this.#refuse(attempt, { conflict: fromSentConflict(conflict) });
+    if (code === 'PARTITION_SPLIT') return this.#postpone(attempt, partition);
     if (code === 'NOT_A_COUNTER' || code === 'COUNTER_OVERFLOW') attempt.code = code;
     else if (code !== '') {
       this.#fail(attempt, isErrorCode(code) ? code : 'INTERNAL', partition);
@@ -269,13 +298,36 @@ export class Coordinator {
     if (!host.isOpen(attempt.proposal.handle)) this.#end(attempt);
   }
 
+  /** Aborts an attempt, so that it holds no lock while `partition` splits, and schedules another for its request. */
+  #postpone(attempt: CommitAttempt, partition: number): void {
+    const retryAt = this.#context.host.now + SPLIT_RETRY_MS;
+    const deadline = Math.min(
+      attempt.since + SPLIT_WAIT_MS_MAX,
+      attempt.proposal.handle.deadline - REPLY_MARGIN_MS,
+    );
+    this.#end(attempt);
+    if (retryAt < deadline) this.#postponed.set(attempt, retryAt);
+    else this.#fail(attempt, 'UNAVAILABLE', partition, 'its split did not finish in time');
+  }
+
+  #restartPostponed(): void {
+    const { host, leader } = this.#context;
+    for (const [attempt, retryAt] of this.#postponed) {
+      if (host.now < retryAt) continue;
+      this.#postponed.delete(attempt);
+      const { handle, id } = attempt.proposal;
+      if (leader.isPaused || !matchesLog(this.#context, attempt.map)) this.#fail(attempt, 'NOT_LEADER');
+      else if (host.isOpen(handle)) this.transact(handle, attempt.request, id.client, attempt.since);
+    }
+  }
+
   // ---------------------------------------------------------------- refusals
 
   /** Releases the participants of an attempt, and returns the `commit` entry that would record its refusal. */
   #abort(attempt: CommitAttempt, refusal: Refusal): Commit {
     advance(attempt, 'refused');
     this.#releaseAll(attempt);
-    return { kind: 'commit', id: attempt.id, items: [], votes: [], conflict: null, code: '', ...refusal };
+    return { ...createCommit(attempt.id, [], attempt.map), ...refusal };
   }
 
   /** Aborts an attempt, and reports the refusal unless another attempt of the request has a result by now. */
@@ -292,7 +344,7 @@ export class Coordinator {
     if (attempt.request.attempt !== 1) return refusal;
     const { code, conflict, votes } = refusal;
     if (code !== '') return this.#fail(attempt, code);
-    this.#replyRefused(attempt, emptyReceipt(this.#context), conflict, votes);
+    this.#replyRefused(attempt, emptyReceipt(this.#context), conflict, votes, attempt.map);
     return null;
   }
 
@@ -301,13 +353,14 @@ export class Coordinator {
     receipt: Receipt,
     conflict: Conflict | null,
     parts: readonly Pick<Vote, 'partition' | 'items'>[],
+    map: PartitionMap,
   ): void {
     const { host, usage } = this.#context;
     if (conflict !== null && !receipt.duplicate) usage.counters.countConflict(host.now, conflict);
     host.succeed(proposal.handle, {
       ...receipt,
       conditionFailed: conflict === null,
-      items: conflict === null ? mergeItems(request.transact!.items, parts, host.partitionCount) : [],
+      items: conflict === null ? mergeItems(request.transact!.items, parts, map) : [],
       transaction: { id: '', positions: [], conflict: conflict && toSentConflict(conflict) },
     });
   }
@@ -375,12 +428,16 @@ export class Coordinator {
   #onResult(attempt: CommitAttempt, result: DecidedWrite, receipt: Receipt): void {
     const { host, replica, usage } = this.#context;
     this.#end(attempt);
-    const { id = '', votes = [], conflict = null } = result.transaction ?? {};
-    const parts = [...votes, { partition: replica.partition, items: result.items ?? [] }];
-    if (result.kind === 'condition') return this.#replyRefused(attempt, receipt, conflict, parts);
+    const { basePartitions } = attempt.map;
+    const { id = '', votes = [], conflict = null, partitions = basePartitions } = result.transaction ?? {};
+    // The result of a duplicate may predate splits, and may be inherited from an ancestor of this partition.
+    const map = { basePartitions, partitions };
+    const home = id === attempt.id ? replica.partition : parseTransactionId(id).home;
+    const parts = [...votes, { partition: home, items: result.items ?? [] }];
+    if (result.kind === 'condition') return this.#replyRefused(attempt, receipt, conflict, parts, map);
     if (!receipt.duplicate) usage.counters.countCommit(host.now);
     // The receipt belongs to this request alone, and a copy with an added field would be slow.
-    receipt.items = mergeItems(attempt.request.transact!.items, parts, host.partitionCount);
+    receipt.items = mergeItems(attempt.request.transact!.items, parts, map);
     receipt.transaction = { id, positions: [], conflict: null };
     this.decisions.replyWhenApplied(
       { id, index: result.index, votes: votes.filter(({ writes }) => writes) },
@@ -425,12 +482,13 @@ export class Coordinator {
           'the transaction could not be prepared in time',
         );
     }
+    this.#restartPostponed();
     this.decisions.tick();
   }
 
   /** Fails the attempts whose `commit` entry was not appended. write-path.ts fails the others. */
   end(): void {
-    for (const attempt of [...this.#running.values()])
+    for (const attempt of [...this.#running.values(), ...this.#postponed.keys()])
       if (attempt.phase !== 'appended') this.#fail(attempt, 'NOT_LEADER');
     this.decisions.end();
   }

@@ -7,8 +7,8 @@
 
 import { noConflicts, type TransactionTotals } from '../../../admin/reports/index.ts';
 import { fromLatin1, toLatin1 } from '../../../common/bytes.ts';
-import { partitionOf } from '../../../common/hash.ts';
 import { CONFLICT_KEYS_MAX } from '../../../common/limits.ts';
+import { ownerOf, type PartitionMap } from '../../../common/partition-map.ts';
 import { HALF_LIFE_MS, TopKeys } from '../hot-keys/index.ts';
 import { type Conflict, splitUserKey } from '../state/index.ts';
 
@@ -54,14 +54,14 @@ export class TransactionCounters {
   }
 
   /** Returns the counts, the recent rates, and at most `limit` keys with the most recent conflicts. */
-  report(now: number, limit: number, partitions: number): TransactionTotals {
+  report(now: number, limit: number, map: PartitionMap): TransactionTotals {
     this.#fade(now);
     // The halved counts of all earlier periods together weigh as much as one period.
     const seconds = (HALF_LIFE_MS + (now % HALF_LIFE_MS)) / 1_000;
     const rate = (count: number): number => (count < FADED_COUNT ? 0 : count / seconds);
     const keys = this.#keys.top(limit).map(({ key: name, writes }) => {
       const { keyspace, key } = splitUserKey(fromLatin1(name));
-      return { keyspace, key, partition: partitionOf(key, partitions), conflictsPerSecond: rate(writes) };
+      return { keyspace, key, partition: ownerOf(key, map), conflictsPerSecond: rate(writes) };
     });
     return {
       commits: this.commits,

@@ -10,7 +10,7 @@
 import { assert } from '../../../common/errors.ts';
 import type { LogPosition, Receipt } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
-import type { CommitDecision } from '../state/index.ts';
+import { type CommitDecision, parseTransactionId } from '../state/index.ts';
 import type { TransactionContext } from './context.ts';
 import type { PeerRequests } from './peer-requests.ts';
 import { REPLY_MARGIN_MS } from './receipts.ts';
@@ -58,6 +58,8 @@ export class Decisions {
   /** Delivers a decision that is in the replicated state, and then forgets it. */
   deliver(decision: Decision): void {
     const { id } = decision;
+    // A child has its parent's decisions until it has decided its `split`.
+    if (parseTransactionId(id).home !== this.#context.replica.partition) return;
     const delivery = this.#start(decision, false, () => {
       this.#stored.delete(id);
       this.#finishedIds.push(id);

@@ -66,6 +66,11 @@ function toLocalDecision({ id, votes }: CommitDecision, ageMs: number): LocalDec
   return { id, home, ageMs, votes: votes.map(({ partition, index }) => ({ partition, index })) };
 }
 
+/** Returns false for an unusable replica, and for a child before its `split`, whose locks are those of its parent. */
+function hasOwnState({ usable, partition, modulus }: Replica): boolean {
+  return usable && (modulus === 0 || partition < modulus);
+}
+
 function oldestOf<Found extends { readonly ageMs: number }>(found: readonly Found[]): Found[] {
   return found.toSorted((a, b) => b.ageMs - a.ageMs).slice(0, TRANSACTIONS_LISTED_MAX);
 }
@@ -102,14 +107,14 @@ export class TransactionInspector {
   }
 
   #usableReplicas(): InspectedReplica[] {
-    return [...this.#replicas.values()].filter(({ replica }) => replica.usable);
+    return [...this.#replicas.values()].filter(({ replica }) => hasOwnState(replica));
   }
 
   /** Returns the replicas in which a transaction waits. Call it about once a second, so that waits are noticed. */
   oldLocks(): OldLock[] {
     const found: OldLock[] = [];
     for (const { replica } of this.#replicas.values()) {
-      if (replica.machine.transactions.isEmpty || !replica.usable) continue;
+      if (replica.machine.transactions.isEmpty || !hasOwnState(replica)) continue;
       for (const decision of replica.machine.transactions.decisions.values()) this.#waitMs(decision);
       const ageMs = this.#oldestLockMs(replica);
       if (ageMs > 0) found.push({ partition: replica.partition, ageMs });
@@ -151,7 +156,7 @@ export class TransactionInspector {
     const partitionsWhere = (matches: (leader: Leader) => boolean): number[] =>
       leaders.filter(matches).map(({ replica }) => replica.partition);
     return {
-      ...this.#counters.report(this.#host.now, limit, this.#host.partitionCount),
+      ...this.#counters.report(this.#host.now, limit, this.#host.partitionMap),
       waiting: [],
       missing: [],
       isTruncated: listed.length < locks.length,

@@ -6,6 +6,7 @@
  * INVARIANT: a vote is sent only for a decided `prepare` entry, and a commit is confirmed only once the vote and
  * the `finish` entry are decided.
  * INVARIANT: a lock ends only on the word of its home, or of an operator who settles the transaction.
+ * INVARIANT: a part is locked only if the log owns all its keys, and never while the partition is being split.
  */
 
 import { assert, type ErrorCode } from '../../../common/errors.ts';
@@ -29,6 +30,7 @@ import { NO_FOOTPRINT } from './lock-waiters.ts';
 import { type Part, toPart } from './parts.ts';
 import type { Incoming, PeerRequests, ReplyFields } from './peer-requests.ts';
 import { toSentConflict } from './receipts.ts';
+import { isHinderedBySplit } from './split-checks.ts';
 
 /** A participant asks the home after it has held a lock for this long, and again at this interval. */
 const ASK_MS = 200;
@@ -119,11 +121,12 @@ export class Participant {
     this.#control.reservations.release(part.reservation);
   }
 
-  #findRefusal(command: TransactionCommand, { footprint }: Part): ErrorCode | null {
+  #findRefusal(command: TransactionCommand, part: Part): ErrorCode | null {
     const { host, leader, replica, usage } = this.#context;
     const { lost } = replica.meta;
     if (host.protocolGate < TRANSACTION_PROTOCOL) return 'VERSION_MISMATCH';
-    if (this.#control.coversSaltedCounter(footprint)) return 'COUNTER_SALTED';
+    if (isHinderedBySplit(this.#context, part)) return 'PARTITION_SPLIT';
+    if (this.#control.coversSaltedCounter(part.footprint)) return 'COUNTER_SALTED';
     if (lost !== undefined && dependsOnLostKey(lost, command)) return 'DAMAGED';
     if (checkDiskSpace(leader, command) !== null) return 'DISK_FULL';
     if (!leader.hasQuorumContact()) return 'NO_QUORUM';
@@ -148,7 +151,8 @@ export class Participant {
       },
       giveUp: () => {
         this.#waitTokens.delete(id);
-        this.#refuse(id, conflict);
+        if (isHinderedBySplit(this.#context, part)) this.#answer(id, { code: 'PARTITION_SPLIT' });
+        else this.#refuse(id, conflict);
       },
     });
   }

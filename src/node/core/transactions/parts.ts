@@ -4,7 +4,7 @@
  */
 
 import { toLatin1 } from '../../../common/bytes.ts';
-import { partitionOf } from '../../../common/hash.ts';
+import { ownerOf, type PartitionMap } from '../../../common/partition-map.ts';
 import {
   partitionOfRead,
   type TransactionRead,
@@ -40,7 +40,7 @@ export interface Part {
 /** Returns the operations of a transaction by partition. Items keep their order. */
 export function splitByPartition(
   { items, reads, reservation }: TransactOperation,
-  partitions: number,
+  map: PartitionMap,
 ): Map<number, TransactOperation> {
   const parts = new Map<number, TransactOperation>();
   const partIn = (partition: number): TransactOperation => {
@@ -48,8 +48,8 @@ export function splitByPartition(
     parts.set(partition, part);
     return part;
   };
-  for (const item of items) partIn(partitionOf(item.key, partitions)).items.push(item);
-  for (const read of reads) partIn(partitionOfRead(read, partitions)).reads.push(read);
+  for (const item of items) partIn(ownerOf(item.key, map)).items.push(item);
+  for (const read of reads) partIn(partitionOfRead(read, map)).reads.push(read);
   return parts;
 }
 

@@ -1,6 +1,6 @@
 /** Converts the results of transactions between their stored form and the form in which they are sent. */
 
-import { partitionOf } from '../../../common/hash.ts';
+import { ownerOf, type PartitionMap } from '../../../common/partition-map.ts';
 import type {
   Receipt,
   ReceiptItem,
@@ -60,19 +60,21 @@ export function fromReceiptItem(
   };
 }
 
-/** Returns the result of each item of a transaction in the order of the request, given those of each part. */
+/**
+ * Returns the result of each item of a transaction in the order of the request, given those of each part. `map` is
+ * the one by which the transaction was divided into those parts.
+ */
 export function mergeItems(
   items: readonly TransactionItem[],
   parts: readonly Pick<Vote, 'partition' | 'items'>[],
-  partitions: number,
+  map: PartitionMap,
 ): ReceiptItem[] {
   // Unconditional puts and deletes have no results, so their keys need not be hashed.
   if (parts.every((part) => part.items.length === 0)) return items.map(() => toReceiptItem(PLAIN_ITEM));
   const results = new Map(parts.map((part) => [part.partition, part.items.values()]));
   const hasFailed = parts.some((part) => part.items.some(({ failed }) => failed));
   return items.map(({ key }) => {
-    const { failed, version, counter } =
-      results.get(partitionOf(key, partitions))?.next().value ?? PLAIN_ITEM;
+    const { failed, version, counter } = results.get(ownerOf(key, map))?.next().value ?? PLAIN_ITEM;
     return toReceiptItem({ failed, version: failed ? version : 0, counter: hasFailed ? null : counter });
   });
 }

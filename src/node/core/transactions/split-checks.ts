@@ -1,0 +1,51 @@
+/**
+ * Checks the parts of transactions against the splits of a leader's partition (docs/internals/transactions.md). The
+ * client, the coordinator and a participant may each know a different number of partitions, so a leader trusts only its
+ * own log.
+ */
+
+import { fromLatin1 } from '../../../common/bytes.ts';
+import { impliedCount, modulusOf, type PartitionMap } from '../../../common/partition-map.ts';
+import type { Conflict } from '../state/index.ts';
+import type { TransactionContext } from './context.ts';
+import type { Part, ReadSet } from './parts.ts';
+
+function hasUndecidedSplit({ leader, replica }: TransactionContext): boolean {
+  return leader.modulus > replica.machine.ownership.modulus;
+}
+
+/** Returns the map by which a home divides a transaction: its node's, or a later one if the home has just been split. */
+export function knownMap({ host: { partitionMap }, replica }: TransactionContext): PartitionMap {
+  const { basePartitions } = partitionMap;
+  const partitions = impliedCount(replica, basePartitions);
+  return partitions > partitionMap.partitions ? { basePartitions, partitions } : partitionMap;
+}
+
+/** Returns whether `map` gives a leader's partition exactly the keys that its log owns. */
+export function matchesLog({ leader, replica }: TransactionContext, map: PartitionMap): boolean {
+  return modulusOf(replica.partition, map) === (leader.modulus || map.basePartitions);
+}
+
+/** Returns whether a participant cannot lock a part, because a split is in progress or has moved one of its keys. */
+export function isHinderedBySplit(context: TransactionContext, { footprint }: Part): boolean {
+  const { leader } = context;
+  if (leader.isSplitting || hasUndecidedSplit(context)) return true;
+  const hasMoved = (name: string): boolean => !leader.owns(fromLatin1(name));
+  return leader.modulus > 0 && (footprint.writes.some(hasMoved) || footprint.reads.some(hasMoved));
+}
+
+/**
+ * Returns a conflict for a read whose later writes may be in another partition's log: that of a key which has moved, or
+ * that of a range from before the latest split.
+ */
+export function findSplitConflict(context: TransactionContext, { keys, ranges }: ReadSet): Conflict | null {
+  const { leader, replica } = context;
+  if (leader.modulus === 0) return null;
+  const splitIndex = hasUndecidedSplit(context)
+    ? Number.POSITIVE_INFINITY
+    : replica.machine.ownership.splits.at(-1)!.index;
+  const name =
+    ranges.find(({ index }) => index < splitIndex)?.from ??
+    [...keys.keys()].find((key) => !leader.owns(fromLatin1(key)));
+  return name === undefined ? null : { key: fromLatin1(name), reason: 'untracked' };
+}
