@@ -9,13 +9,14 @@ import type { Callback } from '../disk/disk.ts';
 import {
   assertOutside,
   BatchTimes,
+  type ClearedRange,
+  type ClearOptions,
   closedError,
   EMPTY_VIEW_STATS,
   type LevelStoreStats,
   type NodeStore,
   type Page,
   type PageRange,
-  type RowRange,
   type StoreRow,
   type StoreView,
   type StoreWrite,
@@ -51,7 +52,7 @@ export class MemoryStore implements NodeStore {
   readonly heldBytes = 0;
   readonly workingBytes = 0;
   readonly borrowedBytes = 0;
-  readonly #clearing = new Set<RowRange>();
+  readonly #clearing = new Set<ClearedRange>();
   readonly #sorted: Rows;
   /**
    * Writes that are not yet merged into `#sorted`. They are merged only when sorted order is needed, which is
@@ -112,12 +113,16 @@ export class MemoryStore implements NodeStore {
     });
   }
 
-  clear(from: Uint8Array, to: Uint8Array, done: Callback): void {
-    const range = { from, to };
+  clear(from: Uint8Array, to: Uint8Array, done: Callback, options?: ClearOptions): void {
+    const range = { ...options, from, to };
     this.#clearing.add(range);
     setImmediate(() => {
       this.#clearing.delete(range);
-      this.#complete(done, () => void this.#rows.deleteRange(toLatin1(from), toLatin1(to), false));
+      this.#complete(done, () => {
+        this.#rows.editRange(toLatin1(from), toLatin1(to), false, (_, { key }) => ({
+          delete: range.filter?.(key) ?? true,
+        }));
+      });
     });
   }
 

@@ -46,6 +46,7 @@ export {
   initialState,
   isBookkeepingKey,
   isLost,
+  isMovedRow,
   isTransactionCommand,
   isTransactionEntry,
   keyCommands,

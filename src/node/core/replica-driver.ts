@@ -14,6 +14,7 @@ import {
   Follower,
   isJumpDue,
   type Leader,
+  Purge,
   Replica,
   type ReplicaInit,
   relayRequest,
@@ -67,6 +68,7 @@ export class ReplicaDriver {
   readonly #gets: SharedGets;
   readonly #localReads: LocalReads;
   readonly #quorumReads: QuorumReads;
+  readonly #purge: Purge;
   /** The jump of the log index that precedes a sole voter's leadership. Null if none is in progress. */
   #jump: SoleVoterJump | null = null;
   /**
@@ -98,6 +100,7 @@ export class ReplicaDriver {
     this.#gets = new SharedGets(replica, () => this.leadership, shared);
     this.#localReads = new LocalReads(replica, this.#gets, () => this.leadership);
     this.#quorumReads = new QuorumReads(replica, this.#gets);
+    this.#purge = new Purge(replica);
   }
 
   // ---------------------------------------------------------------- events
@@ -253,6 +256,7 @@ export class ReplicaDriver {
   get isQuiescent(): boolean {
     const { log, machine, hasReads, snapshotBytes } = this.replica;
     if (machine.appliedIndex < log.lastIndex || hasReads || snapshotBytes !== null) return false;
+    if (!this.#purge.isIdle) return false;
     return this.#jump === null && this.scrubs.isIdle && (this.leadership?.isQuiescent ?? true);
   }
 
@@ -271,6 +275,7 @@ export class ReplicaDriver {
     this.#localReads.tick();
     this.follower.tick();
     this.scrubs.tick();
+    this.#purge.tick();
     replica.hasReads &&= this.#hasPendingReads();
   }
 

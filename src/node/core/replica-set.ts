@@ -155,7 +155,7 @@ export class ReplicaSet {
   #clearGenerationsBelow(partition: number, generation: number): void {
     const { from } = storeRange(partition, 0);
     const { from: to } = storeRange(partition, generation);
-    this.#host.store({ kind: 'clear', from, to });
+    this.#host.store({ kind: 'clear', from, to, collectsValues: true });
   }
 
   /**

@@ -346,9 +346,16 @@ export class CoreRunner {
       case 'sync':
         return store.sync((error) => this.run(() => effect.done(error)));
       case 'clear':
-        return store.clear(effect.from, effect.to, (error) => {
-          if (error !== null) this.fail(error);
-        });
+        return store.clear(
+          effect.from,
+          effect.to,
+          (error) => {
+            const { done } = effect;
+            if (done !== undefined) this.run(() => done(error));
+            else if (error !== null) this.fail(error);
+          },
+          effect,
+        );
     }
   }
 }

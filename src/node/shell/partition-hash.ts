@@ -7,7 +7,10 @@ import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { HashReply } from '../../wire/protocol/index.ts';
 import {
+  appliedMarkTrailer,
   decodeApplied,
+  decodeTrailer,
+  isMovedRow,
   type Replica,
   relativeKey,
   storeKey,
@@ -40,7 +43,7 @@ function readRows(view: StoreView, from: Uint8Array, to: Uint8Array): Promise<Pa
 }
 
 /**
- * Computes the SHA-256 of the replica's value rows in key order. Rejects with NOT_READY if no entry has been
+ * Computes the SHA-256 of the values that the replica owns, in key order. Rejects with NOT_READY if no entry has been
  * applied yet, DAMAGED if a row is corrupt, or VIEW_GONE if the store revokes the view.
  */
 export async function hashPartition(store: Store, replica: Replica): Promise<HashReply> {
@@ -53,14 +56,17 @@ export async function hashPartition(store: Store, replica: Replica): Promise<Has
     const row = rows[0];
     if (row === undefined)
       throw new RingkeepError('NOT_READY', 'the replica has not applied any entries yet');
-    const appliedIndex = decodeApplied(stripRowChecksum(NO_BYTES, row.value)).index;
+    const applied = stripRowChecksum(NO_BYTES, row.value);
+    const appliedIndex = decodeApplied(applied).index;
+    const { ownership } = decodeTrailer(appliedMarkTrailer(applied));
     const hash = createHash('sha256');
     const range = storeRange(partition, generation, TABLE_VALUES);
     let count = 0;
     for (let from: Uint8Array | null = range.from; from !== null; ) {
       const page: Page = await readRows(view, from, range.to);
-      for (const { key, value } of page.rows) hash.update(relativeKey(key)).update(value);
-      count += page.rows.length;
+      const owned = page.rows.filter(({ key }) => !isMovedRow(partition, ownership, key));
+      for (const { key, value } of owned) hash.update(relativeKey(key)).update(value);
+      count += owned.length;
       const last = page.rows[page.rows.length - 1];
       from = page.more && last !== undefined ? Buffer.concat([last.key, Buffer.of(0)]) : null;
     }

@@ -54,13 +54,31 @@ export function rangeContains(outer: RowRange, inner: RowRange): boolean {
   return Buffer.compare(outer.from, inner.from) <= 0 && Buffer.compare(inner.to, outer.to) <= 0;
 }
 
-/** Asserts that a batch writes no key in a range that is being cleared. */
-export function assertOutside(batch: RowBatch, { from, to }: RowRange): void {
+/** The options of `Store.clear`. */
+export interface ClearOptions {
+  /**
+   * Selects the keys to delete, and must always give the same answer for a key. The other keys of the range may be written
+   * meanwhile, but only by batches that also write a key outside the range (docs/internals/leveldb.md).
+   */
+  readonly filter?: (key: Uint8Array) => boolean;
+  /** Once this returns true, the store may report success without deleting the remaining rows. */
+  readonly isAbandoned?: () => boolean;
+  /** If true, the space of large values is freed now, although that costs more than when further garbage has accumulated. */
+  readonly collectsValues?: boolean;
+}
+
+/** A call of `Store.clear` that has not finished. */
+export interface ClearedRange extends RowRange, ClearOptions {}
+
+/** Asserts that a batch writes no key that is being cleared. */
+export function assertOutside(batch: RowBatch, { from, to, filter }: ClearedRange): void {
   for (let row = 0; row < batch.rows; row++) {
     const at = batch.keyAt(row);
     const length = batch.valueAt(row) - at;
     assert(
-      compareAt(batch.bytes, at, length, from) < 0 || compareAt(batch.bytes, at, length, to) >= 0,
+      compareAt(batch.bytes, at, length, from) < 0 ||
+        compareAt(batch.bytes, at, length, to) >= 0 ||
+        filter?.(batch.key(row)) === false,
       'nothing writes into a range being cleared',
     );
   }
@@ -143,9 +161,9 @@ export interface Store {
   openView(done: Callback<StoreView>, scope?: ViewScope): void;
   /**
    * Deletes the rows with `from <= key < to` in the background, at a limited rate and not atomically. The
-   * caller must not write to that range in the meantime.
+   * caller must not write those rows in the meantime. For a crash, the deletions count as batches between the call and `done`.
    */
-  clear(from: Uint8Array, to: Uint8Array, done: Callback): void;
+  clear(from: Uint8Array, to: Uint8Array, done: Callback, options?: ClearOptions): void;
   /** Makes all finished writes durable. On a full disk, it may wait until there is space. */
   sync(done: Callback): void;
   close(done: Callback): void;

@@ -1,6 +1,6 @@
 /**
- * Implements the node's `Store` on LevelDB. It owns crash durability and the throttling of `clear`, and does
- * not interpret keys. write-queue.ts orders its writes. LevelDB only writes and compacts. All reads go through
+ * Implements the node's `Store` on LevelDB. It owns crash durability, and does not interpret keys.
+ * write-queue.ts orders its writes, and removals.ts runs `clear`. LevelDB only writes and compacts. All reads go through
  * reader.ts, which verifies checksums (docs/internals/store.md). Large values are kept in values/.
  * INVARIANT: LevelDB's own log is never trusted, and is deleted when the store is opened. It is written
  * without fsync, and after a power failure LevelDB skips unreadable blocks and continues after them
@@ -26,9 +26,10 @@ import { manifestName, StoreDamage, StoreFiles } from '../../disk/tables/index.t
 import {
   assertOutside,
   type Batches,
+  type ClearedRange,
+  type ClearOptions,
   type Page,
   type PageRange,
-  type RowRange,
   rangeContains,
   revokedError,
   type Store,
@@ -39,9 +40,11 @@ import {
 import { type InspectionResult, inspectStore } from './inspection.ts';
 import { asDamage, bytesOfBatches, LevelWriter } from './level-writer.ts';
 import { LEVEL_STORE_DEFAULTS, type LevelStoreOptions } from './options.ts';
-import { closedError, RangeRemoval } from './range-removal.ts';
+import { closedError } from './range-removal.ts';
 import { StoreReader } from './reader.ts';
 import { Reclaimer } from './reclaimer.ts';
+import { Removals, type RemovalsHost } from './removals.ts';
+import { TaskQueue } from './task-queue.ts';
 import { Collector, openValueLog, type ValueHost, withoutFileRows } from './values/index.ts';
 import { repairVersionOrder, type VersionRepair } from './version-order.ts';
 import type { View } from './views.ts';
@@ -181,15 +184,13 @@ export class LevelStore implements Store {
   #closing = false;
   #flushing = false;
   #flushWaiters: Callback[] = [];
-  readonly #clearing = new Set<RowRange>();
+  readonly #clearing = new Set<ClearedRange>();
+  readonly #removals: Removals;
   /**
-   * Three queues for deleting key ranges. Each is a promise that resolves when the work queued so far is
-   * done. The `small` and `large` queues each run one deletion at a time, so the rate limits of one deletion
-   * roughly bound them all. The `step` queue serializes the individual delete batches and compactions of
-   * both, because LevelDB aborts if a memtable that lies within a range is flushed while that range is being
-   * compacted.
+   * Serializes the store's own batches and its compactions, because LevelDB aborts if a memtable that lies within a range
+   * is flushed while that range is being compacted.
    */
-  readonly #removals = { small: Promise.resolve(), large: Promise.resolve(), step: Promise.resolve() };
+  readonly #steps = new TaskQueue();
   /** The gets requested during the current event loop callback. They are served together in a microtask. */
   #pendingGets: PendingGet[] = [];
 
@@ -211,9 +212,8 @@ export class LevelStore implements Store {
     this.#valueHost = {
       getStored: (key) => reader.getStored(key, false),
       pageStored: (range) => reader.pageStored(range, reader.state()),
-      // The queue `step` keeps rewrites from a range that a deletion is compacting.
-      rewrite: (prepare) =>
-        this.#runQueued('step', () => this.#queue.runExclusively(() => this.#rewrite(prepare))),
+      // The queue keeps rewrites from a range that a deletion is compacting.
+      rewrite: (prepare) => this.#steps.run(() => this.#queue.runExclusively(() => this.#rewrite(prepare))),
       sync: () => new Promise((resolve, reject) => this.sync((error) => (error ? reject(error) : resolve()))),
       hasSnapshot: () => reader.views.hasSnapshot,
       recordLost: (ranges) => reader.tables.recordLost(ranges),
@@ -221,6 +221,7 @@ export class LevelStore implements Store {
     this.#collector = new Collector(reader.values, this.#valueHost, options);
     const compact = (from: Uint8Array, to: Uint8Array): Promise<void> => this.#compact(from, to);
     this.#reclaimer = new Reclaimer(reader, { ...this.#valueHost, compact }, options);
+    this.#removals = new Removals(this.#removalHost(), options);
   }
 
   /** Verifies and repairs the value log, and starts collecting garbage. Called only by `openLevelStore`. */
@@ -348,12 +349,12 @@ export class LevelStore implements Store {
     return this.#reader.page(range, state);
   }
 
-  clear(from: Uint8Array, to: Uint8Array, done: Callback): void {
-    const range = withoutFileRows({ from, to });
+  clear(from: Uint8Array, to: Uint8Array, done: Callback, options?: ClearOptions): void {
+    const range = withoutFileRows({ ...options, from, to });
     const deferredUntil = performance.now() + this.#options.clearDeferMs;
     this.#clearing.add(range);
     this.#queue.addBarrier(() => {
-      settle(this.#scheduleClear(range, deferredUntil), 'clear', (error) => {
+      settle(this.#removals.run(range, deferredUntil), 'clear', (error) => {
         this.#clearing.delete(range);
         done(error);
       });
@@ -501,48 +502,27 @@ export class LevelStore implements Store {
     }
   }
 
-  /**
-   * Queues the deletion of a key range in the queue for small ranges or in that for large ones. Only large
-   * deletions may be postponed, until `deferredUntil` at the latest. Small ones never wait for them, because
-   * there may be thousands of small ranges and every write is checked against each pending range.
-   */
-  async #scheduleClear(range: RowRange, deferredUntil: number): Promise<void> {
-    const isLarge = await this.#runQueued('small', async () => {
-      if ((await this.#tableBytesOf(range.from, range.to)) >= this.#options.reclaimBytesMin) return true;
-      await this.#clear(range, 0);
-      return false;
-    });
-    if (isLarge) await this.#runQueued('large', () => this.#clear(range, deferredUntil));
-  }
-
-  #runQueued<T>(queue: 'small' | 'large' | 'step', work: () => Promise<T>): Promise<T> {
-    const done = this.#removals[queue].then(work);
-    const ignore = (): void => {};
-    this.#removals[queue] = done.then(ignore, ignore);
-    return done;
-  }
-
-  #clear(range: RowRange, deferredUntil: number): Promise<void> {
-    return new RangeRemoval(this.#options, {
+  #removalHost(): RemovalsHost {
+    return {
+      reclaimer: this.#reclaimer,
+      collector: this.#collector,
       isClosing: () => this.#closing,
-      isDeferred: () => performance.now() < deferredUntil && this.#options.shouldDeferClear?.() === true,
       level0Files: () => this.#writer.stats().level0Files,
       sizeOf: (from, to) => this.#tableBytesOf(from, to),
-      keys: async (from, to, rowsMax) =>
-        (await this.#valueHost.pageStored({ from, to, rowsMax, bytesMax: SLICE_BYTES })).rows.map(
-          ({ key }) => key,
-        ),
+      valueBytesOf: (range) => this.#reader.values.sizeOf(range),
+      page: (from, to, rowsMax) => this.#valueHost.pageStored({ from, to, rowsMax, bytesMax: SLICE_BYTES }),
       remove: async (keys) => {
         await this.#waitForRoom();
-        await this.#runQueued('step', () => this.#remove(keys));
+        await this.#steps.run(() => this.#remove(keys));
       },
       compact: (from, to) => this.#compact(from, to),
-    }).run(range.from, range.to);
+      sync: this.#valueHost.sync,
+    };
   }
 
   async #compact(from: Uint8Array, to: Uint8Array): Promise<void> {
     await this.#waitForRoom();
-    await this.#runQueued('step', () =>
+    await this.#steps.run(() =>
       this.#closing ? Promise.reject(closedError()) : this.#writer.compactRange(from, to),
     );
     await this.#reader.refresh();

@@ -3,13 +3,15 @@
  * small batches with pauses. The part is then compacted to reclaim its space, because tombstones alone would
  * use even more. Parts are sized by their bytes in the tables, so the row count does not matter, and space is
  * reclaimed even if an earlier process deleted the rows but stopped before compacting. Tables that an open
- * view still reads keep their space until the view is closed.
+ * view still reads keep their space until the view is closed. With a filter, only some rows are deleted, and the
+ * others may be written meanwhile.
  * INVARIANT: after each compaction, the removal pauses for three times as long as the compaction took,
  * leaving the disk to other work.
  */
 
 import { keyAfter } from '../../common/bytes.ts';
 import { DiskError } from '../../disk/disk.ts';
+import type { ClearedRange, Page } from './contract.ts';
 
 /** The rate limits of a range deletion. See `LEVEL_STORE_DEFAULTS`. */
 export interface RemovalOptions {
@@ -21,6 +23,20 @@ export interface RemovalOptions {
   readonly reclaimBytesMin: number;
 }
 
+/**
+ * Returns the limits of a deletion with a filter, which is expected to select half of the rows. Its compactions rewrite the
+ * remaining rows, also those of the tables at both ends of a part, so it takes larger parts if the disk has room.
+ */
+export function filteredRemovalOptions(options: RemovalOptions, hasAmpleRoom: boolean): RemovalOptions {
+  return {
+    ...options,
+    clearRowsMax: 2 * options.clearRowsMax,
+    reclaimBytes: (hasAmpleRoom ? 4 : 1) * options.reclaimBytes,
+    // The size of the range stays visible to users, so even a small one is compacted.
+    reclaimBytesMin: options.reclaimBytesMin / 16,
+  };
+}
+
 /** The store operations that a range deletion depends on. */
 export interface RemovalHost {
   isClosing(): boolean;
@@ -29,8 +45,8 @@ export interface RemovalHost {
   level0Files(): number;
   /** Returns the approximate number of bytes that the tables hold for a key range. */
   sizeOf(from: Uint8Array, to: Uint8Array): Promise<number>;
-  /** Returns the first keys of a range, at most `rowsMax` of them. */
-  keys(from: Uint8Array, to: Uint8Array, rowsMax: number): Promise<Uint8Array[]>;
+  /** Returns the first rows of a range, at most `rowsMax` of them. Only their keys are used. */
+  page(from: Uint8Array, to: Uint8Array, rowsMax: number): Promise<Page>;
   compact(from: Uint8Array, to: Uint8Array): Promise<void>;
   /** Deletes the given keys after all earlier writes. Rejects with DiskError. */
   remove(keys: readonly Uint8Array[]): Promise<void>;
@@ -58,28 +74,34 @@ const BISECT_STEPS_MAX = 1_000;
 export class RangeRemoval {
   readonly #options: RemovalOptions;
   readonly #host: RemovalHost;
+  readonly #range: ClearedRange;
   /**
    * The first key of the span that has been deleted but not yet compacted. The next field holds that span's
    * size in bytes.
    */
-  #unreclaimedFrom: Uint8Array = new Uint8Array(0);
+  #unreclaimedFrom: Uint8Array;
   #unreclaimedBytes = 0;
 
-  constructor(options: RemovalOptions, host: RemovalHost) {
+  constructor(range: ClearedRange, options: RemovalOptions, host: RemovalHost) {
+    this.#range = range;
+    this.#unreclaimedFrom = range.from;
     this.#options = options;
     this.#host = host;
   }
 
   /**
-   * Deletes the range. Resolves when it is empty and its space is reclaimed. Rejects with DiskError, also if
+   * Deletes the rows. Resolves when they are gone and their space is reclaimed. Rejects with DiskError, also if
    * the store is closed in the meantime.
    */
-  async run(from: Uint8Array, to: Uint8Array): Promise<void> {
-    this.#unreclaimedFrom = from;
+  async run(): Promise<void> {
+    const { from, to, filter, isAbandoned } = this.#range;
+    // A range that takes writes can grow faster than it is compacted, so its parts are fixed in advance.
+    const ends = filter === undefined ? [] : await this.#endsOfParts();
     for (let cursor = from; Buffer.compare(cursor, to) < 0; ) {
       await this.#waitForTurn();
+      if (isAbandoned?.()) return;
       const startedAt = performance.now();
-      const end = await this.#endOfPart(cursor, to);
+      const end = ends.shift() ?? (await this.#endOfPart(cursor, to));
       // Measure the table bytes of this part of the range before its rows are deleted.
       const bytes = await this.#host.sizeOf(cursor, end);
       await this.#removeRows(cursor, end);
@@ -88,6 +110,16 @@ export class RangeRemoval {
       await pause(Math.max(0, minimumMs - (performance.now() - startedAt)));
       cursor = end;
     }
+  }
+
+  async #endsOfParts(): Promise<Uint8Array[]> {
+    const { from, to } = this.#range;
+    const ends = [await this.#endOfPart(from, to)];
+    while (ends.at(-1) !== to) {
+      await pause(this.#options.clearPauseMs);
+      ends.push(await this.#endOfPart(ends.at(-1)!, to));
+    }
+    return ends;
   }
 
   /**
@@ -116,7 +148,7 @@ export class RangeRemoval {
       await this.#waitForTurn();
       const last = await this.#removeSlice(cursor, to);
       if (last === null) return;
-      // Continue after the last deleted key, so that the tombstones are not scanned again.
+      // Continue after the last key, so that the tombstones are not scanned again.
       cursor = keyAfter(last);
       await pause(this.#options.clearPauseMs);
     }
@@ -135,15 +167,15 @@ export class RangeRemoval {
   }
 
   /**
-   * Deletes one batch of rows from the start of the range. Returns the last deleted key, or null if the range
-   * is empty.
+   * Deletes one batch of rows from the start of the range. Returns the last key that it has read, or null if the range
+   * has no further rows.
    */
   async #removeSlice(from: Uint8Array, to: Uint8Array): Promise<Uint8Array | null> {
-    const keys = await this.#host.keys(from, to, this.#options.clearRowsMax);
-    const last = keys.at(-1);
-    if (last === undefined) return null;
-    await this.#host.remove(keys);
-    return last;
+    const { filter } = this.#range;
+    const { rows, more } = await this.#host.page(from, to, this.#options.clearRowsMax);
+    const keys = rows.map(({ key }) => key).filter((key) => filter?.(key) ?? true);
+    if (keys.length > 0) await this.#host.remove(keys);
+    return more ? rows.at(-1)!.key : null;
   }
 
   /**

@@ -3,7 +3,7 @@
  * level, and a full disk gets none. So the reclaimer samples every table, and compacts those that hold garbage. It keeps no
  * record of deletes, and therefore also finds the garbage from before a restart.
  * INVARIANT: a compaction starts only if the disk has room for its output.
- * INVARIANT: each compaction is for a single key, so that it takes one table of each level, and those that overlap it.
+ * INVARIANT: each compaction of a pass is for a single key, so that it takes one table of each level, and those that overlap it.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { keyAfter } from '../../common/bytes.ts';
@@ -89,7 +89,8 @@ export class Reclaimer {
     return freeBytes < reserveBytes;
   }
 
-  get #hasRoom(): boolean {
+  /** True if the disk has room for the output of a compaction. */
+  get hasRoom(): boolean {
     const { freeBytes, reserveBytes } = this.#diskSpace();
     // An outgoing snapshot keeps the old tables, so a compaction would only use space.
     return freeBytes - this.workingBytes >= (this.#host.hasSnapshot() ? reserveBytes : 0);
@@ -108,7 +109,7 @@ export class Reclaimer {
     const now = performance.now();
     const hasBeenFull = this.#activeUntil > 0;
     if (freeBytes < reserveBytes * (hasBeenFull ? 2 : 1)) this.#activeUntil = now + ACTIVE_MS;
-    if (now >= this.#activeUntil || recent.sequence === this.#checkedSequence || !this.#hasRoom) return;
+    if (now >= this.#activeUntil || recent.sequence === this.#checkedSequence || !this.hasRoom) return;
     let { sequence } = recent;
     await this.#host.sync();
     const { bytes, list } = tables.set;
@@ -116,7 +117,7 @@ export class Reclaimer {
     for (const { number } of list.tables.toReversed()) {
       const startedAt = performance.now();
       const key = await this.#findGarbage(number);
-      if (!this.#hasRoom) return;
+      if (!this.hasRoom) return;
       if (key !== null) sequence += await this.#compactAt(key);
       // Once the node accepts writes again, they get half of the time.
       if (!this.#isDiskFull) await delay(performance.now() - startedAt, null, { ref: false });
@@ -158,12 +159,17 @@ export class Reclaimer {
       rows = absent.length;
       return absent.map((each) => ({ key: each, value: null }));
     });
-    this.#freeBytesBefore = this.#diskSpace().freeBytes;
+    await this.compact(key, next);
+    return rows;
+  }
+
+  /** Compacts a range with live rows, and counts the space that this takes as borrowed. */
+  async compact(from: Uint8Array, to: Uint8Array): Promise<void> {
+    this.#freeBytesBefore = this.#options.diskSpace?.().freeBytes ?? 0;
     try {
-      await this.#host.compact(key, next);
+      await this.#host.compact(from, to);
     } finally {
       this.#freeBytesBefore = 0;
     }
-    return rows;
   }
 }

@@ -101,7 +101,12 @@ export class NodeStore {
         store.sync((error) => event(() => effect.done(error)));
         break;
       case 'clear':
-        store.clear(effect.from, effect.to, () => {});
+        store.clear(
+          effect.from,
+          effect.to,
+          (error) => effect.done && event(() => effect.done?.(error)),
+          effect,
+        );
     }
   }
 

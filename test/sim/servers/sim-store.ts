@@ -7,9 +7,12 @@
  * INVARIANT: rows of a view never change: a writer copies the rows first when a view shares them.
  */
 
+import { keyAfter } from '../../../src/common/bytes.ts';
 import { assert } from '../../../src/common/errors.ts';
 import { type Callback, DiskError, type DiskErrorCode } from '../../../src/disk/disk.ts';
 import type {
+  ClearedRange,
+  ClearOptions,
   Store,
   StoreRow,
   StoreView,
@@ -65,7 +68,7 @@ export class SimStore implements Store {
   #failure: DiskErrorCode | null = null;
   /** By how much reads of single rows, and syncs, are slower, ms. */
   #slowMs = 0;
-  readonly #clearing = new Set<{ from: Uint8Array; to: Uint8Array }>();
+  readonly #clearing = new Set<ClearedRange>();
   readonly #revocable = new Set<RevocableView>();
   /** Views that `revokeViews` has ended. */
   revokedViews = 0;
@@ -76,8 +79,10 @@ export class SimStore implements Store {
 
   write(writes: Writes, done: Callback): void {
     const batch = [...writes];
-    for (const { from, to } of this.#clearing) {
-      const clash = batch.some(({ key }) => Buffer.compare(key, from) >= 0 && Buffer.compare(key, to) < 0);
+    for (const { from, to, filter } of this.#clearing) {
+      const clash = batch.some(
+        ({ key }) => Buffer.compare(key, from) >= 0 && Buffer.compare(key, to) < 0 && (filter?.(key) ?? true),
+      );
       assert(!clash, 'nothing writes into a range being cleared');
     }
     this.#write(batch, done);
@@ -127,8 +132,9 @@ export class SimStore implements Store {
     return views.length;
   }
 
-  clear(from: Uint8Array, to: Uint8Array, done: Callback): void {
-    const range = { from, to };
+  clear(from: Uint8Array, to: Uint8Array, done: Callback, options?: ClearOptions): void {
+    const range = { ...options, from, to };
+    let cursor = from;
     this.#clearing.add(range);
     const finish = (error: DiskError | null): void => {
       this.#clearing.delete(range);
@@ -136,12 +142,20 @@ export class SimStore implements Store {
     };
     const slice = (): void => {
       const rowsMax = this.#options.clearRowsMax;
-      const { rows } = this.#rows.read({ from, to, bytesMax: Number.POSITIVE_INFINITY, rowsMax });
-      if (this.#closed || rows.length === 0) {
+      const { rows, more } = this.#rows.read({
+        from: cursor,
+        to,
+        bytesMax: Number.POSITIVE_INFINITY,
+        rowsMax,
+      });
+      if (this.#closed || rows.length === 0 || range.isAbandoned?.()) {
         finish(this.#closed ? closedError() : null);
         return;
       }
-      const batch = rows.map(({ key }) => ({ key, value: null }));
+      cursor = more ? keyAfter(rows.at(-1)!.key) : to;
+      const batch = rows
+        .filter(({ key }) => range.filter?.(key) ?? true)
+        .map(({ key }) => ({ key, value: null }));
       this.#write(batch, (error) => {
         if (error !== null) finish(error);
         else this.#later(this.#delay(this.#options.writeMs), slice);

@@ -1,6 +1,6 @@
 /**
  * Serves the simple cases of a coalesced request, which carries many gets. The reply covers a prefix of the
- * keys: it stops at the first key that is a salted counter, is locked or cannot be read, or when the values
+ * keys: it stops at the first key that is a salted counter, is locked, has moved in a split or cannot be read, or when the values
  * reach the target reply size.
  * The client requests the remaining keys individually, and shared-gets.ts handles them.
  */
@@ -41,6 +41,7 @@ export function readCoalescedGets(
       // Reply with the values read so far if this read failed, or if a counter was salted or unsalted during
       // it. In the second case the value may be only one part of a salted counter.
       if (error !== null || salts.revision !== revision) return sendReply();
+      if (!machine.owns(key)) return sendReply();
       const value = buildGetReply(stored, partition, index);
       value.salts = salting.copiesOf(key);
       found[at] = value;

@@ -13,6 +13,7 @@ import {
   type Rows,
   type ScanOperation,
 } from '../../../wire/protocol/index.ts';
+import type { ListingCursors } from './listing-cursors.ts';
 
 /**
  * Maximum number of keyspaces that a node looks up for one page of a keyspace listing. Each lookup is a
@@ -38,12 +39,12 @@ function namesFrom(names: readonly string[], cursor: Uint8Array): string[] {
 /** Reads one page of the keyspaces that have keys in a partition. `index` is the log index of the view. */
 export function readKeyspacePage(
   read: PageReader,
+  cursors: ListingCursors,
   { partition, cursor: requested, readable }: ScanOperation,
   index: number,
   done: PageCallback,
 ): void {
-  // Drop the key from the cursor. A caller could otherwise find keys by bisection.
-  const start = requested.subarray(0, 1 + (requested[0] ?? 0));
+  const { start, position } = cursors.resolve(requested);
   const names = readable && !readable.all ? namesFrom(readable.names, start) : null;
   const rows: Row[] = [];
   const finish = (cursor: Uint8Array): void => done(null, { rows, cursor, index });
@@ -55,6 +56,8 @@ export function readKeyspacePage(
     read(name ?? '', { ...firstKey, allKeyspaces: name === undefined }, (error, page) => {
       if (page === null) return done(error, null);
       const found = page.rows[0]?.keyspace;
+      // The lookup has seen only keys that a split has moved.
+      if (found === undefined && page.cursor.length > 0) return finish(cursors.cursorAt(page.cursor));
       if (found !== undefined)
         rows.push({ keyspace: found, key: NO_BYTES, value: NO_BYTES, codec: 0, version: 0, expiresAt: 0 });
       const passed = name ?? found;
@@ -62,5 +65,5 @@ export function readKeyspacePage(
       else lookUp(lookups + 1, keyspaceEnd(passed));
     });
   };
-  lookUp(0, start);
+  lookUp(0, position);
 }

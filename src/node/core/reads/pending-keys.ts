@@ -1,12 +1,12 @@
 /**
  * Indexes the keys that the undecided entries at the end of a log touch. The index is built lazily: each
- * lookup adds the entries appended since the previous lookup.
+ * lookup adds the entries appended since the previous lookup. A `split` touches all the keys that it moves.
  * INVARIANT: every entry above the decided index is scanned before a lookup returns, and truncated entries
  * are discarded.
  */
 
 import { toLatin1 } from '../../../common/bytes.ts';
-import { changeableKeys, type ReplicaLog } from '../state/index.ts';
+import { changeableKeys, ownsKey, type ReplicaLog } from '../state/index.ts';
 
 /**
  * The map of keys may always grow to this many entries before it is rebuilt to discard the keys of decided
@@ -22,6 +22,8 @@ export class PendingKeys {
    * obsolete.
    */
   readonly #lastIndexByKey = new Map<string, number>();
+  /** The last `split` among the scanned entries. It also excludes the keys that earlier ones have moved. */
+  #split: { readonly modulus: number; readonly index: number } | null = null;
   #scannedIndex = 0;
   #truncations = 0;
   #trackedKeysMax = TRACKED_KEYS_MIN;
@@ -36,7 +38,9 @@ export class PendingKeys {
    */
   lastIndexOf(key: Uint8Array, decidedIndex: number): number {
     this.#refresh(decidedIndex);
-    const index = this.#lastIndexByKey.get(toLatin1(key)) ?? 0;
+    const split = this.#split;
+    const isMoved = split !== null && !ownsKey(this.#log.partition, split.modulus, key);
+    const index = isMoved ? split.index : (this.#lastIndexByKey.get(toLatin1(key)) ?? 0);
     return index > decidedIndex ? index : 0;
   }
 
@@ -46,11 +50,15 @@ export class PendingKeys {
     const isFull = this.#lastIndexByKey.size > this.#trackedKeysMax;
     if (this.#truncations !== log.truncations || isAllDecided || isFull) {
       this.#lastIndexByKey.clear();
+      this.#split = null;
       this.#scannedIndex = decidedIndex;
       this.#truncations = log.truncations;
     }
-    for (const entry of log.entriesAbove(this.#scannedIndex))
+    for (const entry of log.entriesAbove(this.#scannedIndex)) {
+      if (entry.command.kind === 'split')
+        this.#split = { modulus: entry.command.modulus, index: entry.index };
       for (const key of changeableKeys(entry)) this.#lastIndexByKey.set(toLatin1(key), entry.index);
+    }
     this.#scannedIndex = Math.max(this.#scannedIndex, log.lastIndex);
     // Let the map double before the next rebuild, so that the cost of rebuilding is amortized over the
     // insertions.

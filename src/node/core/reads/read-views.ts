@@ -16,6 +16,8 @@ import { readViewId } from '../../../wire/protocol/index.ts';
 import type { StoreView } from '../../store/index.ts';
 import type { Host } from '../host/index.ts';
 import type { Replica } from '../replication/index.ts';
+import type { Ownership } from '../state/index.ts';
+import { ListingCursors } from './listing-cursors.ts';
 import { ReadLimiter } from './read-limiter.ts';
 
 /** A picture of a replica's state as of one log entry. */
@@ -29,6 +31,8 @@ export interface StateView {
   readonly generation: number;
   /** Index of the last log entry reflected in the view. */
   readonly index: number;
+  /** The ownership at that entry. Later splits and purges do not change what the view shows. */
+  readonly ownership: Ownership;
   /**
    * The only keyspace that later scan pages may read through the view, if it is kept open for a client. Null
    * for a cluster snapshot, which shows all keyspaces.
@@ -51,6 +55,7 @@ interface RetainedView {
 export class ReadViews {
   /** Limits the pages that are being read for clients, from these views or from the decided state. */
   readonly pageReads = new ReadLimiter(PAGE_READS_MAX);
+  readonly listingCursors = new ListingCursors(() => this.#host.uniqueId());
   readonly #host: Host;
   readonly #views = new Map<string, RetainedView>();
   /** The number of read views of each user, including those that are still being opened. */

@@ -4,7 +4,8 @@
  * page, salted counters are summed over their sub-counters, without requiring the sum to be linearizable. A
  * read view cannot provide such sums, so it is refused if the keyspace has salted counters in the partition.
  * unlocked-range.ts has the rules for the locks of transactions.
- * INVARIANT: only the last page of a range is empty. The watches of SDK 0.2.0 end their initial scan at an empty page.
+ * INVARIANT: only the last page of a range is empty, except during the purge after a split (owned-pages.ts). The watches of
+ * SDK 0.2.0, which a split cluster refuses, end their initial scan at an empty page.
  */
 import { bytesEqual, compareAt, keyAfter, NO_BYTES } from '../../../common/bytes.ts';
 import { RingkeepError } from '../../../common/errors.ts';
@@ -40,6 +41,7 @@ import { packBackupPage } from './backup-records.ts';
 import { type KeyRange, rangeOf } from './key-range.ts';
 import { type PageCallback, type PageReader, readKeyspacePage } from './keyspace-pages.ts';
 import type { LeaderContext, SaltedReads } from './leader-context.ts';
+import { type OwnedPage, readOwnedPage } from './owned-pages.ts';
 import type { ReadViews, StateView } from './read-views.ts';
 import { cutAtWriteLock, toNameRange, type UnlockedRange, whenUnlocked } from './unlocked-range.ts';
 
@@ -106,6 +108,12 @@ function scanUnlocked(
 ): boolean {
   const { host, partition, machine } = replica;
   const { keyspace } = request;
+  const { generation, ownership } = machine;
+  // A split may have been decided while the request waited. The page would then silently lack the moved keys.
+  if ((request.modulus ?? 0) < ownership.modulus) {
+    replica.refuseAsSplit(handle);
+    return false;
+  }
   const { revision } = machine.salts;
   const retainsView = request.scan!.viewUse === 'VIEW_OPEN';
   const refusal = retainsView ? reserveView(replica, views, keyspace, handle.user) : null;
@@ -123,8 +131,8 @@ function scanUnlocked(
       views.pageReads.finish();
       return host.fail(handle, readError(partition, error));
     }
-    const state = { replica, view, generation: machine.generation, index: mark.index, keyspace };
-    readRequestedPage(host, state, request, cut?.range, (failure, rows) => {
+    const state = { replica, view, generation, index: mark.index, ownership, keyspace };
+    readRequestedPage(views, state, request, cut?.range, (failure, rows) => {
       views.pageReads.finish();
       if (!retainsView || rows === null) closeView();
       if (rows === null) return host.fail(handle, failure ?? damagedReadError(partition));
@@ -155,15 +163,15 @@ function scanUnlocked(
 
 /** Reads a page of keyspace names if the request asks for that, and otherwise a page of rows. */
 function readRequestedPage(
-  host: Host,
+  views: ReadViews,
   state: StateView,
   request: Request,
   unlocked: KeyRange | undefined,
   done: PageCallback,
 ): void {
-  if (!request.scan!.keyspacesOnly) return readPage(host, state, request, done, unlocked);
-  const read: PageReader = (keyspace, scan, onPage) => readPage(host, state, { keyspace, scan }, onPage);
-  readKeyspacePage(read, request.scan!, state.index, done);
+  if (!request.scan!.keyspacesOnly) return readPage(state, request, done, unlocked);
+  const read: PageReader = (keyspace, scan, onPage) => readPage(state, { keyspace, scan }, onPage);
+  readKeyspacePage(read, views.listingCursors, request.scan!, state.index, done);
 }
 
 function packIfRequested({ scan }: Request, page: Rows): Rows {
@@ -227,7 +235,7 @@ function startViewPage(
     views.unpin(id);
     return new RingkeepError('INVALID_ARGUMENT', 'the read view belongs to a different keyspace');
   }
-  readPage(host, state, request, (failure, rows) => {
+  readPage(state, request, (failure, rows) => {
     views.pageReads.finish();
     views.unpin(id);
     if (rows !== null) host.reply(handle, { result: 'rows', rows: packIfRequested(request, rows) });
@@ -264,18 +272,18 @@ function remainingRange({ from, to }: KeyRange, { cursor, reverse }: ScanOperati
  * of the remaining range is read, and the cursor continues after it.
  */
 function readPage(
-  host: Host,
-  { replica, view, generation, index }: StateView,
+  state: StateView,
   request: Pick<Request, 'keyspace' | 'scan'>,
   done: PageCallback,
   unlocked?: KeyRange,
 ): void {
+  const { replica, generation, index } = state;
   const { partition } = replica;
   const scan = request.scan!;
   const { reverse = false, rowsMax = 0, content = 'SCAN_ROWS' } = scan;
   const { from, to } = unlocked ?? remainingRange(rangeOf(request.keyspace, scan), scan);
   const cursorAtEnd = unlocked === undefined ? NO_BYTES : reverse ? from : to;
-  const onPage = (error: DiskError | null, page?: Page): void => {
+  const onPage = (error: DiskError | null, page?: OwnedPage): void => {
     if (error?.code === 'EIO') replica.onReadError('a page of a scan', error);
     if (error !== null || page === undefined) return done(readError(partition, error), null);
     let rows: Row[] = [];
@@ -288,8 +296,8 @@ function readPage(
       replica.markDamaged('a value failed its checksum in a scan');
       return done(null, null);
     }
-    const last = page.rows[page.rows.length - 1];
-    const lastKey = last === undefined ? NO_BYTES : rowKey(last.key);
+    const last = page.lastKey ?? page.rows.at(-1)?.key;
+    const lastKey = last === undefined ? NO_BYTES : rowKey(last);
     const next = reverse ? lastKey : keyAfter(lastKey);
     const cursor = page.more ? next : cursorAtEnd;
     const scannedRange = !page.more ? { from, to } : reverse ? { from: next, to } : { from, to: next };
@@ -298,17 +306,15 @@ function readPage(
     done(null, { rows: count > 0 ? [] : rows, cursor, index, count, ...(backup && { backup }) });
   };
   if (Buffer.compare(from, to) >= 0) return onPage(null, { rows: [], more: false });
-  host.store({
-    kind: 'readView',
-    view,
+  const range = {
     from: storeKey(partition, generation, TABLE_VALUES, from),
     to: storeKey(partition, generation, TABLE_VALUES, to),
     bytesMax: pageBytes(scan.bytesMax),
     rowsMax: rowsMax > 0 ? Math.min(rowsMax, SCAN_ROWS_MAX) : SCAN_ROWS_MAX,
     reverse,
     lastOnly: content === 'SCAN_COUNT',
-    done: onPage,
-  });
+  };
+  readOwnedPage(state, range, onPage);
 }
 
 /**

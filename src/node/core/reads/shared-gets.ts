@@ -4,6 +4,7 @@
  * together when a quorum confirms the leader.
  * INVARIANT: a get never joins a read that the store may already have started, because that read could miss a
  * write decided in the meantime.
+ * INVARIANT: ownership is checked when the value arrives, because a split and its purge can overtake a read.
  */
 
 import { toLatin1 } from '../../../common/bytes.ts';
@@ -80,7 +81,7 @@ export class SharedGets {
   #read({ key, gets }: KeyGroup): void {
     const { host, partition, machine } = this.#replica;
     const set = machine.salts.subCounterSetOf(key);
-    if (set !== null) {
+    if (set !== null && machine.owns(key)) {
       for (const pending of gets) this.#sum(key, set, pending);
       return;
     }
@@ -88,6 +89,10 @@ export class SharedGets {
     this.#counts.sharedReads += gets.length - 1;
     const isWanted = (): boolean => gets.some(({ handle }) => host.isOpen(handle));
     machine.read(key, isWanted, (error, stored, index) => {
+      if (!machine.owns(key)) {
+        for (const { handle } of gets) this.#replica.refuseAsSplit(handle);
+        return;
+      }
       if (error !== null) {
         for (const { handle } of gets) host.fail(handle, readError(partition, error));
         return;
@@ -116,7 +121,7 @@ export class SharedGets {
     if (context === null)
       return this.#replica.redirect(handle, 'UNAVAILABLE', 'a salted counter must be read from its leader');
     context.salting.sum(handle, key, set, weak, (sum) => {
-      if (sum === null) this.#requeue(key, [pending]);
+      if (sum === null || !this.#replica.machine.owns(key)) this.#requeue(key, [pending]);
       else this.#replica.host.reply(handle, { result: 'value', value: { ...sum, stalenessMs } });
     });
   }

@@ -10,6 +10,8 @@
  * INVARIANT: a watch without changes is told the index that it has reached long before a replica discards the
  * entries after its previous index, and when the leadership ends. If the log does not grow, the watch is not
  * answered before its wait time ends.
+ * INVARIANT: a watch gets the changes of the keys that its modulus selects, up to the entry before the `split` that ends
+ * this modulus. It is refused only from there on, so that both halves continue at the same index.
  * INVARIANT: the number of waiting watches and the number of WAL reads are bounded per node
  * (watch-limiter.ts). Excess watches are answered early, and excess reads are queued.
  */
@@ -25,8 +27,10 @@ import {
   DamagedRowError,
   damagedReadError,
   decodeEntry,
+  endOfModulus,
   type Machine,
   outcomeRow,
+  ownsKey,
   readError,
   rowKey,
   stripRowChecksum,
@@ -61,6 +65,8 @@ interface Watcher extends WatchFilter {
   /** The value of `Host.appendedBytes` when the request arrived. */
   readonly appendedBytes: number;
   readonly after: number;
+  /** The modulus of the request, or 0 for the base. */
+  readonly modulus: number;
   /**
    * The decided index when the request arrived. A reply that reaches this index includes every write
    * acknowledged before the request.
@@ -121,12 +127,13 @@ export class Watches {
    * at once, or later when there are changes or its wait time ends. `arrivalTime` is the leader's clock
    * before that confirmation, which says nothing about the writes that were acknowledged while it took place.
    */
-  add(handle: RequestHandle, { watch, keyspace }: Request, arrivalTime: number): void {
+  add(handle: RequestHandle, { watch, keyspace, modulus = 0 }: Request, arrivalTime: number): void {
     const { after, now, keysOnly, bytesMax, waitMs, archive, oneEntry = false } = watch!;
     const decided = this.#machine.decidedIndex;
     const { archiveTarget, archivedIndex } = watch!;
     if (archive && archiveTarget && archivedIndex)
       this.#leader.archive.onArchived(archiveTarget, archivedIndex);
+    if ((now ? decided : after) >= this.#lastIndexOf(modulus)) return this.#replica.refuseAsSplit(handle);
     if (now) {
       const changes = {
         changes: [],
@@ -151,6 +158,7 @@ export class Watches {
       addedAt: this.#host.now,
       appendedBytes: this.#host.appendedBytes,
       after,
+      modulus,
       readIndex: decided,
       scannedIndex: after,
       changes: [],
@@ -193,15 +201,27 @@ export class Watches {
     }
   }
 
+  /** Returns the index of the last entry for watches with this modulus. It is infinite until a split ends the modulus. */
+  #lastIndexOf(modulus: number): number {
+    return endOfModulus(this.#machine.ownership, modulus) - 1;
+  }
+
   #serve(watcher: Watcher): void {
     if (!this.#host.isOpen(watcher.handle)) return this.#remove(watcher);
     const { decidedIndex, outcomes } = this.#machine;
+    const lastIndex = this.#lastIndexOf(watcher.modulus);
+    if (watcher.after >= lastIndex) {
+      this.#remove(watcher);
+      return this.#replica.refuseAsSplit(watcher.handle);
+    }
     if (watcher.scannedIndex < outcomes.since) return this.#failTooOld(watcher);
     const inMemory = Math.max(this.#replica.log.firstInMemory, outcomes.evictedIndex + 1);
     const canScanMemory =
       watcher.scannedIndex + 1 >= inMemory && decidedIndex - watcher.scannedIndex <= MEMORY_ENTRIES_MAX;
-    if (watcher.bytes === 0 && canScanMemory && !this.#scanMemory(watcher, decidedIndex)) return;
-    if (watcher.bytes > 0 || this.#isEmptyReplyDue(watcher)) this.#reply(watcher);
+    if (watcher.bytes === 0 && canScanMemory && !this.#scanMemory(watcher, Math.min(decidedIndex, lastIndex)))
+      return;
+    if (watcher.bytes > 0 || watcher.scannedIndex === lastIndex || this.#isEmptyReplyDue(watcher))
+      this.#reply(watcher);
     else if (watcher.scannedIndex < decidedIndex) this.#scheduleRead(watcher);
   }
 
@@ -253,7 +273,7 @@ export class Watches {
   #addChanges(watcher: Watcher, decode: () => DecidedEntry): boolean {
     let decided: DecidedEntry;
     try {
-      decided = decode();
+      decided = this.#withinModulus(decode(), watcher.modulus);
     } catch (error) {
       if (!(error instanceof DamagedRowError)) throw error;
       this.#failDamaged(watcher, error.message);
@@ -275,10 +295,18 @@ export class Watches {
     return true;
   }
 
+  /** Removes the changes of the other half from an entry that precedes a split. */
+  #withinModulus(decided: DecidedEntry, modulus: number): DecidedEntry {
+    const { partition, ownership } = this.#machine;
+    if (modulus === 0 || decided.entry.index > endOfModulus(ownership, modulus / 2)) return decided;
+    return { ...decided, effects: decided.effects.filter(({ key }) => ownsKey(partition, modulus, key)) };
+  }
+
   #reply(watcher: Watcher): void {
     const { changes, archive, scannedIndex: index, readIndex } = watcher;
     this.#remove(watcher);
-    const reply: Changes = { changes, index, more: index < readIndex };
+    const isSplit = watcher.modulus < this.#machine.ownership.modulus;
+    const reply: Changes = { changes, index, more: index < readIndex || isSplit };
     if (archive !== null) {
       this.#leader.archive.onRead(index);
       reply.archive = Buffer.concat(archive);
@@ -341,10 +369,10 @@ export class Watches {
           this.#finishRead(watcher);
           return this.#failTooOld(watcher);
         }
-        const { decidedIndex } = this.#machine;
+        const last = Math.min(this.#machine.decidedIndex, this.#lastIndexOf(watcher.modulus));
         this.#readOutcomes(
           watcher,
-          result.entries.filter(({ index }) => index <= decidedIndex),
+          result.entries.filter(({ index }) => index <= last),
         );
       },
     });

@@ -15,8 +15,8 @@
  *
  * INVARIANT: at most one round of a leadership is undecided; every key in an entry is due at the entry's
  * timestamp.
- * INVARIANT: every row before `#cursor` is listed in an entry of this leader, or is counted in the machine's
- * `newExpiries`.
+ * INVARIANT: every row before `#cursor` is listed in an entry of this leader, is counted in the machine's
+ * `newExpiries`, or is left to the purge because a split has moved its key.
  */
 
 import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
@@ -261,6 +261,7 @@ export class Expiry {
     const mayRemove = ({ key, expiresAt }: DueKey): boolean => expiresAt <= clock && gates.mayExpire(key);
     const due: DueKey[] = [];
     for (const row of [...newest, ...oldest]) {
+      if (!this.#leader.owns(row.key)) continue;
       if (mayRemove(row)) due.push(row);
       else if (row.expiresAt <= this.#cursor.expiresAt) this.#cursor = startOf(row.expiresAt);
     }

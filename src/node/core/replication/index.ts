@@ -12,6 +12,7 @@ export { Expiry } from './expiry.ts';
 export { Follower } from './follower.ts';
 export type { CommitGate, DecidedWrite, Gate, Proposal } from './gates.ts';
 export { Leader } from './leader.ts';
+export { Purge } from './purge.ts';
 export { ReadIndex } from './read-index.ts';
 export { chooseTarget, isDirect, type Requester, relayRequest, relayTargetOfReply } from './relay.ts';
 export { type LeaderRole, Replica, type ReplicaInit } from './replica.ts';

@@ -13,6 +13,8 @@ import type { StoreRow, StoreView } from '../../store/index.ts';
 import type { Replica } from '../replication/index.ts';
 import {
   DamagedRowError,
+  isMovedRow,
+  type Ownership,
   relativeKey,
   storeRange,
   TABLE_EPOCHS,
@@ -27,7 +29,8 @@ import type { ScrubReader, ScrubScheduler } from './scheduler.ts';
 
 /**
  * Hashes the rows of one replica as of one log index, a chunk at a time. It covers the tables of values,
- * write results, expiry times and the first index of each epoch.
+ * write results, expiry times and the first index of each epoch. It skips the rows that await a purge, since each
+ * replica deletes those at its own pace.
  */
 class Scrubber implements ScrubReader {
   readonly index: number;
@@ -35,6 +38,7 @@ class Scrubber implements ScrubReader {
   bytes = 0;
   readonly #replica: Replica;
   readonly #scheduler: ScrubScheduler;
+  readonly #ownership: Ownership;
   readonly #done: (hash: string) => void;
   /** The store key ranges that remain to be read. The first one is in progress. */
   #ranges: { readonly from: Uint8Array; readonly to: Uint8Array }[];
@@ -55,6 +59,7 @@ class Scrubber implements ScrubReader {
     this.#scheduler = scheduler;
     this.#done = done;
     const { partition, machine } = replica;
+    this.#ownership = machine.ownership;
     const { from } = storeRange(partition, machine.generation, TABLE_VALUES);
     const { to } = storeRange(partition, machine.generation, TABLE_RESULTS);
     const otherRanges = [TABLE_EXPIRIES, TABLE_EPOCHS].map((table) =>
@@ -125,7 +130,9 @@ class Scrubber implements ScrubReader {
 
   #hashPage(rows: readonly StoreRow[], more: boolean): void {
     try {
-      for (const { key, value } of rows) this.#hashRow(relativeKey(key), value);
+      for (const { key, value } of rows)
+        if (!isMovedRow(this.#replica.partition, this.#ownership, key))
+          this.#hashRow(relativeKey(key), value);
     } catch (error) {
       if (!(error instanceof DamagedRowError)) throw error;
       return this.#replica.markDamaged(`found in a scrub: ${error.message}`);

@@ -111,7 +111,14 @@ export { Machine, type MachineState } from './machine.ts';
 export type { MachineHooks } from './machine-hooks.ts';
 export { EXPIRY_ROW_BYTES, type ExpirySummary } from './new-expiries.ts';
 export { decodeEffects, holdsLargeValue, type KeyEffect, Outcomes, outcomeRow } from './outcomes.ts';
-export { type Ownership, ownsKey, type SplitCommand, UNSPLIT } from './ownership.ts';
+export {
+  endOfModulus,
+  isMovedRow,
+  type Ownership,
+  ownsKey,
+  type SplitCommand,
+  UNSPLIT,
+} from './ownership.ts';
 export { buildGetReply, damagedReadError, readError, toClientValue } from './read-replies.ts';
 export {
   checkRecoveredState,

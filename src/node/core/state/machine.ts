@@ -422,7 +422,9 @@ export class Machine {
     const { command, requestId } = entry;
     if (command.kind === 'expireKeys') {
       deleteExpiredResults(command.due, this.#sessions);
-      applyExpireKeys(command.due, entry, this.#values);
+      // Whether a moved key still has a value depends on this replica's purge.
+      const owned = command.due.filter(({ key }) => this.owns(key));
+      applyExpireKeys(owned, entry, this.#values);
     } else if (isSessionCommand(command)) applySessionCommand(command, entry, this.#sessions);
     else if (command.kind === 'split') this.#split(command, entry);
     else if (isSaltCommand(command)) applySalt(command, entry, this.#values, this.salts);
@@ -541,6 +543,12 @@ export class Machine {
     const scope =
       purpose === 'page' ? undefined : { range: storeRange(this.partition, this.generation), purpose };
     this.#hooks.store({ kind: 'openView', scope, done: (error, view) => done(error, mark, view) });
+  }
+
+  /** Records that the store has deleted the rows of all keys that the state does not own. */
+  markPurged(): void {
+    this.ownership = { ...this.ownership, isPurged: true };
+    this.#writeBatch(false);
   }
 
   /** Submits all decided writes to the store, so that a view that is opened next shows the decided state. */

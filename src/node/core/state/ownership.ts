@@ -10,7 +10,15 @@
 import { asBuffer, NO_BYTES, readU64, writeU64 } from '../../../common/bytes.ts';
 import { partitionBetween } from '../../../common/hash.ts';
 import type { Replica } from '../../../common/topology.ts';
-import { DamagedRowError, INTERNAL_KEY_PREFIX } from './layout.ts';
+import {
+  DamagedRowError,
+  EXPIRY_TIME_BYTES,
+  INTERNAL_KEY_PREFIX,
+  KEY_PREFIX_BYTES,
+  TABLE_EXPIRIES,
+  TABLE_VALUES,
+  tableOf,
+} from './layout.ts';
 
 const SPLIT_BYTES = 10;
 
@@ -61,6 +69,24 @@ export function afterSplit(
 export function ownsKey(partition: number, modulus: number, key: Uint8Array): boolean {
   if (modulus === 0 || key[0] === INTERNAL_KEY_PREFIX) return true;
   return partitionBetween(key, 1 + key[0]!, key.length, modulus) === partition % modulus;
+}
+
+/**
+ * Returns whether a store key belongs to a row that awaits the purge: the value or the expiry row of a client key that the
+ * partition no longer owns.
+ */
+export function isMovedRow(partition: number, { modulus, isPurged }: Ownership, key: Uint8Array): boolean {
+  if (isPurged) return false;
+  const table = tableOf(key);
+  if (table !== TABLE_VALUES && table !== TABLE_EXPIRIES) return false;
+  const userKeyAt = KEY_PREFIX_BYTES + (table === TABLE_EXPIRIES ? EXPIRY_TIME_BYTES : 0);
+  return !ownsKey(partition, modulus, key.subarray(userKeyAt));
+}
+
+/** Returns the index of the `split` entry that has ended `modulus`, or infinity. A modulus of 0 stands for the base. */
+export function endOfModulus({ splits }: Ownership, modulus: number): number {
+  for (const split of splits) if (split.modulus > modulus) return split.index;
+  return Number.POSITIVE_INFINITY;
 }
 
 function encodeVoters(voters: readonly Replica[]): Buffer[] {

@@ -10,7 +10,7 @@
 import { assert } from '../../../common/errors.ts';
 import { Fifo } from '../../../common/fifo.ts';
 import type { DiskError } from '../../../disk/disk.ts';
-import type { Page, PageRange, StoreView, ViewScope, Writes } from '../../store/index.ts';
+import type { ClearedRange, Page, PageRange, StoreView, ViewScope, Writes } from '../../store/index.ts';
 
 /** One operation in the ordered store queue. */
 export type StoreEffect =
@@ -36,7 +36,11 @@ export type StoreEffect =
     } & PageRange)
   | { readonly kind: 'closeView'; readonly view: StoreView }
   | { readonly kind: 'sync'; readonly done: (error: DiskError | null) => void }
-  | { readonly kind: 'clear'; readonly from: Uint8Array; readonly to: Uint8Array };
+  | ({
+      readonly kind: 'clear';
+      /** Without this callback, an error stops the node. */
+      readonly done?: (error: DiskError | null) => void;
+    } & ClearedRange);
 
 /** A request to read one value from the store. */
 export type StoreRead = Extract<StoreEffect, { kind: 'get' }>;

@@ -205,7 +205,13 @@ export class ClusterSnapshots {
     const states = replicas.map((replica) => {
       const { machine } = replica;
       machine.submitDecided();
-      return { replica, generation: machine.generation, index: machine.decidedIndex, keyspace: null };
+      return {
+        replica,
+        generation: machine.generation,
+        index: machine.decidedIndex,
+        ownership: machine.ownership,
+        keyspace: null,
+      };
     });
     const retain = (view: StoreView): void => {
       const byPartition = new Map(

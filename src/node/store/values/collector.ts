@@ -23,6 +23,8 @@ import type { ValueLog } from './value-log.ts';
  */
 const SPACE = { start: 1.8, end: 1.76, behind: 1.86 };
 const SPACE_ON_FULL_DISK = { start: 1.1, end: 1.05 };
+/** The ratios while space has been requested. Freeing a byte then takes up to seven rewritten ones, and typically three. */
+const SPACE_ON_REQUEST = { start: 1.15, end: 1.15 };
 /**
  * The pause after each MiB of large values while collection is behind. It rises from `min` to `max` as the ratio exceeds
  * `behind` by up to `span`, so that writes settle at the rate that collection achieves.
@@ -90,6 +92,12 @@ export class Collector {
   readonly #shortener: PointerShortener | null;
   /** True if the last step has shortened pointers, so that the next one should follow at once. */
   #isShortening = false;
+  /** The bytes that `requestBytes` has asked for, and that have not been freed yet. */
+  #requestedBytes = 0;
+  /** The estimated garbage in the files that the current step has collected. */
+  #collectedGarbageBytes = 0;
+  /** The pause after a step that only such a request has caused, which leaves half of the time to other writes. */
+  #restMs = 0;
 
   constructor(log: ValueLog, host: ValueHost, options: LevelStoreOptions) {
     this.#log = log;
@@ -103,9 +111,19 @@ export class Collector {
     return this.#log.set.byNumber.size > 0 && this.#shortener?.isDone !== true;
   }
 
+  /** Asks for this much garbage to be collected early. The request ends sooner if little is left, or the disk lacks room. */
+  requestBytes(bytes: number): void {
+    this.#requestedBytes += bytes;
+  }
+
+  /** True until all calls of `requestBytes` have been served. */
+  get hasRequest(): boolean {
+    return this.#requestedBytes > 0;
+  }
+
   /** Returns the time until `step` should be called again. */
   pauseMs(): number {
-    if (this.#isCollecting || this.#isShortening) return 0;
+    if (this.#isCollecting || this.#isShortening) return this.#restMs;
     const isIdle = performance.now() - this.#log.writtenAt > this.#options.collectPauseMs;
     return this.#options.collectPauseMs / (isIdle && this.#unchecked?.length === 0 ? 1 : STEPS_PER_PAUSE);
   }
@@ -133,6 +151,9 @@ export class Collector {
   }
 
   async #step(): Promise<boolean> {
+    const startedAt = performance.now();
+    const requestedBytes = this.#requestedBytes;
+    this.#collectedGarbageBytes = 0;
     let hasDeleted = false;
     try {
       await this.#probe();
@@ -140,6 +161,13 @@ export class Collector {
       const collected = await (this.#options.inlinesValues ? this.#collectOldest() : this.#collectEmptiest());
       if (collected.length > 0) await this.#delete(collected);
       hasDeleted = collected.length > 0;
+      // Files that have not been probed may have more garbage than their samples show.
+      const isExhausted = !hasDeleted && this.#unchecked?.length === 0;
+      this.#requestedBytes -= isExhausted
+        ? requestedBytes
+        : Math.min(requestedBytes, this.#collectedGarbageBytes);
+      const mayRest = this.hasRequest && !this.#exceeds(usageOf(this.#log.set.files), SPACE.start);
+      this.#restMs = mayRest ? performance.now() - startedAt : 0;
       return hasDeleted;
     } finally {
       this.#isCollecting = hasDeleted;
@@ -225,7 +253,8 @@ export class Collector {
     const all = usageOf(this.#log.set.byNumber.values());
     if (!this.#exceeds(all, SPACE_ON_FULL_DISK.start)) return [];
     const { freeBytes, reserveBytes } = this.#diskSpace();
-    const space = freeBytes < 2 * reserveBytes && !this.#host.hasSnapshot() ? SPACE_ON_FULL_DISK : SPACE;
+    const withRoom = this.hasRequest ? SPACE_ON_REQUEST : SPACE;
+    const space = freeBytes < 2 * reserveBytes && !this.#host.hasSnapshot() ? SPACE_ON_FULL_DISK : withRoom;
     const collected: ValueFile[] = [];
     let rewrittenBytes = 0;
     for (let ratio = space.start; usageOf(collected).bytes < all.bytes * DELETE_FRACTION; ratio = space.end) {
@@ -240,6 +269,7 @@ export class Collector {
       if (bytes > emptiest.bytes && !this.#mayGrowBy(rewrittenBytes)) break;
       if (!this.#hasRoomFor(rewrittenBytes)) break;
       this.#isCollecting = true;
+      this.#collectedGarbageBytes += Math.ceil(emptiest.bytes - emptiest.samples.liveBytes);
       await this.#rewrite(emptiest);
       collected.push(emptiest);
     }
