@@ -160,6 +160,7 @@ const DIRECTIONS = {
     state: ['sickness'],
     leaders: ['state', 'sickness'],
     replicas: ['leaders', 'state', 'sickness'],
+    splits: ['replicas', 'leaders', 'state'],
     formation: ['replicas', 'leaders', 'state'],
   },
 

@@ -39,6 +39,7 @@ export function mergeChanges(before: Topology | null, change: Topology): Topolog
   const archives = change.archives ?? before.archives;
   return {
     ...change,
+    ...(before.partitions > change.partitions && partitionMapOf(before)),
     ...(access && { access }),
     ...(archives && { archives }),
     acks: change.acks ?? before.acks ?? null,

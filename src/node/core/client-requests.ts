@@ -4,9 +4,11 @@
  * A plain write that needs nothing unusual is appended from its bytes, and waits in a slot (host/write-slots.ts).
  * INVARIANT: a request counts against the limits from its admission until its reply, in a slot or as a handle.
  */
+
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { OVERLOADED_RETRY_AFTER_MS } from '../../common/limits.ts';
+import { OVERLOADED_RETRY_AFTER_MS, PARTITIONS_MAX } from '../../common/limits.ts';
+import { isModulus } from '../../common/partition-map.ts';
 import type { TopologyCache } from '../../common/topology-cache.ts';
 import {
   type PlainRequests,
@@ -27,6 +29,7 @@ import {
 import type { HotKeyFinder } from './hot-keys/index.ts';
 import { createHandle, OpenRequests, plainRequestBytes } from './open-requests.ts';
 import { type ReadViews, scanView, toWallTimes } from './reads/index.ts';
+import type { ReplicaDriver } from './replica-driver.ts';
 import type { ReplicaSet } from './replica-set.ts';
 import { readClientId, userKey } from './state/index.ts';
 import type { ClusterSnapshots } from './transactions/index.ts';
@@ -101,11 +104,13 @@ export class ClientRequests implements SlotRequests {
   #appendInPlace(connection: number, request: PlainRequests): boolean {
     const node = this.#node;
     const { slots } = this;
-    const { partitionCount } = this.#topology;
-    if (partitionCount === 0 || slots.isFull) return false;
-    const partition = partitionOfPlainWrite(request, node.options.valueBytesMax, partitionCount);
+    const { basePartitions } = this.#topology.map;
+    const modulus = request.modulus || basePartitions;
+    if (basePartitions === 0 || modulus > PARTITIONS_MAX || slots.isFull) return false;
+    const partition = partitionOfPlainWrite(request, node.options.valueBytesMax, modulus);
     const leadership = partition === NO_PARTITION ? null : node.replicas.drivers.get(partition)?.leadership;
     if (!leadership?.writes.acceptsPlain(request)) return false;
+    if (leadership.leader.replica.modulus !== modulus || leadership.leader.hasUndecidedSplit) return false;
     const bytes = plainRequestBytes(request);
     if (!this.#open.reserve(request.userId, bytes)) return false;
     const slot = leadership.writes.appendPlain(request);
@@ -171,13 +176,20 @@ export class ClientRequests implements SlotRequests {
         new RingkeepError('NOT_READY', 'the node has not received a topology yet', 'not_applied', details),
       );
     }
-    const home = partitionOfRequest(request, topology.partitionCount);
+    const { basePartitions } = topology.map;
+    const modulus = request.modulus || basePartitions;
+    if (!isModulus(modulus, basePartitions)) {
+      const message = `${modulus} is not a modulus of a cluster that began with ${basePartitions} partitions`;
+      return this.fail(handle, new RingkeepError('INVALID_ARGUMENT', message));
+    }
+    const home = partitionOfRequest(request, basePartitions);
     const partition = request.saltIn ? request.saltIn - 1 : home;
-    if (partition >= topology.partitionCount || (request.saltSet && partition === home)) {
+    const end = request.saltIn || request.snapshot ? Math.max(topology.partitionCount, modulus) : modulus;
+    if (partition >= end || (request.saltSet && partition === home)) {
       const message = `partition ${partition} is not valid for a copy or sub-counter of this key`;
       return this.fail(handle, new RingkeepError('INVALID_ARGUMENT', message));
     }
-    const misplaced = checkPartitions(request, home, topology.partitionCount, this.#topology.map);
+    const misplaced = checkPartitions(request, home, modulus, topology.map);
     if (misplaced !== null) return this.fail(handle, misplaced);
     const driver = this.#node.replicas.drivers.get(partition);
     const { get } = request;
@@ -185,15 +197,33 @@ export class ClientRequests implements SlotRequests {
     if (get || request.gets || request.watch) handle.logAheadMs = this.#logAheadMs(home);
     this.#node.wake(partition);
     if (get && driver?.servesReads === true && get.level !== 'READ_LINEARIZABLE' && partition === home) {
+      if (this.#refuseModulus(handle, driver, modulus)) return;
       this.#node.hotKeys.record(partition, request);
       return driver.read(handle, userKey(request.keyspace, request.key), get);
     }
     if ((get?.level === 'READ_STALE' || get?.level === 'READ_SESSION') && driver?.replica.record === null)
       return driver.replica.redirect(handle, 'UNAVAILABLE', 'this replica has no partition record yet');
     if (!driver?.leadership) return this.fail(handle, this.#notLeaderError(partition));
+    const own = driver.replica.modulus;
+    // A watch is served up to the split that has ended its modulus.
+    const isExempt = partition !== home || request.snapshot || (request.watch && modulus < own);
+    if (this.#refuseModulus(handle, driver, isExempt ? own : modulus)) return;
     if (request.snapshot) return this.#clusterSnapshots.request(handle, request.snapshot);
     this.#node.hotKeys.record(partition, request);
     driver.dispatch(handle, request, client, home);
+  }
+
+  /** Fails a request, and returns true, unless its sender and the replica agree on the partition's keys. */
+  #refuseModulus(handle: RequestHandle, { replica, leadership }: ReplicaDriver, modulus: number): boolean {
+    if (modulus < replica.modulus) replica.refuseAsSplit(handle);
+    else if (leadership?.leader.hasUndecidedSplit)
+      replica.refuse(handle, 'NOT_LEADER', 'the partition is being split', 5);
+    else if (modulus > replica.modulus)
+      replica.redirect(handle, 'NOT_LEADER', 'this replica has not reached the split yet', {
+        retryAfterMs: 20,
+      });
+    else return false;
+    return true;
   }
 
   #logAheadMs(partition: number): number {

@@ -6,7 +6,15 @@
 import type { PartitionRecord } from '../../common/topology.ts';
 import { Salting } from './hot-keys/index.ts';
 import { type LeaderContext, type ReadViews, Watches, type WatchLimiter } from './reads/index.ts';
-import { CatchUp, Expiry, Leader, ReadIndex, type Replica, WritePath } from './replication/index.ts';
+import {
+  CatchUp,
+  Expiry,
+  Leader,
+  ReadIndex,
+  type Replica,
+  Splitter,
+  WritePath,
+} from './replication/index.ts';
 import { ScrubRound, type ScrubScheduler } from './scrub/index.ts';
 import { type KeptWrites, Transactions, type TransactionUsage } from './transactions/index.ts';
 
@@ -28,6 +36,7 @@ export interface NodeResources {
 /** Holds the leader components of one replica for the duration of one epoch. */
 export class Leadership implements LeaderContext {
   readonly leader: Leader;
+  readonly splitter: Splitter;
   readonly writes: WritePath;
   readonly readIndex: ReadIndex;
   readonly watches: Watches;
@@ -46,6 +55,7 @@ export class Leadership implements LeaderContext {
   ) {
     const leader = new Leader(replica, record, (to) => this.readIndex.probe(to));
     this.leader = leader;
+    this.splitter = new Splitter(leader);
     this.#catchUp = new CatchUp(replica, leader);
     this.writes = new WritePath(replica, leader);
     this.readIndex = new ReadIndex(replica, leader);
@@ -65,6 +75,7 @@ export class Leadership implements LeaderContext {
     });
     leader.gates.install([this.salting, this.transactions.control]);
     if (keptWrites !== null) this.transactions.control.continueWrites(keptWrites);
+    this.splitter.catchUp();
     leader.append({ kind: 'establish' });
   }
 
@@ -90,6 +101,7 @@ export class Leadership implements LeaderContext {
   /** Runs the periodic work of every leader component, such as sending heartbeats and enforcing deadlines. */
   tick(now: number): void {
     this.leader.tick();
+    this.splitter.tick();
     this.writes.throttle = this.#catchUp.tick();
     this.writes.tick();
     this.readIndex.tick();

@@ -336,7 +336,8 @@ export class NodeCore implements Host {
       moves ||
       access ||
       archives ||
-      protocolGate !== gateBefore
+      protocolGate !== gateBefore ||
+      this.partitionCount > (cached?.partitions ?? this.partitionCount)
     ) {
       const change = { ...topology, full: false, records: changedRecords, protocolGate };
       this.#effects.topologyChanged = mergeChanges(this.#effects.topologyChanged, change);
@@ -368,7 +369,9 @@ export class NodeCore implements Host {
   }
 
   prepare(prepare: Prepare): void {
-    this.leadershipOf(prepare.partition)?.leader.prepare(prepare);
+    const leadership = this.leadershipOf(prepare.partition);
+    if (!prepare.split) leadership?.leader.prepare(prepare);
+    else if (leadership?.leader.epoch === prepare.epoch) leadership.splitter.begin();
   }
 
   /** Handles the notification that the WAL has fsynced all records up to `lsn`. */
@@ -516,7 +519,7 @@ export class NodeCore implements Host {
 
   /** Returns the number of partitions led by this node that have another replica to hand leadership to. */
   pendingHandoverCount(): number {
-    return this.leaderships().filter(({ leader }) => leader.progress.size > 0).length;
+    return this.leaderships().filter(({ leader }) => leader.followers.some(({ isCopy }) => !isCopy)).length;
   }
 
   /** Stops accepting writes in all partitions that this node still leads. Called before the process exits. */
@@ -626,7 +629,7 @@ export class NodeCore implements Host {
 
   /**
    * Delivers the messages between replicas that are both on this node. The leaders of different partitions
-   * exchange such messages about hot keys and transactions.
+   * exchange such messages about hot keys and transactions, and a parent's leader feeds a copy of its child.
    */
   #deliverLocalMessages(): void {
     while (this.#localMessages.length > 0)

@@ -311,6 +311,7 @@ export class ReplicaDriver {
     if (!this.#hasDeferred) replica.decide();
     if (replica.hasReads) this.#serveReads();
     this.leadership?.transactions.flush();
+    this.leadership?.splitter.flush();
     this.leadership?.leader.flush();
     if (replica.hasReads) {
       this.leadership?.readIndex.flush();
@@ -352,6 +353,7 @@ export class ReplicaDriver {
       if (entry.command.kind === 'expireKeys') expiry.onDecided(entry.index);
       if (salting.isActive || isSaltCommand(entry.command)) salting.onDecided(entry);
     }
+    if (entry.command.kind === 'split') this.replica.isReportDue = true;
     if (entry.command.kind === 'scrub') this.scrubs.start(entry.index);
   }
 
@@ -469,9 +471,14 @@ function stateOf({ meta, leaderRole: leading, isLearner }: Replica): ReplicaRepo
   return isLearner ? 'learner' : 'follower';
 }
 
+function awaitsNewEpoch(leader: Leader | undefined): boolean {
+  return leader !== undefined && (leader.isPaused || leader.isSplitting);
+}
+
 /** Builds the replica's status report for the controller. */
 function buildReport(replica: Replica, leader: Leader | undefined): ReplicaReport {
   const { meta, log, machine, partition } = replica;
+  const { modulus, epoch, voters, isPurged } = machine.ownership;
   return {
     partition,
     replica: meta.replica,
@@ -487,13 +494,14 @@ function buildReport(replica: Replica, leader: Leader | undefined): ReplicaRepor
     appliedIndex: machine.appliedIndex,
     ledEpoch: leader?.epoch ?? 0,
     established: leader?.serving ?? false,
-    paused: leader?.isPaused ?? false,
+    paused: awaitsNewEpoch(leader),
     levelTarget: leader?.caughtUpTarget() ?? '',
     levelLearners: leader?.caughtUpLearners() ?? [],
     // The report counts the epoch of an installed snapshot as durable only once the WAL record of the switch
     // to that snapshot is fsynced.
     durableEpoch: replica.promiseDurable ? (log.epochAt(log.durableIndex) ?? 0) : 0,
     lacksArchiveLog: replica.lacksArchiveLog,
+    ...(modulus > 0 && { split: { modulus, epoch, voters, isPurged } }),
   };
 }
 
@@ -504,6 +512,7 @@ function buildReport(replica: Replica, leader: Leader | undefined): ReplicaRepor
  */
 function hasSameStatus(last: ReplicaReport, replica: Replica, leader: Leader | undefined): boolean {
   const { meta } = replica;
+  const { ownership } = replica.machine;
   return (
     last.state === stateOf(replica) &&
     last.promiseEpoch === meta.promiseEpoch &&
@@ -511,7 +520,9 @@ function hasSameStatus(last: ReplicaReport, replica: Replica, leader: Leader | u
     last.configuration === meta.configuration &&
     last.ledEpoch === (leader?.epoch ?? 0) &&
     last.established === (leader?.serving ?? false) &&
-    last.paused === (leader?.isPaused ?? false) &&
+    last.paused === awaitsNewEpoch(leader) &&
+    (last.split?.modulus ?? 0) === ownership.modulus &&
+    (last.split?.isPurged ?? true) === ownership.isPurged &&
     last.levelTarget === (leader?.caughtUpTarget() ?? '') &&
     (leader === undefined || stringArraysEqual(last.levelLearners, leader.caughtUpLearners()))
   );

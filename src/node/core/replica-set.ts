@@ -8,7 +8,12 @@
  */
 import { NO_BYTES } from '../../common/bytes.ts';
 import { mayCreateReplica, parseReplicaId } from '../../common/replica-id.ts';
-import { isListed, type PartitionRecord } from '../../common/topology.ts';
+import {
+  type ChildPartition,
+  isListed,
+  type PartitionRecord,
+  type Replica as ReplicaName,
+} from '../../common/topology.ts';
 import { DiskError } from '../../disk/disk.ts';
 import type { ReplicaReport } from '../../wire/protocol/index.ts';
 import type { RecoveredReplica, ReplicaMeta } from '../wal/index.ts';
@@ -217,40 +222,49 @@ export class ReplicaSet {
    * replica.
    */
   onRecord(record: PartitionRecord): void {
+    if (record.child) this.#onChild(record.child);
     const existing = this.drivers.get(record.partition);
-    const newId = this.#findCreatableId(record);
+    // Only a learner, or a voter of a partition that never had a leader, may be created empty.
+    const neverLed = !record.led && record.previousVoters.length === 0;
+    const newId = this.#findCreatableId(neverLed ? [...record.learners, ...record.voters] : record.learners);
     if (existing !== undefined) {
       if (!existing.replica.usable && newId !== null) this.#drop(existing, 'replaced after damage');
       else if (mayDrop(record, existing.replica)) this.#drop(existing, 'no longer in the topology');
       else return existing.onRecord(record);
     }
-    if (newId !== null) this.#create(record, newId);
+    if (newId !== null) this.#create(record.partition, newId).onRecord(record);
   }
 
   /**
-   * Returns the id of a replica that the partition's topology record assigns to this node and that the node
-   * may still create, or null. Only a learner, or a voter of a partition that never had a leader, may be
-   * created empty.
+   * Creates this node's copy of a child that has not started. A healthy copy is dropped only by the child's own record,
+   * because a `split` entry may name it as a voter.
    */
-  #findCreatableId(record: PartitionRecord): string | null {
+  #onChild({ partition, replicas }: ChildPartition): void {
+    const existing = this.drivers.get(partition);
+    const newId = this.#findCreatableId(replicas);
+    if (newId === null || existing?.replica.usable || partition < this.#host.partitionCount) return;
+    if (existing !== undefined) this.#drop(existing, 'replaced after damage');
+    this.#create(partition, newId);
+  }
+
+  /** Returns the id of the one of `members` that is assigned to this node and that it may still create, or null. */
+  #findCreatableId(members: readonly ReplicaName[]): string | null {
     const { nodeId, incarnation, boot } = this.#host.options;
     const startIdentity = { node: nodeId, incarnation, boot };
-    const neverLed = !record.led && record.previousVoters.length === 0;
-    for (const member of neverLed ? [...record.learners, ...record.voters] : record.learners) {
+    for (const member of members) {
       if (member.node !== nodeId || this.#created.has(member.id)) continue;
       if (mayCreateReplica(member.id, startIdentity)) return member.id;
     }
     return null;
   }
 
-  #create(record: PartitionRecord, id: string): void {
-    const { partition } = record;
+  #create(partition: number, id: string): ReplicaDriver {
     this.#created.add(id);
     const meta = initialMeta(id, this.#host.nextGeneration());
     const driver = this.#addEmpty(partition, meta, 0);
     driver.replica.setMeta(meta);
     driver.replica.event('info', 'replica_created', { replica: id });
-    driver.onRecord(record);
+    return driver;
   }
 
   #drop(driver: ReplicaDriver, reason: string): void {

@@ -18,7 +18,7 @@ const keyHashes = new Int32Array(2 * COALESCED_OPERATIONS_MAX);
 export function partitionOfPlainWrite(
   request: PlainRequests,
   valueBytesMax: number,
-  partitions: number,
+  modulus: number,
 ): number {
   const { items, bytes, sequence } = request;
   if (sequence < 1 || request.lowWater > sequence) return NO_PARTITION;
@@ -26,7 +26,7 @@ export function partitionOfPlainWrite(
     return NO_PARTITION;
   let home = NO_PARTITION;
   for (let item = 0; item < items.count; item++) {
-    const partition = partitionBetween(bytes, items.keyStart(item), items.keyEnd(item), partitions);
+    const partition = partitionBetween(bytes, items.keyStart(item), items.keyEnd(item), modulus);
     if (item > 0 && partition !== home) return NO_PARTITION;
     home = partition;
     if (!items.isPut(item)) continue;

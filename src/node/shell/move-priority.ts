@@ -10,6 +10,8 @@ import type { Topology } from '../../common/topology.ts';
  */
 export function areOnlyOthersCopying(topology: Topology | null, self: string): boolean {
   if (topology === null) return false;
+  // A further split waits for the deletions of the earlier ones.
+  if (topology.records.some(({ child }) => child)) return false;
   const learnerNodes = new Set(topology.records.flatMap(({ learners }) => learners.map(({ node }) => node)));
   return !learnerNodes.has(self) && topology.nodes.some(({ id, alive }) => alive && learnerNodes.has(id));
 }

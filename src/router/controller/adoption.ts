@@ -5,14 +5,17 @@
  * INVARIANT: only a record that the store has confirmed becomes a partition's record. Records that the store
  * held in the past are kept separately, and serve only to detect and repair a store that has lost writes.
  */
+
 import { laterAccess, type PartitionRecord, type Topology } from '../../common/topology.ts';
+import type { ReplicaReport } from '../../wire/protocol/index.ts';
 import { contradicts } from './formation/index.ts';
 import { finishChange } from './leaders/index.ts';
+import { adoptOrigin, countImpliedBy, originOf } from './splits/index.ts';
 import {
   type Context,
   emit,
   type NodeState,
-  type PartitionState,
+  PartitionState,
   recordPromise,
   sameLeader,
   sameRecord,
@@ -22,24 +25,62 @@ import {
 /**
  * Collects a node's promised epochs, and any records in its cached topology that contradict the stored ones.
  */
-export function observeNode(context: Context, node: NodeState): void {
-  for (const [partition, reports] of node.reports) {
-    const state = context.partitions.get(partition);
-    if (state === undefined) continue;
-    for (const report of reports.values()) recordPromise(state, report.promiseEpoch);
+export function observeNode(context: Context, node: NodeState, now: number): void {
+  observeTopology(context, node.knownTopology, now);
+  for (const reports of node.reports.values())
+    for (const report of reports.values()) observeReport(context, report, now);
+}
+
+/** Collects a replica's promised epoch, and the partitions that its splits have created. */
+export function observeReport(context: Context, report: ReplicaReport, now: number): void {
+  raiseCount(context, countImpliedBy(report, context.basePartitions), now);
+  const state = context.partitions.get(report.partition);
+  if (state !== undefined) recordPromise(state, report.promiseEpoch);
+  const origin = originOf(report, context.basePartitions);
+  if (origin !== null) adoptOrigin(context, origin, now);
+}
+
+/** Creates the state of the partitions that the cluster's record counts. */
+export function adoptCount(context: Context, now: number): void {
+  const cluster = context.store.cluster();
+  if (cluster === null) return;
+  context.basePartitions ||= cluster.basePartitions ?? cluster.partitions;
+  // A plan can be stored just before the count that it was made for.
+  const planned = (cluster.rebalance?.moves ?? []).map(({ partition }) => partition + 1);
+  raiseCount(context, Math.max(cluster.partitions, ...planned), now);
+  if (cluster.newestChild) adoptOrigin(context, cluster.newestChild, now);
+}
+
+/** Creates the missing states of the first `count` partitions. A record that the store lacks will be rebuilt. */
+function raiseCount(context: Context, count: number, now: number): void {
+  for (let partition = context.partitions.size; partition < count; partition += 1) {
+    const state = new PartitionState(partition);
+    context.partitions.set(partition, state);
+    adoptRecord(context, state, context.store.partition(partition), now);
+    if (partition < context.basePartitions) continue;
+    distrustStoredRecord(state);
+    for (const { reports } of context.nodes.attached())
+      for (const { promiseEpoch } of reports.get(partition)?.values() ?? [])
+        recordPromise(state, promiseEpoch);
   }
-  observeTopology(context, node.knownTopology);
+}
+
+/** Marks a record that this controller has found in the store, which may have been restored from a backup. */
+export function distrustStoredRecord(state: PartitionState): void {
+  state.needsQuorumCheck = true;
+  state.loadedLeaderless = state.record?.leader === null && state.record.epoch > 0;
 }
 
 /**
  * Collects the records and the access policy from a node's or router's cached topology where they are newer
  * than, or conflict with, those in the store.
  */
-export function observeTopology(context: Context, known: Topology | null): void {
+export function observeTopology(context: Context, known: Topology | null, now: number): void {
   if (known?.clusterId !== context.store.cluster()!.clusterId) return;
   // Keep the newer access policy, so that restoring the topology store from a backup does not restore revoked
   // permissions.
   context.pending.access = laterAccess(context.pending.access, known.access);
+  if (known.basePartitions) raiseCount(context, known.partitions, now);
   for (const record of known.records) {
     const state = context.partitions.get(record.partition);
     if (state !== undefined) observeRecord(state, record);
@@ -118,6 +159,7 @@ function adoptEpoch(
   }
   if (record.established) {
     state.failures = 0;
+    state.splitAt = null;
     state.unavailableReason = '';
   }
 }

@@ -34,7 +34,14 @@ import type {
 } from '../../wire/protocol/index.ts';
 import { offerAccess, stepAccess } from './access.ts';
 import { requestAck, stepAcks } from './ack-defaults.ts';
-import { adoptRecord, observeNode, observeTopology } from './adoption.ts';
+import {
+  adoptCount,
+  adoptRecord,
+  distrustStoredRecord,
+  observeNode,
+  observeReport,
+  observeTopology,
+} from './adoption.ts';
 import { type Formation, recoverQuorums, stepFormation } from './formation/index.ts';
 import { assessNodes, balanceLeaders, drainLeaders, onSealReply } from './leaders/index.ts';
 import { stepPartition } from './partition-steps.ts';
@@ -46,6 +53,7 @@ import {
   stepConfiguration,
   stepMovePlan,
 } from './replicas/index.ts';
+import { stepSplits } from './splits/index.ts';
 import {
   archiveTargets,
   type BootstrapOptions,
@@ -64,9 +72,7 @@ import {
   type NodeAttachment,
   Outbox,
   observeRouters,
-  PartitionState,
   protocolGate,
-  recordPromise,
   refuseBelowGate,
   refuseLostDirectory,
   rejectStaleStart,
@@ -157,10 +163,7 @@ export class Controller {
       if (!isGone(node)) this.#context.nodes.watch(now - waitedMs(node.id), node.id);
     }
     this.#activate(now);
-    for (const state of this.#context.partitions.values()) {
-      state.needsQuorumCheck = true;
-      state.loadedLeaderless = state.record?.leader === null && state.record.epoch > 0;
-    }
+    for (const state of this.#context.partitions.values()) distrustStoredRecord(state);
   }
 
   /**
@@ -171,7 +174,7 @@ export class Controller {
    * restored.
    */
   observeRouterTopology(topology: Topology | null): void {
-    if (this.formed) observeTopology(this.#context, topology);
+    if (this.formed) observeTopology(this.#context, topology, this.#tickedAt);
     else this.#localRouterTopology = topology;
   }
 
@@ -194,7 +197,7 @@ export class Controller {
     const { incarnation, boot } = attachment;
     const replicas = attachment.reports.length;
     emit(this.#context, 'info', 'node_attached', { node: id, incarnation, boot, replicas });
-    if (this.formed) observeNode(this.#context, this.#context.nodes.get(id)!);
+    if (this.formed) observeNode(this.#context, this.#context.nodes.get(id)!, now);
     this.#step(now);
   }
 
@@ -222,9 +225,9 @@ export class Controller {
     }
     for (const report of update.reports ?? []) {
       this.#context.nodes.report(id, report);
-      const state = this.#context.partitions.get(report.partition);
-      if (state !== undefined) recordPromise(state, report.promiseEpoch);
+      if (this.formed) observeReport(this.#context, report, now);
       touched.add(report.partition);
+      if (report.split) touched.add(this.#context.partitions.size - 1);
     }
     for (const reply of update.sealReplies ?? []) {
       const state = this.#context.partitions.get(reply.partition);
@@ -273,6 +276,12 @@ export class Controller {
     if (from === undefined || record.voters.some((voter) => voter.node === toNode)) return false;
     state.move = { partition, from, to: toNode };
     return true;
+  }
+
+  /** Requests splits until the cluster has `count` partitions. A lower count than before begins no further copy. */
+  splitTo(count: number): void {
+    this.#context.pending.splitTarget = count;
+    this.wake();
   }
 
   /**
@@ -365,7 +374,10 @@ export class Controller {
       if (alive) this.#context.sickness.observations.onRevived(now, node);
     }
     if (this.formed) assessNodes(this.#context, now);
-    const hasNews = this.#context.outbox.events.length > 0 || this.#context.sickness.hasTrouble;
+    const hasNews =
+      this.#context.outbox.events.length > 0 ||
+      this.#context.sickness.hasTrouble ||
+      this.#context.splits.waitingFor !== '';
     if (!this.isQuiescent || hasNews || now - this.#steppedAt >= QUIESCENT_STEP_MS) {
       this.#steppedAt = now;
       this.#step(now);
@@ -445,10 +457,12 @@ export class Controller {
 
   #topologyOf(full: boolean, nodes: readonly NodeRecord[], records: readonly PartitionRecord[]): Topology {
     const cluster = this.#context.store.cluster();
+    const map = this.#context.partitionMap;
     return {
       clusterId: cluster?.clusterId ?? '',
       revision: this.#context.store.revision(),
       partitions: cluster?.partitions ?? 0,
+      ...(cluster && map.partitions > map.basePartitions && map),
       replicationFactor: cluster?.replicationFactor ?? 0,
       full,
       nodes,
@@ -463,7 +477,7 @@ export class Controller {
 
   /** Activates the controller once the cluster record is known, and creates the state of every partition. */
   #activate(now: number): void {
-    const { store, nodes, partitions } = this.#context;
+    const { store, nodes } = this.#context;
     const cluster = store.cluster()!;
     this.#formation = { mode: 'active', waitingFor: '' };
     for (const node of nodes.attached()) {
@@ -475,16 +489,10 @@ export class Controller {
       if (node.avoided) this.#context.sickness.trust.adopt(now, node.id, node.avoided);
       this.#context.dirtyNodes.add(node.id);
     }
-    for (let partition = 0; partition < cluster.partitions; partition += 1) {
-      const state = new PartitionState(partition);
-      partitions.set(partition, state);
-      // If the cluster record exists but a partition's record does not, the latter was lost and will be
-      // rebuilt.
-      adoptRecord(this.#context, state, store.partition(partition), now);
-    }
+    adoptCount(this.#context, now);
     adoptMovePlan(this.#context);
-    for (const node of nodes.attached()) observeNode(this.#context, node);
-    observeTopology(this.#context, this.#localRouterTopology);
+    for (const node of nodes.attached()) observeNode(this.#context, node, now);
+    observeTopology(this.#context, this.#localRouterTopology, now);
     this.#localRouterTopology = null;
   }
 
@@ -508,6 +516,7 @@ export class Controller {
     }
     if (key === 'cluster') {
       this.#context.dirtyCluster = true;
+      if (this.formed) adoptCount(this.#context, now);
       stepAccess(this.#context);
       stepAcks(this.#context);
       stepConfiguration(this.#context);
@@ -545,6 +554,7 @@ export class Controller {
     stepMovePlan(this.#context, now);
     stepRouterRoster(this.#context);
     stepBackups(this.#context);
+    stepSplits(this.#context, now);
     this.#stepPartitions(now, this.#context.partitions.keys());
     this.#stepHandovers(now);
   }

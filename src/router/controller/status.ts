@@ -35,13 +35,13 @@ export interface ControllerStatus extends Formation {
 /** A planned change of leader that takes longer than this counts as an outage of its partition. */
 const HANDOVER_MS_MAX = 2_000;
 
-/** Returns the partitions that lack a serving leader only because a planned change has just begun a new epoch. */
+/** Returns the partitions that lack a serving leader only because a planned change or a split has just begun an epoch. */
 export function handoversOf({ partitions }: Context, now: number): number[] {
   return [...partitions.values()]
-    .filter(
-      ({ record, handoverAt }) =>
-        record?.established === false && handoverAt !== null && now - handoverAt < HANDOVER_MS_MAX,
-    )
+    .filter(({ record, handoverAt, splitAt }) => {
+      const since = splitAt ?? (record?.established === false ? handoverAt : null);
+      return since !== null && now - since < HANDOVER_MS_MAX;
+    })
     .map(({ partition }) => partition);
 }
 

@@ -47,6 +47,7 @@ export const CORE_EVENTS = [
   'leader_established',
   'leader_started',
   'leader_stepped_down',
+  'split_appended',
   'leader_writes_lost',
   'lost_keys_given_up',
   'no_room_for_copies',

@@ -186,6 +186,8 @@ export class Follower {
 
   onAppend(leader: ReplicaName, epoch: number, append: Append): void {
     const replica = this.#replica;
+    // A child that has started takes nothing more from its parent.
+    if (append.configuration === 0 && replica.meta.configuration > 0) return;
     if (epoch < replica.meta.promiseEpoch) return this.#sendRefusal(leader, epoch, append.sentAt);
     if (epoch > replica.meta.promiseEpoch) {
       // The leader includes the lists of voters in its appends until it knows that this replica has them.

@@ -17,5 +17,6 @@ export { ReadIndex } from './read-index.ts';
 export { chooseTarget, isDirect, type Requester, relayRequest, relayTargetOfReply } from './relay.ts';
 export { type LeaderRole, Replica, type ReplicaInit } from './replica.ts';
 export { isJumpDue, SoleVoterJump } from './sole-voter-jump.ts';
+export { Splitter } from './splitter.ts';
 export { WalRelease } from './wal-release.ts';
 export { REFUSAL_MESSAGES, toReceiptItem, WritePath } from './write-path.ts';

@@ -14,7 +14,7 @@ import { assert } from '../../../common/errors.ts';
 import { QUORUM_LOST_MS } from '../../../common/limits.ts';
 import { EXPIRY_PROTOCOL, QUIESCENCE_PROTOCOL, RENEWAL_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { IDLE_HEARTBEAT_MS } from '../../../common/ticks.ts';
-import type { PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
+import type { ChildPartition, PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
 import type {
   AppendReply,
   PeerBody,
@@ -29,6 +29,7 @@ import {
   type Entry,
   involvesExpiry,
   isRemoval,
+  keyCommands,
   mayLeaveExpiryRows,
   ownsKey,
   type RequestId,
@@ -71,7 +72,9 @@ export class Leader {
   readonly archive: LeaderArchive;
   readonly traces = new EntryTraces();
   /** The modulus at the end of the log, or 0 if the partition was never split. The decided state may still lag behind it. */
-  modulus = 0;
+  modulus: number;
+  /** The child whose replicas this leader feeds with its log, or null. */
+  child: ChildPartition | null = null;
   /** True once the controller has asked for a split. The leader then grants no new locks. */
   isSplitting = false;
   /** Index of the first entry of this epoch. */
@@ -108,6 +111,7 @@ export class Leader {
     this.replica = replica;
     this.#host = replica.host;
     this.epoch = record.epoch;
+    this.modulus = replica.readLastModulus();
     this.voters = new Voters(record.voters, replica.meta.replica, replica.log);
     this.archive = new LeaderArchive(replica);
     this.#sender = new LogSender(this, sendConfirmRequest);
@@ -121,6 +125,16 @@ export class Leader {
   /** False once this leader has stepped down. Results of its pending disk operations must then be ignored. */
   get isCurrent(): boolean {
     return this.replica.leaderRole === this;
+  }
+
+  /** The modulus after the next split. */
+  get nextModulus(): number {
+    return 2 * (this.modulus || this.#host.partitionMap.basePartitions);
+  }
+
+  /** True while the log has a `split` that is not decided. It may have committed, so the leader serves nothing. */
+  get hasUndecidedSplit(): boolean {
+    return this.modulus !== this.replica.machine.ownership.modulus;
   }
 
   /** Returns whether the partition owns a user key at the end of its log. */
@@ -176,6 +190,9 @@ export class Leader {
   ): number {
     const { epoch, replica } = this;
     assert(epoch === replica.meta.promiseEpoch, 'a leader appends in the epoch it has promised');
+    if (this.modulus > 0)
+      for (const { key } of keyCommands(command))
+        assert(this.owns(key), 'a leader writes only keys that it owns');
     const index = replica.log.lastIndex + 1;
     const checksExpiry = this.checksExpiry && involvesExpiry(command);
     const removesExpiryRows = !isCoalesced && this.#removesExpiryRows(command);
@@ -227,15 +244,34 @@ export class Leader {
    * Adds and removes learners to match the partition's topology record. The voters never change within an
    * epoch.
    */
-  updateMembers({ learners }: PartitionRecord): void {
+  updateMembers({ learners, child = null }: PartitionRecord): void {
     for (const learner of learners) if (!this.progress.has(learner.id)) this.#track(learner, false);
-    for (const [id, progress] of this.progress) {
-      if (progress.isVoter || learners.some((learner) => learner.id === id)) continue;
-      this.progress.delete(id);
-      progress.closeSender();
-      this.#host.releaseWalHold(id);
+    for (const progress of this.followers)
+      if (!progress.isVoter && !progress.isCopy) this.#keepIf(progress, learners);
+    // A record may still list a child for which the log already has a `split`.
+    this.updateChild(child?.partition === this.replica.partition + this.nextModulus / 2 ? child : null);
+  }
+
+  /** Starts and stops feeding the replicas of a child. */
+  updateChild(child: ChildPartition | null): void {
+    this.child = child;
+    const copies = child?.replicas ?? EMPTY;
+    for (const copy of copies.filter(({ id }) => !this.progress.has(id))) {
+      const progress = new Progress(copy, false, this.replica.log.commitIndex + 1, this.#host.now);
+      progress.isCopy = true;
+      this.progress.set(copy.id, progress);
     }
+    for (const progress of this.followers) if (progress.isCopy) this.#keepIf(progress, copies);
     this.followers = [...this.progress.values()];
+  }
+
+  /** Stops replicating to a follower unless it is `listed`. */
+  #keepIf(progress: Progress, listed: readonly ReplicaName[]): void {
+    const { id } = progress.replica;
+    if (listed.some((replica) => replica.id === id)) return;
+    this.progress.delete(id);
+    progress.closeSender();
+    this.#host.releaseWalHold(id);
   }
 
   #track(follower: ReplicaName, isVoter: boolean): void {

@@ -3,11 +3,12 @@
  * heartbeats. leader.ts handles the replies.
  * INVARIANT: entries that predate a learner are sent to it under the rate limit for moves; that limit never
  * applies to later entries.
+ * INVARIANT: the replicas of a child get only committed entries, and `configuration` 0.
  */
 import { NO_BYTES } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
 import { packEntries } from '../../../common/packed-entries.ts';
-import type { Replica as ReplicaName } from '../../../common/topology.ts';
+import type { ChildPartition, Replica as ReplicaName } from '../../../common/topology.ts';
 import { emptyAppend, type PeerBody } from '../../../wire/protocol/index.ts';
 import type { WalEntry } from '../../wal/index.ts';
 import type { Host } from '../host/index.ts';
@@ -45,6 +46,7 @@ interface Leader {
   readonly epoch: number;
   readonly voters: Voters;
   readonly followers: readonly Progress[];
+  readonly child: ChildPartition | null;
   readonly traces: EntryTraces;
   readonly isCurrent: boolean;
   readonly serving: boolean;
@@ -80,7 +82,8 @@ export class LogSender {
   /** Sends a follower the entries that have not been sent to it yet. */
   replicate(progress: Progress): void {
     const { log } = this.#replica;
-    while (progress.next <= log.lastIndex && progress.inFlightBytes < APPEND_IN_FLIGHT_BYTES_MAX) {
+    const last = this.#lastIndexFor(progress);
+    while (progress.next <= last && progress.inFlightBytes < APPEND_IN_FLIGHT_BYTES_MAX) {
       if (progress.state === 'snapshot' || progress.state === 'reading' || progress.isSnapshotPostponed)
         return;
       if (progress.state === 'probe' && progress.probeOutstanding) return;
@@ -90,9 +93,14 @@ export class LogSender {
       if (progress.waitsForBudget) return;
       if (progress.next < log.firstInMemory) return this.#readWalFor(progress);
       const { appendEntriesMax, appendBytesTarget } = this.#host.options;
-      const countMax = progress.rejectsWrites ? 1 : appendEntriesMax;
+      const countMax = progress.rejectsWrites ? 1 : Math.min(appendEntriesMax, last - progress.next + 1);
       this.#sendAppend(progress, log.slice(progress.next, countMax, appendBytesTarget));
     }
+  }
+
+  /** Returns the last index that a follower may get. An uncommitted entry could later commit in a child alone. */
+  #lastIndexFor({ isCopy }: Progress): number {
+    return isCopy ? this.#replica.log.commitIndex : this.#replica.log.lastIndex;
   }
 
   /**
@@ -134,17 +142,17 @@ export class LogSender {
     const { now, archiveTargets } = this.#host;
     const leader = this.#leader;
     const { append } = this.#body;
-    append.configuration = meta.configuration;
+    append.configuration = progress.isCopy ? 0 : meta.configuration;
     append.prevIndex = prevIndex;
     append.prevEpoch = prevEpoch;
     append.packedEntries = entries.bytes;
     append.commitIndex = log.commitIndex;
-    append.voters = progress.knowsEpoch ? EMPTY : meta.voters;
-    append.previousVoters = progress.knowsEpoch ? EMPTY : meta.previousVoters;
+    const voters = progress.isCopy ? leader.child!.replicas : meta.voters;
+    append.voters = progress.knowsEpoch ? EMPTY : voters;
+    append.previousVoters = progress.knowsEpoch || progress.isCopy ? EMPTY : meta.previousVoters;
     append.sentAt = Math.floor(now * 1_000);
-    const { echo, echoBoot } = leader.serving
-      ? progress.clock.echoFor(leader.voters.contactAt(now))
-      : NO_ECHO;
+    const { echo, echoBoot } =
+      leader.serving && !progress.isCopy ? progress.clock.echoFor(leader.voters.contactAt(now)) : NO_ECHO;
     append.echo = echo;
     append.echoBoot = echoBoot;
     append.traces = leader.traces.of(prevIndex, entries.count);
@@ -184,6 +192,7 @@ export class LogSender {
       bytesMax: from <= progress.transferEndIndex ? appendBytesTarget : appendBytesTarget * 4,
       done: (error, result) => {
         if (!this.#leader.isCurrent || progress.state !== 'reading') return;
+        if (progress.isCopy && !this.#leader.followers.includes(progress)) return;
         progress.state = before;
         // The follower's reply to the next heartbeat repeats the read.
         if (error !== null) return this.#replica.onReadError('the WAL', error);
@@ -200,7 +209,7 @@ export class LogSender {
 
   #sendWalEntries(progress: Progress, entries: WalEntry[]): void {
     const { log } = this.#replica;
-    const inLog = entries.filter((entry) => entry.index <= log.lastIndex);
+    const inLog = entries.filter((entry) => entry.index <= this.#lastIndexFor(progress));
     for (const entry of inLog) {
       assert(log.epochAt(entry.index) === entry.epoch, 'the WAL holds the entries of this log');
     }
@@ -263,7 +272,7 @@ export class LogSender {
       // starts a snapshot.
       return this.#replica.markDirty();
     }
-    if (progress.rejectsWrites && progress.state === 'probe' && next <= this.#replica.log.lastIndex) {
+    if (progress.rejectsWrites && progress.state === 'probe' && next <= this.#lastIndexFor(progress)) {
       progress.probeOutstanding = false;
       return this.#replica.markDirty();
     }

@@ -43,6 +43,9 @@ export class Progress {
   /** Is true if the follower counts towards the quorum, and false if it is a learner. */
   readonly isVoter: boolean;
 
+  /** Is true if the follower is a replica of the partition's child. It is a learner that gets only committed entries. */
+  isCopy = false;
+
   /**
    * Defines how the leader sends entries to the follower. A new leader assumes that the follower is up to
    * date, and falls back to `probe` at the first mismatch.

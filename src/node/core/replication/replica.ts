@@ -15,7 +15,8 @@ import {
   RingkeepError,
 } from '../../../common/errors.ts';
 import type { WithoutReservedFields } from '../../../common/log-fields.ts';
-import type { PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
+import { parentOf } from '../../../common/partition-map.ts';
+import type { ChildPartition, PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
 import type { DiskError } from '../../../disk/disk.ts';
 import type { PeerBody } from '../../../wire/protocol/index.ts';
 import type { Page, PageRange } from '../../store/index.ts';
@@ -25,6 +26,7 @@ import {
   type Entry,
   type EntryReader,
   guardLostKey,
+  isSplitEntry,
   Machine,
   type MachineHooks,
   type MachineState,
@@ -58,6 +60,7 @@ export interface ReplicaEvents {
 export interface LeaderRole {
   readonly epoch: number;
   readonly requests: number;
+  readonly child: ChildPartition | null;
   evictableIndex(): number;
 }
 
@@ -268,6 +271,17 @@ export class Replica {
     return Math.max(this.archivedIndex + 1, start?.index ?? 0);
   }
 
+  /** Returns the modulus of the last `split` entry, decided or not, or 0 if there is none. */
+  readLastModulus(): number {
+    const { log, machine } = this;
+    for (let index = log.lastIndex; index > machine.decidedIndex; index--) {
+      const { bytes, start } = log.read(index);
+      const command = isSplitEntry(bytes, start) ? log.entryAt(index).command : null;
+      if (command?.kind === 'split') return command.modulus;
+    }
+    return machine.ownership.modulus;
+  }
+
   /** True if a backup service may still need entries that this replica could not serve as the leader. */
   get lacksArchiveLog(): boolean {
     return this.host.archiveTargets.length > 0 && this.machine.outcomes.since >= this.firstUnarchived;
@@ -296,10 +310,23 @@ export class Replica {
 
   // ---------------------------------------------------------------- incoming transfers
 
+  /** True for a replica of a child that has promised no epoch of that child yet. The parent's leader feeds it. */
+  get isCopy(): boolean {
+    if (this.meta.configuration > 0) return false;
+    const { basePartitions, partitions } = this.host.partitionMap;
+    return partitions > 0 && this.partition >= (this.meta.promiseEpoch > 0 ? basePartitions : partitions);
+  }
+
+  /** The partition whose leader sends this replica its entries. */
+  get sourcePartition(): number {
+    return this.isCopy ? parentOf(this.partition, this.host.partitionMap.basePartitions) : this.partition;
+  }
+
   get isLearner(): boolean {
+    if (this.record === null) return this.isCopy;
     // This runs for every entry, and a callback would be allocated each time.
-    const learners = this.record?.learners;
-    if (learners === undefined || learners.length === 0) return false;
+    const { learners } = this.record;
+    if (learners.length === 0) return false;
     for (const { id } of learners) if (id === this.meta.replica) return true;
     return false;
   }
@@ -390,9 +417,15 @@ export class Replica {
     this.host.markDirty(this.partition);
   }
 
-  /** Sends a message to another replica. `partition` defaults to this replica's partition. */
-  send(to: ReplicaName, epoch: number, body: PeerBody, partition = this.partition): void {
+  /** Sends a message to another replica. `partition` is needed unless the two replicate the same log. */
+  send(to: ReplicaName, epoch: number, body: PeerBody, partition = this.#partitionOf(to)): void {
     this.host.send(partition, epoch, this.meta.replica, to, body);
+  }
+
+  #partitionOf(peer: ReplicaName): number {
+    const child = this.leaderRole?.child;
+    if (child) for (const { id } of child.replicas) if (id === peer.id) return child.partition;
+    return this.sourcePartition;
   }
 
   event(

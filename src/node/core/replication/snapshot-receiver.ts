@@ -106,7 +106,7 @@ export class SnapshotReceiver {
   #mayPull(): boolean {
     const host = this.#host;
     const replica = this.#replica;
-    const record = host.recordOf(replica.partition);
+    const record = host.recordOf(replica.sourcePartition);
     const selfName = { id: replica.meta.replica, node: host.options.nodeId };
     if (this.#reservedBytes > 0 || record === undefined || !isMove(record, selfName)) return true;
     const chunkBytes = host.transfers.chunkBytes(true);

@@ -204,12 +204,13 @@ export class TransferBudget {
 }
 
 /**
- * Returns whether a replica is being created for a move, rather than to replace a replica that its node has
+ * Returns whether a replica is being created for a move or a split, rather than to replace a replica that its node has
  * lost.
  */
 export function isMove(
-  { voters, learners }: Pick<PartitionRecord, 'voters' | 'learners'>,
+  { voters, learners, child }: Pick<PartitionRecord, 'voters' | 'learners' | 'child'>,
   { id, node }: ReplicaName,
 ): boolean {
+  if (child?.replicas.some((copy) => copy.id === id)) return true;
   return learners.some((learner) => learner.id === id) && !voters.some((voter) => voter.node === node);
 }

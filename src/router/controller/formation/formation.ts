@@ -91,6 +91,7 @@ function restoreCluster(context: Context, nodes: readonly NodeState[]): Formatio
     context.store.writeCluster({
       clusterId,
       partitions,
+      ...(newest.basePartitions ? { basePartitions: newest.basePartitions } : {}),
       replicationFactor,
       acks,
       moves,

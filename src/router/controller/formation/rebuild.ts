@@ -3,7 +3,7 @@
  * is the epochs and voter sets that the replicas have promised, and old records that nodes and routers have
  * cached. Nothing is written (the partition is "fenced") until a quorum of every voter set named in the
  * evidence with the highest epoch has reported. Then an epoch above all known epochs is reserved. The safety
- * argument is in docs/internals/controller.md ("Rebuild").
+ * argument is in docs/internals/controller.md ("Rebuild"). The child of a split gets its first record here too.
  * INVARIANT: the rebuilt record marks its voters as having had a leader (`led`), so neither its voters nor
  * its previous voters can be dropped without being sealed.
  */
@@ -198,7 +198,9 @@ export function stepRebuild(context: Context, state: PartitionState, now: number
   const { partition } = state;
   const reports = reportsOf(context, partition);
   const records = knownRecords(state);
-  const evidence = [...[...reports.values()].map(evidenceFromReport), ...records.map(evidenceFromRecord)];
+  // The copy of a child promises epochs of its parent, with `configuration` 0. It may be incomplete.
+  const promises = [...reports.values()].filter(({ configuration }) => configuration > 0);
+  const evidence = [...promises.map(evidenceFromReport), ...records.map(evidenceFromRecord)];
   const result = findVoterSets(
     evidence,
     reports,
@@ -230,6 +232,8 @@ export function stepRebuild(context: Context, state: PartitionState, now: number
   };
   checkRebuilt(state.record, next);
   const { configuration } = next;
-  emit(context, 'warn', 'record_rebuilt', { partition, epoch, configuration, heard: reports.size });
+  if (state.splitAt !== null && promises.length === 0)
+    emit(context, 'info', 'split_child_started', { partition, epoch });
+  else emit(context, 'warn', 'record_rebuilt', { partition, epoch, configuration, heard: reports.size });
   context.store.write([{ key: `partition/${partition}`, revision: next.revision, value: next }]);
 }

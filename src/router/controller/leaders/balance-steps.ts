@@ -44,7 +44,8 @@ export function balanceLeaders(context: Context, now: number): void {
     const leader = nextLeader?.node ?? record.leader.node;
     if (counts.has(leader)) counts.set(leader, counts.get(leader)! + 1);
     newestLeaderAt = Math.max(newestLeaderAt, state.recordSince);
-    if (record.learners.some(({ node }) => nodes.live(node) !== null)) transferring.add(partition);
+    if ([...record.learners, ...(record.child?.replicas ?? [])].some(({ node }) => nodes.live(node) !== null))
+      transferring.add(partition);
     const isMovable = canHandOver(state, now) && !store.isBusy(`partition/${partition}`);
     const candidates = isMovable ? balanceCandidates(context, state) : [];
     const load = nodes.loadOf(partition, record.leader.node);
@@ -55,7 +56,7 @@ export function balanceLeaders(context: Context, now: number): void {
   const [intoZone] = inside.size === 0 ? [] : balanceByZone(inside, leaderships);
   if (intoZone !== undefined) return handOver(context, intoZone, now);
   const groups = [inside, outside].filter(({ size }) => size > 1);
-  // Skip partitions that have a live learner. A new leader would restart the learner's transfer, which
+  // Skip partitions that have a live learner or child. A new leader would restart the learner's transfer, which
   // balancing does not justify.
   const eligible = leaderships.map((one) =>
     transferring.has(one.partition) ? { ...one, candidates: [] } : one,

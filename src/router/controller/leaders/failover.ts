@@ -451,7 +451,7 @@ function winsTie(context: Context, state: PartitionState, a: Replica, b: Replica
 function rank(context: Context, state: PartitionState, replica: Replica): number[] {
   const record = state.record!;
   const penaltyUnless = (condition: boolean): number => (condition ? 0 : 1);
-  const first = record.configuration === 1 && state.lastLeader === null;
+  const first = state.splitAt === null && record.configuration === 1 && state.lastLeader === null;
   const fitness = fitnessOf(context, state, replica.node);
   return [
     penaltyUnless(hasReplica(record.voters, replica.id)),

@@ -1,6 +1,7 @@
 /**
  * Starts a new epoch while the leader is alive, either to hand over the leadership (because its node shuts
- * down or is sick, for balancing, or because the leader is not a voter) or to change the voters (repair or move). It
+ * down or is sick, for balancing, or because the leader is not a voter) or to change the voters (repair or move), or to
+ * split the partition. It
  * sends the leader a Prepare message, which pauses writes, waits for the target replica to catch up, and
  * reserves the epoch. `failover.ts` then seals the replicas and chooses the leader.
  * INVARIANT: once a Prepare has been sent, a new epoch always follows, because the old leader stays paused
@@ -74,15 +75,16 @@ export function stepPrepare(
 ): void {
   const record = state.record!;
   const report = context.nodes.reportOf(state.partition, change.leader);
+  const isSplit = change.reason === 'split';
   const isCaughtUp =
     report?.ledEpoch === change.epoch &&
     report.paused &&
-    report.levelTarget === change.target &&
+    (isSplit ? context.partitions.has(record.child?.partition ?? 0) : report.levelTarget === change.target) &&
     change.lastPrepare !== undefined;
   if (isCaughtUp || isPrepareOverdue(context, state, change, now)) {
     change.isTargetLevel = isCaughtUp;
     const { epoch, target } = change;
-    const level = isSuccessorStopping(context, state, change) ? 'info' : 'warn';
+    const level = isSplit || isSuccessorStopping(context, state, change) ? 'info' : 'warn';
     if (!isCaughtUp)
       emit(context, level, 'planned_change_not_level', { partition: state.partition, epoch, target });
     // Keep the current voters if the target replica did not catch up, because the new quorum must not depend
@@ -99,7 +101,10 @@ export function stepPrepare(
   if (node === undefined || !node.attached || !isResendDue(change.lastPrepare, now, node.stream)) return;
   change.lastPrepare = recordSend(context, change.lastPrepare, now, node.stream);
   const message = { partition: state.partition, epoch: change.epoch, target: change.target };
-  context.outbox.prepares.push({ node: change.leader.node, prepare: message });
+  context.outbox.prepares.push({
+    node: change.leader.node,
+    prepare: isSplit ? { ...message, split: true } : message,
+  });
 }
 
 /** Returns whether a planned change has waited long enough for its target, or the target cannot catch up any more. */
@@ -110,6 +115,11 @@ function isPrepareOverdue(
   now: number,
 ): boolean {
   const { options, sickness } = context;
+  if (change.reason === 'split')
+    return (
+      now - change.startedAt >=
+      backoff(options.splitPrepareMs, options.prepareMs, context.splits.attempt!.failures)
+    );
   const { voters, learners } = state.record!;
   const from = change.leader.node;
   const to = [...voters, ...learners].find(({ id }) => id === change.target)?.node ?? from;

@@ -6,8 +6,9 @@
 export { countHosts } from './hosts.ts';
 export { raiseVersions } from './index-jumps.ts';
 export { MoveCommands, type PendingReply, stepConfiguration } from './move-commands.ts';
-export { adoptMovePlan, stepMovePlan } from './move-plan.ts';
+export { adoptMovePlan, currentGoal, knownVoters, stepMovePlan } from './move-plan.ts';
 export type { PlanStatus } from './move-status.ts';
-export { placePartitions } from './placement-rule.ts';
+export { copyingNodes } from './move-steps.ts';
+export { placeAdded, placePartitions } from './placement-rule.ts';
 export { stepReconfiguration } from './reconfiguration.ts';
 export type { TransferSizes } from './transfer-progress.ts';

@@ -66,6 +66,22 @@ export function isOutdated(context: Context, plan: MovePlan): boolean {
   });
 }
 
+/**
+ * Returns the nodes that now send or receive the copies of a partition's child. A copy that is complete or cannot
+ * continue does not count, so that a split that waits holds up no move.
+ */
+export function copyingNodes(context: Context, { record }: PartitionState): string[] {
+  const { nodes, partitions } = context;
+  if (!record?.child || record.leader === null || partitions.has(record.child.partition)) return [];
+  const { partition: child, replicas } = record.child;
+  const level = nodes.reportOf(record.partition, record.leader)?.levelLearners ?? [];
+  const receivers = replicas
+    .filter((copy) => !level.includes(copy.id) && nodes.health(child, copy) !== 'lost')
+    .map(({ node }) => node)
+    .filter((id) => nodes.live(id) !== null && !isDiskFull(context, id) && !context.sickness.isAvoided(id));
+  return receivers.length === 0 ? [] : [...new Set([record.leader.node, ...receivers])];
+}
+
 /** Returns the reason why a move cannot start or continue now, or an empty string if it can. */
 function obstacleOf(context: Context, state: PartitionState, move: VoterMove, now: number): string {
   const { record } = state;
@@ -75,6 +91,11 @@ function obstacleOf(context: Context, state: PartitionState, move: VoterMove, no
   if (!isMovePossible(context, record, move)) return 'its voters have changed since the move was planned';
   const lost = lostVoter(context, state, move, now);
   if (lost !== null) return `the lost replica on ${lost.node} must be replaced first`;
+  // The move's new epoch would restart the copy. Only restoring redundancy justifies that.
+  const isOptional =
+    move.from !== null && context.nodes.live(move.from) !== null && !isInProgress(state, move);
+  if (isOptional && copyingNodes(context, state).length > 0)
+    return 'its partition is being copied for a split';
   if (move.to === null) {
     const unhealthy = unhealthyVoter(context, state, move.from);
     if (unhealthy !== null) return `${unhealthy.node} must be healthy before a voter is removed`;
@@ -206,9 +227,10 @@ export function stepMoves(context: Context, plan: MovePlan, now: number): void {
   const { waiting } = context.moves;
   const activeMovesByNode = new Map<string, number>();
   const isFree = (id: string): boolean => (activeMovesByNode.get(id) ?? 0) < perNode;
-  const occupy = (state: PartitionState, move: VoterMove): void => {
-    for (const id of nodesOf(state, move)) activeMovesByNode.set(id, (activeMovesByNode.get(id) ?? 0) + 1);
+  const occupy = (ids: readonly string[]): void => {
+    for (const id of ids) activeMovesByNode.set(id, (activeMovesByNode.get(id) ?? 0) + 1);
   };
+  for (const state of partitions.values()) occupy(copyingNodes(context, state));
   waiting.clear();
   const ready: VoterMove[] = [];
   for (const [partition, moves] of groupByPartition(pendingMoves(context, plan))) {
@@ -216,7 +238,7 @@ export function stepMoves(context: Context, plan: MovePlan, now: number): void {
     const found = nextMove(context, state, moves, now);
     if (found?.begun === false) ready.push(found.move);
     const begun = found?.begun ? found.move : interruptedMove(state, moves, now);
-    if (begun !== undefined) occupy(state, begun);
+    if (begun !== undefined) occupy(nodesOf(state, begun));
     if (
       found?.begun &&
       state.change === null &&
@@ -229,7 +251,7 @@ export function stepMoves(context: Context, plan: MovePlan, now: number): void {
     const state = partitions.get(move.partition)!;
     if (nodesOf(state, move).every(isFree)) {
       state.move = move;
-      occupy(state, move);
+      occupy(nodesOf(state, move));
     } else {
       waiting.set(move, 'queued: its nodes are at their limit of concurrent moves');
     }

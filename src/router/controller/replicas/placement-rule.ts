@@ -120,6 +120,21 @@ export function placePartitions(input: PlacementInput): Placement {
   return { voters, leaders: spreadLeaders(voters, ids) };
 }
 
+/**
+ * Returns the nodes of the partitions from `first` on, which splits will add. Each keeps those of its `current` nodes
+ * that `input` lists, and gets as many more as it lacks.
+ */
+export function placeAdded(
+  current: readonly (readonly string[])[],
+  first: number,
+  input: PlacementInput,
+): string[][] {
+  const layout = new ReplicaLayout(input, current);
+  for (let partition = first; partition < current.length; partition++)
+    addMissingVoters(layout, partition, input.replicationFactor);
+  return layout.voters.slice(first).map((voters) => voters.map((node) => layout.id(node)));
+}
+
 /** Plans the moves for a partition that has voters on removed nodes (`unlisted`), too few voters or too many. */
 function resize(
   layout: ReplicaLayout,

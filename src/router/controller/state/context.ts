@@ -6,6 +6,7 @@
 
 import { backoff } from '../../../common/backoff.ts';
 import type { WithoutReservedFields } from '../../../common/log-fields.ts';
+import type { PartitionMap } from '../../../common/partition-map.ts';
 import type { Random } from '../../../common/random.ts';
 import type {
   Leader,
@@ -21,7 +22,7 @@ import { type ControllerEvent, Outbox } from './effects.ts';
 import { NodeRegistry } from './nodes.ts';
 import type { ControllerOptions } from './options.ts';
 import { checkTransition } from './record-rules.ts';
-import type { BackupRecord, KnownRouter, PlacementGoal, VoterMove } from './store-entries.ts';
+import type { BackupRecord, ChildOrigin, KnownRouter, PlacementGoal, VoterMove } from './store-entries.ts';
 import { StoreView } from './store-view.ts';
 
 /**
@@ -40,7 +41,16 @@ export interface LastSend {
  * sent, a new epoch always follows.
  */
 export interface PlannedChange {
-  readonly reason: 'drain' | 'avoid' | 'balance' | 'outside' | 'repair' | 'move' | 'resume' | 'jump';
+  readonly reason:
+    | 'drain'
+    | 'avoid'
+    | 'balance'
+    | 'outside'
+    | 'repair'
+    | 'move'
+    | 'resume'
+    | 'jump'
+    | 'split';
   /** The partition's epoch when the planned change began. `leader` is the leader of that epoch. */
   readonly epoch: number;
   readonly leader: Leader;
@@ -92,6 +102,8 @@ export class PartitionState {
   change: PlannedChange | null = null;
   /** When a planned change reserved the partition's current epoch. Null if the epoch began in another way. */
   handoverAt: number | null = null;
+  /** When this controller learned of the split that has created the partition. Null once the partition is established. */
+  splitAt: number | null = null;
   /**
    * The highest epoch that any replica is known to have promised. `refusedReservation` is the last
    * reservation that a replica refused to seal, as "epoch/reservationId".
@@ -184,6 +196,8 @@ class PendingCommands {
    */
   readonly backups = new Map<string, BackupRecord | null>();
   configuration: MoveConfiguration = {};
+  /** The count of partitions that splits are to reach. */
+  splitTarget: number | null = null;
   /** The newest access policy that was submitted or found in a cached topology. Null if there is none. */
   access: StoredAccess | null = null;
   /**
@@ -235,6 +249,17 @@ class MovePlannerState {
   readonly waiting = new Map<VoterMove, string>();
 }
 
+/** The in-memory state of splits, which lasts for one controller term. */
+class SplitState {
+  /** Why the next split does not happen now, for operators. Empty if it does, or if none is wanted. */
+  waitingFor = '';
+  steppedAt = Number.NEGATIVE_INFINITY;
+  /** The latest attempt at a cut-over: its child, its start, and the number of that child's earlier attempts. */
+  attempt: { readonly child: number; readonly at: number; readonly failures: number } | null = null;
+  /** The origin that the cluster's record gets together with the count. */
+  newestChild: ChildOrigin | null = null;
+}
+
 /** The state shared by all parts of the controller. */
 export class Context {
   readonly options: ControllerOptions;
@@ -270,12 +295,20 @@ export class Context {
   runningRouters: readonly KnownRouter[] = [];
   readonly pending = new PendingCommands();
   readonly moves = new MovePlannerState();
+  readonly splits = new SplitState();
+  /** The number of partitions with which the cluster was created. 0 until the cluster's record is known. */
+  basePartitions = 0;
   outbox = new Outbox();
 
   constructor(options: ControllerOptions, random: Random) {
     this.options = options;
     this.random = random;
     this.nodes = new NodeRegistry(options.detector);
+  }
+
+  /** The map with the highest count that the store or any node or router has shown. A split needs no confirmation. */
+  get partitionMap(): PartitionMap {
+    return { basePartitions: this.basePartitions, partitions: this.partitions.size };
   }
 }
 

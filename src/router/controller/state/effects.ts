@@ -67,6 +67,8 @@ export const CONTROLLER_EVENTS = [
   'record_rebuilt',
   'seal_refused',
   'sick_leader_replaced',
+  'split_child_started',
+  'split_copy_started',
   'store_has_forgotten',
   'store_went_back',
   'version_raise_ordered',

@@ -56,12 +56,13 @@ export {
   sameLeader,
   sameRecord,
   sameSet,
+  withChild,
   withJump,
   withLeader,
   withLearners,
 } from './record-rules.ts';
 export { forgetRouter, missingRouters, observeRouters, stepRouterRoster } from './router-roster.ts';
-export type { KnownRouter } from './store-entries.ts';
+export type { ChildOrigin, KnownRouter } from './store-entries.ts';
 export {
   isGone,
   isMember,

@@ -55,6 +55,8 @@ export const CONTROLLER_DEFAULTS = {
   requiredSealMs: 1_500,
   /** Replaces `prepareMs` for a leader that refuses writes. With a full disk it may never report the target as level. */
   urgentPrepareMs: 500,
+  /** Replaces `prepareMs` for a split. It doubles with each failed attempt, so that slow links can split too. */
+  splitPrepareMs: 300,
   /**
    * If a leader's writes stay paused by a Prepare for this long although this controller has no planned
    * change in progress, another controller is assumed to have abandoned its change. A new epoch is then

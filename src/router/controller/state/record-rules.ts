@@ -9,7 +9,13 @@
  * Source: docs/internals/protocol.md ("The record", "Failover", "Reconfiguration").
  */
 import { assert } from '../../../common/errors.ts';
-import type { IndexJump, Leader, PartitionRecord, Replica } from '../../../common/topology.ts';
+import type {
+  ChildPartition,
+  IndexJump,
+  Leader,
+  PartitionRecord,
+  Replica,
+} from '../../../common/topology.ts';
 
 /**
  * The amount that is added to the highest known revision of a partition's record when the record is rebuilt
@@ -165,6 +171,11 @@ export function withLearners(record: PartitionRecord, learners: readonly Replica
   return { ...record, revision: record.revision + 1, learners };
 }
 
+/** Returns the record with the child of its next split replaced. */
+export function withChild(record: PartitionRecord, child: ChildPartition | null): PartitionRecord {
+  return { ...record, revision: record.revision + 1, child };
+}
+
 /** Returns the record with its index jump replaced. */
 export function withJump(record: PartitionRecord, jump: IndexJump): PartitionRecord {
   return { ...record, revision: record.revision + 1, jump };
@@ -192,6 +203,7 @@ export function transitionProblem(old: PartitionRecord | null, next: PartitionRe
   if (next.revision !== old.revision + 1) return 'revision must grow by one';
   if (next.epoch < old.epoch) return 'the epoch decreased';
   if (!sameJump(old, next)) return jumpProblem(old, next);
+  if (!sameChild(old, next)) return childProblem(old, next);
   return next.epoch === old.epoch ? sameEpochProblem(old, next) : newEpochProblem(old, next);
 }
 
@@ -250,6 +262,15 @@ function sameJump(a: PartitionRecord, b: PartitionRecord): boolean {
   return fields(a.jump) === fields(b.jump);
 }
 
+function childProblem(old: PartitionRecord, next: PartitionRecord): string {
+  if (!old.established) return 'the child changes in established epochs only';
+  return sameExceptRevision(next, withChild(old, next.child ?? null)) ? '' : 'more than the child changed';
+}
+
+function sameChild({ child: a }: PartitionRecord, { child: b }: PartitionRecord): boolean {
+  return a && b ? a.partition === b.partition && sameReplicas(a.replicas, b.replicas) : !a && !b;
+}
+
 function areDistinct(values: readonly string[]): boolean {
   return new Set(values).size === values.length;
 }
@@ -257,7 +278,7 @@ function areDistinct(values: readonly string[]): boolean {
 function shapeProblem(record: PartitionRecord): string {
   const { voters, previousVoters, learners, leader } = record;
   if (voters.length === 0) return 'no voters';
-  for (const set of [voters, previousVoters, learners]) {
+  for (const set of [voters, previousVoters, learners, record.child?.replicas ?? []]) {
     if (!areDistinct(set.map((replica) => replica.id))) return 'a replica is named twice';
     if (!areDistinct(set.map((replica) => replica.node))) return 'two replicas of a set share a node';
   }
@@ -300,7 +321,8 @@ function sameExceptRevision(a: PartitionRecord, b: PartitionRecord): boolean {
     sameReplicas(a.previousVoters, b.previousVoters) &&
     sameReplicas(a.learners, b.learners) &&
     sameLeader(a.leader, b.leader) &&
-    sameJump(a, b)
+    sameJump(a, b) &&
+    sameChild(a, b)
   );
 }
 

@@ -8,6 +8,7 @@ import type {
   MoveSettings,
   NodeRecord,
   PartitionRecord,
+  Replica,
   StoredAccess,
 } from '../../../common/topology.ts';
 import type { BackupFindings } from '../../../wire/protocol/index.ts';
@@ -23,6 +24,8 @@ export interface ClusterRecord {
   readonly basePartitions?: number;
   /** The number of partitions that splits are to reach. No copy for a further split begins if it is absent or reached. */
   readonly splitTarget?: number;
+  /** Lets the latest child start even if all replicas of its parent are lost before the child has a record. */
+  readonly newestChild?: ChildOrigin;
   /** The desired number of voters per partition. Initially it is capped at the number of founding nodes. */
   readonly replicationFactor: number;
   /**
@@ -53,6 +56,16 @@ export interface ClusterRecord {
   readonly knownRouters?: readonly KnownRouter[];
   /** The backup targets (see backup-targets.ts). Controllers of earlier versions keep the field unchanged. */
   readonly backups?: readonly BackupRecord[];
+}
+
+/** What a replica that has decided a `split` entry has reported about the child. */
+export interface ChildOrigin {
+  readonly partition: number;
+  /** The epoch of the entry, and the voters that it names. */
+  readonly epoch: number;
+  readonly voters: readonly Replica[];
+  /** The replica's promise. Every leader of the parent in a later epoch has the entry. */
+  readonly promiseEpoch: number;
 }
 
 /** What the cluster remembers about a backup target. Times are in ms since the Unix epoch, and 0 means never. */
