@@ -7,7 +7,7 @@
  */
 import type { Keyspace } from '../client/api/index.ts';
 import type { ScanPage, ScanRow } from '../client/calls/index.ts';
-import { mapBounded, type PageQuery, partitionsOf, readPage, scanRows } from '../client/features/index.ts';
+import { askOwner, mapBounded, type PageQuery, readPage, scanRows } from '../client/features/index.ts';
 import { NO_BYTES } from '../common/bytes.ts';
 import { BATCH_OPERATIONS_MAX } from '../common/limits.ts';
 import type { PointInTimeView } from './row-source.ts';
@@ -28,13 +28,14 @@ async function deleteInBatches(keyspace: Store, rows: readonly ScanRow[]): Promi
  */
 export async function clearCurrent(keyspace: Store, query: PageQuery, gate: WriteGate): Promise<void> {
   const { context } = keyspace;
-  const [partition] = partitionsOf(query.range, context.cluster.partitions);
   const reads = gate.pendingReads();
   let { limit } = query;
   let cursor: Uint8Array = NO_BYTES;
   let startIndex = Number.POSITIVE_INFINITY;
   do {
-    const request = readPage(context, partition!, query, cursor, Math.min(limit, BATCH_OPERATIONS_MAX));
+    const request = askOwner(context.cluster, query.range.prefix, (slice) =>
+      readPage(context, slice, query, cursor, Math.min(limit, BATCH_OPERATIONS_MAX)),
+    );
     const page: ScanPage = await (cursor.length === 0 ? gate.trackRead(request) : request);
     startIndex = Math.min(startIndex, page.index);
     const rows = page.rows.filter(({ version }) => version <= startIndex);

@@ -7,12 +7,12 @@
 
 import { CODEC_TAGS, invalid, type ScanPage, type ScanRow } from '../client/calls/index.ts';
 import {
+  askOwner,
   isWithin,
   type KeyspaceContext,
   keyAfter,
   type PageQuery,
   partitionPages,
-  partitionsOf,
   ReadView,
   rangeOfKey,
   readPage,
@@ -20,7 +20,8 @@ import {
 } from '../client/features/index.ts';
 import { NO_BYTES, toLatin1 } from '../common/bytes.ts';
 import { assert } from '../common/errors.ts';
-import { hashTag, partitionOf } from '../common/hash.ts';
+import { hashTag } from '../common/hash.ts';
+import type { Slice } from '../common/partition-map.ts';
 
 /** The source of the rows that an iterator reads. */
 export interface RowSource {
@@ -49,23 +50,24 @@ export function checkCodec(isBytes: boolean): void {
   throw invalid(text);
 }
 
-/** Reads the row of a stored key, from the read view with the id `view` if one is given. */
+/** Reads the row of a stored key, from a read view if one is given. */
 export async function readRow(
   context: KeyspaceContext,
   key: Uint8Array,
   query: PageQuery,
-  view = '',
+  view?: { readonly id: string; readonly slice: Slice },
 ): Promise<ScanRow | undefined> {
   const range = rangeOfKey(key);
-  const partition = partitionOf(key, context.cluster.partitions);
-  const { rows } = await readPage(context, partition, { ...query, range, view }, NO_BYTES, 1);
+  const read = (slice: Slice): Promise<ScanPage> =>
+    readPage(context, slice, { ...query, range, view: view?.id ?? '' }, NO_BYTES, 1);
+  const { rows } = await (view === undefined ? askOwner(context.cluster, key, read) : read(view.slice));
   return checkRows(rows)[0];
 }
 
 /** A consistent view, at one point in time, of a database whose keys share one hash tag. */
 export class PointInTimeView implements RowSource {
   readonly #context: KeyspaceContext;
-  readonly #partition: number;
+  readonly #slice: Slice;
   /** The query with which this view was opened. `#page` is the first page of its result. */
   readonly #query: PageQuery;
   readonly #page: ScanPage;
@@ -75,41 +77,46 @@ export class PointInTimeView implements RowSource {
 
   constructor(
     context: KeyspaceContext,
-    partition: number,
+    slice: Slice,
     query: PageQuery,
     page: ScanPage,
     view: ReadView | null,
   ) {
     this.#context = context;
-    this.#partition = partition;
+    this.#slice = slice;
     this.#query = query;
     this.#page = page;
     this.#view = view;
   }
 
   /** Opens a view of the current state. Its point in time is fixed once the promise resolves. */
-  static async open(
+  static open(context: KeyspaceContext, query: PageQuery, access: AccessPattern): Promise<PointInTimeView> {
+    return askOwner(context.cluster, query.range.prefix, (slice) =>
+      PointInTimeView.#openIn(context, slice, query, access),
+    );
+  }
+
+  static async #openIn(
     context: KeyspaceContext,
+    slice: Slice,
     query: PageQuery,
     access: AccessPattern,
   ): Promise<PointInTimeView> {
     const { limit, range } = query;
-    const [partition] = partitionsOf(range, context.cluster.partitions);
-    assert(partition !== undefined, 'a key range with one hash tag maps to a partition');
     const isComplete = ({ cursor, rows }: ScanPage): boolean =>
       (access !== 'random' && cursor.length === 0) || (access === 'single-pass' && rows.length >= limit);
     // First try an ordinary scan page: if it holds every row that may be read, no read view is needed. Skip
     // this if the query has a row limit but the reader may seek anywhere in its range, because the limit
     // usually ends the page before the end of the range.
     if (access === 'single-pass' || (access === 'range' && limit === Number.POSITIVE_INFINITY)) {
-      const page = await readPage(context, partition, query, NO_BYTES, limit);
-      if (isComplete(page)) return new PointInTimeView(context, partition, query, page, null);
+      const page = await readPage(context, slice, query, NO_BYTES, limit);
+      if (isComplete(page)) return new PointInTimeView(context, slice, query, page, null);
     }
-    const page = await readPage(context, partition, query, NO_BYTES, limit, 'VIEW_OPEN');
-    const view = new ReadView(context, partition, hashTag(range.prefix), page);
-    if (!isComplete(page)) return new PointInTimeView(context, partition, query, page, view);
+    const page = await readPage(context, slice, query, NO_BYTES, limit, 'VIEW_OPEN');
+    const view = new ReadView(context, slice, hashTag(range.prefix), page);
+    if (!isComplete(page)) return new PointInTimeView(context, slice, query, page, view);
     void view.close();
-    return new PointInTimeView(context, partition, query, page, null);
+    return new PointInTimeView(context, slice, query, page, null);
   }
 
   /**
@@ -134,12 +141,7 @@ export class PointInTimeView implements RowSource {
     const limit = isFirst ? query.limit - rows.length : query.limit;
     if (this.#view === null || (isFirst && (cursor.length === 0 || limit <= 0))) return;
     const rest = { ...query, view, limit };
-    for await (const page of partitionPages(
-      this.#context,
-      this.#partition,
-      rest,
-      isFirst ? cursor : NO_BYTES,
-    ))
+    for await (const page of partitionPages(this.#context, this.#slice, rest, isFirst ? cursor : NO_BYTES))
       yield checkRows(page);
   }
 
@@ -151,7 +153,7 @@ export class PointInTimeView implements RowSource {
     const pageEnd = cursor.length === 0 ? to : last === undefined ? from : keyAfter(last.key);
     if (Buffer.compare(key, from) < 0 || Buffer.compare(key, pageEnd) >= 0) {
       assert(this.#view !== null, 'without a read view, only keys within the range of the page are read');
-      return readRow(this.#context, key, query, view);
+      return readRow(this.#context, key, query, { id: view, slice: this.#slice });
     }
     this.#byKey ??= new Map(checkRows(rows).map((row) => [toLatin1(row.key), row]));
     return this.#byKey.get(toLatin1(key));

@@ -29,7 +29,7 @@ const [START, MOMENTS, END] = [-0.75, [-0.5, 0, 0.5], 24.75];
 
 async function killLeader(cluster: ProcessCluster): Promise<void> {
   const topology = await cluster.topology();
-  const partition = partitionOfShard(SCHEDULE_SHARD, PARTITIONS);
+  const partition = partitionOfShard(SCHEDULE_SHARD, { basePartitions: PARTITIONS, partitions: PARTITIONS });
   const node = cluster.nodes.find(({ name }) => partitionsLedBy(topology, name).includes(partition))!;
   await node.kill();
   await cluster.waitForFailover(node);

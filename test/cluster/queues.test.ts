@@ -189,7 +189,7 @@ describe('a worker', () => {
     const partitions = new Set<number>();
     for (const shard of numbers(QUEUE_SHARDS))
       if (await db.keyspace('@queue:jobs').count(keysOf(shard).dues))
-        partitions.add(partitionOfShard(shard, 3));
+        partitions.add(partitionOfShard(shard, { basePartitions: 3, partitions: 3 }));
     expect(partitions.size).toBe(3);
     seen.length = 0;
     queue.consume(({ value }) => seen.push(value), { concurrency: 200 });

@@ -25,7 +25,7 @@ it('MessagePack with references is refused as a value and as a token', () => {
   );
   const token = (head: string): string => Buffer.from(head + holdsItself, 'hex').toString('base64url');
   expect(() => Session.from(token('930190'))).toThrow('session token is not valid');
-  expect(() => positionsOf(token('9401a090'), '')).toThrow('watch token is not valid');
+  expect(() => positionsOf(token('9401a090'), '', 12)).toThrow('watch token is not valid');
 });
 
 it('a value too deep to be shown is refused with the reason', () => {

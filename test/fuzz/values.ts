@@ -55,8 +55,14 @@ export const rows: Target = {
 };
 
 const POSITIONS = new Map([
-  [0, { index: 2 ** 40, skip: 3, cursor: null }],
-  [47, { index: 300, skip: 0, cursor: Buffer.from('key') }],
+  [
+    { partition: 0, modulus: 48 },
+    { index: 2 ** 40, skip: 3, cursor: null },
+  ],
+  [
+    { partition: 47, modulus: 96 },
+    { index: 300, skip: 0, cursor: Buffer.from('key') },
+  ],
 ]);
 
 /**
@@ -69,7 +75,7 @@ export const tokens = oneOf([
     read: (bytes) => Session.from(bytes.toString('base64url')).token,
   },
   {
-    samples: () => [Buffer.from(tokenOf('watch', POSITIONS), 'base64url')],
-    read: (bytes) => tokenOf('watch', positionsOf(bytes.toString('base64url'), 'watch')),
+    samples: () => [Buffer.from(tokenOf('watch', POSITIONS, 48), 'base64url')],
+    read: (bytes) => tokenOf('watch', positionsOf(bytes.toString('base64url'), 'watch', 48), 48),
   },
 ]);

@@ -3,10 +3,12 @@
  * partition by partition. Each page of the scan is a linearizable read, but the export as a whole shows one
  * moment only if it reads a snapshot (export-reader.ts).
  */
+
 import { type Command, Option } from 'commander';
 import { countPartition, listKeyspaces } from '../../client/features/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { sliceOf } from '../../common/partition-map.ts';
 import {
   EXPORT_START,
   type ExportChunk,
@@ -66,10 +68,12 @@ function showExportProgress(
 ): () => void {
   let total: number | null = null;
   const estimateTotal = async (): Promise<void> => {
+    await client.ready();
+    const slice = sliceOf(0, client.context.cluster);
     let keys = 0;
     for (const name of allKeyspaces ? await listKeyspaces(client.context, {}) : [keyspace])
-      keys += await countPartition({ ...client.context, name }, 0);
-    total = (await client.partitions()) * keys;
+      keys += await countPartition({ ...client.context, name }, slice);
+    total = slice.modulus * keys;
   };
   // If the keys cannot be counted, the progress line is shown without a bar.
   estimateTotal().catch(() => undefined);

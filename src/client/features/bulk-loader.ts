@@ -6,9 +6,10 @@
  * INVARIANT: no value fails because of another value. If a coalesced request is refused, its values are sent
  * individually.
  */
+
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
-import { partitionOf } from '../../common/hash.ts';
 import { COALESCED_BYTES_TARGET, COALESCED_OPERATIONS_MAX } from '../../common/limits.ts';
+import { ownerOf } from '../../common/partition-map.ts';
 import type { BatchItem, PutOperation } from '../../wire/protocol/index.ts';
 import { type Ack, coalescedSpec, NO_OPTIONS, type OperationSpec, putSpec } from '../calls/index.ts';
 import { isPermanentDataLoss, retryClass } from '../engine/index.ts';
@@ -59,7 +60,7 @@ export class BulkLoader {
     const item: BatchItem = { key, operation: 'put', put };
     if (!this.#supportsCoalescing || put.value.length >= COALESCED_BYTES_TARGET)
       return void this.#writeAlone(item, done);
-    const partition = partitionOf(key, this.#context.cluster.partitions);
+    const partition = ownerOf(key, this.#context.cluster);
     let batch = this.#waiting.get(partition);
     if (batch === undefined) {
       batch = { items: [], callbacks: [], bytes: 0, release: calls.hold() };
@@ -101,7 +102,8 @@ export class BulkLoader {
     this.#scheduleFlush();
     const isRefusal =
       error instanceof RingkeepError && (retryClass(error.code) === 'never' || isPermanentDataLoss(error));
-    if (isRefusal && error.outcome === 'not_applied') {
+    // Once a split has separated the keys, no earlier attempt can take effect any more.
+    if (isRefusal && (error.outcome === 'not_applied' || error.code === 'CROSS_PARTITION')) {
       if (error.code === 'VERSION_MISMATCH') this.#supportsCoalescing = false;
       for (const [index, item] of items.entries()) void this.#writeAlone(item, callbacks[index]!);
       return;

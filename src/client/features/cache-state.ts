@@ -161,6 +161,8 @@ export class CacheState {
     fetches.delete(fetch);
     if (fetches.size === 0) this.#fetches.delete(name);
     if (result === null || subscription?.isActive !== true) return;
+    // A split has moved the key to a partition that may not have been watched when the get was sent.
+    if (result.partition !== subscription.partition) return;
     // A salted counter, recognizable by its version 0, is not cached. Its sub-counters change in other
     // partitions, which the watch of its home partition does not cover.
     const isSaltedCounter = result.found && result.version === 0;

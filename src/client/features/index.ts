@@ -8,6 +8,7 @@ export { BulkLoader } from './bulk-loader.ts';
 export { CallDeadline } from './call-deadline.ts';
 export { mapBounded } from './concurrency.ts';
 export type { KeyspaceContext } from './context.ts';
+export { type PageOptions, scanPages } from './export-scan.ts';
 export { HistoryRecorder } from './history.ts';
 export { nameOf } from './key-name.ts';
 export { type KeyspacesOptions, listKeyspaces } from './keyspace-list.ts';
@@ -21,7 +22,6 @@ export {
   isEmpty,
   isWithin,
   keyAfter,
-  partitionsOf,
   type Range,
   type RangeOptions,
   rangeOf,
@@ -47,10 +47,11 @@ export {
 export { type Queueing, ScheduledCall } from './scheduled-call.ts';
 export { Scheduler } from './scheduler.ts';
 export { openCursor, sealCursor } from './sealed-cursor.ts';
+export { askOwner, baseSlicesIn, halvesIn, isSplit, overlaps, slicesIn, unlessSplit } from './slices.ts';
 export * from './stored-values.ts';
 export { type Compute, computeValue, runUpdate, storedValue, type UpdateResult } from './update.ts';
 export { type Change, type ChangeValue, toChange, Watch, type WatchOptions } from './watch.ts';
-export { type FeedItem, WatchFeed } from './watch-feed.ts';
+export { type FeedItem, type FeedOptions, WatchFeed } from './watch-feed.ts';
 export type { Position } from './watch-position.ts';
 export { WatchSlots } from './watch-slots.ts';
 export { WriteWindow } from './write-window.ts';

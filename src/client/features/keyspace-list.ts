@@ -2,12 +2,16 @@
  * Lists the keyspaces that have keys. A cluster keeps no catalog of keyspaces, so every partition is asked
  * for the names that it stores. Each page is a separate linearizable read with its own retries.
  */
+
 import { NO_BYTES } from '../../common/bytes.ts';
+import { type Slice, slicesOf } from '../../common/partition-map.ts';
 import { keyspaceEnd } from '../../wire/protocol/index.ts';
 import { checkOptionNames, checkSignal, createSpec, timeoutOf } from '../calls/index.ts';
 import { mapBounded } from './concurrency.ts';
 import type { KeyspaceContext } from './context.ts';
+import { rangeOf } from './range.ts';
 import { asPage } from './scan.ts';
+import { visitPages } from './slices.ts';
 
 /** Options of `keyspaces`. */
 export interface KeyspacesOptions {
@@ -32,21 +36,18 @@ export async function listKeyspaces(context: KeyspaceContext, options: Keyspaces
   const signal = checkSignal(options.signal);
   if (cluster.partitions === 0) await runner.ready(timeoutMs);
   const names = new Set<string>();
-  const listPartition = async (partition: number): Promise<void> => {
-    let cursor: Uint8Array = NO_BYTES;
-    do {
-      const spec = createSpec('scan', asPage, '', NO_BYTES, performance.now() + timeoutMs);
-      spec.scan = { partition, cursor, bytesMax: PAGE_BYTES, allKeyspaces: true, keyspacesOnly: true };
-      spec.signal = signal;
-      const page = await runner.submit(spec);
-      for (const { keyspace } of page.rows) names.add(keyspace);
-      const last = page.rows.at(-1);
-      // The cursor of a node before protocol 6 points into the last keyspace, so skip the rest of it here.
-      const isInsideKeyspace = page.cursor.length > 0 && last !== undefined && last.key.length > 0;
-      cursor = isInsideKeyspace ? keyspaceEnd(last.keyspace) : page.cursor;
-    } while (cursor.length > 0);
+  const listPage = async ({ partition, modulus }: Slice, cursor: Uint8Array): Promise<Uint8Array> => {
+    const spec = createSpec('scan', asPage, '', NO_BYTES, performance.now() + timeoutMs);
+    spec.scan = { partition, cursor, bytesMax: PAGE_BYTES, allKeyspaces: true, keyspacesOnly: true };
+    spec.signal = signal;
+    spec.modulus = modulus;
+    const page = await runner.submit(spec);
+    for (const { keyspace } of page.rows) names.add(keyspace);
+    const last = page.rows.at(-1);
+    // The cursor of a node before protocol 6 points into the last keyspace, so skip the rest of it here.
+    const isInsideKeyspace = page.cursor.length > 0 && last !== undefined && last.key.length > 0;
+    return isInsideKeyspace ? keyspaceEnd(last.keyspace) : page.cursor;
   };
-  const partitions = Array.from({ length: cluster.partitions }, (_, partition) => partition);
-  await mapBounded(partitions, listPartition);
+  await mapBounded(slicesOf(cluster), (slice) => visitPages(rangeOf('', {}), slice, listPage));
   return [...names].sort();
 }

@@ -9,7 +9,7 @@
  */
 
 import { RingkeepError } from '../../common/errors.ts';
-import { partitionOf } from '../../common/hash.ts';
+import { ownerOf, sliceOf } from '../../common/partition-map.ts';
 import {
   asEntry,
   asStored,
@@ -114,7 +114,7 @@ export class NearCache {
 
   async #fetch(spec: OperationSpec): Promise<StoredEntry> {
     const { runner, cluster } = this.#context;
-    const partition = cluster.partitions === 0 ? null : partitionOf(spec.key, cluster.partitions);
+    const partition = cluster.partitions === 0 ? null : ownerOf(spec.key, cluster);
     const fetch = this.#state.beginFetch(spec.key, partition, performance.now());
     let result: StoredEntry | null = null;
     try {
@@ -147,22 +147,22 @@ export class NearCache {
    * closed.
    */
   async #watch(subscription: Subscription): Promise<void> {
-    const { partition } = subscription;
+    const slice = sliceOf(subscription.partition, this.#context.cluster);
     const state = this.#state;
     const context = this.#context;
     const signal = context.closeSignal;
     const range = rangeOf('', {});
     const options: FeedOptions = { context, range, keysOnly: true, waitMs: state.pollMs, signal };
     try {
-      const feed = new WatchFeed(partition, options, await WatchFeed.currentPosition(partition, options));
+      const feed = await WatchFeed.fromNow(slice, options);
       state.watchStarted(subscription);
       while (!signal.aborted && !state.isIdle(subscription, performance.now())) {
         const changes = (await feed.next()).map(({ change }) => change);
         state.watchReported(subscription, changes, feed.currentAt);
       }
     } catch (error) {
-      // Expected errors, such as TOO_OLD or a closed client, just end the watch. The next get starts a new
-      // one.
+      // Expected errors, such as TOO_OLD, a split or a closed client, just end the watch. The next get starts
+      // a new one.
       if (!(error instanceof RingkeepError)) throw error;
     } finally {
       state.watchEnded(subscription);

@@ -6,7 +6,7 @@
 
 import { isUint8Array } from 'node:util/types';
 import { NO_BYTES } from '../../common/bytes.ts';
-import { hashTag, partitionOf } from '../../common/hash.ts';
+import { hashTag } from '../../common/hash.ts';
 import { checkOptionsObject, encodeKey, invalid, type Key } from '../calls/index.ts';
 
 /** Bounds of a range, besides its prefix. */
@@ -98,13 +98,4 @@ export function isWithin({ from, to }: Range, key: Uint8Array): boolean {
 /** Returns whether all keys of a range share one hash tag. */
 export function hasOneTag({ prefix }: Range): boolean {
   return hashTag(prefix).length < prefix.length;
-}
-
-/**
- * Returns the partitions that may contain keys of a range: a single one if the prefix contains a complete
- * hash tag, otherwise all.
- */
-export function partitionsOf(range: Range, partitions: number): number[] {
-  if (hasOneTag(range)) return [partitionOf(range.prefix, partitions)];
-  return Array.from({ length: partitions }, (_, partition) => partition);
 }

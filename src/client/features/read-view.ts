@@ -6,8 +6,9 @@
 
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { hashTag, partitionOf } from '../../common/hash.ts';
+import { hashTag } from '../../common/hash.ts';
 import { READ_VIEW_IDLE_MS } from '../../common/limits.ts';
+import type { Slice } from '../../common/partition-map.ts';
 import { encodeKey, type Key, type ScanPage } from '../calls/index.ts';
 import type { KeyspaceContext } from './context.ts';
 import { type Range, rangeOf, rangeOfKey } from './range.ts';
@@ -19,6 +20,7 @@ import {
   scanQuery,
   toScannedEntry,
 } from './scan.ts';
+import { askOwner } from './slices.ts';
 
 /** A range without keys. */
 const EMPTY_RANGE: Range = { from: Uint8Array.of(0), to: Uint8Array.of(0), prefix: NO_BYTES };
@@ -31,7 +33,8 @@ const EMPTY_RANGE: Range = { from: Uint8Array.of(0), to: Uint8Array.of(0), prefi
  */
 export class ReadView<T = unknown> {
   readonly #context: KeyspaceContext;
-  readonly #partition: number;
+  /** The slice in which the view was opened. The view keeps its keys after a split. */
+  readonly #slice: Slice;
   readonly #tag: Uint8Array;
   readonly #id: string;
   readonly #keepAliveTimer: NodeJS.Timeout;
@@ -40,9 +43,9 @@ export class ReadView<T = unknown> {
   readonly index: number;
 
   /** @internal Use `keyspace.view(key)`. */
-  constructor(context: KeyspaceContext, partition: number, tag: Uint8Array, firstPage: ScanPage) {
+  constructor(context: KeyspaceContext, slice: Slice, tag: Uint8Array, firstPage: ScanPage) {
     this.#context = context;
-    this.#partition = partition;
+    this.#slice = slice;
     this.#tag = tag;
     this.#id = firstPage.view;
     this.index = firstPage.index;
@@ -61,15 +64,16 @@ export class ReadView<T = unknown> {
     const bytes = encodeKey(key);
     const { runner, cluster, requestTimeoutMs } = context;
     if (cluster.partitions === 0) await runner.ready(requestTimeoutMs);
-    const partition = partitionOf(bytes, cluster.partitions);
     const query = scanQuery(context, EMPTY_RANGE, 'SCAN_KEYS', {});
-    const firstPage = await readPage(context, partition, query, NO_BYTES, 1, 'VIEW_OPEN');
-    return new ReadView<T>(context, partition, hashTag(bytes), firstPage);
+    return askOwner(cluster, bytes, async (slice) => {
+      const firstPage = await readPage(context, slice, query, NO_BYTES, 1, 'VIEW_OPEN');
+      return new ReadView<T>(context, slice, hashTag(bytes), firstPage);
+    });
   }
 
   #read(range: Range): Promise<ScanPage> {
     const query = { ...scanQuery(this.#context, range, 'SCAN_ROWS', {}), view: this.#id };
-    return readPage(this.#context, this.#partition, query, NO_BYTES, 1);
+    return readPage(this.#context, this.#slice, query, NO_BYTES, 1);
   }
 
   /**
@@ -98,9 +102,7 @@ export class ReadView<T = unknown> {
   scan(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedEntry<T>, void, undefined> {
     const range = rangeOf(prefix, options);
     const query = { ...scanQuery(this.#context, range, 'SCAN_ROWS', options), view: this.#id };
-    return this.#context.calls.iterate(
-      scanMapped(this.#context, query, toScannedEntry<T>, [this.#partition]),
-    );
+    return this.#context.calls.iterate(scanMapped(this.#context, query, toScannedEntry<T>, [this.#slice]));
   }
 
   /** Releases the view. Never rejects: if the node cannot be reached, it discards the view after a minute. */
@@ -108,7 +110,7 @@ export class ReadView<T = unknown> {
     this.#stopKeepAlive();
     this.#context.closeSignal.removeEventListener('abort', this.#stopKeepAlive);
     const query = { ...scanQuery(this.#context, EMPTY_RANGE, 'SCAN_KEYS', {}), view: this.#id };
-    await readPage(this.#context, this.#partition, query, NO_BYTES, 1, 'VIEW_CLOSE').catch(() => undefined);
+    await readPage(this.#context, this.#slice, query, NO_BYTES, 1, 'VIEW_CLOSE').catch(() => undefined);
   }
 
   /** Calls `close`, to support `await using`. */

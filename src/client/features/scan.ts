@@ -3,7 +3,7 @@
  * separate linearizable read with its own retries. Its cursor says where the next page begins, so any node
  * can serve that page. A scan is not a snapshot: a key that exists throughout the scan is returned once, and
  * a key that is created or deleted meanwhile may or may not be returned. A read view (read-view.ts) provides
- * snapshot pages.
+ * snapshot pages. If a partition is split, both halves continue at its cursor.
  * INVARIANT: per partition, at most one page is buffered and one is in flight. No further page is requested
  * until the caller has consumed the buffered one.
  */
@@ -11,6 +11,7 @@
 import { asBuffer, NO_BYTES } from '../../common/bytes.ts';
 import { assert } from '../../common/errors.ts';
 import { SCAN_BYTES_MAX } from '../../common/limits.ts';
+import type { Slice } from '../../common/partition-map.ts';
 import type { Reply, ScanContent } from '../../wire/protocol/index.ts';
 import {
   type AnsweredOperation,
@@ -29,7 +30,8 @@ import {
 } from '../calls/index.ts';
 import { mapBounded } from './concurrency.ts';
 import type { KeyspaceContext } from './context.ts';
-import { isEmpty, partitionsOf, RANGE_NAMES, type Range, type RangeOptions, rangeOf } from './range.ts';
+import { isEmpty, RANGE_NAMES, type Range, type RangeOptions, rangeOf } from './range.ts';
+import { halvesIn, slicesIn, unlessSplit, visitPages } from './slices.ts';
 
 /** Options of a count. */
 export interface CountOptions extends RangeOptions {
@@ -122,10 +124,10 @@ export function asPage(reply: Reply, operation: AnsweredOperation): ScanPage {
   return { rows: operation.rows ?? [], cursor: detachBytes(cursor), index, count, view };
 }
 
-/** Requests one scan page from a partition. */
+/** Requests one scan page from a slice. Rejects with PARTITION_SPLIT if that has been split. */
 export function readPage(
   { runner, cluster, name }: KeyspaceContext,
-  partition: number,
+  { partition, modulus }: Slice,
   query: PageQuery,
   cursor: Uint8Array,
   rowsMax: number,
@@ -134,6 +136,7 @@ export function readPage(
   const { range, content, reverse, timeoutMs, signal, view, pageBytes } = query;
   const spec = createSpec('scan', asPage, name, NO_BYTES, performance.now() + timeoutMs);
   spec.signal = signal;
+  spec.modulus = modulus;
   spec.scan = {
     partition,
     cursor,
@@ -153,30 +156,39 @@ export function readPage(
   return runner.submit(spec);
 }
 
+/** The non-empty pages of one slice. At its end, it returns the pages of the slice's halves if that was split. */
+interface SlicePages extends AsyncGenerator<readonly ScanRow[], readonly SlicePages[], undefined> {}
+
 /**
- * Yields the rows of a query in one partition, starting at `cursor`, one non-empty page at a time. Prefetches
- * one page.
+ * Yields the rows of a query in one slice, starting at the cursor `from`, one non-empty page at a time. Prefetches
+ * one page. The slice of a read view is never split.
  */
 export async function* partitionPages(
   context: KeyspaceContext,
-  partition: number,
+  slice: Slice,
   query: PageQuery,
-  cursor: Uint8Array = NO_BYTES,
-): AsyncGenerator<readonly ScanRow[], void, undefined> {
+  from: Uint8Array = NO_BYTES,
+): SlicePages {
   let remaining = query.limit;
-  let prefetch: Promise<ScanPage> | null = readPage(context, partition, query, cursor, remaining);
+  let cursor = from;
+  let prefetch: Promise<ScanPage> | null = readPage(context, slice, query, cursor, remaining);
   while (prefetch !== null) {
-    const page: ScanPage = await prefetch;
+    const page: ScanPage | null = await unlessSplit(prefetch);
+    if (page === null) {
+      const rest = { ...query, limit: remaining };
+      return halvesIn(query.range, slice).map((half) => partitionPages(context, half, rest, cursor));
+    }
     remaining -= page.rows.length;
-    prefetch =
-      page.cursor.length === 0 || remaining <= 0
-        ? null
-        : readPage(context, partition, query, page.cursor, remaining);
+    cursor = page.cursor;
+    // A page without rows need not be the last one: its keys may all have moved to the other half.
+    const isLast = cursor.length === 0 || remaining <= 0;
+    prefetch = isLast ? null : readPage(context, slice, query, cursor, remaining);
     // A prefetch error is thrown when the page is awaited. Until then, it must not count as an unhandled
     // rejection.
     prefetch?.catch(() => undefined);
     if (page.rows.length > 0) yield page.rows;
   }
+  return [];
 }
 
 /**
@@ -186,7 +198,7 @@ export async function* partitionPages(
 interface MergeSource {
   readonly rows: readonly ScanRow[];
   at: number;
-  readonly pages: AsyncIterator<readonly ScanRow[], void>;
+  readonly pages: SlicePages;
 }
 
 /**
@@ -207,25 +219,26 @@ function insertSource(sources: MergeSource[], source: MergeSource, reverse: bool
 }
 
 /**
- * Yields the rows of a query in key order. `partitions` lists the partitions to read; by default they are
+ * Yields the rows of a query in key order. `slices` lists the slices to read; by default they are
  * derived from the range.
  */
 export async function* scanRows(
   context: KeyspaceContext,
   query: PageQuery,
-  partitions?: readonly number[],
+  slices?: readonly Slice[],
 ): AsyncGenerator<ScanRow, void, undefined> {
   const { range, limit, reverse, timeoutMs } = query;
   if (isEmpty(range) || limit === 0) return;
   const { runner, cluster } = context;
   if (cluster.partitions === 0) await runner.ready(timeoutMs);
   const sources: MergeSource[] = [];
-  const load = async (pages: MergeSource['pages']): Promise<void> => {
+  const load = async (pages: SlicePages): Promise<void> => {
     const { done, value } = await pages.next();
-    if (!done) insertSource(sources, { rows: value, at: 0, pages }, reverse);
+    if (done) await Promise.all(value.map(load));
+    else insertSource(sources, { rows: value, at: 0, pages }, reverse);
   };
-  const targets = partitions ?? partitionsOf(range, cluster.partitions);
-  await Promise.all(targets.map((partition) => load(partitionPages(context, partition, query))));
+  const targets = slices ?? slicesIn(range, cluster);
+  await Promise.all(targets.map((slice) => load(partitionPages(context, slice, query))));
   for (let yielded = 0; yielded < limit; yielded++) {
     const source = sources.pop();
     if (source === undefined) return;
@@ -249,23 +262,22 @@ function countQuery(context: KeyspaceContext, range: Range, options: CountOption
 }
 
 /**
- * Counts the keys of one partition, by default over the whole keyspace. `onPage` is called with the count of
+ * Counts the keys of one slice, by default over the whole keyspace. `onPage` is called with the count of
  * each page.
  */
 export async function countPartition(
   context: KeyspaceContext,
-  partition: number,
+  slice: Slice,
   query = countQuery(context, rangeOf('', {}), {}),
   onPage: (keys: number) => void = () => {},
 ): Promise<number> {
   let count = 0;
-  let cursor = NO_BYTES;
-  do {
-    const page = await readPage(context, partition, query, cursor, Number.POSITIVE_INFINITY);
+  await visitPages(query.range, slice, async (part, cursor) => {
+    const page = await readPage(context, part, query, cursor, Number.POSITIVE_INFINITY);
     count += page.count;
     onPage(page.count);
-    cursor = page.cursor;
-  } while (cursor.length > 0);
+    return page.cursor;
+  });
   return count;
 }
 
@@ -284,22 +296,22 @@ export async function countRows(
   const { runner, cluster } = context;
   if (isEmpty(range)) return 0;
   if (cluster.partitions === 0) await runner.ready(query.timeoutMs);
-  const partitions = partitionsOf(range, cluster.partitions);
+  const slices = slicesIn(range, cluster);
   const completed = { partitions: 0, keys: 0 };
   let count = 0;
   const onPage = (keys: number): void => {
     count += keys;
     progress?.(
       count,
-      completed.partitions === 0 ? null : (completed.keys * partitions.length) / completed.partitions,
+      completed.partitions === 0 ? null : (completed.keys * slices.length) / completed.partitions,
     );
   };
-  const countOne = async (partition: number): Promise<void> => {
-    const keys = await countPartition(context, partition, query, onPage);
+  const countOne = async (slice: Slice): Promise<void> => {
+    const keys = await countPartition(context, slice, query, onPage);
     completed.keys += keys;
     completed.partitions += 1;
   };
-  await mapBounded(partitions, countOne, progress && Math.max(COUNT_CONCURRENCY_MIN, partitions.length >> 2));
+  await mapBounded(slices, countOne, progress && Math.max(COUNT_CONCURRENCY_MIN, slices.length >> 2));
   return count;
 }
 
@@ -318,7 +330,7 @@ export async function* scanMapped<R>(
   context: KeyspaceContext,
   query: PageQuery,
   convert: (row: ScanRow) => R,
-  partitions?: readonly number[],
+  slices?: readonly Slice[],
 ): AsyncGenerator<R, void, undefined> {
-  for await (const row of scanRows(context, query, partitions)) yield convert(row);
+  for await (const row of scanRows(context, query, slices)) yield convert(row);
 }

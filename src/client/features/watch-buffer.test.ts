@@ -1,5 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
+import type { Slice } from '../../common/partition-map.ts';
 import { WatchBuffer } from './watch-buffer.ts';
 import type { FeedItem, WatchFeed } from './watch-feed.ts';
 import type { Position } from './watch-position.ts';
@@ -8,12 +9,12 @@ const at = (index: number): Position => ({ index, skip: 0, cursor: null });
 
 /** A feed whose replies the test supplies. */
 class ManualFeed {
-  readonly partition: number;
+  readonly slice: Slice;
   position = at(0);
   poll: { resolve(items: FeedItem[]): void; reject(error: Error): void } | null = null;
 
   constructor(partition: number) {
-    this.partition = partition;
+    this.slice = { partition, modulus: 2 };
   }
 
   next(): Promise<FeedItem[]> {
@@ -38,7 +39,7 @@ class ManualFeed {
 /** Starts a buffer of two partitions, whose caller has taken the change at index 1 of the first one. */
 async function busyCaller() {
   const feeds = [new ManualFeed(0), new ManualFeed(1)] as const;
-  const positions = new Map(feeds.map(({ partition }) => [partition, at(0)]));
+  const positions = new Map(feeds.map(({ slice }) => [slice, at(0)]));
   const buffer = new WatchBuffer(positions, 3_000, new AbortController().signal);
   const changes = buffer.read(feeds as unknown as WatchFeed[]);
   const take = async (): Promise<number> => (await changes.next()).value[1].change.version;

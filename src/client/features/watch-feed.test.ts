@@ -15,7 +15,7 @@ function feedOf(answers: Changes[]): WatchFeed {
   } as unknown as KeyspaceContext;
   const range = { from: new Uint8Array(0), to: new Uint8Array(0), prefix: new Uint8Array(0) };
   const options = { context, range, keysOnly: true, waitMs: 0, signal: new AbortController().signal };
-  return new WatchFeed(0, options, { index: 0, skip: 0, cursor: null });
+  return new WatchFeed({ partition: 0, modulus: 1 }, options, { index: 0, skip: 0, cursor: null });
 }
 
 it('treats the writes before a request as delivered only once it has reached the end of the log', async () => {

@@ -5,11 +5,14 @@
  * changes up to that index of the keys before the cursor, so that no change is missed and no key goes back to
  * an older version.
  * INVARIANT: the versions of each key are delivered in increasing order, each exactly once.
+ * INVARIANT: a feed reports a split only after all changes before it, so its halves can continue at its position.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { backoff } from '../../common/backoff.ts';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import type { Slice } from '../../common/partition-map.ts';
 import {
   type Changes,
   keyspaceStart,
@@ -29,6 +32,7 @@ import { isPermanentDataLoss, retryClass } from '../engine/index.ts';
 import type { KeyspaceContext } from './context.ts';
 import { keyAfter, type Range } from './range.ts';
 import { defaultPageBytes, readPage, scanQuery } from './scan.ts';
+import { halvesIn, isSplit, unlessSplit } from './slices.ts';
 import type { Position } from './watch-position.ts';
 
 /**
@@ -65,7 +69,7 @@ export interface FeedOptions {
 
 /** Fetches the changes of one partition for a watch, by long polling. */
 export class WatchFeed {
-  readonly partition: number;
+  readonly slice: Slice;
   readonly #options: FeedOptions;
   #position: Position;
   /** Every write acknowledged before this time has been delivered. In ms on the process's monotonic clock. */
@@ -78,8 +82,8 @@ export class WatchFeed {
   #hasReply = false;
   #pauseMs = PAUSE_MS;
 
-  constructor(partition: number, options: FeedOptions, position: Position) {
-    this.partition = partition;
+  constructor(slice: Slice, options: FeedOptions, position: Position) {
+    this.slice = slice;
     this.#options = options;
     this.#position = position;
   }
@@ -89,26 +93,40 @@ export class WatchFeed {
     return this.#position;
   }
 
-  /**
-   * Resolves with the starting position for a watch that begins now. Rejects with the same errors as a get.
-   */
-  static async currentPosition(partition: number, options: FeedOptions): Promise<Position> {
-    const feed = new WatchFeed(partition, options, { index: 0, skip: 0, cursor: null });
+  /** Resolves with a feed that begins now. Rejects with the same errors as a get, or with PARTITION_SPLIT. */
+  static async fromNow(slice: Slice, options: FeedOptions): Promise<WatchFeed> {
+    const feed = new WatchFeed(slice, options, { index: 0, skip: 0, cursor: null });
     const { index } = await feed.#request({ now: true, waitMs: 0 }, options.context.requestTimeoutMs);
-    return { index, skip: 0, cursor: null };
+    feed.#position = { index, skip: 0, cursor: null };
+    return feed;
+  }
+
+  /** Resolves with the feeds that begin now for `slices`, or for their parts if they have been split. */
+  static async allFromNow(slices: readonly Slice[], options: FeedOptions): Promise<WatchFeed[]> {
+    const start = async (slice: Slice): Promise<WatchFeed | WatchFeed[]> =>
+      (await unlessSplit(WatchFeed.fromNow(slice, options))) ??
+      WatchFeed.allFromNow(halvesIn(options.range, slice), options);
+    return (await Promise.all(slices.map(start))).flat();
   }
 
   /** Checks that a watch can resume at a position. Rejects with the same errors as a get, or with TOO_OLD. */
-  static async probe(partition: number, options: FeedOptions, position: Position): Promise<void> {
-    const feed = new WatchFeed(partition, { ...options, keysOnly: true }, position);
+  static async probe(slice: Slice, options: FeedOptions, position: Position): Promise<void> {
+    const feed = new WatchFeed(slice, { ...options, keysOnly: true }, position);
     // If the watch's initial scan has not delivered its first page (the cursor is empty), the watch needs
     // no old log entries, so ask only for the current log position.
-    await feed.#request({ now: position.cursor?.length === 0, waitMs: 0 }, options.context.requestTimeoutMs);
+    const now = position.cursor?.length === 0;
+    await unlessSplit(feed.#request({ now, waitMs: 0 }, options.context.requestTimeoutMs));
+  }
+
+  /** Returns the feeds that continue this one, after it has rejected with PARTITION_SPLIT. */
+  fork(): WatchFeed[] {
+    const options = this.#options;
+    return halvesIn(options.range, this.slice).map((half) => new WatchFeed(half, options, this.#position));
   }
 
   /**
    * Resolves with the next changes, or with an empty array if the long poll timed out. Rejects only with
-   * non-transient errors, or with CANCELLED.
+   * non-transient errors, with CANCELLED, or with PARTITION_SPLIT (see `fork`).
    */
   async next(): Promise<FeedItem[]> {
     return this.#position.cursor === null
@@ -117,7 +135,7 @@ export class WatchFeed {
   }
 
   /**
-   * Works like `next` for a feed that began at `currentPosition`, but resolves with the bare changes. Their keys and
+   * Works like `next` for a feed that began with `fromNow`, but resolves with the bare changes. Their keys and
    * values are views of the whole reply, so the caller must copy what it keeps.
    */
   async nextInPlace(): Promise<readonly WireChange[]> {
@@ -188,8 +206,10 @@ export class WatchFeed {
    * reply per call.
    */
   async #nextInitialItems(cursor: Uint8Array): Promise<FeedItem[]> {
-    this.#page ??= await this.#nextPage(cursor);
+    this.#page ??= await (cursor.length === 0 ? this.#nextPage(cursor) : unlessSplit(this.#nextPage(cursor)));
     const page = this.#page;
+    // Only this partition is sure to have the changes before its split, so deliver them until they are refused too.
+    if (page === null) return this.#catchUp(cursor, Number.POSITIVE_INFINITY);
     if (cursor.length > 0 && this.#position.index < page.index) return this.#catchUp(cursor, page.index);
     this.#page = null;
     const last = page.rows.at(-1);
@@ -199,8 +219,8 @@ export class WatchFeed {
       const position = { index: page.index, skip: 0, cursor: isEnd ? null : keyAfter(row.key) };
       return { change: changeOf(row), initial: true, position };
     });
-    // A page that ends before a locked key may be short, and from a node of 0.2.0 even empty. Only its cursor
-    // shows where the initial scan continues.
+    // A page that ends before a locked key or has skipped moved keys may be short or empty. Only its
+    // cursor shows where the initial scan continues.
     const next = isLastPage ? null : page.cursor.subarray(keyspaceStart(this.#options.context.name).length);
     this.#position = { index: page.index, skip: 0, cursor: next };
     return items;
@@ -215,9 +235,7 @@ export class WatchFeed {
       timeoutMs: REPLY_TIMEOUT_MS,
       signal,
     });
-    return this.#withRetries(() =>
-      readPage(context, this.partition, query, NO_BYTES, Number.POSITIVE_INFINITY),
-    );
+    return this.#withRetries(() => readPage(context, this.slice, query, NO_BYTES, Number.POSITIVE_INFINITY));
   }
 
   /**
@@ -239,11 +257,12 @@ export class WatchFeed {
     const { context, range, signal, keysOnly } = this.#options;
     const bytesMax = defaultPageBytes(context.cluster.partitions);
     const { from, to } = range;
-    const base = { partition: this.partition, after: this.#position.index, now: false, from, to };
+    const base = { partition: this.slice.partition, after: this.#position.index, now: false, from, to };
     const deadline = performance.now() + overrides.waitMs + replyTimeoutMs;
     const spec = createSpec('watch', resultOf, context.name, NO_BYTES, deadline);
     spec.watch = { ...base, allKeyspaces: false, keysOnly, bytesMax, ...overrides };
     spec.signal = signal;
+    spec.modulus = this.slice.modulus;
     return context.runner.submit(spec);
   }
 
@@ -263,7 +282,7 @@ export class WatchFeed {
   }
 
   #isTransient(error: unknown): boolean {
-    if (!(error instanceof RingkeepError) || isPermanentDataLoss(error)) return false;
+    if (!(error instanceof RingkeepError) || isPermanentDataLoss(error) || isSplit(error)) return false;
     // If earlier requests succeeded, a mismatch of wire protocol versions is probably temporary, as during
     // the rollback of an upgrade.
     return retryClass(error.code) !== 'never' || (error.code === 'VERSION_MISMATCH' && this.#hasReply);

@@ -5,14 +5,17 @@
  * INVARIANT: while `cursor` is set, the keys before it have been delivered as of `index`, and the keys from
  * the cursor onward have not been delivered at all.
  */
+
 import { isUint8Array } from 'node:util/types';
 import { pack } from 'msgpackr';
 import { asBuffer } from '../../common/bytes.ts';
 import { xxh64 } from '../../common/hash.ts';
 import { isCount } from '../../common/json-shape.ts';
 import { PARTITIONS_MAX } from '../../common/limits.ts';
+import { isModulus, type PartitionMap, type Slice } from '../../common/partition-map.ts';
 import { decodeToken, encodeToken, invalid } from '../calls/index.ts';
 import type { Range } from './range.ts';
+import { baseSlicesIn, halvesIn } from './slices.ts';
 
 /** A watch's position in one partition. */
 export interface Position {
@@ -25,7 +28,8 @@ export interface Position {
 }
 
 const TOKEN_VERSION = 1;
-type TokenRow = [partition: number, index: number, skip: number, cursor: Uint8Array | null];
+/** A row has a modulus only if that is not the base. SDKs that know no splits refuse such a row. */
+type TokenRow = [partition: number, index: number, skip: number, cursor: Uint8Array | null, modulus?: number];
 
 /**
  * Returns a hash that identifies a watch, so that a token can only resume a watch of the same keys in the
@@ -36,21 +40,27 @@ export function fingerprintOf(clusterId: string, keyspace: string, { from, to }:
 }
 
 /** Encodes positions as a token of letters, digits, `-` and `_`, with about 10 characters per partition. */
-export function tokenOf(fingerprint: string, positions: ReadonlyMap<number, Position>): string {
-  const rows = [...positions].map(([partition, { index, skip, cursor }]): TokenRow => {
-    return [partition, index, skip, cursor === null ? null : asBuffer(cursor)];
+export function tokenOf(
+  fingerprint: string,
+  positions: ReadonlyMap<Slice, Position>,
+  basePartitions: number,
+): string {
+  const rows = [...positions].map(([{ partition, modulus }, { index, skip, cursor }]): TokenRow => {
+    const row = [partition, index, skip, cursor === null ? null : asBuffer(cursor)] as const;
+    return modulus === basePartitions ? [...row] : [...row, modulus];
   });
   return encodeToken([TOKEN_VERSION, fingerprint, rows]);
 }
 
 function isRow(row: unknown): row is TokenRow {
-  if (!Array.isArray(row) || row.length !== 4) return false;
-  const [partition, index, skip, cursor] = row;
+  if (!Array.isArray(row) || (row.length !== 4 && row.length !== 5)) return false;
+  const [partition, index, skip, cursor, modulus = 0] = row;
   return (
     isCount(partition) &&
     partition < PARTITIONS_MAX &&
     isCount(index) &&
     isCount(skip) &&
+    isCount(modulus) &&
     (cursor === null || isUint8Array(cursor))
   );
 }
@@ -59,15 +69,33 @@ function isRow(row: unknown): row is TokenRow {
  * Decodes the positions in a watch token.
  * @throws RingkeepError INVALID_ARGUMENT if the token is malformed or belongs to a different watch
  */
-export function positionsOf(token: string, fingerprint: string): Map<number, Position> {
+export function positionsOf(
+  token: string,
+  fingerprint: string,
+  basePartitions: number,
+): Map<Slice, Position> {
   const [version, watched, rows] = decodeToken(token);
   if (version !== TOKEN_VERSION || !Array.isArray(rows) || !rows.every(isRow))
     throw invalid('the watch token is not valid');
   if (watched !== fingerprint) throw invalid('the watch token belongs to different keys or another cluster');
   return new Map(
-    rows.map(([partition, index, skip, cursor]) => [
-      partition,
+    rows.map(([partition, index, skip, cursor, modulus = basePartitions]) => [
+      { partition, modulus },
       { index, skip, cursor: cursor === null ? null : Uint8Array.from(cursor) },
     ]),
   );
+}
+
+/**
+ * Returns those of a token's slices that contain each key of a range exactly once.
+ * @throws RingkeepError INVALID_ARGUMENT if the slices leave keys out
+ */
+export function coverOf(range: Range, slices: Iterable<Slice>, map: PartitionMap): Slice[] {
+  const byName = new Map([...slices].map((slice) => [`${slice.partition}/${slice.modulus}`, slice]));
+  const cover = (slice: Slice): Slice | Slice[] => {
+    if (!isModulus(slice.modulus, map.basePartitions))
+      throw invalid('the watch token does not cover all partitions');
+    return byName.get(`${slice.partition}/${slice.modulus}`) ?? halvesIn(range, slice).flatMap(cover);
+  };
+  return baseSlicesIn(range, map).flatMap(cover);
 }

@@ -4,7 +4,9 @@
  * (watch-feed.ts), so changes in different partitions arrive in no particular order.
  * watch-buffer.ts holds the changes until the caller takes them.
  */
+
 import { asBuffer, NO_BYTES } from '../../common/bytes.ts';
+import { impliedCount, parentOf, type Slice, sliceOf } from '../../common/partition-map.ts';
 import {
   allowManyListeners,
   checkOptionNames,
@@ -15,11 +17,12 @@ import {
   type Key,
 } from '../calls/index.ts';
 import type { KeyspaceContext } from './context.ts';
-import { isEmpty, partitionsOf, RANGE_NAMES, type Range, type RangeOptions, rangeOf } from './range.ts';
+import { isEmpty, RANGE_NAMES, type Range, type RangeOptions, rangeOf } from './range.ts';
 import { defaultPageBytes } from './scan.ts';
+import { slicesIn, unlessSplit } from './slices.ts';
 import { WatchBuffer } from './watch-buffer.ts';
 import { type FeedItem, type FeedOptions, WatchFeed } from './watch-feed.ts';
-import { fingerprintOf, type Position, positionsOf, tokenOf } from './watch-position.ts';
+import { coverOf, fingerprintOf, type Position, positionsOf, tokenOf } from './watch-position.ts';
 
 /** Options of a watch. */
 export interface WatchOptions extends RangeOptions {
@@ -91,7 +94,7 @@ type Decode = (codec: number, value: Uint8Array) => unknown;
 
 /**
  * A stream of the changes to a range of keys, which can be iterated once with `for await`. Create it with
- * `keyspace.watch(prefix, options)`. A watch survives failovers, partition moves and outages. Iteration ends
+ * `keyspace.watch(prefix, options)`. A watch survives failovers, moves, splits and outages. Iteration ends
  * when the watch is closed, its `signal` is aborted or the client is closed.
  *
  * Throws TOO_OLD if the log no longer reaches back to `from`; in that case, start a new watch with
@@ -107,7 +110,7 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
   readonly #abortController = new AbortController();
   readonly #signals: readonly AbortSignal[];
   readonly #abort = (): void => this.#abortController.abort();
-  readonly #positions = new Map<number, Position>();
+  readonly #positions = new Map<Slice, Position>();
   #fingerprint = '';
   readonly #started: Promise<WatchFeed[]>;
   #iterating = false;
@@ -147,8 +150,7 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
   async #start(): Promise<WatchFeed[]> {
     const { runner, cluster, requestTimeoutMs, name } = this.#context;
     if (cluster.partitions === 0) await runner.ready(requestTimeoutMs);
-    const { clusterId, partitions } = cluster;
-    const fingerprint = fingerprintOf(clusterId, name, this.#range);
+    const fingerprint = fingerprintOf(cluster.clusterId, name, this.#range);
     const { from, snapshot = false, keysOnly = false } = this.#options;
     const context = this.#context;
     const options: FeedOptions = {
@@ -158,24 +160,15 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
       waitMs: WAIT_MS,
       signal: this.#abortController.signal,
     };
-    const resumed = from === undefined ? null : positionsOf(from, fingerprint);
-    const watched = isEmpty(this.#range) ? [] : partitionsOf(this.#range, partitions);
-    if (resumed !== null && !watched.every((partition) => resumed.has(partition)))
-      throw invalid('the watch token does not cover all partitions');
-    const feeds = await Promise.all(
-      watched.map(async (partition) => {
-        const start = snapshot ? { index: 0, skip: 0, cursor: NO_BYTES } : resumed?.get(partition);
-        const position = start ?? (await WatchFeed.currentPosition(partition, options));
-        this.#positions.set(partition, position);
-        return new WatchFeed(partition, options, position);
-      }),
-    );
-    if ((snapshot || resumed !== null) && watched.length > 0) {
+    const feeds =
+      from === undefined
+        ? await newFeeds(options, snapshot)
+        : await resumedFeeds(options, positionsOf(from, fingerprint, cluster.basePartitions));
+    for (const { slice, position } of feeds) this.#positions.set(slice, position);
+    if ((snapshot || from !== undefined) && feeds.length > 0) {
       // The watch can start once one partition has confirmed that it can be watched from its position. An
       // unavailable partition is retried later and must not block the others.
-      const probes = [...this.#positions].map(([partition, position]) =>
-        WatchFeed.probe(partition, options, position),
-      );
+      const probes = feeds.map(({ slice, position }) => WatchFeed.probe(slice, options, position));
       await Promise.any(probes).catch(({ errors }: AggregateError) => Promise.reject(errors[0]));
     }
     // The `token` getter returns a token as soon as `#fingerprint` is set, so set it only now that every
@@ -199,7 +192,9 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
    * the writes of other keys, so that it stays usable while the watched keys do not change.
    */
   get token(): string {
-    return this.#fingerprint === '' ? '' : tokenOf(this.#fingerprint, this.#positions);
+    return this.#fingerprint === ''
+      ? ''
+      : tokenOf(this.#fingerprint, this.#positions, this.#context.cluster.basePartitions);
   }
 
   /** Closes the watch and ends its iteration. */
@@ -234,6 +229,38 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
       if (!initial) recorder?.recordChange(watchName, name, change);
       yield event as Item;
     }
+  }
+}
+
+async function newFeeds(options: FeedOptions, snapshot: boolean): Promise<WatchFeed[]> {
+  const { context, range } = options;
+  const slices = isEmpty(range) ? [] : slicesIn(range, context.cluster);
+  if (!snapshot) return WatchFeed.allFromNow(slices, options);
+  return slices.map((slice) => new WatchFeed(slice, options, { index: 0, skip: 0, cursor: NO_BYTES }));
+}
+
+async function resumedFeeds(
+  options: FeedOptions,
+  positions: ReadonlyMap<Slice, Position>,
+): Promise<WatchFeed[]> {
+  const { context, range } = options;
+  const slices = isEmpty(range) ? [] : coverOf(range, positions.keys(), context.cluster);
+  // The last slices imply most of the others.
+  for (const slice of slices.toReversed()) await confirmSlice(slice, options);
+  return slices.map((slice) => new WatchFeed(slice, options, positions.get(slice)!));
+}
+
+/**
+ * Asks the cluster about the splits that a token's slice implies and that the client does not know yet. The token
+ * itself must not raise the count: that never falls, so a damaged token would misroute all calls of the client.
+ */
+async function confirmSlice(slice: Slice, options: FeedOptions): Promise<void> {
+  const { cluster } = options.context;
+  while (impliedCount(slice, cluster.basePartitions) > cluster.partitions) {
+    let ancestor = slice.partition;
+    while (ancestor >= cluster.partitions) ancestor = parentOf(ancestor, cluster.basePartitions);
+    if ((await unlessSplit(WatchFeed.fromNow(sliceOf(ancestor, cluster), options))) !== null)
+      throw invalid('the watch token names more partitions than the cluster has');
   }
 }
 

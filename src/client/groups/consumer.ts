@@ -20,8 +20,11 @@ import {
   Worker,
   type WorkerSettings,
 } from '../queues/index.ts';
-import { createGroup, DEAD_LETTER_SHARDS, type Definition } from './group-rows.ts';
+import { type Member, shareOf } from './assignment.ts';
+import { createGroup } from './first-offsets.ts';
+import { DEAD_LETTER_SHARDS, type Definition } from './group-rows.ts';
 import { HandlerSlots } from './handler-slots.ts';
+import { lineageOf } from './lineage.ts';
 import { Membership } from './membership.ts';
 import { type ConsumeArguments, type ConsumerSettings, checkConsumer, type GroupChange } from './options.ts';
 import { PartitionReader, type ReaderScope } from './partition-reader.ts';
@@ -153,11 +156,10 @@ export class Consumer {
   async #run(): Promise<void> {
     const { signal } = this.#stopController;
     try {
-      const { partitions } = await this.#created;
+      await this.#created;
       if (!signal.aborted) this.#worker = this.#startWorker();
       this.#worker?.done.catch(this.#fail);
-      for (; !signal.aborted; await pause(RETRY_PAUSE_MS, signal))
-        await this.#retry(() => this.#takePart(partitions));
+      for (; !signal.aborted; await pause(RETRY_PAUSE_MS, signal)) await this.#retry(() => this.#takePart());
     } catch (error) {
       this.#fail(error);
     }
@@ -184,7 +186,7 @@ export class Consumer {
   }
 
   /** Joins the group, and reads the assigned partitions until the consumer stops or the membership is lost. */
-  async #takePart(partitions: readonly number[]): Promise<void> {
+  async #takePart(): Promise<void> {
     const settings = this.#settings;
     const { signal } = this.#stopController;
     const membership = await Membership.join(settings.context, settings.leaseMs);
@@ -201,10 +203,17 @@ export class Consumer {
       leaveSignal: leaving.signal,
       report: this.#report,
     };
+    const { cluster } = settings.context;
+    let members: readonly Member[] = [];
+    const takeShare = (): void => {
+      if (signal.aborted || members.length === 0) return;
+      this.#assign(shareOf(member, members, lineageOf(settings.range, cluster)), scope);
+    };
+    const unsubscribe = cluster.onSplit(takeShare);
     try {
-      for await (const assigned of membership.assignments(partitions, signal))
-        if (!signal.aborted) this.#assign(assigned, scope);
+      for await (members of membership.members(signal)) takeShare();
     } finally {
+      unsubscribe();
       this.#assign([], null);
       if (signal.aborted) await this.#handOver(membership, leaving);
       leaving.abort();

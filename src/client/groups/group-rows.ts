@@ -1,31 +1,24 @@
 /**
- * Defines the rows in the keyspace of a consumer group, and creates them for a new group. The keyspace also holds a
+ * Defines the rows in the keyspace of a consumer group. The keyspace also holds a
  * queue with one shard, for the dead letters and their retries.
  * INVARIANT: the definition is written once. A restore gives it another version, which no offset names, so restored
  * offsets are never mistaken for positions in the current logs.
- * INVARIANT: once the row `created` exists, every partition has had an offset, so a missing one is a gap.
  */
 
 import { bytesEqual, NO_BYTES } from '../../common/bytes.ts';
+import { firstModulusOf } from '../../common/partition-map.ts';
 import { keyText } from '../../common/text.ts';
 import type { Receipt } from '../../wire/protocol/index.ts';
 import { decodeOrBytes, invalid } from '../calls/index.ts';
-import {
-  getStored,
-  type KeyspaceContext,
-  mapBounded,
-  type Position,
-  partitionsOf,
-  type Range,
-  rangeOf,
-  WatchFeed,
-} from '../features/index.ts';
+import { getStored, type KeyspaceContext, type Position, type Range, rangeOf } from '../features/index.ts';
 import { checkFormat, partitionTags, RowEditor, withFormat } from '../messages/index.ts';
 import { runAttempts } from '../transactions/index.ts';
 import type { ConsumerSettings } from './options.ts';
 
-const DEFINITION_KEY = '{group}:definition';
-const CREATED_KEY = '{group}:created';
+/** The key of the row that says what the group consumes. */
+export const DEFINITION_KEY = '{group}:definition';
+/** The key of the row that is written once the group has all its first offsets. */
+export const CREATED_KEY = '{group}:created';
 /** The hash tag of the rows that concern the whole group. Their keys begin with it. */
 export const GROUP_TAG = '{group}';
 /** The keys of the leases of the group's processes begin with this prefix. */
@@ -43,7 +36,6 @@ export interface Definition {
   /** The context of the consumed keyspace. */
   readonly source: KeyspaceContext;
   readonly range: Range;
-  readonly partitions: readonly number[];
   /** Identifies the cluster and the write that stored the definition. */
   readonly origin: string;
 }
@@ -70,14 +62,20 @@ export interface Offset {
   readonly attempts: Attempts | null;
   /** The number of gaps after which the partition has started again. */
   readonly gaps: number;
+  /** The modulus that the partition had at `position`. */
+  readonly modulus: number;
 }
 
-/** Returns the keys of a partition's rows. They lie in that partition, so that no other one can stop it. */
+/**
+ * Returns the keys of a partition's rows, which never change. They lie in that partition, so that no other one can
+ * stop it, until a split moves them to its child.
+ */
 export function partitionKeys(
   context: KeyspaceContext,
   partition: number,
 ): { owner: string; offset: string } {
-  const suffix = `${partition}:${partitionTags(context.cluster.partitions)[partition]}`;
+  const modulus = firstModulusOf(partition, context.cluster.basePartitions);
+  const suffix = `${partition}:${partitionTags(modulus)[partition]}`;
   return { owner: `owner:${suffix}`, offset: `offset:${suffix}` };
 }
 
@@ -101,18 +99,30 @@ export async function writeRows(context: KeyspaceContext, edit: (rows: RowEditor
   return receipt!;
 }
 
-/** Returns the stored form of an offset. */
-export function packOffset({ origin, position, attempts, gaps }: Offset): unknown[] {
-  return withFormat(origin, position, attempts, gaps);
+/** Returns the stored form of an offset. It has a modulus only if that is not the base. */
+export function packOffset(
+  { cluster }: KeyspaceContext,
+  { origin, position, attempts, gaps, modulus }: Offset,
+): unknown[] {
+  return withFormat(
+    origin,
+    position,
+    attempts,
+    gaps,
+    ...(modulus === cluster.basePartitions ? [] : [modulus]),
+  );
 }
 
-/** Resolves with the offset of a partition, or with null if it has none. */
-export async function readOffset(context: KeyspaceContext, partition: number): Promise<Offset | null> {
+/** Resolves with the offset of a partition and the version of its row. A missing offset has an empty `origin`. */
+export async function readOffset(
+  context: KeyspaceContext,
+  partition: number,
+): Promise<{ offset: Offset; version: number }> {
   const key = partitionKeys(context, partition).offset;
-  const { value } = await readRow(context, key);
-  if (value === undefined) return null;
-  const [origin, position, attempts, gaps] = checkFormat(key, value);
-  return { origin, position, attempts, gaps } as Offset;
+  const { value, version } = await readRow(context, key);
+  const [origin, position, attempts, gaps, modulus = context.cluster.basePartitions] =
+    value === undefined ? ['', INITIAL_SCAN_POSITION, null, 0] : checkFormat(key, value);
+  return { offset: { origin, position, attempts, gaps, modulus } as Offset, version };
 }
 
 /** Resolves with the definition of a group, or with null if the group does not exist. */
@@ -121,24 +131,12 @@ export async function readDefinition(context: KeyspaceContext): Promise<Definiti
   if (value === undefined) return null;
   const [keyspace, prefix] = checkFormat(DEFINITION_KEY, value) as [string, Uint8Array];
   const range = rangeOf(prefix, {});
-  const { clusterId, partitions } = context.cluster;
+  const { clusterId } = context.cluster;
   return {
     source: { ...context, name: keyspace },
     range,
-    partitions: partitionsOf(range, partitions),
     origin: `${clusterId}/${version}`,
   };
-}
-
-/** Resolves with the position of a partition's next change, or with that of its existing entries. */
-export async function startPosition(
-  { source: context, range }: Definition,
-  partition: number,
-  snapshot: boolean,
-): Promise<Position> {
-  if (snapshot) return INITIAL_SCAN_POSITION;
-  const options = { context, range, keysOnly: true, waitMs: 0, signal: new AbortController().signal };
-  return WatchFeed.currentPosition(partition, options);
 }
 
 /**
@@ -159,20 +157,4 @@ export async function requireDefinition({
   const keyspace = JSON.stringify(definition.source.name);
   const keys = `the prefix ${keyText(definition.range.prefix)} of the keyspace ${keyspace}`;
   throw invalid(`the group ${name} consumes ${keys}; use another name for other keys`);
-}
-
-/** Creates a consumer's group unless it exists. Several processes may do that at once, or after a crash. */
-export async function createGroup(settings: ConsumerSettings): Promise<Definition> {
-  const { context, source, range, snapshot } = settings;
-  if ((await readRow(context, DEFINITION_KEY)).version === 0)
-    await writeRows(context, (rows) => rows.put(DEFINITION_KEY, withFormat(source.name, range.prefix), 0));
-  const definition = await requireDefinition(settings);
-  if ((await readRow(context, CREATED_KEY)).version !== 0) return definition;
-  await mapBounded(definition.partitions, async (partition) => {
-    const position = await startPosition(definition, partition, snapshot);
-    const offset = packOffset({ origin: definition.origin, position, attempts: null, gaps: 0 });
-    await writeRows(context, (rows) => rows.put(partitionKeys(context, partition).offset, offset, 0));
-  });
-  await writeRows(context, (rows) => rows.put(CREATED_KEY, true));
-  return definition;
 }

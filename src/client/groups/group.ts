@@ -3,26 +3,20 @@
 import { asBuffer } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { GROUP_LAG_COUNTED_MAX } from '../../common/limits.ts';
+import type { Slice } from '../../common/partition-map.ts';
 import { checkOptionNames, invalid, type Key, type WriteOptions, writeSpec } from '../calls/index.ts';
 import {
   clearPrefix,
   type KeyspaceContext,
   mapBounded,
   type Position,
+  unlessSplit,
   WatchFeed,
 } from '../features/index.ts';
 import { checkNoArguments, checkNoFilter, DeadLetters, readStats } from '../queues/index.ts';
-import {
-  DEAD_LETTER_SHARDS,
-  type Definition,
-  packOffset,
-  partitionKeys,
-  readDefinition,
-  readOffset,
-  readRow,
-  startPosition,
-  writeRows,
-} from './group-rows.ts';
+import { resetOffsets } from './first-offsets.ts';
+import { DEAD_LETTER_SHARDS, type Definition, partitionKeys, readDefinition, readRow } from './group-rows.ts';
+import { type ActiveOffset, readActiveOffsets } from './lineage.ts';
 import { listMembers } from './membership.ts';
 import { checkInitialScanOption, groupContext } from './options.ts';
 
@@ -61,7 +55,10 @@ export interface GroupStats {
   readonly dead: number;
   /** The number of dead letters that have been retried and are not handled yet. */
   readonly retried: number;
-  /** The partitions that have keys with the prefix. */
+  /**
+   * The partitions that have keys with the prefix. Until the group reaches a split, the new partition is not listed,
+   * and its changes count as lag of the old one.
+   */
   readonly partitions: readonly GroupPartition[];
 }
 
@@ -70,26 +67,36 @@ const RESET_NAMES: ReadonlySet<string> = new Set(['snapshot']);
 const PARTITIONS_AT_A_TIME = 16;
 
 /** Counts the changes after a position, up to the limit. Resolves with null if it is no longer in the log. */
-async function countLag(
-  { source, range }: Definition,
-  partition: number,
-  from: Position,
-): Promise<number | null> {
+async function countLag({ source, range }: Definition, slice: Slice, from: Position): Promise<number | null> {
   const controller = new AbortController();
   const options = { context: source, range, keysOnly: true, waitMs: 0, signal: controller.signal };
-  const { index: end } = await WatchFeed.currentPosition(partition, options);
-  const feed = new WatchFeed(partition, options, from);
+  // The feed of a slice that has been split ends by itself.
+  const endOf = async (part: Slice): Promise<number> =>
+    (await unlessSplit(WatchFeed.fromNow(part, options)))?.position.index ?? Number.POSITIVE_INFINITY;
+  let count = 0;
+  const countUntil = async (feed: WatchFeed, end: number): Promise<void> => {
+    while (count < GROUP_LAG_COUNTED_MAX && (feed.position.cursor !== null || feed.position.index < end)) {
+      const items = await unlessSplit(feed.next());
+      if (items === null) {
+        for (const half of feed.fork()) await countUntil(half, await endOf(half.slice));
+        return;
+      }
+      count += items.length;
+    }
+  };
+  const end = await endOf(slice);
   // A feed retries for ever, so it needs a deadline of its own.
   const timer = setTimeout(() => controller.abort(), source.requestTimeoutMs);
-  let count = 0;
   try {
-    while (count < GROUP_LAG_COUNTED_MAX && (feed.position.cursor !== null || feed.position.index < end))
-      count += (await feed.next()).length;
+    await countUntil(new WatchFeed(slice, options, from), end);
     return Math.min(count, GROUP_LAG_COUNTED_MAX);
   } catch (error) {
     if (error instanceof RingkeepError && error.code === 'TOO_OLD') return null;
     if (!controller.signal.aborted) throw error;
-    throw new RingkeepError('DEADLINE_EXCEEDED', `the lag of partition ${partition} was not counted in time`);
+    throw new RingkeepError(
+      'DEADLINE_EXCEEDED',
+      `the lag of partition ${slice.partition} was not counted in time`,
+    );
   } finally {
     clearTimeout(timer);
   }
@@ -128,9 +135,10 @@ export class ConsumerGroup {
       const definition = await readDefinition(context);
       if (definition === null) return null;
       const members = await listMembers(context);
-      const describe = (partition: number) => this.#describe(definition, partition, members);
+      const offsets = await readActiveOffsets(context, definition);
+      const describe = (active: ActiveOffset) => this.#describe(definition, active, members);
       const [partitions, { ready, delayed, active, dead }] = await Promise.all([
-        mapBounded(definition.partitions, describe, PARTITIONS_AT_A_TIME),
+        mapBounded(offsets, describe, PARTITIONS_AT_A_TIME),
         readStats(context, DEAD_LETTER_SHARDS),
       ]);
       return {
@@ -146,17 +154,20 @@ export class ConsumerGroup {
     });
   }
 
-  async #describe(definition: Definition, partition: number, members: string[]): Promise<GroupPartition> {
+  async #describe(
+    definition: Definition,
+    { partition, offset }: ActiveOffset,
+    members: string[],
+  ): Promise<GroupPartition> {
     const context = this.#context;
-    const [offset, { value }] = await Promise.all([
-      readOffset(context, partition),
-      readRow(context, partitionKeys(context, partition).owner),
-    ]);
+    const { value } = await readRow(context, partitionKeys(context, partition).owner);
     const owner = members.find((member) => member === value) ?? null;
-    const gaps = offset?.gaps ?? 0;
+    const { gaps, modulus } = offset;
     const lag =
-      offset?.origin === definition.origin ? await countLag(definition, partition, offset.position) : null;
-    if (offset === null || lag === null) return { partition, owner, state: 'gap', lag, error: null, gaps };
+      offset.origin === definition.origin
+        ? await countLag(definition, { partition, modulus }, offset.position)
+        : null;
+    if (lag === null) return { partition, owner, state: 'gap', lag, error: null, gaps };
     // An attempt that is stored before it begins has no time for a retry until it fails.
     const error = offset.attempts?.retryAt ? offset.attempts.error : null;
     const state = error !== null ? 'retrying' : offset.position.cursor === null ? 'following' : 'snapshot';
@@ -175,14 +186,7 @@ export class ConsumerGroup {
       const context = this.#context;
       const definition = await readDefinition(context);
       if (definition === null) return false;
-      await mapBounded(definition.partitions, async (partition) => {
-        const keys = partitionKeys(context, partition);
-        const position = await startPosition(definition, partition, snapshot);
-        await writeRows(context, (rows) => {
-          rows.delete(keys.owner);
-          rows.put(keys.offset, packOffset({ origin: definition.origin, position, attempts: null, gaps: 0 }));
-        });
-      });
+      await resetOffsets(context, definition, snapshot);
       return true;
     });
   }

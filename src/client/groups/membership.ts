@@ -1,5 +1,5 @@
 /**
- * Makes a process a member of a consumer group, and tells it which partitions to read. A member is a lease. Each one
+ * Makes a process a member of a consumer group, and tells it who the others are. A member is a lease. Each one
  * computes the same assignment from the list of members, so the group needs no coordinator. The assignment only
  * spreads the work: ownership.ts keeps two processes from both advancing a partition.
  */
@@ -16,7 +16,7 @@ import {
   Watch,
 } from '../features/index.ts';
 import { newId } from '../messages/index.ts';
-import { type Member, shareOf } from './assignment.ts';
+import type { Member } from './assignment.ts';
 import { CLOSING_PREFIX, GROUP_TAG, MEMBER_PREFIX } from './group-rows.ts';
 
 /** The value of a member's lease. Members of SDK 0.2.0 write `true`, and do not read it. */
@@ -72,8 +72,8 @@ export class Membership {
     return this.#lostController.signal;
   }
 
-  /** Yields this member's share of `partitions`, now and whenever it may have changed, until it is no member. */
-  async *assignments(partitions: readonly number[], signal: AbortSignal): AsyncGenerator<number[]> {
+  /** Yields the group's members, now and whenever they may have changed, until this one is not among them. */
+  async *members(signal: AbortSignal): AsyncGenerator<Member[]> {
     const watch = new Watch(this.#context, GROUP_TAG, { keysOnly: true, signal });
     const close = (): void => watch.close();
     this.lostSignal.addEventListener('abort', close);
@@ -83,7 +83,7 @@ export class Membership {
       while (!this.lostSignal.aborted) {
         const members = await readMembers(this.#context);
         if (!members.some(({ id }) => id === this.id)) return;
-        yield shareOf(this.id, members, partitions);
+        yield members;
         let next = await changes.next();
         while (next.value?.type === 'touch') next = await changes.next();
         if (next.done) return;

@@ -12,7 +12,6 @@ import { LogClock, RowEditor } from '../messages/index.ts';
 import { type CompleteOptions, commitWith, pause } from '../queues/index.ts';
 import type { Attempt, Transaction } from '../transactions/index.ts';
 import {
-  INITIAL_SCAN_POSITION,
   MEMBER_PREFIX,
   type Offset,
   packOffset,
@@ -26,9 +25,13 @@ import {
 export const UNSTORED_CHANGES_MAX = 64;
 /** An offset without changes follows its log this often, so that it stays within the retained part. */
 export const IDLE_OFFSET_MS = 5_000;
-/** The bounds of the pause between looks at a partition that another living process still owns. */
 const HANDOVER_PAUSE_MS_MIN = 10;
 const HANDOVER_PAUSE_MS_MAX = 500;
+
+/** Returns the pause between looks at a partition that another reader has yet to hand over, in ms. */
+export function handoverPauseMs(tries: number): number {
+  return backoff(HANDOVER_PAUSE_MS_MIN, HANDOVER_PAUSE_MS_MAX, tries);
+}
 
 const LOST = 'this process no longer owns the partition of the change';
 
@@ -73,8 +76,7 @@ export class Ownership {
     signal: AbortSignal,
   ): Promise<Ownership | null> {
     const key = partitionKeys(context, partition).owner;
-    const pauseMs = (tries: number): number => backoff(HANDOVER_PAUSE_MS_MIN, HANDOVER_PAUSE_MS_MAX, tries);
-    for (let tries = 0; !signal.aborted; await pause(pauseMs(tries++), signal)) {
+    for (let tries = 0; !signal.aborted; await pause(handoverPauseMs(tries++), signal)) {
       const { value: owner, version } = await readRow(context, key);
       const isOther = version !== 0 && owner !== member;
       if (!isOther || (await readRow(context, `${MEMBER_PREFIX}${owner}`)).version === 0) {
@@ -83,8 +85,7 @@ export class Ownership {
         if (receipt.conditionFailed) continue;
         const clock = new LogClock(context.clock());
         clock.observe(receipt.logTime, sentAt);
-        const missing = { origin: '', position: INITIAL_SCAN_POSITION, attempts: null, gaps: 0 };
-        const offset = (await readOffset(context, partition)) ?? missing;
+        const { offset } = await readOffset(context, partition);
         const acquired = { version: receipt.version, clock, followsCrash: isOther, offset };
         return new Ownership(context, partition, acquired);
       }
@@ -140,6 +141,22 @@ export class Ownership {
     this.offset = offset;
   }
 
+  /**
+   * Moves the offset past the split at `position`, and gives `child` its first offset in the same transaction. `child`
+   * is undefined if it has no keys of the group.
+   */
+  async passSplit(position: Position, child: number | undefined): Promise<void> {
+    const context = this.#context;
+    const offset = { ...this.offset, position, attempts: null, modulus: 2 * this.offset.modulus };
+    if (child === undefined) return this.store(offset);
+    const existing = await readOffset(context, child);
+    // The child has an offset already during a reset, or if this partition has lost its own.
+    if (existing.offset.origin === offset.origin) return this.store(offset);
+    const putChild = (rows: RowEditor): void =>
+      rows.put(partitionKeys(context, child).offset, packOffset(context, offset), existing.version);
+    await this.store(offset, putChild);
+  }
+
   async #write(offset: Offset, edit?: (rows: RowEditor) => void): Promise<void> {
     this.throwIfLost();
     try {
@@ -157,7 +174,7 @@ export class Ownership {
 
   #putOffset(rows: RowEditor, offset: Offset): void {
     rows.check(this.#keys.owner, this.#version);
-    rows.put(this.#keys.offset, packOffset(offset));
+    rows.put(this.#keys.offset, packOffset(this.#context, offset));
   }
 
   #markStored(offset: Offset): void {
@@ -200,7 +217,7 @@ export class Ownership {
     const { owner, offset } = this.#keys;
     await writeRows(this.#context, (rows) => {
       rows.delete(owner, this.#version);
-      if (this.#loss === null) rows.put(offset, packOffset(this.offset));
+      if (this.#loss === null) rows.put(offset, packOffset(this.#context, this.offset));
     });
   }
 }

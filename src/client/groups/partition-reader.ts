@@ -5,9 +5,9 @@
  */
 
 import { RingkeepError } from '../../common/errors.ts';
-import { partitionOf } from '../../common/hash.ts';
+import { firstModulusOf, ownerOf } from '../../common/partition-map.ts';
 import { decodeOrBytes, encodeKey } from '../calls/index.ts';
-import { type FeedItem, toChange, WatchFeed } from '../features/index.ts';
+import { type FeedItem, halvesIn, overlaps, toChange, unlessSplit, WatchFeed } from '../features/index.ts';
 import { keysOf, newId, packRow } from '../messages/index.ts';
 import {
   backoffMsAfter,
@@ -21,10 +21,17 @@ import {
   RETRY_PAUSE_MS,
   retryTransient,
 } from '../queues/index.ts';
-import { type Attempts, GROUP_TAG, INITIAL_SCAN_POSITION, requireDefinition } from './group-rows.ts';
+import {
+  type Attempts,
+  GROUP_TAG,
+  INITIAL_SCAN_POSITION,
+  partitionKeys,
+  requireDefinition,
+} from './group-rows.ts';
 import type { HandlerSlots } from './handler-slots.ts';
+import { readPhase } from './lineage.ts';
 import type { ConsumerSettings, Gap, GroupChange } from './options.ts';
-import { IDLE_OFFSET_MS, Ownership, UNSTORED_CHANGES_MAX } from './ownership.ts';
+import { handoverPauseMs, IDLE_OFFSET_MS, Ownership, UNSTORED_CHANGES_MAX } from './ownership.ts';
 
 const UNFINISHED = 'the last attempt did not finish; its process may have crashed';
 
@@ -71,7 +78,7 @@ export class PartitionReader {
   /** Reads until the signal is aborted, and then releases the partition. Rejects with a fatal error. */
   async run(): Promise<void> {
     try {
-      await retryTransient(() => this.#own(), this.#signal, this.#scope.report);
+      await retryTransient(() => this.#ownWhileActive(), this.#signal, this.#scope.report);
     } catch (error) {
       if (error instanceof GapError) throw error.cause;
       if (!this.#signal.aborted) throw error;
@@ -85,9 +92,18 @@ export class PartitionReader {
     });
   }
 
-  async #own(): Promise<void> {
+  async #ownWhileActive(): Promise<void> {
+    for (let tries = 0; !this.#signal.aborted; tries++) {
+      const definition = await requireDefinition(this.#settings);
+      const phase = await readPhase(this.#settings.context, definition, this.#partition);
+      if (phase === 'active') await this.#own(definition.origin);
+      // A finished partition becomes active again if the group is restored.
+      else await pause(phase === 'pending' ? handoverPauseMs(tries) : IDLE_OFFSET_MS, this.#signal);
+    }
+  }
+
+  async #own(origin: string): Promise<void> {
     const { context } = this.#settings;
-    const { origin } = await requireDefinition(this.#settings);
     const ownership = await Ownership.acquire(context, this.#partition, this.#scope.member, this.#signal);
     if (ownership === null) return;
     // A change that crashes its process leaves no error behind. It is among those whose offset was not stored.
@@ -108,7 +124,7 @@ export class PartitionReader {
 
   /** Reports a gap and moves the offset to the current entries, or stops the consumer. */
   async #restart(ownership: Ownership, origin: string, reason: Gap['reason']): Promise<void> {
-    const { group, onGap } = this.#settings;
+    const { context, group, onGap } = this.#settings;
     const partition = this.#partition;
     try {
       if (onGap === null) throw gapError(group, { partition, reason });
@@ -117,10 +133,18 @@ export class PartitionReader {
       throw new GapError('the consumer stops at a gap', { cause });
     }
     const gaps = ownership.offset.gaps + 1;
-    await ownership.store({ origin, position: INITIAL_SCAN_POSITION, attempts: null, gaps });
+    // The initial scan must include the keys of all children that have no offset yet. It passes their splits at once.
+    const modulus =
+      reason === 'too_old'
+        ? ownership.offset.modulus
+        : firstModulusOf(partition, context.cluster.basePartitions);
+    await ownership.store({ origin, position: INITIAL_SCAN_POSITION, attempts: null, gaps, modulus });
   }
 
-  /** Resolves with true when the signal is aborted, and with false if the offset is no longer in the log. */
+  /**
+   * Resolves with true when the signal is aborted or the partition has no keys of the group any more, and with false if
+   * the offset is no longer in the log.
+   */
   async #read(ownership: Ownership): Promise<boolean> {
     const { source: context, range } = this.#settings;
     const signal = this.#signal;
@@ -132,14 +156,21 @@ export class PartitionReader {
       signal,
       onRetry: this.#scope.report,
     };
-    const feed = new WatchFeed(this.#partition, options, ownership.offset.position);
+    const slice = { partition: this.#partition, modulus: ownership.offset.modulus };
+    if (!overlaps(range, slice)) return true;
+    const feed = new WatchFeed(slice, options, ownership.offset.position);
     while (!signal.aborted) {
-      let items: FeedItem[];
+      let items: FeedItem[] | null;
       try {
-        items = await feed.next();
+        items = await unlessSplit(feed.next());
       } catch (error) {
         if (error instanceof RingkeepError && error.code === 'TOO_OLD') return false;
         throw error;
+      }
+      if (items === null) {
+        const child = halvesIn(range, slice).find(({ partition }) => partition !== slice.partition);
+        await ownership.passSplit(feed.position, child?.partition);
+        return this.#read(ownership);
       }
       for (const item of items) if (!(await this.#deliver(ownership, item))) return true;
       ownership.follow(feed.position);
@@ -187,8 +218,8 @@ export class PartitionReader {
   #hasSeenOutage(ms: number): boolean {
     const { context } = this.#settings;
     const since = context.clock().now() - ms;
-    const partitions = [this.#partition, partitionOf(encodeKey(GROUP_TAG), context.cluster.partitions)];
-    return partitions.some((partition) => outagesOf(context).hasSeen(since, partition));
+    const keys = [partitionKeys(context, this.#partition).offset, GROUP_TAG];
+    return keys.some((key) => outagesOf(context).hasSeen(since, ownerOf(encodeKey(key), context.cluster)));
   }
 
   /** Calls the handler once. Resolves with whether the offset has passed the change. */

@@ -10,6 +10,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import { QUEUE_NAME_BYTES_MAX, QUEUE_SHARDS } from '../../common/limits.ts';
 import { DEAD_PREFIX, managedKeyspace, SENDER_PREFIX } from '../../common/managed-keyspaces.ts';
+import { modulusOf, ownerOf, type PartitionMap } from '../../common/partition-map.ts';
 import { invalid, isWellFormed } from '../calls/index.ts';
 import type { Body } from './row-editor.ts';
 
@@ -101,6 +102,11 @@ export function partitionTags(partitions: number): readonly string[] {
   return tags;
 }
 
+/** Returns a key that a partition owns now, for reads that only need an answer from that partition. */
+export function probeKeyOf(partition: number, map: PartitionMap): string {
+  return `probe:${partitionTags(modulusOf(partition, map))[partition]}`;
+}
+
 function tagOf(shard: number): string {
   return partitionTags(QUEUE_SHARDS)[shard]!;
 }
@@ -111,8 +117,8 @@ export function shardOf(name: Uint8Array): number {
 }
 
 /** Returns the partition that holds a shard. */
-export function partitionOfShard(shard: number, partitions: number): number {
-  return partitionOf(Buffer.from(tagOf(shard)), partitions);
+export function partitionOfShard(shard: number, map: PartitionMap): number {
+  return ownerOf(Buffer.from(tagOf(shard)), map);
 }
 
 /** The last result of `timeText`. Consecutive messages mostly have the same time, and spelling it is slow. */

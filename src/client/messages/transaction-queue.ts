@@ -1,7 +1,7 @@
 /** Implements `tx.queue(name)`, which sends and cancels messages in the same commit as a transaction's other writes. */
 
-import { partitionOf } from '../../common/hash.ts';
 import { QUEUE_SHARDS } from '../../common/limits.ts';
+import { ownerOf } from '../../common/partition-map.ts';
 import { type CodecName, checkOptionNames, invalid, isCodecName } from '../calls/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import { cancelMessage, checkSelector, type MessageSelector, sendOrReplaceStep } from './cancel.ts';
@@ -106,13 +106,13 @@ export class TransactionQueue<T = unknown> {
 
   /** Returns a shard in the partition of the first write if there is one, which can save a two-phase commit. */
   #nearestShard(): number {
-    const { partitions } = this.#context.cluster;
+    const { cluster } = this.#context;
     const [first] = this.#transaction.writes.values();
-    const home = first && partitionOf(first.key, partitions);
+    const home = first && ownerOf(first.key, cluster);
     const start = Math.floor(Math.random() * QUEUE_SHARDS);
     for (let offset = 0; offset < QUEUE_SHARDS; offset++) {
       const shard = (start + offset) % QUEUE_SHARDS;
-      if (partitionOfShard(shard, partitions) === home) return shard;
+      if (partitionOfShard(shard, cluster) === home) return shard;
     }
     return start;
   }

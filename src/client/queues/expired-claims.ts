@@ -27,7 +27,7 @@ export class ExpiredClaims {
     if (!isClaim(from)) return row.attempts;
     const context = this.#context;
     const ageMs = shardClocksOf(context).of(shard).earliest() - (row.time - claimMs);
-    const partition = partitionOfShard(shard, context.cluster.partitions);
+    const partition = partitionOfShard(shard, context.cluster);
     return this.#outages.hasSeen(context.clock().now() - ageMs, partition) ? row.attempts - 1 : row.attempts;
   }
 

@@ -5,8 +5,9 @@
 
 import { performance } from 'node:perf_hooks';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
+import { parentOf } from '../../common/partition-map.ts';
 import { getStored, type KeyspaceContext } from '../features/index.ts';
-import { partitionTags } from '../messages/index.ts';
+import { probeKeyOf } from '../messages/index.ts';
 import { isOutage } from './background.ts';
 import { causesOf } from './error-text.ts';
 
@@ -41,6 +42,8 @@ export class Outages {
   readonly #context: KeyspaceContext;
   /** The probes in progress, by partition. */
   readonly #probes = new Map<number, Promise<void>>();
+  /** The partition count before the next split. */
+  #partitions: number;
   /** The timeout of a probe, in ms. */
   readonly probeMs: number;
 
@@ -52,6 +55,18 @@ export class Outages {
       if (OUTAGE_CODES.has(code)) this.record(partition);
       else if (code === 'DEADLINE_EXCEEDED' && partition !== null) void this.#probe(partition);
     };
+    this.#partitions = context.cluster.partitions;
+    context.cluster.onSplit(() => this.#inherit());
+  }
+
+  /** Gives each new partition the last outage of its parent, which then had its keys. */
+  #inherit(): void {
+    const { basePartitions, partitions } = this.#context.cluster;
+    for (let child = Math.max(this.#partitions, basePartitions); child < partitions; child++) {
+      const seenAt = this.#seenAt.get(parentOf(child, basePartitions));
+      if (seenAt !== undefined && !this.#seenAt.has(child)) this.#seenAt.set(child, seenAt);
+    }
+    this.#partitions = partitions;
   }
 
   /** Records that a partition is unavailable now, or the whole cluster for null. */
@@ -94,7 +109,7 @@ export class Outages {
   async #read(partition: number): Promise<void> {
     const context = this.#context;
     if (context.closeSignal.aborted) return;
-    const key = `probe:${partitionTags(context.cluster.partitions)[partition]}`;
+    const key = probeKeyOf(partition, context.cluster);
     const before = performance.eventLoopUtilization();
     await getStored(context, key, { timeoutMs: this.probeMs }).catch(() => undefined);
     // Only idle time counts, because a handler that blocks the event loop delays every reply.

@@ -13,23 +13,18 @@ import { managedIn } from '../../common/managed-keyspaces.ts';
 import type { Change } from '../../wire/protocol/index.ts';
 import { allowManyListeners, decodeOrBytes, type ScanRow } from '../calls/index.ts';
 import {
+  askOwner,
+  type FeedOptions,
   getStored,
   type KeyspaceContext,
-  type Position,
   type Range,
   rangeOf,
   scanQuery,
   scanRows,
+  unlessSplit,
   WatchFeed,
 } from '../features/index.ts';
-import {
-  type Head,
-  keysOf,
-  partitionOfShard,
-  type ShardKeys,
-  shardClocksOf,
-  unpackRow,
-} from '../messages/index.ts';
+import { type Head, keysOf, type ShardKeys, shardClocksOf, unpackRow } from '../messages/index.ts';
 import { SCHEDULE_SHARD, Scheduler } from '../schedules/index.ts';
 import { isFatal, pause, RETRY_PAUSE_MS } from './background.ts';
 import { PAGE_ROWS, ShardWindow } from './shard-window.ts';
@@ -128,9 +123,9 @@ export class ShardFeed {
   }
 
   async #follow(): Promise<void> {
-    const { window, position } = await this.#start();
+    const { window, start } = await this.#start();
     let end = window.end;
-    let watch = this.#watch(position, end);
+    let watch = this.#watch(start, end);
     while (!this.#controller.signal.aborted) {
       this.#scheduler?.setEnabled(!window.isPaused);
       this.#listener.onChange();
@@ -139,10 +134,13 @@ export class ShardFeed {
         continue;
       }
       // A watch that stays the same remembers its backoff from a node that has too many long polls.
-      if (end !== window.end) watch = this.#watch(watch.position, window.end);
+      if (end !== window.end) watch = this.#watch(watch, window.end);
       end = window.end;
       await this.#pauseDuringBacklog(window);
-      this.#apply(window, await watch.nextInPlace());
+      const changes = await unlessSplit(watch.nextInPlace());
+      // A shard has one hash tag, so a split leaves it in one of the halves.
+      if (changes === null) watch = watch.fork()[0]!;
+      else this.#apply(window, changes);
     }
   }
 
@@ -171,13 +169,15 @@ export class ShardFeed {
     });
   }
 
-  async #start(): Promise<{ window: ShardWindow; position: Position }> {
+  async #start(): Promise<{ window: ShardWindow; start: WatchFeed }> {
     const context = this.#context;
     const keys = this.#keys;
     if (context.cluster.partitions === 0) await context.runner.ready(context.requestTimeoutMs);
-    const [stored, position] = await Promise.all([
+    const [stored, start] = await Promise.all([
       getStored(context, keys.head, { signal: this.#controller.signal }),
-      WatchFeed.currentPosition(this.#partition, this.#watchOptions(null)),
+      askOwner(context.cluster, Buffer.from(keys.head), (slice) =>
+        WatchFeed.fromNow(slice, this.#watchOptions(null)),
+      ),
       shardClocksOf(context).refresh(context, this.shard),
     ]);
     const value = stored.found && !this.#ignoresHead ? decodeOrBytes(stored.codec, stored.value) : null;
@@ -197,14 +197,10 @@ export class ShardFeed {
     this.#unswept = this.hasHead ? head : null;
     if (head === BEGINNING) this.#ignoresHead = false;
     this.failure = null;
-    return { window, position };
+    return { window, start };
   }
 
-  get #partition(): number {
-    return partitionOfShard(this.shard, this.#context.cluster.partitions);
-  }
-
-  #watchOptions(end: string | null): ConstructorParameters<typeof WatchFeed>[1] {
+  #watchOptions(end: string | null): FeedOptions {
     const range = rangeOf(this.#keys.watched, end === null ? {} : { lt: end });
     return {
       context: this.#context,
@@ -216,8 +212,9 @@ export class ShardFeed {
     };
   }
 
-  #watch(position: Position, end: string | null): WatchFeed {
-    return new WatchFeed(this.#partition, this.#watchOptions(end), position);
+  /** Returns a watch that continues another one, for the rows before `end`. */
+  #watch({ slice, position }: WatchFeed, end: string | null): WatchFeed {
+    return new WatchFeed(slice, this.#watchOptions(end), position);
   }
 
   /** Reads the next due rows. */

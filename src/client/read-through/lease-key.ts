@@ -1,11 +1,14 @@
 /**
  * Names the row of the lease that a loader holds.
  * INVARIANT: the name never changes between releases, because all clients of a cluster must agree on it.
+ * It depends on the modulus of the key's partition, which every client learns by reading the key. A split may therefore
+ * change the name, but a load that began before the split cannot store its value anyway.
  */
 
 import { createHash } from 'node:crypto';
 import { partitionOf } from '../../common/hash.ts';
 import { LOAD_LEASE_PREFIX } from '../../common/managed-keyspaces.ts';
+import { modulusOf, ownerOf, type PartitionMap } from '../../common/partition-map.ts';
 
 /** The bytes of a key beyond this length are replaced with a hash, so that the longest key has a lease too. */
 const KEPT_BYTES_MAX = 1_024;
@@ -15,13 +18,23 @@ const KEPT_BYTES_MAX = 1_024;
  * on one partition, and one log entry stores the value and ends the lease. Braces around the key, as for a lock, would
  * not work for all keys, and would need a second grant for each prefix.
  */
-export function leaseKeyOf(key: Uint8Array, partitions: number): Uint8Array {
+export function leaseKeyOf(key: Uint8Array, modulus: number): Uint8Array {
   const hash = key.length > KEPT_BYTES_MAX ? createHash('sha256').update(key).digest('hex') : '';
   const start = Buffer.concat([Buffer.from(LOAD_LEASE_PREFIX), key.subarray(0, KEPT_BYTES_MAX)]);
-  const partition = partitionOf(key, partitions);
+  const partition = partitionOf(key, modulus);
   // The search ends: a candidate either has the key's hash tag, or has none and is hashed with its number.
   for (let number = 0; ; number++) {
     const candidate = Buffer.concat([start, Buffer.from(`${hash}#${number}`)]);
-    if (partitionOf(candidate, partitions) === partition) return candidate;
+    if (partitionOf(candidate, modulus) === partition) return candidate;
   }
+}
+
+/** Returns a function that gives the current name of a key's lease. Its result is the same object until the key's partition is split. */
+export function trackLeaseKey(key: Uint8Array, map: PartitionMap): () => Uint8Array {
+  let known: { readonly modulus: number; readonly leaseKey: Uint8Array } | undefined;
+  return () => {
+    const modulus = modulusOf(ownerOf(key, map), map);
+    if (known?.modulus !== modulus) known = { modulus, leaseKey: leaseKeyOf(key, modulus) };
+    return known.leaseKey;
+  };
 }

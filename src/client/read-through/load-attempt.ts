@@ -29,7 +29,8 @@ export type Encoded = Pick<StoredEntry, 'value' | 'codec'>;
 export interface LoadTarget {
   readonly context: KeyspaceContext;
   readonly key: Uint8Array;
-  readonly leaseKey: Uint8Array;
+  /** Returns the current name of the key's lease. */
+  readonly leaseKey: () => Uint8Array;
   readonly steps: StepQueue;
   /** Returns the timeout of the next request, in ms, or `undefined` for the client's default. */
   readonly timeoutMs: () => number | undefined;
@@ -38,6 +39,7 @@ export interface LoadTarget {
 /** One attempt to load a key. Always call `end`. */
 export class LoadAttempt {
   readonly #target: LoadTarget;
+  readonly #leaseKey: Uint8Array;
   #lease: Lease | null = null;
   /** The read that has found the key absent. Null unless the attempt may still store a value. */
   #read: TransactionRead | null = null;
@@ -46,27 +48,30 @@ export class LoadAttempt {
 
   constructor(target: LoadTarget) {
     this.#target = target;
+    this.#leaseKey = target.leaseKey();
   }
 
-  /** Takes the lease. Resolves with false if another client holds it, or if the key has a value by now. */
+  /** Takes the lease. Resolves with false if another client holds it, or if the key has a value or another lease by now. */
   async begin(): Promise<boolean> {
     const { context, timeoutMs } = this.#target;
     this.#lease = await acquire(admitted(context), 'tryLock', { timeoutMs: timeoutMs() }, (ttlMs) =>
       this.#leaseTarget(ttlMs),
     );
     if (this.#lease !== null) this.#read = await this.#readAbsent();
+    // After a split, the other clients may not look at this lease.
+    if (this.#target.leaseKey() !== this.#leaseKey) this.#read = null;
     return this.#read !== null;
   }
 
   /** Stores a value and removes the lease. Resolves with false if the key may have been written since `begin`. */
   async store(encoded: Encoded, { ttlMs, ack }: LoadSettings): Promise<boolean> {
     if (this.#read === null) return false;
-    const { context, key, leaseKey } = this.#target;
+    const { context, key } = this.#target;
     const reads = [this.#read];
     const items: TransactionItem[] = [
       { keyspace: context.name, key, operation: 'put', put: { ...encoded, ttlMs } },
       // If the lease has passed to another loader, this write makes that one obsolete.
-      { keyspace: context.name, key: leaseKey, operation: 'delete', delete: {} },
+      { keyspace: context.name, key: this.#leaseKey, operation: 'delete', delete: {} },
     ];
     this.#read = null;
     const { transaction } = await this.#requests().commit(items, reads, ackName(ack));
@@ -116,8 +121,13 @@ export class LoadAttempt {
   }
 
   #leaseTarget(ttlMs: number): LeaseTarget<null> {
-    const { context, leaseKey } = this.#target;
-    const plain = leaseTarget({ ...context, codec: 'string' }, leaseKey, Buffer.from(holderName()), ttlMs);
+    const { context } = this.#target;
+    const plain = leaseTarget(
+      { ...context, codec: 'string' },
+      this.#leaseKey,
+      Buffer.from(holderName()),
+      ttlMs,
+    );
     return {
       ...plain,
       // A program that copies a whole keyspace may have dropped the time to live.

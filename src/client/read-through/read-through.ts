@@ -7,7 +7,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { partitionOf } from '../../common/hash.ts';
+import { ownerOf } from '../../common/partition-map.ts';
 import { escapeText, keyText } from '../../common/text.ts';
 import { decodeValue, encodeKey, invalid, type Key, type ReadOptions, timeoutOf } from '../calls/index.ts';
 import { AbortListeners } from '../engine/index.ts';
@@ -107,7 +107,7 @@ export class ReadThrough {
         `${describeCall(call)} would wait for itself, because the loader of that key depends on this call`,
       );
     if (running !== undefined) return this.#wait(call, running);
-    const partition = partitionOf(key, context.cluster.partitions);
+    const partition = ownerOf(key, context.cluster);
     this.#steps[partition] ??= new StepQueue();
     const load = new SharedLoad(context, key, this.#steps[partition], this.#scope);
     this.#loads.set(name, load);

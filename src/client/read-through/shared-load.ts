@@ -11,7 +11,7 @@ import { backoff } from '../../common/backoff.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { asStored, CODEC_TAGS, checkSize, encodeValue, getSpec, type StoredEntry } from '../calls/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
-import { leaseKeyOf } from './lease-key.ts';
+import { trackLeaseKey } from './lease-key.ts';
 import { type Encoded, LoadAttempt, type LoadTarget } from './load-attempt.ts';
 import type { LoaderRun, LoaderScope } from './loader-scope.ts';
 import type { LoadSettings } from './options.ts';
@@ -62,7 +62,7 @@ export class SharedLoad {
       const remainingMs = this.#remainingMs;
       return remainingMs > context.requestTimeoutMs ? remainingMs : undefined;
     };
-    this.#target = { context, key, leaseKey: leaseKeyOf(key, context.cluster.partitions), steps, timeoutMs };
+    this.#target = { context, key, leaseKey: trackLeaseKey(key, context.cluster), steps, timeoutMs };
     this.#scope = scope;
   }
 
@@ -172,7 +172,7 @@ export class SharedLoad {
   async #findOrBegin(attempt: LoadAttempt): Promise<RoundResult | 'begun' | null> {
     const { leaseKey } = this.#target;
     if (this.#waiters.size === 0) return null;
-    const [lease, result] = await Promise.all([this.#get(leaseKey), this.#find()]);
+    const [lease, result] = await Promise.all([this.#get(leaseKey()), this.#find()]);
     if (result !== null || this.#waiters.size === 0) return result;
     const isHeld = lease.found && lease.expiresAt > 0;
     const hasBegun = !isHeld && (await attempt.begin());

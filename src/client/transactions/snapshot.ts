@@ -6,7 +6,7 @@
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { READ_VIEW_IDLE_MS } from '../../common/limits.ts';
-import { ownerOf, type PartitionMap, partitionMapOf } from '../../common/partition-map.ts';
+import { ownerOf, type PartitionMap, partitionMapOf, sliceOf } from '../../common/partition-map.ts';
 import { checkKeyspaceName, encodeKey, type Key, type OperationSpec, type ScanPage } from '../calls/index.ts';
 import { ClusterInfo } from '../engine/index.ts';
 import {
@@ -51,7 +51,14 @@ export class SnapshotKeyspace<T = unknown> {
   async #read<V>(key: Key): Promise<V | undefined> {
     const bytes = encodeKey(key);
     const query = scanQuery(this.#context, rangeOfKey(bytes), 'SCAN_ROWS', {});
-    const { rows } = await readPage(this.#context, ownerOf(bytes, this.#context.cluster), query, NO_BYTES, 1);
+    const { cluster } = this.#context;
+    const { rows } = await readPage(
+      this.#context,
+      sliceOf(ownerOf(bytes, cluster), cluster),
+      query,
+      NO_BYTES,
+      1,
+    );
     return rows[0] && toScannedEntry<V>(rows[0]).value;
   }
 

@@ -7,11 +7,11 @@ import { allowManyListeners } from '../../client/calls/index.ts';
 import {
   isWithin,
   keyAfter,
-  partitionsOf,
   type Range,
   rangeOf,
   scanQuery,
   scanRows,
+  slicesIn,
 } from '../../client/features/index.ts';
 import type { CountOptions } from '../../client/index.ts';
 import { NO_BYTES } from '../../common/bytes.ts';
@@ -83,7 +83,7 @@ async function scan(call: Call<ScanQuery>): Promise<unknown> {
   const range = after === null ? whole : rangeAfter(whole, after, reverse);
   const options = untilDone(call);
   // With the SDK's page size, each of many partitions would send `limit` rows, and nearly all would be dropped.
-  const share = (limit * BYTES_PER_ENTRY) / partitionsOf(range, context.cluster.partitions).length;
+  const share = (limit * BYTES_PER_ENTRY) / slicesIn(range, context.cluster).length;
   const pageBytes = Math.min(Math.ceil(share), SCAN_BYTES_MAX);
   // One more row shows whether there is a next page.
   const query = scanQuery(context, range, values ? 'SCAN_ROWS' : 'SCAN_KEYS', {

@@ -14,6 +14,8 @@ import { PartialFile } from './partial-file.ts';
 
 /** The format of the checkpoint. Format 1 has the same fields, except for `allKeyspaces` and `gzip`. */
 const FORMAT = 2;
+/** The format of an export that began after a split. It adds `partitions`. */
+const SPLIT_FORMAT = 3;
 
 /** How an error message names each setting of an export. */
 const SETTING_NAMES: Readonly<Record<keyof ExportIdentity, string>> = {
@@ -66,9 +68,9 @@ export class ExportFile {
     if (text === null || !this.isResumable) return this.begin();
     const refuse = (reason: string) => invalidArgument(`${reason}; without --resume the export starts over`);
     const { crc, ...saved } = parseFields(text) ?? {};
-    const { format, partition, cursor, rows, bytes, checksum } = saved;
-    const isIntact =
-      crc === crcOf(saved) && (format === 1 || format === FORMAT) && typeof cursor === 'string';
+    const { format, partition, partitions, cursor, rows, bytes, checksum } = saved;
+    const isKnown = format === 1 || format === FORMAT || (format === SPLIT_FORMAT && isCount(partitions));
+    const isIntact = crc === crcOf(saved) && isKnown && typeof cursor === 'string';
     if (!isIntact || !isCount(partition) || !isCount(rows) || !isCount(bytes))
       throw refuse(`${this.#checkpointPath} is damaged`);
     const settings = Object.keys(SETTING_NAMES) as (keyof ExportIdentity)[];
@@ -83,7 +85,12 @@ export class ExportFile {
       throw refuse(`${this.#part.path} has changed since the export was interrupted`);
     }
     await this.#part.handle.truncate(bytes);
-    this.position = { partition, cursor: Buffer.from(cursor, 'base64'), rows };
+    this.position = {
+      partition,
+      cursor: Buffer.from(cursor, 'base64'),
+      rows,
+      ...(isCount(partitions) && { partitions }),
+    };
   }
 
   #track(bytes: Uint8Array): void {
@@ -111,10 +118,10 @@ export class ExportFile {
   async interrupt(identity: ExportIdentity): Promise<void> {
     await this.#part.handle.close();
     if (!this.isResumable) return this.#part.remove();
-    const { partition, cursor, rows }: ExportPosition = this.position;
-    const savedPosition = { partition, cursor: Buffer.from(cursor).toString('base64'), rows };
+    const { partition, cursor, rows, partitions }: ExportPosition = this.position;
+    const savedPosition = { partition, cursor: Buffer.from(cursor).toString('base64'), rows, partitions };
     const saved = {
-      format: FORMAT,
+      format: partitions === undefined ? FORMAT : SPLIT_FORMAT,
       ...identity,
       ...savedPosition,
       bytes: this.#bytes,

@@ -28,6 +28,8 @@ export interface ExportPosition {
   readonly partition: number;
   readonly cursor: Uint8Array;
   readonly rows: number;
+  /** The count to which `partition` refers: that at the export's beginning. Absent if nothing had been split by then. */
+  readonly partitions?: number;
 }
 
 /** The position at which a new export starts. */
@@ -53,7 +55,7 @@ export interface ExportOptions {
 }
 
 /** What an export reads from: a client, or a snapshot of its cluster. */
-export type PageSource = Pick<RingkeepClient, 'partitions' | 'pages'>;
+export type PageSource = Pick<RingkeepClient, 'context' | 'pages'>;
 
 /** A non-empty page of scanned rows, and the position from which the export continues after this page. */
 interface Page {
@@ -67,17 +69,26 @@ async function* pagesFrom(
   start: ExportPosition,
   signal?: AbortSignal,
 ): AsyncGenerator<Page> {
-  const partitions = await source.partitions();
+  const { cluster, runner, requestTimeoutMs } = source.context;
+  if (cluster.partitions === 0) await runner.ready(requestTimeoutMs);
+  const partitions = start.rows === 0 ? cluster.partitions : (start.partitions ?? cluster.basePartitions);
+  const count = partitions === cluster.basePartitions ? {} : { partitions };
   let rowCount = start.rows;
   for (let partition = start.partition; partition < partitions; partition++) {
     const from = partition === start.partition ? start.cursor : NO_BYTES;
     for await (const { rows, cursor } of source.pages({
       partition,
+      partitions,
       cursor: from,
       ...omitUndefined({ keyspace, signal }),
     })) {
       rowCount += rows.length;
-      const position = { partition: cursor.length === 0 ? partition + 1 : partition, cursor, rows: rowCount };
+      const position = {
+        partition: cursor.length === 0 ? partition + 1 : partition,
+        cursor,
+        rows: rowCount,
+        ...count,
+      };
       if (rows.length > 0) yield { rows, position };
     }
   }

@@ -116,7 +116,7 @@ export class ExportReader {
   /** Returns a source that reads without a snapshot, and notes the managed keyspaces that it meets. */
   #currentState(obstacle: Obstacle): PageSource {
     this.#obstacle = obstacle;
-    return { partitions: () => this.#client.partitions(), pages: (request) => this.#currentPages(request) };
+    return { context: this.#client.context, pages: (request) => this.#currentPages(request) };
   }
 
   async *#currentPages(request: Parameters<PageSource['pages']>[0]): ReturnType<PageSource['pages']> {

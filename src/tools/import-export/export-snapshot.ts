@@ -48,7 +48,7 @@ export async function* exportSnapshotChunks(
   };
   let fallback: PageSource | null = null;
   const source: PageSource = {
-    partitions: () => client.partitions(),
+    context: client.context,
     async *pages(request) {
       let { cursor = EXPORT_START.cursor } = request;
       if (fallback === null) {
