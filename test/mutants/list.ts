@@ -3,6 +3,7 @@
  * and one for each rule rather than for each way to break it. If a mutant survives, its check or the fault
  * that exposes it is gone.
  */
+
 import { BACKUP_MUTANTS } from './backups.ts';
 import { CLIENT_MUTANTS } from './clients.ts';
 import { COALESCING_MUTANTS } from './coalescing.ts';
@@ -20,6 +21,7 @@ import { REPLICATION_MUTANTS } from './replication.ts';
 import { ROUTER_BYTE_MUTANTS } from './router-bytes.ts';
 import { SESSION_ARCHIVE_MUTANTS } from './session-archive.ts';
 import { SICKNESS_MUTANTS } from './sickness.ts';
+import { SPLIT_CUT_OVER_MUTANTS } from './splits-cut-over.ts';
 import { STORAGE_MUTANTS } from './storage.ts';
 import { TRANSACTION_MUTANTS } from './transactions.ts';
 
@@ -40,6 +42,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_MUTANTS,
   ...CONSUMER_MUTANTS,
   ...RECOVERY_MUTANTS,
+  ...SPLIT_CUT_OVER_MUTANTS,
   ...BACKUP_MUTANTS,
   ...SICKNESS_MUTANTS,
   ...ROUTER_BYTE_MUTANTS,

@@ -280,6 +280,24 @@ export class ScriptedCluster {
     leader.commitIndex = leader.log.length;
     this.checkCommitted(leader, record.epoch);
     leader.established = true;
+    if (record.child)
+      this.feedChild(node, leader, {
+        ...record,
+        partition: record.child.partition,
+        voters: record.child.replicas,
+        configuration: 0,
+      });
+  }
+
+  /** Brings the copies of a child up to date, and splits if that is prepared. */
+  private feedChild(node: ScriptedNode, leader: FakeReplica, child: PartitionRecord): void {
+    const { partition, epoch, voters } = child;
+    if (this.committed.has(partition)) return;
+    const level = voters.filter((copy) => this.copy(node, leader, copy, child));
+    leader.levelLearners.push(...level.map(({ id }) => id));
+    if (leader.levelTarget !== '?child' || level.length < voters.length) return;
+    leader.split = { modulus: 2 * (partition - leader.partition), epoch, voters, isPurged: true };
+    this.committed.set(partition, [...leader.log]);
   }
 
   /** Brings one replica up to date with the leader. Returns false if the replica refuses. */
@@ -291,7 +309,7 @@ export class ScriptedCluster {
   ): boolean {
     if (replica.id === leader.id) return true;
     const other = this.node(replica.node);
-    const target = other.replicas.get(leader.partition);
+    const target = other.replicas.get(record.partition);
     if (!other.up || other.stalled || target?.id !== replica.id || target.damaged) return false;
     if (!this.linked(node.id, replica.node) || target.promiseEpoch > leader.ledEpoch) return false;
     for (let i = 0; i < target.commitIndex; i += 1) {

@@ -14,6 +14,7 @@ import type {
   ReplicaState,
   Seal,
   SealReply,
+  SplitReport,
 } from '../../../src/wire/protocol/messages.ts';
 
 /** An entry: its epoch and a number unique in the test. */
@@ -39,6 +40,8 @@ export interface FakeReplica {
   paused: boolean;
   levelTarget: string;
   levelLearners: string[];
+  /** The latest split that it has decided as a leader. */
+  split?: SplitReport;
 }
 
 export class ScriptedNode {
@@ -114,18 +117,23 @@ export class ScriptedNode {
       this.removed.push(held);
     }
     const creatable = neverHadLeader(record) ? [...record.learners, ...record.voters] : record.learners;
-    for (const { id } of creatable) {
-      const present = this.replicas.get(record.partition);
-      if (present !== undefined && !present.damaged) continue;
-      if (this.used.has(id) || !mayCreateReplica(id, { node: this.id, ...this.bootIdentity() })) continue;
-      this.used.add(id);
-      if (present !== undefined) this.removed.push(present);
-      this.replicas.set(record.partition, emptyReplica(id, record.partition));
-    }
+    this.create(record.partition, creatable);
+    if (record.child) this.create(record.child.partition, record.child.replicas);
     const replica = this.replicas.get(record.partition);
     if (replica === undefined) return;
     if (record.leader?.replica === replica.id && record.leader.boot === this.boot) this.lead(replica, record);
     else if (replica.ledEpoch !== 0 && record.epoch > replica.ledEpoch) stopLeading(replica);
+  }
+
+  private create(partition: number, creatable: readonly Replica[]): void {
+    for (const { id } of creatable) {
+      const present = this.replicas.get(partition);
+      if (present !== undefined && !present.damaged) continue;
+      if (this.used.has(id) || !mayCreateReplica(id, { node: this.id, ...this.bootIdentity() })) continue;
+      this.used.add(id);
+      if (present !== undefined) this.removed.push(present);
+      this.replicas.set(partition, emptyReplica(id, partition));
+    }
   }
 
   private bootIdentity(): { incarnation: string; boot: number } {
@@ -172,7 +180,7 @@ export class ScriptedNode {
     const replica = this.replicas.get(prepare.partition);
     if (replica === undefined || replica.ledEpoch !== prepare.epoch) return;
     replica.paused = true;
-    replica.levelTarget = `?${prepare.target}`;
+    replica.levelTarget = prepare.split ? '?child' : `?${prepare.target}`;
   }
 
   reports(): ReplicaReport[] {

@@ -1,0 +1,141 @@
+import { describe, expect, it } from 'vitest';
+import { ScriptedCluster } from '../../../../test/support/doubles/scripted-cluster.ts';
+import type { Replica } from '../../../common/topology.ts';
+import type { Controller } from '../controller.ts';
+
+const THREE = ['n1', 'n2', 'n3'];
+
+function settled(partitions = 1, ids = THREE): { cluster: ScriptedCluster; controller: Controller } {
+  const cluster = new ScriptedCluster(ids, partitions);
+  const { controller } = cluster.start();
+  cluster.until('first leaders', () => cluster.settled());
+  cluster.write(0, 3);
+  return { cluster, controller };
+}
+
+function untilServed(cluster: ScriptedCluster, count: number): void {
+  const isServed = (): boolean =>
+    cluster.store.records().every((record) => cluster.isServed(record) && !record.child);
+  cluster.until(`${count} partitions`, () => cluster.store.records().length === count && isServed(), 60_000);
+}
+
+/** Returns a cluster of one partition whose child is copied, and whose leader gets no Prepare. */
+function copied(ids = THREE): ReturnType<typeof settled> & { copies: readonly Replica[] } {
+  const { cluster, controller } = settled(1, ids);
+  cluster.passes = (kind) => kind !== 'prepare';
+  controller.splitTo(2);
+  cluster.until('an attempt', () => cluster.eventsNamed('planned_change_started').length > 0);
+  return { cluster, controller, copies: cluster.store.record(0).child!.replicas };
+}
+
+/** Stops the controller, and lets the leader split afterwards. */
+function splitUnobserved(cluster: ScriptedCluster): void {
+  const { leader, epoch } = cluster.store.record(0);
+  cluster.stopControllers();
+  cluster.node(leader!.node).prepare({ partition: 0, epoch, target: leader!.replica, split: true });
+  cluster.run(100);
+  cluster.passes = () => true;
+}
+
+describe('the steps of splits', () => {
+  it('reach any count in order, with one new epoch for each parent and without a warning', () => {
+    const { cluster, controller } = settled(3, [...THREE, 'n4']);
+    controller.splitTo(11);
+    untilServed(cluster, 11);
+    expect(cluster.eventsNamed('split_child_started').map(({ partition }) => partition)).toEqual([
+      3, 4, 5, 6, 7, 8, 9, 10,
+    ]);
+    const attempts = cluster.eventsNamed('planned_change_started').filter(({ reason }) => reason === 'split');
+    expect(attempts.map(({ partition }) => partition)).toEqual([0, 1, 2, 0, 1, 2, 3, 4]);
+    expect(controller.topology()).toMatchObject({ partitions: 11, basePartitions: 3 });
+    expect(cluster.events.filter(({ level }) => level !== 'info')).toEqual([]);
+  });
+
+  it('begin no more copies than the limit of moves, and finish these after a stop', () => {
+    const { cluster, controller } = settled(6);
+    cluster.passes = (kind) => kind !== 'prepare';
+    controller.splitTo(12);
+    cluster.run(3_000);
+    controller.splitTo(0);
+    cluster.passes = () => true;
+    untilServed(cluster, 8);
+    cluster.run(5_000);
+    expect(cluster.eventsNamed('split_copy_started')).toHaveLength(2);
+  });
+
+  it('resume a parent that has not split in time, and try again later', () => {
+    const { cluster } = copied();
+    const { epoch } = cluster.store.record(0);
+    cluster.run(1_000);
+    expect(cluster.store.record(0)).toMatchObject({ epoch: epoch + 1, established: true });
+    cluster.passes = () => true;
+    untilServed(cluster, 2);
+  });
+
+  it('replace a copy that is lost', () => {
+    const { cluster, copies } = copied();
+    cluster.replica('n2', 1).damaged = true;
+    cluster.passes = () => true;
+    untilServed(cluster, 2);
+    const replaced = cluster.store
+      .record(1)
+      .voters.filter(({ id }) => !copies.some((copy) => copy.id === id));
+    expect(replaced.map(({ node }) => node)).toEqual(['n2']);
+  });
+
+  it('adopt the copies that a lost topology store had listed', () => {
+    const { cluster, copies } = copied();
+    cluster.stopControllers();
+    cluster.store.restore([]);
+    cluster.passes = () => true;
+    cluster.start();
+    untilServed(cluster, 2);
+    expect(new Set(cluster.store.record(1).voters)).toEqual(new Set(copies));
+  });
+
+  it('keep the count when the topology store is restored to a time before the splits', () => {
+    const { cluster, controller } = settled(2);
+    const backup = cluster.store.all();
+    controller.splitTo(7);
+    untilServed(cluster, 7);
+    cluster.stopControllers();
+    cluster.store.restore(backup);
+    const next = cluster.start().controller;
+    untilServed(cluster, 7);
+    expect(next.topology()).toMatchObject({ partitions: 7, basePartitions: 2 });
+  });
+});
+
+describe('the start of a child', () => {
+  it('takes the voters from the split entry, not from what the copies have promised', () => {
+    const { cluster, copies } = copied();
+    splitUnobserved(cluster);
+    // A later leader, which lacked the entry and committed nothing, has fed other replicas.
+    for (const id of THREE)
+      Object.assign(cluster.replica(id, 1), { promiseEpoch: 2, voters: copies.slice(0, 1) });
+    cluster.start();
+    cluster.until('a record', () => cluster.store.records().length === 2);
+    expect(cluster.store.record(1).voters).toEqual(copies);
+  });
+
+  it('has an epoch above the promise of the replica that reports the split', () => {
+    const { cluster } = copied();
+    splitUnobserved(cluster);
+    for (const id of THREE) cluster.replica(id, 0).promiseEpoch = 7;
+    cluster.start();
+    cluster.until('a record', () => cluster.store.records().length === 2);
+    expect(cluster.store.record(1).epoch).toBeGreaterThan(7);
+  });
+
+  it('can be recovered if its quorum is lost before it has a record', () => {
+    const { cluster } = copied();
+    splitUnobserved(cluster);
+    for (const id of ['n1', 'n2']) cluster.replica(id, 1).damaged = true;
+    const { controller } = cluster.start();
+    cluster.run(1_000);
+    expect(cluster.store.records()).toHaveLength(1);
+    controller.recover({ lostNodes: [], apply: true, allowEmpty: false });
+    cluster.until('a record', () => cluster.store.records().length === 2);
+    expect(cluster.store.record(1).voters.map(({ node }) => node)).toEqual(['n3']);
+  });
+});
