@@ -27,7 +27,7 @@ const OPTIONAL = {
   Heartbeat: ['security', 'vitals', 'condition', 'profiling'],
   NodeStatus: ['security', 'vitals'],
   NodeVitals: ['oldLocks', 'clockAheadMs', 'clockBehindMs', 'logAheadMs'],
-  ServerMessage: ['routers'],
+  ServerMessage: ['routers', 'partitions'],
   ControllerMessage: ['routers'],
   Request: [
     'condition',

@@ -247,6 +247,7 @@ class NodeShell {
       vitals: this.#vitals,
       isDraining: () => this.#draining,
       isAttached: () => this.#controllers?.attached ?? false,
+      oldClients: () => this.#server?.oldClients(),
     });
     this.#peers = new PeerLinks({
       connector: this.#connector,
@@ -475,6 +476,7 @@ class NodeShell {
 
   #onTopologyChange(change: Topology): void {
     this.#peers.updatePeers(change.nodes);
+    this.#server?.announceSplits();
     this.#watchers.push(change);
     const full = this.#runner.core.topology();
     if (full === null) return;

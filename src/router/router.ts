@@ -400,6 +400,7 @@ class Router {
       return this.#failStop(new RingkeepError('UNAUTHENTICATED', text));
     }
     this.#proxy.applyTopology(topology);
+    this.#server?.announceSplits();
     this.#watchers.broadcast(topology);
     this.#events.observe(topology, Date.now());
     this.#options.hooks?.onTopology(topology);
@@ -552,6 +553,7 @@ class Router {
         watchers: this.#watchers.watchers,
         security: securityStatus(this.#guard, isExposed({ ...this.#options, listen })),
         host: host(),
+        oldClients: this.#server?.oldClients(),
       }),
       backupsExpectedMs: () =>
         this.#options.expectBackups ? Math.round(performance.now() - startedAt) : undefined,

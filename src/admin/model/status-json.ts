@@ -7,7 +7,7 @@ import type { DamageReport } from '../../common/damage.ts';
 import type { RouterRecord } from '../../common/topology.ts';
 import type { HostReport } from '../../disk/host-report.ts';
 import type { StorageStats } from '../../disk/storage-stats.ts';
-import type { Security, StatusReply } from '../../wire/protocol/index.ts';
+import type { OldClient, Security, StatusReply } from '../../wire/protocol/index.ts';
 import type { AvoidanceStatus, ClusterFacts } from '../health/index.ts';
 
 /** The part of the status that each router reports about itself. */
@@ -28,6 +28,8 @@ export interface OwnRouterJson {
   readonly security?: Security | undefined;
   /** The router's clock and limits, for `ringkeep doctor`. Since protocol 7. */
   readonly host?: HostReport;
+  /** Up to 100 connected clients that a split would disconnect. Absent if there are none. Since protocol 8. */
+  readonly oldClients?: readonly OldClient[] | undefined;
   /** The router's connections to the nodes. */
   readonly proxy: { readonly nodes: readonly { readonly node: string; readonly connected: boolean }[] };
 }
@@ -65,7 +67,8 @@ export interface RouterJson extends OwnRouterJson, RouterHealthStats {
 }
 
 /** The status JSON of a node, apart from the counters that are read only as metrics. */
-export interface NodeJson extends Pick<OwnRouterJson, 'pid' | 'version' | 'protocol' | 'host'> {
+export interface NodeJson
+  extends Pick<OwnRouterJson, 'pid' | 'version' | 'protocol' | 'host' | 'oldClients'> {
   /** True while the node is connected to the controller. */
   readonly controllerAttached: boolean;
   /** True while the node refuses writes for lack of space. */

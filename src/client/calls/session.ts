@@ -6,16 +6,25 @@
  * A write at `ack: 'leader'` is acknowledged before it is committed, so a failover can lose it. The session
  * remembers such a write as a `SessionMark` (its log index and epoch), with which later reads detect the
  * loss.
+ * A child partition serves reads only with all that its parent has committed before the split, so it inherits no log
+ * index. It does inherit the marks from before the split, whose writes may have been lost.
  * INVARIANT: a partition's observed log index and the indexes in its marks only grow, unless a lost write has
  * been reported to the caller. A mark is removed only after a state that contains its write has been
  * observed.
  */
+
 import { xxh64 } from '../../common/hash.ts';
 import { isCount } from '../../common/json-shape.ts';
 import { PARTITIONS_MAX, SESSION_MARKS_MAX } from '../../common/limits.ts';
+import { modulusOf, type PartitionMap, parentOf } from '../../common/partition-map.ts';
 import type { GetOperation, Receipt, SessionMark, Value } from '../../wire/protocol/index.ts';
 import { invalid } from './invalid.ts';
 import { decodeToken, encodeToken } from './tokens.ts';
+
+/** A mark, with the modulus that its partition had at the write. 0 stands for the base. */
+interface Mark extends SessionMark {
+  readonly modulus: number;
+}
 
 /** What a session has observed of one partition's log. */
 interface PartitionProgress {
@@ -25,7 +34,7 @@ interface PartitionProgress {
    * The log index and epoch of the session's writes that were acknowledged before they were committed
    * (`ack: 'leader'`). Only the newest write of each epoch is kept.
    */
-  early: SessionMark[];
+  early: Mark[];
   /**
    * True if the session had uncommitted writes from more than SESSION_MARKS_MAX epochs and could not remember
    * them all, so the loss of some writes could go undetected.
@@ -34,11 +43,13 @@ interface PartitionProgress {
 }
 
 const TOKEN_VERSION = 1;
+/** A base count with which no partition has an ancestor. */
+const NEVER_SPLIT = PARTITIONS_MAX;
 
 type TokenRow = [
   partition: number,
   index: number,
-  early: [index: number, epoch: number][],
+  early: [index: number, epoch: number, modulus?: number][],
   overflowed: boolean,
 ];
 
@@ -48,6 +59,8 @@ type TokenRow = [
  */
 export class Session {
   readonly #progressByPartition = new Map<number, PartitionProgress>();
+  /** One more than the highest partition that the session has used. */
+  #partitions = 0;
 
   /**
    * Restores a session from its `token`.
@@ -56,9 +69,9 @@ export class Session {
   static from(token: string): Session {
     const session = new Session();
     for (const [partition, index, early, overflowed] of readToken(token)) {
-      session.#progressByPartition.set(partition, {
+      Object.assign(session.#progressOf(partition), {
         index,
-        early: early.map(([at, epoch]) => ({ index: at, epoch })),
+        early: early.map(([at, epoch, modulus = 0]) => ({ index: at, epoch, modulus })),
         overflowed,
       });
     }
@@ -66,7 +79,8 @@ export class Session {
   }
 
   /**
-   * @internal Restores a session for the gateway, which knows its cluster.
+   * @internal Restores a session for the gateway, which knows its cluster. A token without a cluster may name only
+   * partitions below `partitions`.
    * @throws RingkeepError INVALID_ARGUMENT for an invalid token, or one of another cluster
    */
   static fromCluster(token: string, clusterId: string, partitions: number): Session {
@@ -95,12 +109,20 @@ export class Session {
 
   #rows(): TokenRow[] {
     return [...this.#progressByPartition].map(([partition, { index, early, overflowed }]): TokenRow => {
-      return [partition, index, early.map((mark) => [mark.index, mark.epoch]), overflowed];
+      return [
+        partition,
+        index,
+        early.map(({ index, epoch, modulus }) => (modulus === 0 ? [index, epoch] : [index, epoch, modulus])),
+        overflowed,
+      ];
     });
   }
 
-  /** @internal Records the receipt of a write in the session. */
-  recordWrite({ partition, index, epoch, durability, conditionFailed, transaction }: Receipt): void {
+  /** @internal Records the receipt of a write, whose request had this `modulus`. */
+  recordWrite(
+    { partition, index, epoch, durability, conditionFailed, transaction }: Receipt,
+    modulus = 0,
+  ): void {
     if (transaction) {
       for (const position of transaction.positions) this.recordCommit(position.partition, position.index);
       // A conflict or a validation has no entry of its own.
@@ -108,7 +130,7 @@ export class Session {
     }
     if (index === 0) return;
     const progress = this.#progressOf(partition);
-    if (durability === 'leader') return this.#addMark(progress, { index, epoch });
+    if (durability === 'leader') return this.#addMark(progress, { index, epoch, modulus });
     progress.index = Math.max(progress.index, index);
     // A committed entry implies that all earlier entries of its epoch are committed, so the session's earlier
     // writes of that epoch need no more tracking. This does not work for a failed condition, whose receipt
@@ -122,7 +144,7 @@ export class Session {
     progress.index = Math.max(progress.index, index);
   }
 
-  #addMark(progress: PartitionProgress, mark: SessionMark): void {
+  #addMark(progress: PartitionProgress, mark: Mark): void {
     const existing = progress.early.find(({ epoch }) => epoch === mark.epoch);
     if (existing !== undefined) existing.index = Math.max(existing.index, mark.index);
     else if (progress.early.length < SESSION_MARKS_MAX) progress.early.push(mark);
@@ -133,21 +155,40 @@ export class Session {
    * @internal Records the log position that a read observed. For a read at level `session`, `request` is the
    * get that was sent; otherwise it is null.
    */
-  recordRead({ partition, seenIndex }: Value, request: GetOperation | null): void {
+  recordRead(
+    { partition, seenIndex }: Value,
+    request: GetOperation | null,
+    basePartitions = NEVER_SPLIT,
+  ): void {
     const progress = this.#progressOf(partition);
     // `seenIndex` only has to be an upper bound of the log index at which the value was read. Nodes of every
     // Ringkeep version guarantee that much.
     progress.index = Math.max(progress.index, seenIndex);
-    if (request === null || progress.early.length === 0) return;
-    for (const { epoch, index } of request.early) dropMarks(progress, epoch, index);
+    if (request === null) return;
+    for (const { epoch, index } of request.early)
+      this.#dropMarksFor(partition, basePartitions, (mark) => mark.epoch === epoch && mark.index <= index);
+  }
+
+  /**
+   * @internal Returns whether the partitions that the session has used imply a split of `partition` that `map` lacks. A
+   * follower that lacks it too could answer without the session's writes.
+   */
+  isAheadOf(map: PartitionMap, partition: number): boolean {
+    if (this.#partitions <= map.partitions) return false;
+    const implied = { basePartitions: map.basePartitions, partitions: this.#partitions };
+    return modulusOf(partition, implied) > modulusOf(partition, map);
   }
 
   /**
    * @internal Returns whether the session could not remember all of its writes to this partition that were
    * acknowledged before they were committed. Reads then cannot verify that those writes survived.
    */
-  hasUntrackedWrites(partition: number): boolean {
-    return this.#progressOf(partition).overflowed;
+  hasUntrackedWrites(partition: number, basePartitions = NEVER_SPLIT): boolean {
+    if (partition < basePartitions) return this.#progressOf(partition).overflowed;
+    return (
+      this.#lineageOf(partition, basePartitions).some(([, { overflowed }]) => overflowed) ||
+      this.#marksFor(partition, basePartitions).length > SESSION_MARKS_MAX
+    );
   }
 
   /**
@@ -157,26 +198,62 @@ export class Session {
    * remember, and all those of the partition are forgotten.
    * @internal
    */
-  recordLostWrite(partition: number, epoch: number, request: GetOperation | null): void {
+  recordLostWrite(
+    partition: number,
+    epoch: number,
+    request: GetOperation | null,
+    basePartitions = NEVER_SPLIT,
+  ): void {
     const progress = this.#progressOf(partition);
     // Epoch 0 means that the cluster lost log entries that the session had observed as committed, not a write
     // that was acknowledged before its commit. The session's observed log index is therefore reset.
     if (request !== null && epoch === 0) progress.index = 0;
     const lostIndex = request?.early.find((mark) => mark.epoch === epoch)?.index ?? 0;
     if (request === null) {
-      progress.early = [];
-      progress.overflowed = false;
-    } else dropMarks(progress, epoch, lostIndex);
+      this.#dropMarksFor(partition, basePartitions, () => true);
+      for (const [, each] of this.#lineageOf(partition, basePartitions)) each.overflowed = false;
+    } else
+      this.#dropMarksFor(
+        partition,
+        basePartitions,
+        (mark) => mark.epoch === epoch && mark.index <= lostIndex,
+      );
   }
 
   /**
    * @internal Builds a get that requires a state containing everything that the session has observed in the
    * partition.
    */
-  buildGet(partition: number): GetOperation {
-    const { index, early } = this.#progressOf(partition);
-    const marks = early.map((mark) => ({ ...mark }));
-    return { level: 'READ_SESSION', sessionIndex: index, early: marks, maxStalenessMs: 0 };
+  buildGet(partition: number, basePartitions = NEVER_SPLIT): GetOperation {
+    const sessionIndex = this.#progressOf(partition).index;
+    const early = this.#marksFor(partition, basePartitions).map(({ index, epoch }) => ({ index, epoch }));
+    return { level: 'READ_SESSION', sessionIndex, early, maxStalenessMs: 0 };
+  }
+
+  /** Returns a partition and those of its ancestors that the session has used, each with its progress. */
+  #lineageOf(partition: number, basePartitions: number): [number, PartitionProgress][] {
+    const lineage: [number, PartitionProgress][] = [[partition, this.#progressOf(partition)]];
+    for (let ancestor = partition; ancestor >= basePartitions; ) {
+      ancestor = parentOf(ancestor, basePartitions);
+      const progress = this.#progressByPartition.get(ancestor);
+      if (progress !== undefined) lineage.push([ancestor, progress]);
+    }
+    return lineage;
+  }
+
+  /** Returns the marks of the writes that the partition's log must contain. */
+  #marksFor(partition: number, basePartitions: number): Mark[] {
+    if (partition < basePartitions) return this.#progressOf(partition).early;
+    return this.#lineageOf(partition, basePartitions).flatMap(([owner, { early }]) =>
+      early.filter(({ modulus }) => owner === partition || partition % (modulus || basePartitions) === owner),
+    );
+  }
+
+  /** Removes the selected ones of those marks. All logs that share an entry agree on it, so one answer settles a mark. */
+  #dropMarksFor(partition: number, basePartitions: number, isSettled: (mark: Mark) => boolean): void {
+    const settled = this.#marksFor(partition, basePartitions).filter(isSettled);
+    for (const [, progress] of this.#lineageOf(partition, basePartitions))
+      progress.early = progress.early.filter((mark) => !settled.includes(mark));
   }
 
   #progressOf(partition: number): PartitionProgress {
@@ -184,6 +261,7 @@ export class Session {
     if (progress === undefined) {
       progress = { index: 0, early: [], overflowed: false };
       this.#progressByPartition.set(partition, progress);
+      this.#partitions = Math.max(this.#partitions, partition + 1);
     }
     return progress;
   }
@@ -210,7 +288,7 @@ function isRow(row: unknown): row is TokenRow {
   if (typeof overflowed !== 'boolean') return false;
   if (!isCount(partition) || partition >= PARTITIONS_MAX || !isCount(index)) return false;
   if (!Array.isArray(early) || early.length > SESSION_MARKS_MAX) return false;
-  return early.every((mark) => Array.isArray(mark) && mark.length === 2 && mark.every(isCount));
+  return early.every((mark) => Array.isArray(mark) && [2, 3].includes(mark.length) && mark.every(isCount));
 }
 
 function readToken(token: string): TokenRow[] {

@@ -7,7 +7,7 @@
 import type { Clock } from '../../common/clock.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { modulusOf } from '../../common/partition-map.ts';
-import { describeOlderServer } from '../../wire/protocol/index.ts';
+import { describeOlderServer, LINEARIZABLE_GET } from '../../wire/protocol/index.ts';
 import type { ClusterInfo } from './cluster-view.ts';
 import { hasMoved, type SequenceWindows, type WindowUser } from './dedup.ts';
 import type { Hedging } from './hedging.ts';
@@ -53,20 +53,25 @@ export class AttemptSender {
   dispatch(operation: Operation, now: number): void {
     const { cluster, hotKeys, windows } = this.#host;
     if (operation.mappedCount !== cluster.partitions && !this.#assignPartition(operation)) return;
-    if (hasMoved(operation) && operation.sessionTime === 0 && !operation.maybeApplied)
-      return this.#dispatchAsNew(operation, now);
+    if (hasMoved(operation) && operation.sessionTime === 0) return this.#dispatchAsNew(operation, now);
     if (operation.isSpreadable) hotKeys.markIfSalted(operation, now);
+    if (operation.spec.level === 'READ_SESSION') this.#planSessionGet(operation);
     const pipeline = this.#route(operation, now);
     if (pipeline === null) {
       if (!isSeparable(operation)) return this.park(operation, now + ROUTE_POLL_MS, true);
       return this.#failWith(operation, 'UNAVAILABLE', 'there is no connection for this coalesced commit');
     }
     if (this.parked.size > 0) this.parked.delete(operation);
-    if (operation.partition < 0 && !this.#assignPartition(operation)) return;
+    if (operation.partition < 0) return this.dispatch(operation, now);
     const { level, session } = operation.spec;
-    if (level === 'READ_SESSION' && session?.hasUntrackedWrites(operation.partition)) {
+    if (
+      level === 'READ_SESSION' &&
+      session?.hasUntrackedWrites(operation.partition, cluster.basePartitions)
+    ) {
       const text =
         'this session cannot verify its writes with ack: leader after so many failovers; some may be lost';
+      // No node has reported this loss, so it must not be attributed to an earlier attempt.
+      operation.attempt = null;
       return this.#failWith(operation, 'WRITE_LOST', text);
     }
     if (!pipeline.supports(operation)) return this.#refuseUnsupported(operation, pipeline.address);
@@ -79,12 +84,30 @@ export class AttemptSender {
     pipeline.enqueue(operation.beginAttempt(pipeline));
   }
 
+  /**
+   * Sets what a session read asks for. If the session implies a split that the client does not know, the read goes to the
+   * leader, whose refusal confirms the split. A token alone never raises the count, because it may be another cluster's.
+   */
+  #planSessionGet(get: Operation): void {
+    const { cluster } = this.#host;
+    const {
+      partition,
+      spec: { session },
+    } = get;
+    if (session === null || partition < 0) return;
+    get.sessionGet = session.isAheadOf(cluster, partition)
+      ? LINEARIZABLE_GET
+      : session.buildGet(partition, cluster.basePartitions);
+  }
+
   /** Dispatches a write that has moved to a child and needs a session time, like a new write to that child. */
   #dispatchAsNew(write: Operation, now: number): void {
     const { partition, sequences, waitsForAll } = write;
     const hasFreedSequence = write.sequence !== 0 && this.#host.windows.release(write);
     write.sequences = null;
     write.sequence = 0;
+    // Leaders admit no write without a session time, so even its unanswered attempts have had no effect.
+    write.maybeApplied = false;
     this.dispatch(write, now);
     if (hasFreedSequence) this.dispatchWaitingFor({ partition, sequences, waitsForAll });
   }

@@ -77,8 +77,7 @@ function buildFullRequest(attempt: Attempt, id: number, timeLeftMs: number): Req
   return request;
 }
 
-function buildGet({ spec: { level, maxStalenessMs, session }, partition }: Operation): GetOperation {
+function buildGet({ spec: { level, maxStalenessMs }, sessionGet }: Operation): GetOperation {
   if (level === 'READ_LINEARIZABLE') return LINEARIZABLE_GET;
-  if (level === 'READ_SESSION' && session !== null) return session.buildGet(partition);
-  return { ...LINEARIZABLE_GET, level, maxStalenessMs };
+  return sessionGet ?? { ...LINEARIZABLE_GET, level, maxStalenessMs };
 }

@@ -47,8 +47,9 @@ export class Dialer {
   openPipeline(address: string, expectedNode: string, owner: PipelineOwner): RequestPipeline {
     const { transport, clientId, connectTimeoutMs } = this.#options;
     const hello = makeHello({ role: 'client', clusterId: this.#cluster.clusterId, clientId, expectedNode });
+    const onSplit = (partitions: number): void => this.#cluster.raiseCount(partitions);
     const open = (handlers: RequestStreamHandlers) =>
-      transport.openStream(address, hello, handlers, { connectTimeoutMs });
+      transport.openStream(address, hello, { ...handlers, onSplit }, { connectTimeoutMs });
     const ended = (pipeline: RequestPipeline, error: RingkeepError): void => {
       this.#pipelines.delete(pipeline);
       owner.onEnd(pipeline, this.#cluster.explainRefusal(address, error));

@@ -64,7 +64,8 @@ export class DirectRoutes implements Routes {
 
   route(operation: Operation, now: number, hedged?: Attempt): RequestPipeline | null {
     if (!this.ready(now) || operation.partition < 0) return null;
-    if (operation.isReplicaRead && !goesToLeader(failuresOf(operation, hedged) + 1))
+    const isForAnyVoter = operation.isReplicaRead && operation.sessionGet?.level !== 'READ_LINEARIZABLE';
+    if (isForAnyVoter && !goesToLeader(failuresOf(operation, hedged) + 1))
       return this.#replicaPipeline(operation, now, hedged);
     const pipeline = operation.hasKeyCopies ? this.#saltedPipeline(operation, now, hedged) : null;
     return pipeline !== null || hedged !== undefined ? pipeline : this.#leaderPipeline(operation, now);

@@ -3,8 +3,8 @@
  * runner.ts drives the state changes. This is the hot path, so operations have no timers or closures of their own, and
  * state that few operations need lives in separate objects.
  * INVARIANT: `maybeApplied` never returns to false, unless an increment that a sub-counter has not counted
- * restarts at its home partition. A write ends with the outcome not_applied only while `maybeApplied` is
- * false (guarantee G5).
+ * restarts at its home partition, or a split moves a write that has no session time. A write ends with the outcome
+ * not_applied only while `maybeApplied` is false (guarantee G5).
  */
 
 import { hashBetween, hashOfKey } from '../../common/bytes.ts';
@@ -12,6 +12,7 @@ import { assert, type Outcome, type RingkeepError } from '../../common/errors.ts
 import { partitionOf } from '../../common/hash.ts';
 import { ownerBetween, ownerOf, type PartitionMap } from '../../common/partition-map.ts';
 import {
+  type GetOperation,
   isDeduplicatedOperation,
   isWriteOperation,
   namedPartition,
@@ -114,6 +115,8 @@ export class Operation implements SequencedWrite, AnsweredOperation, Linked<Oper
   modulus = 0;
   /** The count of partitions from which `partition` and `modulus` were computed. 0 if they have to be computed. */
   mappedCount = 0;
+  /** For a get at the level `session`, what its next attempt asks for. Null for other operations. */
+  sessionGet: GetOperation | null = null;
   /**
    * The deadline in monotonic ms. It starts as `spec.deadline`. For a call without an explicit `timeoutMs`,
    * it is extended while the call waits in the client's backlog queue.

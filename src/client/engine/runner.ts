@@ -396,10 +396,10 @@ export class OperationRunner {
         this.#windows.recordDurability(operation, receipt.durability);
       if (!hasMoved(operation)) operation.sequences?.recordLogTime(receipt.logTime);
       if (operation.saltSet > 0) operation.recordCommit(receipt.version);
-      else session?.recordWrite(receipt);
+      else session?.recordWrite(receipt, operation.modulus);
     }
     if (value) {
-      session?.recordRead(value, attempt.sentGet);
+      session?.recordRead(value, attempt.sentGet, this.cluster.basePartitions);
       this.#coalescer.recordValueSize(value.value.length);
     }
     // A leader serves a scan or watch only with a modulus that its partition has reached.
@@ -529,7 +529,12 @@ export class OperationRunner {
     this.#noteFailure(operation, error);
     this.#end(operation);
     if (error.code === 'WRITE_LOST')
-      spec.session?.recordLostWrite(partition, error.epoch ?? 0, attempt?.sentGet ?? null);
+      spec.session?.recordLostWrite(
+        partition,
+        error.epoch ?? 0,
+        attempt?.sentGet ?? null,
+        this.cluster.basePartitions,
+      );
     this.#options.recorder?.failed(operation, error);
     if (spec instanceof PlainSpec) spec.release();
     operation.reject(error);

@@ -1,4 +1,5 @@
 /** Defines the parameters and headers that reads and writes share, and converts them to the SDK's options. */
+
 import { Session } from '../../client/calls/index.ts';
 import type { Ack, IdempotentOptions } from '../../client/index.ts';
 import {
@@ -7,6 +8,7 @@ import {
   REQUEST_TIMEOUT_MS_MAX,
   TTL_MS_MAX,
 } from '../../common/limits.ts';
+import { type PartitionMap, partitionsMaxOf } from '../../common/partition-map.ts';
 import { type Call, schema } from '../http/index.ts';
 
 export const TIMEOUT = {
@@ -72,7 +74,7 @@ type TimedCall = Call<{ readonly timeoutMs?: number }>;
 export async function connectedCluster({
   caller,
   query,
-}: TimedCall): Promise<{ readonly clusterId: string; readonly partitions: number }> {
+}: TimedCall): Promise<PartitionMap & { readonly clusterId: string }> {
   const { cluster, runner, requestTimeoutMs } = caller.db.context;
   if (cluster.partitions === 0) await runner.ready(query.timeoutMs ?? requestTimeoutMs);
   return cluster;
@@ -85,9 +87,11 @@ async function resumeSession<T>(
 ): Promise<T> {
   // If the cluster cannot be reached, the session stays as it is.
   call.reply.header('ringkeep-session', token);
-  const { clusterId, partitions } = await connectedCluster(call);
+  const { clusterId, partitions, basePartitions } = await connectedCluster(call);
   call.reply.removeHeader('ringkeep-session');
-  const session = token === 'new' ? new Session() : Session.fromCluster(token, clusterId, partitions);
+  // The token's client may have heard of a further split before the gateway.
+  const partitionsMax = partitions > basePartitions ? partitionsMaxOf(basePartitions) : partitions;
+  const session = token === 'new' ? new Session() : Session.fromCluster(token, clusterId, partitionsMax);
   try {
     return await work(session);
   } finally {

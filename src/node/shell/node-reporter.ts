@@ -13,6 +13,7 @@ import {
   type Hello,
   makeHello,
   type NodeStatus,
+  type OldClient,
   type Register,
   type ServerIdentity,
 } from '../../wire/protocol/index.ts';
@@ -37,6 +38,7 @@ export interface ReportedParts {
   isDraining(): boolean;
   /** Returns true if the node is connected to a controller. */
   isAttached(): boolean;
+  oldClients(): OldClient[] | undefined;
 }
 
 /** Reports the state of a node. Its methods need a recovered data directory. */
@@ -177,6 +179,7 @@ export class NodeReporter {
       ...this.stats(),
       storage: this.storageStats(),
       damage: damage.report(),
+      oldClients: this.#parts.oldClients(),
       host: { ...this.#host(), fsync: runner.latency.writeStages.fsync.toData() },
     } satisfies NodeJson;
   }

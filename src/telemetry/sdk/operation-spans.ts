@@ -4,6 +4,7 @@
  * INVARIANT: spans contain no keys, values or error messages.
  * INVARIANT: an exception of the application's sampler or span processor never reaches an operation.
  */
+
 import {
   type Attributes,
   diag,
@@ -17,6 +18,7 @@ import {
   trace,
 } from '@opentelemetry/api';
 import type { Instrumentation, OperationSpan, OperationTrace } from '../../client/engine/index.ts';
+import type { RingkeepError } from '../../common/errors.ts';
 import { formatTraceParent, parseTraceParent } from '../../common/trace-parent.ts';
 
 /** Matches HOST:PORT. An IPv6 host is in brackets. */
@@ -40,14 +42,16 @@ function attributesOf({
   if (conflict !== undefined) attributes['ringkeep.conflict'] = conflict;
   const [, host, port] = ADDRESS.exec(address ?? '') ?? [];
   if (host !== undefined) Object.assign(attributes, { 'server.address': host, 'server.port': Number(port) });
-  if (error) Object.assign(attributes, { 'error.type': error.code, 'ringkeep.outcome': error.outcome });
+  if (isFailure(error))
+    Object.assign(attributes, { 'error.type': error.code, 'ringkeep.outcome': error.outcome });
   return attributes;
 }
 
 function endSpan(span: Span, operation: OperationTrace, requestParents: readonly string[]): void {
   try {
     span.setAttributes(attributesOf(operation));
-    if (operation.error) span.setStatus({ code: SpanStatusCode.ERROR, message: operation.error.code });
+    if (isFailure(operation.error))
+      span.setStatus({ code: SpanStatusCode.ERROR, message: operation.error.code });
     for (const parent of requestParents) {
       const context = { ...parseTraceParent(parent)!, traceFlags: TraceFlags.SAMPLED };
       // OpenTelemetry SDKs before 1.25 cannot add a link to a span that has started.
@@ -88,4 +92,9 @@ export function createInstrumentation(getTracer: () => Tracer, rootRatio: number
       return '';
     }
   };
+}
+
+/** Returns whether an operation has failed. After PARTITION_SPLIT, its call continues in both halves of the partition. */
+function isFailure(error: RingkeepError | undefined): error is RingkeepError {
+  return error !== undefined && error.code !== 'PARTITION_SPLIT';
 }

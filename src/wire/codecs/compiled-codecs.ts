@@ -99,15 +99,17 @@ function writeServerMessage(writer: ProtoWriter, message: wire.ServerMessage): v
   writer.bool(3, message.goaway);
   if (message.failure) writer.element(4, failureCodec.serialize(message.failure));
   for (const item of message.routers ?? []) writer.element(5, routerRecordCodec.serialize(item));
+  if (message.partitions) writer.uint(6, message.partitions);
 }
 function readServerMessage(reader: ProtoReader, outer: number): wire.ServerMessage {
-  const message: Writable<wire.ServerMessage> = { welcome: null, replies: [], goaway: false, failure: null, routers: [] };
+  const message: Writable<wire.ServerMessage> = { welcome: null, replies: [], goaway: false, failure: null, routers: [], partitions: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.welcome = welcomeCodec.deserialize(reader.bytes());
     else if (field === 2) message.replies.push(readReply(reader, reader.enter()));
     else if (field === 3) message.goaway = reader.bool();
     else if (field === 4) message.failure = failureCodec.deserialize(reader.bytes());
     else if (field === 5) (message.routers as unknown[]).push(routerRecordCodec.deserialize(reader.bytes()));
+    else if (field === 6) message.partitions = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;

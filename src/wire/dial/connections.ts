@@ -316,7 +316,8 @@ class RequestConnection extends Connection<RequestItem> implements RequestStream
       // A router forwards the requests of many clients, each of which arrives in its own callback.
       waitsForTurn: hello.role === 'router',
     };
-    this.openDuplex('session', sendOptions, ({ replies, goaway, routers }) => {
+    this.openDuplex('session', sendOptions, ({ replies, goaway, routers, partitions }) => {
+      if (partitions && this.ready) handlers.onSplit?.(partitions);
       if (replies.length > 0) handlers.onReplies(replies);
       if (routers?.length && this.ready) handlers.onRouters?.(routers);
       if (goaway && !this.ended) handlers.onGoaway();

@@ -73,6 +73,8 @@ export interface RequestStreamHandlers extends EndHandler {
   onPlainReplies?(replies: PlainReplies): void;
   /** Receives the cluster's list of routers from a router. The list is never empty. */
   onRouters?(routers: readonly RouterRecord[]): void;
+  /** Receives the number of partitions after a split. */
+  onSplit?(partitions: number): void;
   /**
    * Called when the server is about to stop. Send no new requests, wait for the replies to those already
    * sent, and then call `close()`.
@@ -299,6 +301,16 @@ export interface Peer {
   readonly remote: string;
   /** The authenticated caller. Absent if the server runs without security, that is, without a guard. */
   readonly caller?: Caller;
+}
+
+/** A connected client whose protocol is too old for a cluster that has split. */
+export interface OldClient {
+  /** The HOST:PORT from which it has connected. */
+  readonly address: string;
+  /** The highest protocol version that it speaks. */
+  readonly protocol: number;
+  /** The name of its user. Absent unless it has logged in. */
+  readonly user?: string;
 }
 
 /** The server side of any stream. */

@@ -72,6 +72,7 @@ export interface ServerMessage {
   goaway: boolean; // Asks the client to send no new requests on this stream. Open requests are still answered.
   failure: Failure | null; // A fatal error. The stream ends after this message.
   routers?: readonly RouterRecord[]; // The complete list of routers, which a router sends after its Welcome and whenever the list changes. Empty means unchanged.
+  partitions?: number; // The number of partitions, sent when a split has raised it. 0 means unchanged. Since protocol 8.
 }
 export type AckName = 'ACK_QUORUM' | 'ACK_LEADER' | 'ACK_ALL' | 'ACK_DEFAULT';
 export interface Request {

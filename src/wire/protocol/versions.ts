@@ -41,6 +41,8 @@
  *         framed replication stream, which are converted for older peers
  *         Also frames of plain requests and replies (plain-requests.ts, plain-replies.ts). A stream converts them to
  *         messages for an older peer, and over gRPC
+ *         Also Request.modulus, Failure.modulus, ServerMessage.partitions, and base_partitions in Welcome and Topology.
+ *         They are set only after a split, when servers refuse the streams of earlier versions (server/known-splits.ts)
  *         Also Admin.ReportReach, which routers send only to a controller of this version
  *         Also Admin.Profile; and Heartbeat.profiling, which earlier versions ignore
  *

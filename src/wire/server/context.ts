@@ -8,6 +8,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import type { Caller, Hello, ServerIdentity } from '../protocol/index.ts';
 import type { ServerLoad } from './admission.ts';
 import type { StreamLimits } from './bounds.ts';
+import type { KnownSplits } from './known-splits.ts';
 import type { Evict, Slot, SlotKind } from './slots.ts';
 
 /** The remote address and metadata of a call, whether it arrived over gRPC or over a framed connection. */
@@ -20,6 +21,7 @@ export interface CallOrigin {
 export interface ServerContext {
   readonly limits: StreamLimits;
   readonly load: ServerLoad;
+  readonly splits: KnownSplits;
   identity(): ServerIdentity;
   /** Authenticates and authorizes a call, like `Guard.admit`. If absent, every caller is admitted. */
   readonly admit?: (call: string, origin: CallOrigin, hello: Hello | null) => Caller | Promise<Caller>;

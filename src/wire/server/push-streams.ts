@@ -109,9 +109,10 @@ export function serveWatch(
       stream.outbox.close();
       stream.fail(overloaded('the watcher is not reading its updates'));
     };
-  stream.acceptReceiveOnlyCaller((peer) =>
-    handler.onWatch(peer, Object.assign(stream, { send: sendTo(peer) })),
-  );
+  stream.acceptReceiveOnlyCaller((peer) => {
+    context.splits.admit(stream, peer);
+    return handler.onWatch(peer, Object.assign(stream, { send: sendTo(peer) }));
+  });
   return stream;
 }
 

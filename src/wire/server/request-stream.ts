@@ -4,6 +4,7 @@
  * handler, sends the replies, and stops reading under backpressure. admission.ts decides when each request
  * starts. A plain request stays bytes if it can start at once, and is otherwise converted to an object.
  */
+
 import { RingkeepError } from '../../common/errors.ts';
 import { PLAIN_PROTOCOL } from '../../common/protocol-versions.ts';
 import type { RouterRecord } from '../../common/topology.ts';
@@ -30,6 +31,7 @@ import {
 import { StreamAdmission } from './admission.ts';
 import { overloaded } from './bounds.ts';
 import type { ServerContext } from './context.ts';
+import type { KnownSplits } from './known-splits.ts';
 import { type Call, type Gate, ServerStream } from './streams.ts';
 
 /**
@@ -45,12 +47,13 @@ const sentReplies = new PlainReplies();
 
 /**
  * An item of the send queue that is not a reply: a request that the client stop sending (`goaway`), the
- * cluster's list of routers, or an empty message, which tells the client that a late request or its reply is
- * still crossing the link to a node. `routers` is emptied when the list is sent.
+ * cluster's list of routers, its new count of partitions, or an empty message, which tells the client that a late
+ * request or its reply is still crossing the link to a node. `routers` is emptied when the list is sent.
  */
 interface Notice {
   readonly goaway: boolean;
   routers: readonly RouterRecord[];
+  readonly partitions?: number;
 }
 
 type ReplyItem = Reply | Notice;
@@ -60,6 +63,7 @@ function composeReplies(items: ReplyItem[]): ServerMessage {
   for (const item of items) {
     if (!('goaway' in item)) message.replies.push(item);
     else if (item.goaway) message.goaway = true;
+    else if (item.partitions) message.partitions = item.partitions;
     else if (item.routers.length > 0) [message.routers, item.routers] = [item.routers, []];
   }
   return message;
@@ -71,6 +75,7 @@ function composeReplies(items: ReplyItem[]): ServerMessage {
  */
 export class ServerRequestStream implements ReplyStream {
   readonly #gate: Gate;
+  readonly #splits: KnownSplits;
   readonly #requests: StreamAdmission;
   readonly #stream: ServerStream<ReplyItem, ServerMessage, RequestSink>;
   /**
@@ -101,6 +106,7 @@ export class ServerRequestStream implements ReplyStream {
   ) {
     this.#call = call;
     this.#gate = gate;
+    this.#splits = context.splits;
     this.#requests = new StreamAdmission(
       context.limits,
       context.load,
@@ -147,6 +153,8 @@ export class ServerRequestStream implements ReplyStream {
   reply(replies: Reply[]): void {
     const now = performance.now();
     for (const reply of replies) {
+      // If the client is too old for a split that the reply shows, this ends the stream, and the reply is dropped.
+      this.#splits.learnFrom(reply);
       if (!this.#requests.isStarted(reply.id)) continue;
       const refusal = this.#requests.checkReply(reply);
       if (refusal !== null || reply.end) this.#requests.end(reply, now);
@@ -244,6 +252,12 @@ export class ServerRequestStream implements ReplyStream {
     if (!isQueued) this.#stream.outbox.pushUnbounded(this.#routersNotice);
   }
 
+  /** Tells the client the count of partitions after a split. One that has yet to be welcomed gets it then. */
+  sendPartitions(partitions: number): void {
+    if (this.#stream.sink !== undefined)
+      this.#stream.outbox.pushUnbounded({ goaway: false, routers: [], partitions });
+  }
+
   sendProgress(): void {
     // Any message restarts the client's timer, so no empty message is needed while others are queued.
     if (this.bufferedBytes === 0) this.#stream.outbox.pushUnbounded({ goaway: false, routers: [] });
@@ -267,6 +281,7 @@ export class ServerRequestStream implements ReplyStream {
     const stream = this.#stream;
     if (stream.sink === undefined) {
       const open = (peer: Peer, welcome: Welcome): RequestSink => {
+        this.#splits.admit(stream, peer);
         stream.writeWelcome(welcome);
         if (peer.protocol >= PLAIN_PROTOCOL) stream.outbox.recordWriter = this.#call.recordWriter ?? null;
         if (peer.hello.role === 'router') this.#requests.useRouterLimits(peer.remote);

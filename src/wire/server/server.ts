@@ -5,6 +5,7 @@
  * INVARIANT: no input can crash the process. At worst, the affected call ends with an error status.
  * INVARIANT: `stop` finishes shortly after its grace period at the latest, whatever clients do.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import {
   type ChannelOptions,
@@ -30,6 +31,7 @@ import {
 } from '../dial/index.ts';
 import type {
   ClientMessage,
+  OldClient,
   ServerIdentity,
   ServerMessage,
   Services,
@@ -41,6 +43,7 @@ import type { ServerContext } from './context.ts';
 import { SHARE_PERIOD_MS } from './fair-shares.ts';
 import { FramedServerCall } from './framed-server-call.ts';
 import { type Guard, isMemberConnection } from './guard.ts';
+import { KnownSplits } from './known-splits.ts';
 import { Port } from './port.ts';
 import { serveAttach, serveSubscribe, serveWatch } from './push-streams.ts';
 import { gateOf, readGates } from './read-gate.ts';
@@ -82,6 +85,13 @@ export interface WireServer {
   /** Sets the status that the gRPC health service reports, which is initially not serving. */
   setServing(serving: boolean): void;
   stats(): ServerStats;
+  /**
+   * Tells clients if the identity's count of partitions has risen, and ends the streams that are too old for that. Call it
+   * after each change of the topology, before watchers receive that change.
+   */
+  announceSplits(): void;
+  /** Returns the connected clients that a split would disconnect, or undefined if there are none. */
+  oldClients(): OldClient[] | undefined;
   /**
    * Shuts down gracefully: refuses new streams, asks clients to send no new requests (goaway), waits up to
    * `graceMs` for their requests to be answered, ends every stream and closes the port. Calls
@@ -134,10 +144,14 @@ class ListeningServer implements WireServer {
 
   constructor(options: ServerOptions) {
     const { guard } = options;
+    const splits = new KnownSplits(options.identity, (partitions) => {
+      for (const stream of this.#requestStreams) stream.sendPartitions(partitions);
+    });
     this.#context = {
       limits: { ...DEFAULT_LIMITS, ...options.limits },
       load: new ServerLoad(() => this.#startShareTimer()),
-      identity: options.identity,
+      splits,
+      identity: () => splits.identity(),
       takeSlot: (kind, origin, evict) => this.#takeSlot(kind, origin.getPeer(), evict),
       ...(guard && {
         admit: (call, origin, hello) => {
@@ -192,6 +206,14 @@ class ListeningServer implements WireServer {
 
   setServing(serving: boolean): void {
     this.#standard.setServing(serving && this.#stopping === undefined);
+  }
+
+  announceSplits(): void {
+    this.#context.splits.update();
+  }
+
+  oldClients(): OldClient[] | undefined {
+    return this.#context.splits.oldClients();
   }
 
   stats(): ServerStats {

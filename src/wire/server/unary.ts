@@ -6,14 +6,17 @@
  * server supplies one. A write must also carry a timestamp from the partition's log, so the server retries a
  * write that the leader has refused with SESSION_TIME, an error that supplies this timestamp. The client ids
  * are pooled to keep the dedup table small: there is one per write in flight, not one per write.
+ * The server also supplies the modulus, and repeats a call under the same request id after PARTITION_SPLIT.
  * INVARIANT: a pooled id is used by one write at a time, with a sequence number that is never reused. The
  * write declares all lower sequence numbers finished (`lowWater`), so a late duplicate of an abandoned write
  * is refused, not applied.
  */
+
 import { randomBytes } from 'node:crypto';
 import { type handleUnaryCall, Metadata, type ServerUnaryCall, status as Status } from '@grpc/grpc-js';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
+import { modulusOf, ownerOf, type PartitionMap, partitionMapOf } from '../../common/partition-map.ts';
 import { PROTOCOL_MIN } from '../../common/protocol-versions.ts';
 import { stripAccess } from '../../common/topology.ts';
 import { failureCodec, type Method, methods } from '../codecs/index.ts';
@@ -187,6 +190,15 @@ export function completeRequest(
   };
 }
 
+/** Returns a copy of a request, which a handler may modify, with the modulus of its key's partition. */
+function withModulus(request: Request, map: PartitionMap): Request {
+  const { partitions, basePartitions } = map;
+  const modulus = partitions === basePartitions ? basePartitions : modulusOf(ownerOf(request.key, map), map);
+  if (modulus === basePartitions) return { ...request, modulus: 0 };
+  // The caller's log position may be that of another descendant of the partition in which it expects the key.
+  return { ...request, modulus, ...(request.get?.level === 'READ_SESSION' && { get: LINEARIZABLE_GET }) };
+}
+
 /**
  * Presents one unary request to the key-value handler as a stream of its own, and passes the final reply to
  * `done`.
@@ -342,16 +354,24 @@ export class UnaryMethods {
       );
     };
     let current: SingleRequestStream | undefined;
+    const deadline = performance.now() + received.timeLeftMs;
     const attempt = (request: Request): void => {
+      const map = partitionMapOf(this.#context.identity());
       const onReply = (reply: Reply | Failure): void => {
-        const failure = 'code' in reply ? reply : reply.failure;
+        if ('code' in reply || !reply.failure) return finish(reply);
+        const { failure } = reply;
+        const timeLeftMs = Math.max(1, Math.floor(deadline - performance.now()));
         const mayRepeat = pooledId && request.attempt < received.attempt + SESSION_TIME_ATTEMPTS;
-        if (failure?.code !== 'SESSION_TIME' || !mayRepeat) finish(reply);
-        else attempt({ ...request, sessionTime: failure.logTime, attempt: request.attempt + 1 });
+        this.#context.splits.learnFrom(reply);
+        if (failure.code === 'SESSION_TIME' && mayRepeat)
+          attempt({ ...request, timeLeftMs, sessionTime: failure.logTime, attempt: request.attempt + 1 });
+        else if (failure.code !== 'PARTITION_SPLIT') finish(reply);
+        else if (this.#context.identity().partitions > map.partitions) attempt({ ...request, timeLeftMs });
+        else finish({ ...failure, code: 'UNAVAILABLE' });
       };
       runOrRefuse(
         () => {
-          current = new SingleRequestStream(handler, peer, request, onReply);
+          current = new SingleRequestStream(handler, peer, withModulus(request, map), onReply);
         },
         (error) => finish(toFailure(error)),
       );
