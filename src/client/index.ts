@@ -42,6 +42,7 @@ export type {
   ProblemKind,
   ProblemSeverity,
 } from '../admin/health/index.ts';
+export type { SplitDiskNeed, SplitObstacle, SplitOldClient, SplitPlan, SplitRecommendation, SplitSettings, SplitStatus } from '../admin/model/index.ts';
 export type {
   ClusterStatus,
   ConflictKeyFigures,
@@ -105,6 +106,8 @@ export {
   type KeyspaceOptions,
   type PartitionRecovery,
   type RecoverOptions,
+  type PlanSplitOptions,
+  type SplitOptions,
   type RecoveryPlan,
   type RecoverySurvivor,
   RingkeepClient,

@@ -324,11 +324,19 @@ export const USER_SHARE_FACTOR = 7;
 
 /**
  * Default and maximum number of partitions of a new cluster; the minimum is 1. The default is based on
- * measurements (docs/verify/benchmarks.md). Choose at least four partitions for every node that the cluster is ever
- * expected to have.
+ * measurements (docs/verify/benchmarks.md). Choose about four partitions for every node. Splits can double the number
+ * later, as long as it stays within the maximum.
  */
 export const PARTITIONS_DEFAULT = 12;
 export const PARTITIONS_MAX = 4096;
+/** The size of the median partition above which a split is recommended, or started automatically. */
+export const SPLIT_SIZE_BYTES = { min: 1024 ** 2, default: 4 * 1024 ** 3, max: 1024 ** 4 } as const;
+/** The requests per second of the median partition above which a split is recommended, or started automatically. */
+export const SPLIT_LOAD = { min: 1, default: 2_000, max: 10_000_000 } as const;
+/** The size or load must stay above its threshold for this long, because a split cannot be undone. */
+export const SPLIT_AFTER_MS = 600_000;
+/** With this many partitions per node, size or load leads to no further split: the cluster needs more nodes instead. */
+export const SPLIT_PARTITIONS_PER_NODE = { size: 16, load: 4 } as const;
 /** Default and maximum replication factor: the number of nodes that hold each partition. */
 export const REPLICATION_FACTOR_DEFAULT = 3;
 export const REPLICATION_FACTOR_MAX = 7;

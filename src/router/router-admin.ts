@@ -20,7 +20,7 @@ import type {
   SlowReply,
   StatusReply,
 } from '../wire/protocol/index.ts';
-import type { ControllerStatus } from './controller/index.ts';
+import type { ControllerStatus, SplitSurvey } from './controller/index.ts';
 import type { TopologySource } from './election/index.ts';
 import type { EventLog } from './events/index.ts';
 import type { ProxyStats } from './proxy/index.ts';
@@ -32,6 +32,7 @@ import {
   RecordsTag,
   SAMPLE_PROCESS_TIMEOUT_MS,
   settleTransaction,
+  surveyForSplit,
   type TransactionSources,
 } from './shell/index.ts';
 
@@ -75,8 +76,8 @@ export interface AdminSources {
   /** Returns the latest slow requests of this router, or of the whole cluster if `isClusterWide` is set. */
   slow(limit: number, isClusterWide: boolean): Promise<SlowReply>;
   transactions(): TransactionSources;
-  /** Asks a node for its status at its own address. */
-  nodeStatus(node: NodeRecord, timeoutMs: number): Promise<StatusReply>;
+  /** Asks a node or another router for its status at its own address. */
+  processStatus(process: Pick<NodeRecord, 'id' | 'address'>, timeoutMs: number): Promise<StatusReply>;
 }
 
 /**
@@ -110,6 +111,7 @@ export function localStatus(
     routers: sources.routers(),
     ...(shell?.healthStats() ?? { missingRouters: [], handovers: [] }),
     backups: shell?.backups(),
+    splits: shell?.splitStatus(),
     backupsExpectedMs: sources.backupsExpectedMs(),
     ...sources.topologySource.etcdMemberStats(),
     ...more,
@@ -168,7 +170,7 @@ const ABSENCE_CODES: ReadonlySet<string> = new Set([
 
 /** Resolves with whether a node answers at its address, even if only with an error. */
 function isAnswering(sources: AdminSources, node: NodeRecord): Promise<boolean> {
-  return sources.nodeStatus(node, SAMPLE_PROCESS_TIMEOUT_MS).then(
+  return sources.processStatus(node, SAMPLE_PROCESS_TIMEOUT_MS).then(
     () => true,
     (error: RingkeepError) => !ABSENCE_CODES.has(error.code),
   );
@@ -194,8 +196,18 @@ function createRecoveryHandlers(sources: AdminSources): Pick<AdminHandler, 'reco
   };
 }
 
+/** Asks all running routers and nodes for what a split has to check first. */
+export function surveyProcesses(sources: AdminSources): Promise<SplitSurvey> {
+  return surveyForSplit({
+    own: sources.localStats(),
+    routers: sources.routers(),
+    nodes: sources.topology()?.nodes ?? [],
+    request: sources.processStatus,
+  });
+}
+
 /** Creates the handlers of the calls that change the cluster's record, which only the controller writes. */
-function createSettingHandlers(sources: AdminSources): Pick<AdminHandler, 'setAck' | 'moves' | 'backups'> {
+function createSettingHandlers(sources: AdminSources): Pick<AdminHandler, 'setAck' | 'moves' | 'split' | 'backups'> {
   const { connector, hello } = sources;
   return {
     setAck: (peer, change) =>
@@ -211,6 +223,13 @@ function createSettingHandlers(sources: AdminSources): Pick<AdminHandler, 'setAc
         peer,
         (shell) => shell.moves(request),
         (at) => connector.moves(at, hello(), request, COMMAND_TIMEOUT_MS),
+      ),
+    split: (peer, request) =>
+      runOnController(
+        sources,
+        peer,
+        (shell) => shell.split(request, () => surveyProcesses(sources)),
+        (at) => connector.split(at, hello(), request, COMMAND_TIMEOUT_MS),
       ),
     backups: (peer, request) =>
       runOnController(

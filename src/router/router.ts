@@ -62,7 +62,7 @@ import { formatLocation, TopologySource } from './election/index.ts';
 import { EventLog } from './events/index.ts';
 import { ProxyLatency, RequestProxy } from './proxy/index.ts';
 import { type AccessSources, createAccessHandlers } from './router-access.ts';
-import { createAdminHandlers } from './router-admin.ts';
+import { createAdminHandlers, surveyProcesses } from './router-admin.ts';
 import { loadCredentials, type RouterCredentials } from './router-credentials.ts';
 import { exposeHealth } from './router-health.ts';
 import { createRouterMetrics } from './router-metrics.ts';
@@ -298,6 +298,7 @@ class Router {
     this.#stopTicks = onSlowTick(() => {
       this.#proxy.checkReach((unreachableNodes) => reporter.report(unreachableNodes));
       this.#watchers.tick();
+      void this.#control.shell?.checkSplits(() => surveyProcesses(this.#adminSources()));
       if (this.#source.location.kind !== 'embedded') this.#reconcileRole();
     });
     this.#log.info('router_started', {
@@ -568,7 +569,7 @@ class Router {
         settle: (node, call, ms) =>
           this.#connector.settle(this.#addressOf(node), this.#hello(node.id), call, ms),
       }),
-      nodeStatus: (node, ms) => this.#connector.adminStatus(this.#addressOf(node), this.#hello(node.id), ms),
+      processStatus: (other, ms) => this.#connector.adminStatus(this.#addressOf(other), this.#hello(other.id), ms),
       addressOf: (process) => this.#addressOf(process),
       applyAccess: (access) => this.#applyAccess(access),
     };

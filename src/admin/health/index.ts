@@ -27,4 +27,4 @@ export {
   partitionsWith,
 } from './problems.ts';
 export { expiringTokens } from './security-checks.ts';
-export { partitionsText } from './wording.ts';
+export { listText, partitionsText } from './wording.ts';

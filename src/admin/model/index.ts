@@ -12,3 +12,4 @@ export {
 } from './routers.ts';
 export { type ProcessSecurity, type SecuritySummary, summarizeSecurity } from './security.ts';
 export * from './status-json.ts';
+export * from './splits.ts';

@@ -9,6 +9,7 @@ import type { HostReport } from '../../disk/host-report.ts';
 import type { StorageStats } from '../../disk/storage-stats.ts';
 import type { OldClient, Security, StatusReply } from '../../wire/protocol/index.ts';
 import type { AvoidanceStatus, ClusterFacts } from '../health/index.ts';
+import type { SplitStatus } from './splits.ts';
 
 /** The part of the status that each router reports about itself. */
 export interface OwnRouterJson {
@@ -64,6 +65,8 @@ export interface RouterJson extends OwnRouterJson, RouterHealthStats {
   readonly addressTroubles: ClusterFacts['nodeAddressTroubles'];
   /** All known routers. None is marked as the controller if no controller answered this router. */
   readonly routers: readonly RouterRecord[];
+  /** The progress of splits. Absent without a controller, and before protocol 8. */
+  readonly splits?: SplitStatus | undefined;
 }
 
 /** The status JSON of a node, apart from the counters that are read only as metrics. */

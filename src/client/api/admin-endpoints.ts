@@ -30,6 +30,18 @@ interface EndpointsContext {
 
 type Request<T> = (endpoint: string, hello: Hello) => Promise<T>;
 
+const TRANSIENT_CODES: ReadonlySet<string> = new Set([
+  'UNAVAILABLE',
+  'NOT_READY',
+  'SHUTTING_DOWN',
+  'DEADLINE_EXCEEDED',
+]);
+
+/** Returns whether a change of controller can explain an error, so that the order should be repeated. */
+export function isControllerChange(error: unknown): error is RingkeepError {
+  return error instanceof RingkeepError && TRANSIENT_CODES.has(error.code);
+}
+
 /**
  * Returns the verdict on a cluster whose survey has failed with `error`. Rethrows an error that says nothing about the
  * cluster's health, such as a refused login.

@@ -8,18 +8,11 @@ import { RingkeepError } from '../../common/errors.ts';
 import { INDEX_JUMP_FROM_MAX, RECOVERY_TIMEOUT_MS } from '../../common/limits.ts';
 import type { Connector, RecoverCall, RecoverReply } from '../../wire/protocol/index.ts';
 import { checkOptionNames, invalid, isIntegerIn, timeoutOf } from '../calls/index.ts';
-import type { AdminEndpoints } from './admin-endpoints.ts';
+import { type AdminEndpoints, isControllerChange } from './admin-endpoints.ts';
 
 const RECOVER_NAMES: ReadonlySet<string> = new Set(['lostNodes', 'allowEmpty', 'timeoutMs']);
 const RAISE_NAMES: ReadonlySet<string> = new Set(['timeoutMs']);
 const POLL_MS = 100;
-/** The errors of a change of controller, after which an order is repeated. */
-const TRANSIENT_CODES: ReadonlySet<string> = new Set([
-  'UNAVAILABLE',
-  'NOT_READY',
-  'SHUTTING_DOWN',
-  'DEADLINE_EXCEEDED',
-]);
 
 /** Options of `admin.planRecovery` and `admin.recover`. */
 export interface RecoverOptions {
@@ -94,7 +87,7 @@ async function repeatUntilDone(
   const deadline = performance.now() + timeoutOf({ requestTimeoutMs: RECOVERY_TIMEOUT_MS }, options);
   for (;;) {
     const result = await step().catch((error: unknown) => {
-      if (error instanceof RingkeepError && TRANSIENT_CODES.has(error.code)) return error;
+      if (isControllerChange(error)) return error;
       throw error;
     });
     if (!(result instanceof RingkeepError) && result.length === 0) return;

@@ -1,9 +1,10 @@
 /**
  * Implements `db.admin`, which reports the cluster's health, state, events, hot keys, slow requests and
- * transactions, salts or unsalts hot keys and counters, and recovers partitions that have lost their quorum.
+ * transactions, salts or unsalts hot keys and counters, splits partitions, and recovers those that have lost their quorum.
  */
 
 import type { HealthReport } from '../../admin/health/index.ts';
+import type { SplitPlan, SplitSettings, SplitStatus } from '../../admin/model/index.ts';
 import {
   type ClusterStatus,
   type HotFigures,
@@ -73,6 +74,7 @@ import {
   Sampler,
   type TransactionFiguresOptions,
 } from './admin-sample.ts';
+import { type PlanSplitOptions, type SplitOptions, SplitOrders } from './admin-splits.ts';
 
 /**
  * The timeout, in ms, for finding out which nodes hold a salted key's copies, which `salt` reports if it can.
@@ -170,6 +172,7 @@ export class ClientAdmin {
   readonly #sampler: Sampler;
   readonly #endpoints: AdminEndpoints;
   readonly #recovery: RecoveryOrders;
+  readonly #splits: SplitOrders;
 
   /** @internal Use `RingkeepClient.admin`. */
   constructor(context: AdminContext) {
@@ -177,6 +180,7 @@ export class ClientAdmin {
     this.#endpoints = new AdminEndpoints(context);
     this.#sampler = new Sampler(context, this.#endpoints);
     this.#recovery = new RecoveryOrders(context, this.#endpoints);
+    this.#splits = new SplitOrders(context, this.#endpoints);
   }
 
   /**
@@ -418,6 +422,61 @@ export class ClientAdmin {
    */
   raiseVersions(above: number, options: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
     return this.#run(() => this.#recovery.raiseVersions(above, options));
+  }
+
+  /**
+   * Resolves with what `splitPartitions` would do: the bytes to copy, the disk space that each node needs, the
+   * connected clients that are too old, and the reasons why it would be refused. Changes nothing.
+   *
+   * Rejects with the same errors as `planRecovery`, and with INVALID_ARGUMENT if the count is too low or too high.
+   *
+   * @example
+   * const { target, copyBytes, obstacles } = await db.admin.planSplit();
+   * console.log(target, copyBytes, obstacles.map(({ message }) => message));
+   */
+  planSplit(options: PlanSplitOptions = {}): Promise<SplitPlan> {
+    return this.#run(() => this.#splits.plan(options));
+  }
+
+  /**
+   * Doubles the partitions while the cluster serves, or splits until there are `partitions`. **A split cannot be
+   * undone, and clients older than 0.3.0 are refused afterwards** (docs/operate/splitting.md). Resolves once all
+   * partitions serve and the running nodes have deleted their surplus keys. Without `partitions`, a call during a split
+   * only waits for it. With `partitions`, the call is always safe to repeat.
+   *
+   * Rejects with the errors of `planSplit`; with INVALID_ARGUMENT if the plan has an obstacle; with CANCELLED if the
+   * split is stopped early; or with DEADLINE_EXCEEDED after `timeoutMs`, while the split continues.
+   *
+   * @example
+   * const { partitionCount } = await db.admin.status();
+   * await db.admin.splitPartitions({ partitions: partitionCount + 1 });
+   */
+  splitPartitions(options: SplitOptions = {}): Promise<SplitStatus> {
+    return this.#run(() => this.#splits.split(options));
+  }
+
+  /**
+   * Ends a split early, and resolves once that is stored. The partitions that are being copied still split, up to the
+   * result's `target`. Does nothing if no split is in progress. Rejects with the same errors as `planRecovery`.
+   *
+   * @example
+   * const { target } = await db.admin.stopSplit();
+   * console.log(`the cluster will have ${target} partitions`);
+   */
+  stopSplit(): Promise<SplitStatus> {
+    return this.#run(() => this.#splits.stop());
+  }
+
+  /**
+   * Changes the given settings of automatic splitting, and resolves with the status once they are stored. Rejects with
+   * the same errors as `planRecovery`.
+   *
+   * @example
+   * const { settings } = await db.admin.configureSplits({ automatic: true, sizeBytes: 8 * 1024 ** 3 });
+   * console.log(settings.requestsPerSecond);
+   */
+  configureSplits(settings: Partial<SplitSettings>): Promise<SplitStatus> {
+    return this.#run(() => this.#splits.configure(settings));
   }
 
   /**

@@ -25,3 +25,4 @@ export type { ConnectOptions } from './connect-options.ts';
 export { type AccessOptions, credentialsOf, followingSources, type TlsOptions } from './credentials.ts';
 export { Keyspace, type KeyspaceOptions } from './keyspace.ts';
 export { type Figures, type Frame, Monitor, processesWithRates } from './monitor.ts';
+export type { PlanSplitOptions, SplitOptions } from './admin-splits.ts';

@@ -12,6 +12,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { BackupStatus } from '../../admin/health/index.ts';
+import type { SplitStatus } from '../../admin/model/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { Log, LogFields } from '../../common/log.ts';
 import { Ticker } from '../../common/slow-tick.ts';
@@ -44,6 +45,8 @@ import type {
   RecoverReply,
   ReplicaReport,
   Seal,
+  SplitCall,
+  SplitReply,
 } from '../../wire/protocol/index.ts';
 import type {
   CasEffect,
@@ -56,11 +59,13 @@ import type {
   PendingReply,
   PlanStatus,
   ReadEffect,
+  SplitSurvey,
   TransferSizes,
 } from '../controller/index.ts';
 import type { StoreState, TopologyStore } from '../store/index.ts';
 import type { AddressChecks } from './address-checks.ts';
 import { NodeStream } from './node-stream.ts';
+import { EMPTY_SURVEY } from './split-survey.ts';
 
 /** The constructor options of `ControllerShell`. */
 export interface ControllerShellOptions {
@@ -106,6 +111,8 @@ export interface NodeProtocol {
 }
 
 const TICK_MS = 30;
+/** The interval at which the rule for splits is applied. Nodes measure their replicas no more often. */
+const SPLIT_CHECK_MS = 5_000;
 /** A node id stays reserved for its current process for this many ms after that process's last message. */
 const NODE_ID_HELD_MS = 1_000;
 
@@ -137,6 +144,7 @@ export class ControllerShell implements ControlHandler {
     copiedOf: (partition, node) => this.#streams.get(node)?.replicaStats.get(partition)?.copied ?? 0,
   };
   #runningRouters: readonly KnownRouter[] = [];
+  #splitsCheckedAt = Number.NEGATIVE_INFINITY;
   #hasSentFullTopology = false;
   #areEffectsScheduled = false;
   #stopped = false;
@@ -294,6 +302,33 @@ export class ControllerShell implements ControlHandler {
     this.#checkReady();
     this.#scheduleEffects();
     return this.#controller.raiseVersions(call);
+  }
+
+  /** Executes a command about splits, and resolves once any change is stored. Rejects like `setAck`. */
+  async split(call: SplitCall, survey: () => Promise<SplitSurvey>): Promise<SplitReply> {
+    const found = call.order === 'SPLIT_PLAN' || call.order === 'SPLIT_START' ? await survey() : EMPTY_SURVEY;
+    this.#checkReady();
+    const pending = this.#controller.splits.handle(performance.now(), call, this.#sizes, found);
+    return { json: JSON.stringify(await this.#replyWhenStored(pending)) };
+  }
+
+  /** Returns the status of splits, or undefined before the cluster is formed. */
+  splitStatus(): SplitStatus | undefined {
+    return this.formed ? this.#controller.splits.status(this.#sizes) : undefined;
+  }
+
+  /** Updates the recommendation to split, and starts an automatic split if one is due. Call it on every slow tick. */
+  async checkSplits(survey: () => Promise<SplitSurvey>): Promise<void> {
+    const now = performance.now();
+    if (!this.formed || now - this.#splitsCheckedAt < SPLIT_CHECK_MS) return;
+    this.#splitsCheckedAt = now;
+    const { splits } = this.#controller;
+    splits.sample(now, this.#sizes);
+    if (!splits.isDue) return;
+    const found = await survey();
+    if (this.#stopped) return;
+    splits.startAutomatically(performance.now(), this.#sizes, found);
+    this.#scheduleEffects();
   }
 
   #checkReady(): void {

@@ -17,3 +17,4 @@ export { RecordsTag } from './records-tag.ts';
 export { RouterPoller } from './router-poller.ts';
 export { TopologyFeed } from './topology-feed.ts';
 export { TopologyWatchers } from './topology-watchers.ts';
+export { surveyForSplit } from './split-survey.ts';

@@ -62,7 +62,7 @@ export async function auditChange<T>(
 
 function protectAdmin(admin: AdminHandler, context: AuthContext): AdminHandler {
   const { audit } = context;
-  const { backups, giveUp, moveTopology, profile, raiseVersions, recover, settle } = admin;
+  const { backups, giveUp, moveTopology, profile, raiseVersions, recover, settle, split } = admin;
   const record = <T>(peer: Peer, method: string, change: object, work: Promise<T>) =>
     auditChange(audit, actorOf(peer, `Admin/${method}`), { ...change, hello: undefined }, work);
   return {
@@ -108,6 +108,13 @@ function protectAdmin(admin: AdminHandler, context: AuthContext): AdminHandler {
       raiseVersions: (peer, request) => {
         const work = raiseVersions(peer, request);
         return request.apply ? record(peer, 'RaiseVersions', request, work) : work;
+      },
+    }),
+    ...(split && {
+      split: (peer, request) => {
+        const work = split(peer, request);
+        const isReadOnly = request.order === 'SPLIT_STATUS' || request.order === 'SPLIT_PLAN';
+        return isReadOnly ? work : record(peer, 'Split', request, work);
       },
     }),
     ...(moveTopology && {

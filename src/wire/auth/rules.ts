@@ -60,6 +60,7 @@ export const CALLS: Readonly<Record<string, CallRule>> = {
   'Admin/Backups': ADMINISTER,
   'Admin/Recover': ADMINISTER,
   'Admin/RaiseVersions': ADMINISTER,
+  'Admin/Split': ADMINISTER,
   'Admin/GiveUp': ADMINISTER,
   'Admin/MoveTopology': ADMINISTER,
   'Admin/Access': { user: 'per command', members: ['router'] },

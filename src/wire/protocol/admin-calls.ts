@@ -13,6 +13,7 @@ import {
   SAMPLE_PROTOCOL,
   SCRUB_PROTOCOL,
   SLOW_LOG_PROTOCOL,
+  SPLIT_PROTOCOL,
   TRANSACTION_PROTOCOL,
 } from '../../common/protocol-versions.ts';
 import type { Hello, Rpcs } from './messages.ts';
@@ -126,6 +127,12 @@ export const ADMIN_CALLS = {
     since: RECOVERY_PROTOCOL,
     ifUnhandled: 'a node raises no versions: send the request to a router',
   },
+  /** Plans, starts, stops or configures splits. Resolves with their status once any change is durable. */
+  split: {
+    defaults: { partitions: 0, force: false },
+    since: SPLIT_PROTOCOL,
+    ifUnhandled: 'a node orders no splits: send the request to a router',
+  },
   /**
    * Starts a scrub, which compares the replicas of partitions by hashing their data, or polls the scrub whose
    * id is in the request field `run`. Resolves immediately with the scrub's status. Rejects with
@@ -223,6 +230,8 @@ export type BackupsCall = Fields<'backups'>;
 export type RecoverCall = Fields<'recover'>;
 /** A request to raise the versions of all partitions, or to report how far that has come. */
 export type RaiseVersionsCall = Fields<'raiseVersions'>;
+/** A command about the splitting of partitions. */
+export type SplitCall = Fields<'split'>;
 /** A request to move the topology: the target store, and whether it is a dry run. */
 export type TopologyMove = Fields<'moveTopology'>;
 /**

@@ -213,6 +213,7 @@ export interface PollingCaller
     | 'access'
     | 'recover'
     | 'raiseVersions'
+    | 'split'
     | 'reportReach'
   > {
   /** Closes the idle connections. Later calls still work, each on a connection of its own. */

@@ -43,6 +43,7 @@
  *         messages for an older peer, and over gRPC
  *         Also Request.modulus, Failure.modulus, ServerMessage.partitions, and base_partitions in Welcome and Topology.
  *         They are set only after a split, when servers refuse the streams of earlier versions (server/known-splits.ts)
+ *         Also Admin.Split
  *         Also Admin.ReportReach, which routers send only to a controller of this version
  *         Also Admin.Profile; and Heartbeat.profiling, which earlier versions ignore
  *

@@ -293,7 +293,8 @@ function configurationFrom({ settings, replicationFactor }: MovesRequest): MoveC
   return replicationFactor === 0 ? change : { ...change, replicationFactor };
 }
 
-function checkRange(label: string, value: number | undefined, min: number, max: number): void {
+/** Checks a setting, unless it is absent. @throws RingkeepError INVALID_ARGUMENT */
+export function checkRange(label: string, value: number | undefined, min: number, max: number): void {
   if (value === undefined || (Number.isSafeInteger(value) && value >= min && value <= max)) return;
   refuse(`${label} must be a whole number from ${min} to ${max}`);
 }

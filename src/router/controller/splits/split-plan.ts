@@ -1,0 +1,104 @@
+/** Works out what a split would copy, and what stands in its way. It changes nothing. */
+import { listText } from '../../../admin/health/index.ts';
+import type { SplitDiskNeed, SplitObstacle, SplitOldClient, SplitPlan } from '../../../admin/model/index.ts';
+import { RingkeepError } from '../../../common/errors.ts';
+import { formatBytes } from '../../../common/format.ts';
+import { parentOf, partitionsMaxOf } from '../../../common/partition-map.ts';
+import { SPLIT_PROTOCOL } from '../../../common/protocol-versions.ts';
+import type { RouterRecord } from '../../../common/topology.ts';
+import type { TransferSizes } from '../replicas/index.ts';
+import { type Context, isGone, isMember, missingRouters } from '../state/index.ts';
+import { estimateDiskNeeds, type NodeDisk } from './split-disk.ts';
+import { nextDoubling } from './split-policy.ts';
+import { copySizes, type SplitProgress, splitProgress } from './split-progress.ts';
+import { placeChildren } from './child-copies.ts';
+
+/** What the shell has found out by asking the running routers and nodes. */
+export interface SplitSurvey {
+  readonly routers: readonly Pick<RouterRecord, 'id' | 'protocol'>[];
+  readonly oldClients: readonly SplitOldClient[];
+  /** The disks that are known, by node id. */
+  readonly disks: ReadonlyMap<string, NodeDisk>;
+  /** The ids of the routers and nodes that did not answer. */
+  readonly silent: readonly string[];
+}
+
+/** Returns the count that a request means. @throws RingkeepError INVALID_ARGUMENT if splits cannot end there */
+function resolveTarget(progress: SplitProgress, requested: number): number {
+  const { state, partitions, basePartitions } = progress;
+  const target = requested || (state === 'idle' ? nextDoubling(progress) : progress.target);
+  const max = partitionsMaxOf(basePartitions);
+  const refuse = (text: string): never => {
+    throw new RingkeepError('INVALID_ARGUMENT', text);
+  };
+  if (target > max)
+    refuse(`this cluster can have at most ${max} partitions, because it was created with ${basePartitions}; it has ${partitions}`);
+  if (target < partitions)
+    refuse(`the cluster already has ${partitions} partitions, and they cannot be merged into ${target}; name the total number that you want`);
+  if (target < progress.target)
+    refuse(`a split to ${progress.target} partitions is in progress; \`ringkeep split --stop\` ends it early`);
+  return target;
+}
+
+function serverObstacles({ store }: Context, { routers }: SplitSurvey): SplitObstacle[] {
+  const old = [...routers, ...store.nodes().filter((node) => !isGone(node))]
+    .filter(({ protocol = 0 }) => protocol < SPLIT_PROTOCOL)
+    .map(({ id }) => id);
+  if (old.length === 0) return [];
+  const message = `all nodes and routers must speak protocol ${SPLIT_PROTOCOL}: upgrade ${listText(old)}, and remove any --protocol-max`;
+  return [{ kind: 'old_servers', message }];
+}
+
+function clientObstacles({ oldClients }: SplitSurvey): SplitObstacle[] {
+  if (oldClients.length === 0) return [];
+  const names = new Set(oldClients.map(({ user, address }) => (user ? `${user} at ${address}` : address)));
+  const message = `clients below protocol ${SPLIT_PROTOCOL} are connected, and would be refused from the first split on: upgrade ${listText([...names])}`;
+  return [{ kind: 'old_clients', message }];
+}
+
+function diskObstacles({ node, neededBytes, freeBytes }: SplitDiskNeed): SplitObstacle[] {
+  if (freeBytes === null || freeBytes >= neededBytes) return [];
+  const message = `the disk of ${node} needs about ${formatBytes(neededBytes)} of free space, and has ${formatBytes(freeBytes)}: free some space, or add nodes`;
+  return [{ kind: 'disk_space', message }];
+}
+
+function warningsOf(context: Context, { silent }: SplitSurvey): string[] {
+  const down = context.store.nodes().filter((node) => isMember(node) && !context.nodes.isAlive(node.id));
+  return [
+    ...down.map(({ id }) => `node ${id} is down, and the split may have to wait for it`),
+    ...missingRouters(context).map(({ id }) => `router ${id} is not running, and can return only with protocol ${SPLIT_PROTOCOL} or later`),
+    ...silent.map((id) => `${id} did not answer, so it could not be checked for old clients or disk space`),
+  ];
+}
+
+/**
+ * Returns the plan for reaching `requested` partitions. 0 means the target of the split in progress, or else the next
+ * doubling.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function planSplit(context: Context, now: number, requested: number, sizes: TransferSizes, survey: SplitSurvey): SplitPlan {
+  const { store } = context;
+  const progress = splitProgress(context, sizes);
+  const { partitions, basePartitions } = progress;
+  const target = resolveTarget(progress, requested);
+  const placed = placeChildren(context, now, target);
+  const nodesOf = (partition: number): readonly string[] =>
+    placed[partition - partitions] ?? store.partition(partition)?.voters.map(({ node }) => node) ?? [];
+  const splits = copySizes(context, sizes, target).map((bytes, at) => ({
+    bytes,
+    parentNodes: nodesOf(parentOf(partitions + at, basePartitions)),
+    childNodes: nodesOf(partitions + at),
+  }));
+  const nodes = estimateDiskNeeds(splits, store.moveSettings().perNode, (id) => survey.disks.get(id) ?? null);
+  const isOrdered = target === progress.target;
+  return {
+    partitions,
+    target,
+    isOrdered,
+    copyBytes: nodes.reduce((total, { copyBytes }) => total + copyBytes, 0),
+    nodes,
+    oldClients: survey.oldClients,
+    obstacles: isOrdered ? [] : [...serverObstacles(context, survey), ...clientObstacles(survey), ...nodes.flatMap(diskObstacles)],
+    warnings: warningsOf(context, survey),
+  };
+}
