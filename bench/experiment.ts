@@ -5,7 +5,7 @@
  * INVARIANT: every process started here is stopped, even on failure.
  */
 import { plainEndpoint } from '#src/cli/shared/index.ts';
-import { partitionOf } from '#src/common/hash.ts';
+import { ownerOf, partitionMapOf } from '#src/common/partition-map.ts';
 import { Clients } from './load/clients.ts';
 import { percentileMs } from './load/histogram.ts';
 import type { Job, RunPlan } from './load/messages.ts';
@@ -205,10 +205,11 @@ class Benchmark {
   async #kill(measureFrom: number): Promise<Kill | null> {
     const { kill, durationMs, workload, drainMs } = this.#settings;
     if (kill === null) return null;
-    const { partitions } = await this.#cluster.status();
+    const { partitions, splits } = await this.#cluster.status();
+    const map = partitionMapOf(splits ?? { partitions: partitions.length });
     const hotKey = new Records({ ...workload, part: 0, parts: 1 }).key(0);
     const isHot = workload.requestDistribution === 'hotkey';
-    const hotPartition = isHot ? partitionOf(Buffer.from(hotKey), partitions.length) : null;
+    const hotPartition = isHot ? ownerOf(Buffer.from(hotKey), map) : null;
     const until = measureFrom + (durationMs ?? 0) + drainMs;
     const killing = await killDuring(this.#cluster, kill, { measureFrom, until, hotPartition });
     this.#progress.log(`killed ${killing.node}`);

@@ -2,9 +2,11 @@
  * The entry point of a benchmark client process. The benchmark command forks it and controls it through IPC
  * messages, and it exits when the command does. Its SDK clients and record state persist between runs.
  */
+
 import { type EventLoopUtilization, performance } from 'node:perf_hooks';
 import { connect, type Keyspace, type RingkeepClient } from '#src/client/index.ts';
 import { messageWithoutCode, RingkeepError } from '#src/common/errors.ts';
+import type { PartitionMap } from '#src/common/partition-map.ts';
 import { createRandom } from '#src/common/random.ts';
 import { formatBalance, OPENING_BALANCE } from '../workload/accounts.ts';
 import {
@@ -91,7 +93,7 @@ class ClientProcess {
   readonly #sequence: OperationGenerator;
   /** The keyspace of the transfer workload. Null in other workloads. */
   readonly #accounts: Keyspace<string> | null;
-  #partitions = 0;
+  #partitionMap: PartitionMap = { basePartitions: 0, partitions: 0 };
 
   constructor(job: Job) {
     const { url, mode, ack, requestTimeoutMs, workload, part, parts } = job;
@@ -109,9 +111,9 @@ class ClientProcess {
   }
 
   async open(): Promise<number> {
-    const partitionCounts = await Promise.all(this.#connections.map(({ client }) => client.partitions()));
-    this.#partitions = partitionCounts[0]!;
-    return this.#partitions;
+    const maps = await Promise.all(this.#connections.map(({ client }) => client.partitionMap()));
+    this.#partitionMap = maps[0]!;
+    return this.#partitionMap.partitions;
   }
 
   /**
@@ -164,7 +166,7 @@ class ClientProcess {
     const recorder = new Recorder(measureFrom, (interval) => {
       send({ type: 'interval', interval, inFlight: loop?.inFlight ?? 0, waiting: loop?.waiting ?? 0 });
     });
-    const gaps = plan.recordGaps ? new GapRecorder(this.#partitions, measureFrom) : null;
+    const gaps = plan.recordGaps ? new GapRecorder(this.#partitionMap.partitions, measureFrom) : null;
     loop = new Loop(
       this.#loopOptions(plan, measureFrom, endAt),
       this.#loopDependencies(plan, gaps),
@@ -209,7 +211,7 @@ class ClientProcess {
       read,
       trackPartition,
       sequence: this.#sequence,
-      partitions: this.#partitions,
+      partitionMap: this.#partitionMap,
     });
     if (this.#accounts !== null) return createTransferTarget(this.#accounts, optionsOf(0));
     if (dependent !== undefined) {

@@ -33,7 +33,7 @@ async function operate(
   const client = {} as RingkeepClient;
   const shape = {
     table: 't',
-    partitions: 4,
+    partitionMap: { basePartitions: 4, partitions: 4 },
     valueBytes: 100,
     read: 'linearizable',
     trackPartition: false,

@@ -5,7 +5,7 @@
  */
 import type { Keyspace, ReadLevel, RingkeepClient } from '#src/client/index.ts';
 import { type Outcome, RingkeepError } from '#src/common/errors.ts';
-import { partitionOf } from '#src/common/hash.ts';
+import { ownerOf, type PartitionMap } from '#src/common/partition-map.ts';
 import { KEY_PREFIX } from '../workload/records.ts';
 import type { OperationGenerator } from '../workload/workload.ts';
 import type { Slot } from './loop.ts';
@@ -21,7 +21,7 @@ export interface TargetOptions {
   readonly table: string;
   readonly space: Keyspace<Uint8Array>;
   readonly sequence: OperationGenerator;
-  readonly partitions: number;
+  readonly partitionMap: PartitionMap;
   /** The maximum size of a value in bytes, used to size the pages of a scan. */
   readonly valueBytes: number;
   readonly read: ReadLevel;
@@ -47,9 +47,9 @@ function cursorOf(table: string, key: string): Buffer {
  * Reads pages starting at `key` until `length` rows are read or the partition ends. Rejects if a read fails.
  */
 async function scanFrom(options: TargetOptions, key: string, length: number): Promise<void> {
-  const { client, table, partitions, valueBytes } = options;
+  const { client, table, partitionMap, valueBytes } = options;
   const bytesMax = Math.min(PAGE_BYTES_MAX, Math.max(1, length * (valueBytes + ROW_BYTES)));
-  const partition = partitionOf(Buffer.from(key), partitions);
+  const partition = ownerOf(Buffer.from(key), partitionMap);
   let rows = 0;
   for await (const page of client.pages({
     partition,
@@ -93,7 +93,7 @@ export type Target = (slot: Slot) => void;
 
 /** Returns the function that starts the operations of a YCSB workload. transfer.ts starts transfers. */
 export function createTarget(options: TargetOptions): Target {
-  const { space, sequence, partitions, trackPartition } = options;
+  const { space, sequence, partitionMap, trackPartition } = options;
   const { records, dataIntegrity } = sequence;
   // Omit the options for the default read level, so that the client uses its fast path.
   const level = options.read === 'linearizable' ? undefined : { read: options.read };
@@ -130,7 +130,7 @@ export function createTarget(options: TargetOptions): Target {
   };
   return (slot) => {
     const key = records.key(slot.planned.record);
-    if (trackPartition) slot.partition = partitionOf(Buffer.from(key), partitions);
+    if (trackPartition) slot.partition = ownerOf(Buffer.from(key), partitionMap);
     start(slot, key);
   };
 }

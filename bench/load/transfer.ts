@@ -1,6 +1,6 @@
 /** Runs the transfer workload's calls against a cluster: one transfer, and the sum of all balances. */
 import type { Keyspace, Transaction } from '#src/client/index.ts';
-import { partitionOf } from '#src/common/hash.ts';
+import { ownerOf } from '#src/common/partition-map.ts';
 import { formatBalance, parseBalance } from '../workload/accounts.ts';
 import { KEY_PREFIX } from '../workload/records.ts';
 import { type Target, type TargetOptions, WrongValue } from './target.ts';
@@ -24,13 +24,17 @@ export async function transferIn(tx: Transaction<string>, from: string, to: stri
 /** Returns the function that starts transfers. It counts each transfer's attempts in `Slot.attempts`. */
 export function createTransferTarget(
   accounts: Keyspace<string>,
-  { sequence, partitions, trackPartition }: Pick<TargetOptions, 'sequence' | 'partitions' | 'trackPartition'>,
+  {
+    sequence,
+    partitionMap,
+    trackPartition,
+  }: Pick<TargetOptions, 'sequence' | 'partitionMap' | 'trackPartition'>,
 ): Target {
   return (slot) => {
     const { record } = slot.planned;
     const from = sequence.records.key(record);
     const to = sequence.records.key(sequence.recipient(record));
-    if (trackPartition) slot.partition = partitionOf(Buffer.from(from), partitions);
+    if (trackPartition) slot.partition = ownerOf(Buffer.from(from), partitionMap);
     slot.attempts = 0;
     let attempts = 0;
     accounts

@@ -42,7 +42,15 @@ export type {
   ProblemKind,
   ProblemSeverity,
 } from '../admin/health/index.ts';
-export type { SplitDiskNeed, SplitObstacle, SplitOldClient, SplitPlan, SplitRecommendation, SplitSettings, SplitStatus } from '../admin/model/index.ts';
+export type {
+  SplitDiskNeed,
+  SplitObstacle,
+  SplitOldClient,
+  SplitPlan,
+  SplitRecommendation,
+  SplitSettings,
+  SplitStatus,
+} from '../admin/model/index.ts';
 export type {
   ClusterStatus,
   ConflictKeyFigures,
@@ -105,9 +113,8 @@ export {
   Keyspace,
   type KeyspaceOptions,
   type PartitionRecovery,
-  type RecoverOptions,
   type PlanSplitOptions,
-  type SplitOptions,
+  type RecoverOptions,
   type RecoveryPlan,
   type RecoverySurvivor,
   RingkeepClient,
@@ -117,6 +124,7 @@ export {
   type SampleOptions,
   type SampleResult,
   type SlowOptions,
+  type SplitOptions,
   type TlsOptions,
   type TransactionFiguresOptions,
   type UnsaltOptions,

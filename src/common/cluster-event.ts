@@ -39,6 +39,10 @@ export type ClusterEventKind =
   | 'moves_started'
   /** Replicas ceased to move or to be replaced. */
   | 'moves_finished'
+  /** Partitions started to be copied for a split. */
+  | 'split_started'
+  /** Partitions were split. A long split has several of these events. */
+  | 'partitions_split'
   /** Another router became the controller. */
   | 'controller_changed'
   /** A router started. */
@@ -66,6 +70,8 @@ export const EVENT_SEVERITIES: Readonly<Record<ClusterEventKind, ProblemSeverity
   sick_leaders_replaced: 'notice',
   moves_started: 'notice',
   moves_finished: 'notice',
+  split_started: 'notice',
+  partitions_split: 'notice',
   controller_changed: 'warning',
   router_joined: 'notice',
   router_left: 'warning',

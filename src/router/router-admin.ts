@@ -207,7 +207,9 @@ export function surveyProcesses(sources: AdminSources): Promise<SplitSurvey> {
 }
 
 /** Creates the handlers of the calls that change the cluster's record, which only the controller writes. */
-function createSettingHandlers(sources: AdminSources): Pick<AdminHandler, 'setAck' | 'moves' | 'split' | 'backups'> {
+function createSettingHandlers(
+  sources: AdminSources,
+): Pick<AdminHandler, 'setAck' | 'moves' | 'split' | 'backups'> {
   const { connector, hello } = sources;
   return {
     setAck: (peer, change) =>

@@ -4,6 +4,7 @@
  * INVARIANT: label values come from fixed sets (operations, error codes, limits, our own event names) or are
  * node ids (`target`).
  */
+import type { SplitStatus } from '../admin/model/index.ts';
 import {
   boundedLabel,
   byLabel,
@@ -27,6 +28,7 @@ export interface RouterMetricSources {
   readonly reachesStore: () => boolean;
   readonly counts: () => ControllerCounts;
   readonly moves: () => PlanStatus | null;
+  readonly splits: () => SplitStatus | undefined;
   readonly server: () => ServerStats;
   readonly watchers: () => number;
 }
@@ -160,12 +162,37 @@ function defineController(
   single('formed', '1 once the cluster exists.', () => (controller().mode === 'active' ? 1 : 0));
 }
 
+function defineSplits(registry: Registry, { splits }: RouterMetricSources): void {
+  const define = (name: string, help: string, read: (status: SplitStatus) => number): void => {
+    metricDefiners(registry).single(name, help, () => {
+      const status = splits();
+      return status ? read(status) : 0;
+    });
+  };
+  define(
+    'splits_pending',
+    'Partitions that the splits in progress have yet to add.',
+    ({ target, partitions }) => target - partitions,
+  );
+  define(
+    'split_purges_pending',
+    'Replicas that have yet to delete the keys that a split has moved.',
+    ({ purging }) => purging,
+  );
+  define(
+    'split_recommended',
+    '1 while the size or load of the partitions calls for a split.',
+    ({ recommendation }) => Number(recommendation !== null),
+  );
+}
+
 /** Creates the metrics registry of a router. */
 export function createRouterMetrics(routerId: string, sources: RouterMetricSources): Registry {
   const registry = createRegistry({ process: 'router', node: routerId });
   const node = boundedLabel(NODE_LABELS_MAX);
   defineRequests(registry, sources, node);
   defineController(registry, sources, node);
+  defineSplits(registry, sources);
   const { single } = metricDefiners(registry);
   single('sessions', 'Open client sessions.', () => sources.server().sessions);
   single('watchers', 'Clients that watch the topology.', () => sources.watchers());

@@ -22,6 +22,7 @@ import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log } from '../common/log.ts';
 import { exposeLatency } from '../common/metrics.ts';
+import { SPLIT_PROTOCOL } from '../common/protocol-versions.ts';
 import { createRandom } from '../common/random.ts';
 import { onSlowTick } from '../common/slow-tick.ts';
 import { StallMonitor } from '../common/stall-monitor.ts';
@@ -393,6 +394,10 @@ class Router {
         `this router has served ${clusterId}`;
       return this.#failStop(new RingkeepError('WRONG_CLUSTER', text));
     }
+    if (received.basePartitions && this.#settings.protocolMax < SPLIT_PROTOCOL) {
+      const text = `the cluster's partitions have been split, so it needs protocol ${SPLIT_PROTOCOL}: remove --protocol-max`;
+      return this.#failStop(new RingkeepError('VERSION_MISMATCH', text));
+    }
     const topology = this.#known.apply(received);
     this.#guard?.applyPolicy(this.#known.access);
     // The nodes refuse a revoked router, so it must not become or remain the controller.
@@ -430,7 +435,11 @@ class Router {
     const { clusterId, partitions, replicationFactor } = topology;
     this.#log.info('cluster_known', { clusterId, partitions, replicationFactor });
     const { partitions: requested } = this.#settings.bootstrap;
-    if (this.#options.partitions !== undefined && requested !== partitions) {
+    if (
+      this.#options.partitions !== undefined &&
+      requested !== partitions &&
+      requested !== topology.basePartitions
+    ) {
       this.#log.warn('option_ignored', { option: 'partitions', asked: requested, partitions });
     }
     const ack = topology.acks?.cluster ?? ACK_DEFAULTS.cluster;
@@ -569,7 +578,8 @@ class Router {
         settle: (node, call, ms) =>
           this.#connector.settle(this.#addressOf(node), this.#hello(node.id), call, ms),
       }),
-      processStatus: (other, ms) => this.#connector.adminStatus(this.#addressOf(other), this.#hello(other.id), ms),
+      processStatus: (other, ms) =>
+        this.#connector.adminStatus(this.#addressOf(other), this.#hello(other.id), ms),
       addressOf: (process) => this.#addressOf(process),
       applyAccess: (access) => this.#applyAccess(access),
     };
@@ -612,6 +622,7 @@ class Router {
       reachesStore: () => this.#storeProblem() === '',
       counts: () => this.#control.counts,
       moves: () => this.#control.shell?.moveStatus() ?? null,
+      splits: () => this.#control.shell?.splitStatus(),
       server: () => server.stats(),
       watchers: () => this.#watchers.watchers,
     });

@@ -3,6 +3,7 @@
  * find each partition's leader and to decide whether the cluster is stable: the router knows which nodes are
  * up, and every partition that can have a leader has one.
  */
+import { ownerOf, type PartitionMap, parentOf, partitionMapOf } from '../common/partition-map.ts';
 import { type NodeRecord, type PartitionRecord, quorumSize, type Topology } from '../common/topology.ts';
 import type { Leader, Salting, Transactions } from '../node/core/index.ts';
 import type { CoreRunner } from '../node/shell/index.ts';
@@ -18,8 +19,9 @@ export interface ServingPartition {
 }
 
 export class ClusterMonitor {
+  map: PartitionMap = { basePartitions: 0, partitions: 0 };
   /** The id of the most recently recorded leader of each partition, indexed by partition number. */
-  readonly leaders: string[] = [];
+  readonly #leaders: string[] = [];
   readonly #records = new Map<number, PartitionRecord>();
   readonly #nodeRecords = new Map<string, NodeRecord>();
   readonly #nodes: ReadonlyMap<string, LocalNode>;
@@ -38,12 +40,19 @@ export class ClusterMonitor {
     );
   }
 
+  /** Returns the id of the last recorded leader of a key's partition. A child that has had none counts as its parent. */
+  leaderOf(key: Uint8Array): string {
+    const partition = ownerOf(key, this.map);
+    return this.#leaders[partition] ?? this.#leaders[parentOf(partition, this.map.basePartitions)]!;
+  }
+
   applyTopology(change: Topology): void {
+    if (change.partitions > this.map.partitions) this.map = partitionMapOf(change);
     if (change.moves) this.#avoidsSickNodes = !change.moves.ignoreSickNodes;
     for (const node of change.nodes) this.#nodeRecords.set(node.id, node);
     for (const record of change.records) {
       this.#records.set(record.partition, record);
-      if (record.leader !== null) this.leaders[record.partition] = record.leader.node;
+      if (record.leader !== null) this.#leaders[record.partition] = record.leader.node;
     }
   }
 
@@ -66,10 +75,21 @@ export class ClusterMonitor {
       } else if (!nodeRecord?.alive || nodeRecord.boot !== runner?.core.options.boot)
         return `${id} has not yet connected to the controller`;
     }
+    if (this.#isChildStarting()) return `partition ${this.#records.size} has no record`;
     const leaderless = [...this.#records.values()].find(
       (record) => this.#servingPartitionOf(record) === null && this.#willGetLeader(record),
     );
     return leaderless === undefined ? null : `partition ${leaderless.partition} has no leader`;
+  }
+
+  /** Returns whether a split has added a partition that has no record yet, and is certain to get one. */
+  #isChildStarting(): boolean {
+    if (this.#records.size >= this.map.partitions) return false;
+    const parent = this.#records.get(parentOf(this.#records.size, this.map.basePartitions));
+    return (
+      parent !== undefined &&
+      this.#hasQuorum(ROUTER, { ...parent, voters: parent.child?.replicas ?? parent.voters })
+    );
   }
 
   #runnerOf(id: string): CoreRunner | undefined {

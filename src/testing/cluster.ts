@@ -11,7 +11,6 @@ import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promi
 import { ACKS, checkOptionNames, encodeKey } from '../client/calls/index.ts';
 import { type ConnectOptions, connect, type Key, type RingkeepClient } from '../client/index.ts';
 import { RingkeepError } from '../common/errors.ts';
-import { partitionOf } from '../common/hash.ts';
 import { REQUEST_TIMEOUT_MS_MAX, TTL_MS_MAX } from '../common/limits.ts';
 import { createLog, silentLog } from '../common/log.ts';
 import { createRandom, type Random } from '../common/random.ts';
@@ -118,7 +117,7 @@ export class LocalCluster implements TestCluster {
   }
 
   leaderOf(key: Key): TestNode {
-    return this.node(this.#monitor.leaders[partitionOf(encodeKey(key), this.#settings.partitions)]!);
+    return this.node(this.#monitor.leaderOf(encodeKey(key)));
   }
 
   async addNode(): Promise<TestNode> {
@@ -334,24 +333,24 @@ export class LocalCluster implements TestCluster {
 
   /**
    * Deletes the keys of all partitions. If a partition's leader changes, its deletion restarts on the new
-   * leader.
+   * leader. The child of a split that happens meanwhile is emptied too.
    */
   #eraseAllPartitions(): Promise<void> {
-    const remaining = new Set(this.#monitor.leaders.keys());
+    const erased = new Set<number>();
     const erasures = new Map<Leader, ReturnType<PartitionEraser['empty']>>();
     return this.#waitUntil(async () => {
       let pending = 'a partition has no leader';
       const steps = this.#monitor.servingPartitions().map(async (serving) => {
         const { partition } = serving.leadership.replica;
-        if (!remaining.has(partition)) return;
+        if (erased.has(partition)) return;
         const erasure = erasures.get(serving.leadership) ?? this.#eraser.empty(serving);
         erasures.set(serving.leadership, erasure);
         const step = await erasure.next();
-        if (step.done) remaining.delete(partition);
+        if (step.done) erased.add(partition);
         else pending = `partition ${partition}: ${step.value}`;
       });
       await Promise.all(steps);
-      return remaining.size === 0 ? null : pending;
+      return erased.size === this.#monitor.map.partitions ? null : pending;
     });
   }
 

@@ -91,10 +91,10 @@ export class PartitionEraser {
       const { rows, more }: Page = await readPage(serving, { ...PAGE, from, to });
       yield 'some keys are not deleted yet';
       // Archived dedup sessions are kept, like the sessions in memory, so that no retry is applied twice.
-      // The rows of prepared transactions end with their locks.
+      // The rows of prepared transactions end with their locks, and the keys that a split has moved await their purge.
       const keys = rows
         .map(({ key }) => key.subarray(range.from.length))
-        .filter((key) => !isBookkeepingKey(key));
+        .filter((key) => !isBookkeepingKey(key) && serving.leadership.owns(key));
       if (keys.length > 0) last = yield* this.#delete(serving, keys);
       while (!isDecided(serving, last)) yield 'the deletions are not committed';
       from = more ? keyAfter(rows.at(-1)!.key) : null;
@@ -122,6 +122,8 @@ export class PartitionEraser {
       isQueued = false;
     };
     const resume = (): void => {
+      // The leader may be about to split, and then no longer owns all of the keys.
+      if (leadership.isPaused) return giveUp();
       const blocker = (locks.footprints.findConflict(footprint) ?? reservations.findConflict(footprint))
         ?.holder;
       isQueued = blocker !== undefined;

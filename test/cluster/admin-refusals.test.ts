@@ -60,6 +60,8 @@ const COMMANDS = [
   'ack all',
   'rebalance',
   'rebalance --plan',
+  'split --plan',
+  'split --yes',
   'drain n1',
   'forget n1',
   'topology move --to etcd://127.0.0.1:DEAD',

@@ -213,6 +213,21 @@ describe('with `ringkeep up`', () => {
     await expectText(card(page, 'Slow requests'), /put, partition \d+[\s\S]*longest stage/);
   });
 
+  it('shows a split, and then the new partitions', async () => {
+    const up = await startUp(['--ephemeral', '--partitions', '2']);
+    const page = await openConsole(`${up.ready.http}/#/cluster`);
+    const http = new HttpClient(up.ready.http!);
+    for (let key = 0; key < 48; key++)
+      await http.send('PUT', `/v1/keys/${key}`, { body: randomBytes(500_000) });
+    await up.run(['rebalance', '--rate', '1MiB']);
+    expect(await up.run(['split', '--yes', '--no-wait'])).toMatchObject({ status: 0 });
+    await expectText(card(page, 'Split'), /[23] of 4 partitions/);
+    await expectAccessible(page);
+    await up.run(['rebalance', '--rate', '256MiB']);
+    expect(await up.run(['split', '--partitions', '4'])).toMatchObject({ status: 0 });
+    await expectText(card(page, 'Partitions').getByRole('row').nth(4), /^3\s+n\d/);
+  });
+
   it('shows the moves to a new node', async () => {
     const up = await startUp(['--ephemeral']);
     const page = await openConsole(`${up.ready.http}/#/cluster`);

@@ -246,7 +246,7 @@ describe('EmbeddedTopologyStore on disk', () => {
     await close(store);
     await tamper(async (database) => {
       const row = Buffer.from((await database.get(KEY))!);
-      row.writeUInt8(2, 0);
+      row.writeUInt8(3, 0);
       row.writeUInt32LE(crc32c(row.subarray(8), crc32c(row.subarray(0, 4), crc32c(KEY))), 4);
       await database.put(KEY, row);
     });

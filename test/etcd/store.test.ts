@@ -173,7 +173,7 @@ describe('EtcdTopologyStore', () => {
   });
 
   it.each([
-    ['/store/head', '{"format":2}', 'FORMAT_TOO_NEW'],
+    ['/store/head', '{"format":3}', 'FORMAT_TOO_NEW'],
     ['/store/head', 'mine', 'DAMAGED'],
     ['/store/entry/cluster', '{"revision":1,"value":null}', 'DAMAGED'],
     ['/store/entry/node/b', JSON.stringify(node('a', 0).entry), 'DAMAGED'],

@@ -45,6 +45,8 @@ const EVENT_LABELS: Readonly<Record<ClusterEvent['kind'], string>> = {
   sick_leaders_replaced: 'leaders moved',
   moves_started: 'moves started',
   moves_finished: 'moves done',
+  split_started: 'split started',
+  partitions_split: 'partitions split',
   controller_changed: 'new controller',
   router_joined: '# joined',
   router_left: '# left',

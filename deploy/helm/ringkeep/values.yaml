@@ -7,7 +7,7 @@ imagePullSecrets: []
 # Required: three to five values of the label topology.kubernetes.io/zone. Never reorder them: the first is zone a for good.
 zones: []
 clusterDomain: cluster.local
-# These two apply only when the cluster is formed.
+# These two apply only when the cluster is formed. Later, use `ringkeep split` and `ringkeep rebalance`.
 partitions: 24
 replicationFactor: 3
 

@@ -108,7 +108,9 @@ export function checkPartitions(facts: ClusterFacts): {
   for (let partition = 0; partition < facts.partitionCount; partition++) {
     const record = records.get(partition);
     if (record === undefined) {
-      unavailable.set(partition, facts.unavailable.get(partition) ?? 'its record is being rebuilt');
+      // The child of a split gets its record a moment after the count has risen.
+      if (!facts.handovers.has(partition))
+        unavailable.set(partition, facts.unavailable.get(partition) ?? 'its record is being rebuilt');
       continue;
     }
     const failures = record.voters.map((voter) => voterProblem(nodes, record, voter)).filter(Boolean);

@@ -11,6 +11,7 @@ import { healthFactsOf } from './health-facts.ts';
 import { describeNodes, type NodeModel } from './nodes.ts';
 import { describePartitions, type PartitionSummary } from './partitions.ts';
 import { type ControlSummary, type RouterSummary, routersIn, summarizeControl } from './routers.ts';
+import type { SplitStatus } from './splits.ts';
 import { lacksController, parseStatus } from './status-json.ts';
 
 /** The state of a cluster, with the verdict on its health. */
@@ -33,6 +34,8 @@ export interface ClusterModel extends HealthReport, ControlSummary {
   readonly addressTroubles: ClusterFacts['nodeAddressTroubles'];
   /** The backup targets, the newest backup first. Null if there is no controller, or it is too old to know any. */
   readonly backups: readonly BackupStatus[] | null;
+  /** The progress of splits. Null if there is no controller, or it is too old to split. */
+  readonly splits: SplitStatus | null;
   /** True if a router has answered that there is no controller. `topology` is then the last one that it knew. */
   readonly lacksController: boolean;
   readonly topology: Topology | null;
@@ -80,6 +83,7 @@ export function buildModel(status: StatusReply, direct: DirectReplies, now: numb
     partitions: describePartitions(status, nodes),
     addressTroubles: facts.nodeAddressTroubles,
     backups: facts.backups ?? null,
+    splits: json.splits ?? null,
     lacksController: lacksController(status),
     topology,
     routerRecords: json.routers ?? topology?.routers ?? [],

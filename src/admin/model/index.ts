@@ -11,5 +11,5 @@ export {
   routersIn,
 } from './routers.ts';
 export { type ProcessSecurity, type SecuritySummary, summarizeSecurity } from './security.ts';
-export * from './status-json.ts';
 export * from './splits.ts';
+export * from './status-json.ts';

@@ -7,7 +7,7 @@ import {
   checkPartitions,
   type HealthReport,
 } from '../health/index.ts';
-import type { ClusterModel, NodeModel } from '../model/index.ts';
+import type { ClusterModel, NodeModel, SplitStatus } from '../model/index.ts';
 import {
   byId,
   type DiskSample,
@@ -111,6 +111,8 @@ export interface ClusterStatus extends HealthReport {
   readonly routers: readonly StatusRouter[];
   /** The replica moves. Null if no controller has reported them. */
   readonly moves: MoveProgress | null;
+  /** The progress of splits, and any recommendation to split. Null if no controller has reported them. */
+  readonly splits: SplitStatus | null;
   /** The backup targets, the newest backup first. Null if no controller has reported them. */
   readonly backups: readonly BackupStatus[] | null;
 }
@@ -187,6 +189,7 @@ export function toClusterStatus(model: ClusterModel, moves: MovesReply | null): 
     nodes: model.nodes.map(toStatusNode),
     routers: routersOf(model).sort(byId),
     moves: moves && progressOf(moves),
+    splits: model.splits,
     backups: model.backups,
   };
 }
@@ -201,6 +204,7 @@ export function unansweredStatus(report: HealthReport): ClusterStatus {
     nodes: [],
     routers: [],
     moves: null,
+    splits: null,
     backups: null,
   };
 }

@@ -9,6 +9,7 @@ import { backupsText } from './format-backups.ts';
 import { healthText } from './format-health.ts';
 import { isMultiRouterSetup, routerTable, storeText } from './format-routers.ts';
 import { highlightExposed, securityLines } from './format-security.ts';
+import { splitStatusText } from './format-splits.ts';
 import type { StatusSummary } from './status-summary.ts';
 
 function nodeState(node: NodeSummary): string {
@@ -110,6 +111,7 @@ export function statusText(status: StatusSummary, withPartitions: boolean): stri
   const parts = [
     healthText(status),
     [summaryLine(status), ...(isMultiRouter ? [storeText(status)] : []), protocolText(status)].join('\n'),
+    splitStatusText(status.splits),
     security.join('\n'),
     backupsText(status.backups),
     isMultiRouter ? routerTable(status) : '',

@@ -3,7 +3,7 @@
  * settings. The controller executes the moves, so they continue after the command exits.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { type Command, InvalidArgumentError } from 'commander';
+import type { Command } from 'commander';
 import { type MovesSummary, summarizeMoves } from '../../admin/reports/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { LOST_AFTER_S_MAX, MOVES_PER_NODE_MAX, REPLICATION_FACTOR_MAX } from '../../common/limits.ts';
@@ -18,6 +18,7 @@ import {
   EXIT,
   integerParser,
   omitUndefined,
+  parseOnOff,
   printNote,
   printResult,
   type SetStatus,
@@ -274,9 +275,4 @@ export function addRebalanceCommand(program: Command, setStatus: SetStatus): voi
         command.error('error: --plan, --abort, --show and changes of settings cannot be combined');
       setStatus(await rebalance(flags));
     });
-}
-
-function parseOnOff(text: string): boolean {
-  if (text !== 'on' && text !== 'off') throw new InvalidArgumentError('It must be on or off.');
-  return text === 'on';
 }

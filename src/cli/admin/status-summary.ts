@@ -33,5 +33,6 @@ export function summarizeStatus(model: ClusterModel): StatusSummary {
     partitions: model.partitions,
     addressTroubles: model.addressTroubles,
     backups: model.backups,
+    splits: model.splits,
   };
 }

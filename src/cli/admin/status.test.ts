@@ -163,6 +163,7 @@ describe('showStatus', () => {
       partitions: [],
       protocolGate: null,
       backups: null,
+      splits: null,
     };
     expect(empty).toEqual({
       ...nothing,

@@ -51,13 +51,29 @@ it('knows the effects of every command', async () => {
 
 it.each([
   ...['put a 1', 'delete a', 'queue send jobs 1', 'user remove ada', 'import a.csv', 'rebalance'],
-  ...['ack all', 'ack --unset', 'damage --give-up', 'transactions settle 1', 'bench'],
+  ...[
+    'ack all',
+    'ack --unset',
+    'damage --give-up',
+    'transactions settle 1',
+    'bench',
+    'split',
+    'split --stop',
+  ],
 ])('`%s` names the cluster', async (line) => {
   expect(await stderrOf(line)).toBe(NAMES_PROD);
 });
 
 it.each([
-  ...['get a', 'queue', 'user list', 'import a.csv --dry-run', 'rebalance --plan'],
+  ...[
+    'get a',
+    'queue',
+    'user list',
+    'import a.csv --dry-run',
+    'rebalance --plan',
+    'split --plan',
+    'split --show',
+  ],
   ...['ack', 'damage', 'transactions', 'bench --spawn 3', 'chaos', 'context use test'],
 ])('`%s` changes no cluster, and names none', async (line) => {
   expect(await stderrOf(line)).toBe('');

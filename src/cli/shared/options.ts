@@ -123,6 +123,12 @@ export function byteRateParser(min: number, max = Number.POSITIVE_INFINITY): Par
   return (text) => sizeParser(min, max)(text.replace(/\/s$/, ''));
 }
 
+/** Parses the value of a switch. */
+export function parseOnOff(text: string): boolean {
+  if (text !== 'on' && text !== 'off') throw new InvalidArgumentError('It must be on or off.');
+  return text === 'on';
+}
+
 /** Collects the values of an option that may be given several times. */
 export function collect(text: string, earlier: readonly string[]): readonly string[] {
   return [...earlier, text];

@@ -67,7 +67,7 @@ function formatBanner(
   gateway: ReadyGateway | null,
   background: boolean,
 ): string {
-  const { nodes, partitions, replicationFactor } = layout.shape;
+  const { nodes, replicationFactor } = layout.shape;
   const url = isFoundByDefault(ready.url) ? '' : ` --url ${ready.url}`;
   const retentionText = layout.ephemeral
     ? 'removed when this ends'
@@ -82,7 +82,7 @@ function formatBanner(
   ];
   return [
     '',
-    `Ringkeep is ready: ${processes}, ${plural(partitions, 'partition')}, each ${copies}.`,
+    `Ringkeep is ready: ${processes}, ${plural(layout.partitionCount(), 'partition')}, each ${copies}.`,
     ...ready.absent.map(
       ({ id, reason }) => `The cluster runs without ${id} until that node is up: ${reason}`,
     ),

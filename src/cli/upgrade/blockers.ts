@@ -180,7 +180,8 @@ export function controlBlockers({ noController, topology, waitingFor }: ClusterS
   if (waitingFor !== '') return [{ kind: 'cluster', text: `the controller waits for ${waitingFor}` }];
   const isFormed =
     topology !== null && topology.clusterId !== '' && topology.records.length === topology.partitions;
-  return isFormed ? [] : [{ kind: 'cluster', text: 'the cluster is not formed' }];
+  const text = topology?.basePartitions ? 'a partition has no record yet' : 'the cluster is not formed';
+  return isFormed ? [] : [{ kind: 'cluster', text }];
 }
 
 function moveBlockers({ moves, topology }: ClusterSurvey): Blocker[] {
@@ -188,6 +189,11 @@ function moveBlockers({ moves, topology }: ClusterSurvey): Blocker[] {
     return [{ kind: 'moves', text: 'the controller does not report whether replicas are moving' }];
   if (moves > 0) {
     const text = `replicas are being moved, ${moves} to go; \`ringkeep rebalance --abort\` ends that`;
+    return [{ kind: 'moves', text }];
+  }
+  const splitting = (topology?.records ?? []).filter(({ child }) => child);
+  if (splitting.length > 0) {
+    const text = `a split of ${partitionsText(splitting)} is in progress; \`ringkeep split --stop\` ends it early`;
     return [{ kind: 'moves', text }];
   }
   const changing = (topology?.records ?? []).filter(

@@ -42,7 +42,8 @@ interface SplitContext {
 }
 
 function checkInteger(name: string, value: number | undefined, min: number, max: number): void {
-  if (value !== undefined && !isIntegerIn(value, min, max)) throw invalid(`${name} must be a whole number from ${min} to ${max}`);
+  if (value !== undefined && !isIntegerIn(value, min, max))
+    throw invalid(`${name} must be a whole number from ${min} to ${max}`);
 }
 
 function checkBoolean(name: string, value: boolean | undefined): void {
@@ -100,11 +101,13 @@ export class SplitOrders {
     const deadline = performance.now() + (timeoutMs ?? Number.POSITIVE_INFINITY);
     const { target, isOrdered } = await this.plan({ partitions });
     const send = (call: SplitCall): Promise<SplitReplyJson> =>
-      this.#send(call, Math.min(CONTROLLER_TIMEOUT_MS, deadline - performance.now())).catch((cause: unknown) => {
-        if (!isControllerChange(cause)) throw cause;
-        const text = `no controller answers, but the split to ${target} partitions may continue (${cause.message})`;
-        throw new RingkeepError(cause.code, text, 'unknown', { cause });
-      });
+      this.#send(call, Math.min(CONTROLLER_TIMEOUT_MS, deadline - performance.now())).catch(
+        (cause: unknown) => {
+          if (!isControllerChange(cause)) throw cause;
+          const text = `no controller answers, but the split to ${target} partitions may continue (${cause.message})`;
+          throw new RingkeepError(cause.code, text, 'unknown', { cause });
+        },
+      );
     let reply = await send({ order: isOrdered ? 'SPLIT_STATUS' : 'SPLIT_START', partitions: target, force });
     if (!wait) return reply.status;
     while (reply.status.state !== 'idle' || !reply.isServing) {

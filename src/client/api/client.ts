@@ -6,6 +6,7 @@
 import { randomBytes } from 'node:crypto';
 import { CLIENT_ID_BYTES, QUEUE_NAME_BYTES_MAX } from '../../common/limits.ts';
 import { MANAGED_PREFIXES } from '../../common/managed-keyspaces.ts';
+import { type PartitionMap, partitionMapOf } from '../../common/partition-map.ts';
 import { createConnector, grpcConnector } from '../../wire/dial/index.ts';
 import {
   allowManyListeners,
@@ -345,6 +346,12 @@ export class RingkeepClient extends DefaultKeyspace {
   async partitions(): Promise<number> {
     if (this.#runner.cluster.partitions === 0) await this.ready();
     return this.#runner.cluster.partitions;
+  }
+
+  /** @internal Resolves with the current map of keys to partitions, connecting first if necessary. */
+  async partitionMap(): Promise<PartitionMap> {
+    await this.partitions();
+    return partitionMapOf(this.#runner.cluster);
   }
 
   /** @internal True while at least one write is pending. */

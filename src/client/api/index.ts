@@ -20,9 +20,9 @@ export type {
   SampleResult,
   TransactionFiguresOptions,
 } from './admin-sample.ts';
+export type { PlanSplitOptions, SplitOptions } from './admin-splits.ts';
 export { connectClient, createClient, RingkeepClient } from './client.ts';
 export type { ConnectOptions } from './connect-options.ts';
 export { type AccessOptions, credentialsOf, followingSources, type TlsOptions } from './credentials.ts';
 export { Keyspace, type KeyspaceOptions } from './keyspace.ts';
 export { type Figures, type Frame, Monitor, processesWithRates } from './monitor.ts';
-export type { PlanSplitOptions, SplitOptions } from './admin-splits.ts';

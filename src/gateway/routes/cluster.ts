@@ -28,7 +28,7 @@ const GET_STATUS = defineOperation<TimeoutQuery>({
   method: 'GET',
   path: '/status',
   tag: 'Cluster',
-  summary: 'Describe the health, nodes, routers and replica moves',
+  summary: 'Describe the health, nodes, routers, replica moves and splits',
   description:
     'If no router answers, the status is still 200, the health is `unavailable`, and the lists are empty. ' +
     'In a secure cluster, that takes a credential which the gateway has already verified. ' +

@@ -100,6 +100,32 @@ const MOVES = object('Moves', {
   ),
 });
 
+const SPLITS = object('Splits', {
+  state: choice('While `purging`, replicas delete the keys that have moved.', [
+    'idle',
+    'splitting',
+    'purging',
+  ]),
+  partitions: integer('The current number of partitions.'),
+  basePartitions: integer('The number with which the cluster was created.'),
+  target: integer('The number that the splits in progress will reach.'),
+  copying: integer('The number of partitions that are being copied.'),
+  purging: integer('The number of replicas that have yet to delete the keys that have moved.'),
+  bytesLeft: number('The estimated number of bytes that remain to be copied.'),
+  waitingFor: text('Why the next partition has not split yet, or why an automatic split does not start.'),
+  settings: object('SplitSettings', {
+    automatic: flag('Whether a recommended split starts by itself.'),
+    sizeBytes: number('The threshold for the size of the median partition.'),
+    requestsPerSecond: integer('The threshold for the load of the median partition.'),
+  }),
+  recommendation: orNull(
+    object('SplitRecommendation', {
+      partitions: integer('The recommended number of partitions.'),
+      reason: text('The measurement and its threshold.'),
+    }),
+  ),
+});
+
 const BACKUP_VERIFICATION = object('BackupVerification', {
   everyMs: orNull(number('The interval between verifications. Null if they are turned off.')),
   overdueMs: number('How long the next verification has been late. 0 if it is not late.'),
@@ -189,6 +215,7 @@ export const STATUS = object('Status', {
     }),
   ),
   moves: orNull(MOVES),
+  splits: orNull(SPLITS),
   backups: orNull(
     list('The backup targets, the newest backup first. Null without a controller.', BACKUP_TARGET),
   ),
@@ -241,6 +268,7 @@ export type Lag = NonNullable<StatusNode['lag']>;
 export type StatusRouter = StatusResponse['routers'][number];
 export type Moves = Infer<typeof MOVES>;
 export type ReplicaMove = Moves['unfinished'][number];
+export type Splits = Infer<typeof SPLITS>;
 export type BackupTarget = Infer<typeof BACKUP_TARGET>;
 export type PartitionsResponse = Infer<typeof PARTITIONS>;
 export type Partition = PartitionsResponse['partitions'][number];

@@ -22,7 +22,7 @@ import type { CoreRunner } from './core-runner.ts';
 import type { DamageService } from './damage-service.ts';
 import type { NodeDirectory } from './directory.ts';
 import type { NodeOptions } from './options.ts';
-import { whyNotCaughtUp } from './readiness.ts';
+import { SplitPauses, whyNotCaughtUp } from './readiness.ts';
 import type { ReplicaStatsSampler } from './replica-stats.ts';
 import type { VitalsSampler } from './vitals.ts';
 
@@ -43,6 +43,7 @@ export interface ReportedParts {
 
 /** Reports the state of a node. Its methods need a recovered data directory. */
 export class NodeReporter {
+  readonly #splitPauses = new SplitPauses();
   readonly #parts: ReportedParts;
   readonly #isExposed: boolean;
   readonly #host: ReturnType<typeof hostReporter>;
@@ -193,6 +194,6 @@ export class NodeReporter {
   /** Returns the reason for which `GET /readyz` fails, or null if the node is ready. */
   whyNotReady(): string | null {
     if (!this.#parts.isAttached()) return 'the node has no controller';
-    return whyNotCaughtUp(this.#parts.runner.core, performance.now());
+    return whyNotCaughtUp(this.#parts.runner.core, performance.now(), this.#splitPauses);
   }
 }

@@ -4,13 +4,43 @@
  */
 import { partitionsText } from '../../admin/health/index.ts';
 import { READY_LAG_MS } from '../../common/limits.ts';
+import { parentOf } from '../../common/partition-map.ts';
+import type { PartitionRecord, Topology } from '../../common/topology.ts';
 import type { NodeCore } from '../core/index.ts';
+
+/** A pause for a split that lasts longer than this counts as an outage. */
+const SPLIT_PAUSE_MS_MAX = 2_000;
+
+/** Keeps a node that was ready from failing its probe during the short pause of a split. */
+export class SplitPauses {
+  #wasReady = false;
+  #pause: { readonly partitions: number; readonly since: number } | null = null;
+
+  /** Returns whether the node counts as ready with the partitions in which it is `behind`. Call it for each probe. */
+  isReady(
+    behind: readonly PartitionRecord[],
+    { partitions, basePartitions }: Topology,
+    now: number,
+  ): boolean {
+    if (behind.length === 0) {
+      this.#pause = null;
+      this.#wasReady = true;
+      return true;
+    }
+    if (this.#pause?.partitions !== partitions) this.#pause = { partitions, since: now };
+    const newest = basePartitions ? [partitions - 1, parentOf(partitions - 1, basePartitions)] : [];
+    this.#wasReady &&=
+      now - this.#pause.since < SPLIT_PAUSE_MS_MAX &&
+      behind.every(({ partition, child }) => child || newest.includes(partition));
+    return this.#wasReady;
+  }
+}
 
 /**
  * Returns why a node that is connected to the controller is not ready, or null if it is. It is ready if the controller
  * counts it as alive, and each of its voters leads or has caught up with its leader. `now` is on the core's clock.
  */
-export function whyNotCaughtUp(core: NodeCore, now: number): string | null {
+export function whyNotCaughtUp(core: NodeCore, now: number, pauses = new SplitPauses()): string | null {
   const { nodeId } = core.options;
   const topology = core.topology();
   const isAlive = topology?.nodes.some(({ id, alive }) => id === nodeId && alive);
@@ -24,6 +54,6 @@ export function whyNotCaughtUp(core: NodeCore, now: number): string | null {
     if (driver.leadership) return !driver.leadership.leader.serving;
     return now - driver.follower.caughtUpAt > READY_LAG_MS;
   });
-  if (behind.length === 0) return null;
+  if (pauses.isReady(behind, topology, now)) return null;
   return `the node is behind, or there is no leader, in ${partitionsText(behind.map(({ partition }) => partition))}`;
 }

@@ -53,7 +53,7 @@ import {
   stepConfiguration,
   stepMovePlan,
 } from './replicas/index.ts';
-import { stepSplits } from './splits/index.ts';
+import { SplitCommands, stepSplits } from './splits/index.ts';
 import {
   archiveTargets,
   type BootstrapOptions,
@@ -115,6 +115,8 @@ const QUIESCENT_STEP_MS = 900;
 export class Controller {
   /** The operator commands for moving replicas and changing membership. */
   readonly moves: MoveCommands;
+  /** The operator commands for splitting partitions. */
+  readonly splits: SplitCommands;
   /**
    * True while the shell needs to call `tick` only once every SLOW_TICK_MS: the controller has been idle for
    * longer than its short timeouts, and no node can be declared dead before the next call. Any input may
@@ -142,6 +144,7 @@ export class Controller {
     this.#newClusterId = input.clusterId ?? input.random.id();
     this.#context = new Context(options, input.random);
     this.moves = new MoveCommands(this.#context);
+    this.splits = new SplitCommands(this.#context);
   }
 
   /**
@@ -555,6 +558,7 @@ export class Controller {
     stepRouterRoster(this.#context);
     stepBackups(this.#context);
     stepSplits(this.#context, now);
+    this.splits.stepSettings();
     this.#stepPartitions(now, this.#context.partitions.keys());
     this.#stepHandovers(now);
   }

@@ -5,6 +5,7 @@
  */
 export { Controller } from './controller.ts';
 export type { PendingReply, PlanStatus, TransferSizes } from './replicas/index.ts';
+export type { NodeDisk, SplitSurvey } from './splits/index.ts';
 export type {
   BootstrapOptions,
   CasEffect,

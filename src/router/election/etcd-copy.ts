@@ -16,7 +16,14 @@ import {
   range,
   readPrefix,
 } from '../../wire/etcd/index.ts';
-import { countFitting, EtcdKeys, makeStoreHead, type StoreHead, type StoreState } from '../store/index.ts';
+import {
+  countFitting,
+  EtcdKeys,
+  formatFor,
+  makeStoreHead,
+  type StoreHead,
+  type StoreState,
+} from '../store/index.ts';
 import { checkCopy } from './embedded-copy.ts';
 
 const TIMEOUT_MS = 3_000;
@@ -56,7 +63,13 @@ export async function copyToEtcd(client: EtcdClient, clusterId: string, source: 
       );
   };
   const storeId = randomBytes(8).toString('hex');
-  const head = makeStoreHead({ storeId, revision: source.revision, move: { state: 'arriving', clusterId } });
+  const format = formatFor(source.entries.get('cluster'));
+  const head = makeStoreHead({
+    format,
+    storeId,
+    revision: source.revision,
+    move: { state: 'arriving', clusterId },
+  });
   await write(await checkEtcd(client, clusterId), [deletePrefix(keys.entries), put(keys.head, head.text)]);
   const remaining = [...source.entries.values()];
   while (remaining.length > 0) {

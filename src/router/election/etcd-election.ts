@@ -224,8 +224,8 @@ export class EtcdElection {
         const success = [put(keys.controller, self().id, lease)];
         return write({ compare: [hasCreateRevision(keys.controller, 0)], success }, timeoutMs);
       },
-      finishMigration: ({ storeId, revision, text }, timeoutMs) => {
-        const success = [put(keys.head, makeStoreHead({ storeId, revision }).text)];
+      finishMigration: ({ format, storeId, revision, text }, timeoutMs) => {
+        const success = [put(keys.head, makeStoreHead({ format, storeId, revision }).text)];
         return write({ compare: [hasValue(keys.head, text)], success }, timeoutMs);
       },
       openStore: ({ term, lease }, timeoutMs, onLost) =>

@@ -104,6 +104,11 @@ function findMigrationBlocker(shell: ControllerShell | null): { text: string; is
       text: 'replicas are being moved: wait for that, or run `ringkeep rebalance --abort`',
       isTransient: false,
     };
+  if (shell.splitStatus()?.state === 'splitting')
+    return {
+      text: 'partitions are being split: wait for that, or run `ringkeep split --stop`',
+      isTransient: false,
+    };
   const busy = shell.status().partitions.find(({ phase }) => phase !== 'established');
   if (busy === undefined) return null;
   return {

@@ -12,7 +12,7 @@ import { type ClusterEvent, EVENT_SEVERITIES } from '../../common/cluster-event.
 import { plural } from '../../common/format.ts';
 import { EVENTS_KEPT, EVENTS_REPORTED_DEFAULT } from '../../common/limits.ts';
 import type { Topology } from '../../common/topology.ts';
-import { type Incident, TopologyDiff } from './topology-diff.ts';
+import { type Findings, type Incident, TopologyDiff } from './topology-diff.ts';
 
 type SummaryKind = keyof typeof SUMMARIES;
 
@@ -36,8 +36,12 @@ const SUMMARIES = {
   leaders_elected: { quietMs: 750, longestMs: 10_000 },
   leaders_moved: { quietMs: 2_500, longestMs: 30_000 },
   sick_leaders_replaced: { quietMs: 2_500, longestMs: 30_000 },
+  partitions_split: { quietMs: 3_000, longestMs: 60_000 },
   moves_finished: { quietMs: 3_000, longestMs: Number.POSITIVE_INFINITY },
 } as const;
+
+/** A copy that begins within this time of the last step of a split continues it, as after a wait for purges. */
+const SPLIT_GAP_MS = 60_000;
 
 function describe(kind: SummaryKind, { partitions }: Summary): Incident {
   const partitionCount = partitions.size;
@@ -47,6 +51,10 @@ function describe(kind: SummaryKind, { partitions }: Summary): Incident {
       partitionCount === 0
         ? 'Replica moves ended without a change.'
         : `Replica moves finished. They changed ${count}.`;
+    return { kind, subject: '', partitionCount, message };
+  }
+  if (kind === 'partitions_split') {
+    const message = `Splits added ${count}. The cluster now has ${Math.max(...partitions.keys()) + 1}.`;
     return { kind, subject: '', partitionCount, message };
   }
   if (kind === 'partitions_recovered') {
@@ -75,6 +83,7 @@ export class EventLog {
   readonly #events: ClusterEvent[] = [];
   readonly #summaries = new Map<SummaryKind, Summary>();
   #hasTopology = false;
+  #splitStepAt = Number.NEGATIVE_INFINITY;
 
   /** `self` is the id of this router. */
   constructor(self: string) {
@@ -98,12 +107,21 @@ export class EventLog {
     for (const [partition, node] of handedOver) this.#extend('leaders_moved', now).set(partition, node);
     for (const [partition, node] of takenFromSick)
       this.#extend('sick_leaders_replaced', now).set(partition, node);
+    this.#observeSplits(findings, now);
     if (wasMoving === this.#diff.isMoving && reconfigured.length === 0) return;
     // Moves in the first topology began at an unknown time.
     if (!this.#summaries.has('moves_finished') && !isFirst)
       this.#add({ kind: 'moves_started', subject: '', message: 'Replicas started to move.' }, now, now);
     const moved = this.#extend('moves_finished', now);
     for (const partition of reconfigured) moved.set(partition, '');
+  }
+
+  #observeSplits({ copying, children }: Findings, now: number): void {
+    if (copying.length + children.length === 0) return;
+    if (children.length === 0 && now - this.#splitStepAt > SPLIT_GAP_MS)
+      this.#add({ kind: 'split_started', subject: '', message: 'Partitions started to split.' }, now, now);
+    this.#splitStepAt = now;
+    for (const child of children) this.#extend('partitions_split', now).set(child, '');
   }
 
   /** Records that an operator has settled a transaction through this router, unless no partition was changed. */

@@ -38,10 +38,23 @@ export interface Findings {
   readonly reconfigured: number[];
   /** The partitions that an operator has recovered from a lost quorum, each with the node of its new sole voter. */
   readonly recovered: [partition: number, node: string][];
+  /** The future children whose copies have begun. */
+  readonly copying: number[];
+  /** The children of splits that have got their first leader. */
+  readonly children: number[];
 }
 
 function emptyFindings(): Findings {
-  return { incidents: [], elected: [], handedOver: [], takenFromSick: [], reconfigured: [], recovered: [] };
+  return {
+    incidents: [],
+    elected: [],
+    handedOver: [],
+    takenFromSick: [],
+    reconfigured: [],
+    recovered: [],
+    copying: [],
+    children: [],
+  };
 }
 
 function isMoving({ learners, previousVoters }: PartitionRecord): boolean {
@@ -104,6 +117,9 @@ export class TopologyDiff {
   readonly #leaders = new Map<number, Leader>();
   /** The partitions in which a replica is being copied or the voters are changing. */
   readonly #moving = new Set<number>();
+  /** The partitions that were added since the first topology, and have had no leader yet. */
+  readonly #newChildren = new Set<number>();
+  #partitions = 0;
   #routers: readonly string[] = [];
   #controller = '';
   #hasTopology = false;
@@ -119,8 +135,10 @@ export class TopologyDiff {
   }
 
   /** Takes the next full or incremental topology. The first one is only the state to compare with. */
-  observe({ nodes, records, routers = [] }: Topology): Findings {
+  observe({ partitions, nodes, records, routers = [] }: Topology): Findings {
     const findings = emptyFindings();
+    this.#partitions ||= partitions;
+    while (this.#partitions < partitions) this.#newChildren.add(this.#partitions++);
     for (const node of nodes) this.#observeNode(node, findings);
     for (const record of records) this.#observeRecord(record, findings);
     if (routers.length > 0) this.#observeRouters(routers, findings);
@@ -155,6 +173,8 @@ export class TopologyDiff {
     const before = this.#records.get(partition);
     if (!isNewer(record, before)) return;
     this.#records.set(partition, record);
+    if (record.child && record.child.partition !== before?.child?.partition)
+      findings.copying.push(record.child.partition);
     if (isMoving(record)) this.#moving.add(partition);
     else this.#moving.delete(partition);
     if (
@@ -173,7 +193,8 @@ export class TopologyDiff {
     if (leader === null || !established || !node?.alive || node.boot > leader.boot) return;
     const former = this.#leaders.get(partition);
     this.#leaders.set(partition, leader);
-    if (former === undefined) findings.elected.push([partition, leader.node]);
+    if (this.#newChildren.delete(partition)) findings.children.push(partition);
+    else if (former === undefined) findings.elected.push([partition, leader.node]);
     else if (former.node !== leader.node) {
       const changes = this.#nodes.get(former.node)?.avoided ? findings.takenFromSick : findings.handedOver;
       changes.push([partition, leader.node]);

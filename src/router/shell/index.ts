@@ -15,6 +15,6 @@ export { KnownTopology } from './known-topology.ts';
 export { ReachReporter } from './reach-reporter.ts';
 export { RecordsTag } from './records-tag.ts';
 export { RouterPoller } from './router-poller.ts';
+export { surveyForSplit } from './split-survey.ts';
 export { TopologyFeed } from './topology-feed.ts';
 export { TopologyWatchers } from './topology-watchers.ts';
-export { surveyForSplit } from './split-survey.ts';

@@ -21,7 +21,7 @@ export interface SplitSurveySources {
 export const EMPTY_SURVEY: SplitSurvey = { routers: [], oldClients: [], disks: new Map(), silent: [] };
 
 function oldClientsOf(server: string, { oldClients = [] }: StatusJson): SplitOldClient[] {
-  return oldClients.map(({ address, user, protocol }) => ({ address, user, protocol, server }));
+  return oldClients.map(({ address, user = '', protocol }) => ({ address, user, protocol, server }));
 }
 
 function diskOf({ id, hostId, address }: NodeRecord, reply: StatusReply | null): [string, NodeDisk][] {
@@ -32,7 +32,12 @@ function diskOf({ id, hostId, address }: NodeRecord, reply: StatusReply | null):
 }
 
 /** Surveys the cluster. A process that does not answer in time is listed as silent. */
-export async function surveyForSplit({ own, routers, nodes, request }: SplitSurveySources): Promise<SplitSurvey> {
+export async function surveyForSplit({
+  own,
+  routers,
+  nodes,
+  request,
+}: SplitSurveySources): Promise<SplitSurvey> {
   const alive = nodes.filter((node) => node.alive);
   const answers = await Promise.all(
     [...alive, ...routers.filter(({ id }) => id !== own.id)].map(async (process) => {
@@ -46,7 +51,10 @@ export async function surveyForSplit({ own, routers, nodes, request }: SplitSurv
   );
   return {
     routers,
-    oldClients: [...oldClientsOf(own.id, own), ...answers.flatMap(({ id, reply }) => (reply ? oldClientsOf(id, parseStatus(reply)) : []))],
+    oldClients: [
+      ...oldClientsOf(own.id, own),
+      ...answers.flatMap(({ id, reply }) => (reply ? oldClientsOf(id, parseStatus(reply)) : [])),
+    ],
     disks: new Map(alive.flatMap((node, at) => diskOf(node, answers[at]!.reply))),
     silent: answers.filter(({ reply }) => reply === null).map(({ id }) => id),
   };

@@ -27,9 +27,15 @@ import { openDirectory } from '../../disk/node-disk.ts';
 import { checkDatabase, StoreDamage } from '../../disk/tables/index.ts';
 import type { StoreEntry, StoreKey } from '../controller/index.ts';
 import { evaluateAll, newestEntries, type QueuedCall, QueuedStore } from './queued-store.ts';
-import { isValidEntry, type StoreCommit, type StoreState, TopologyTable } from './topology-store.ts';
+import {
+  formatFor,
+  isValidEntry,
+  STORE_FORMAT_MAX,
+  type StoreCommit,
+  type StoreState,
+  TopologyTable,
+} from './topology-store.ts';
 
-const FORMAT = 1;
 const ROW_HEADER_BYTES = 16;
 const HEADER_KEY = 'store';
 const ENTRY_PREFIX = 'entry/';
@@ -62,17 +68,17 @@ const packr = new Packr({ useRecords: false, copyBuffers: true, int64AsType: 'nu
  * Encodes one LevelDB row of the topology store in the following format.
  *
  *   key    "store" (the header)  |  "entry/" then the StoreKey                     UTF-8
- *   value   0  u8   format version, 1
+ *   value   0  u8   format version, 1 or 2 (`formatFor`)
  *           1  3 B  zero
  *           4  u32  CRC-32C of the key, then bytes 0 to 3, then all bytes from 8 on
  *           8  u64  revision of the entry, or of the store in the header
  *          16       msgpack of the value, or of {storeId, digest} in the header
  *   digest: sum modulo 2^64 of xxHash64(key, value) over all entry rows, as 16 hexadecimal digits
  */
-function encodeRow(key: string, revision: number, value: unknown): Buffer {
+function encodeRow(key: string, revision: number, value: unknown, format = 1): Buffer {
   const packed = packr.pack(value);
   const row = Buffer.alloc(ROW_HEADER_BYTES + packed.length);
-  row.writeUInt8(FORMAT, 0);
+  row.writeUInt8(format, 0);
   writeU64(row, 8, revision);
   // Copy `packed`, because it is a view of a buffer that the next `pack` call overwrites.
   row.set(packed, ROW_HEADER_BYTES);
@@ -89,8 +95,11 @@ function decodeRow(key: string, row: Buffer): { revision: number; value: unknown
     throw damagedError(`the row "${key}" fails its checksum`);
   }
   const version = row.readUInt8(0);
-  if (version !== FORMAT) {
-    throw new RingkeepError('FORMAT_TOO_NEW', `the topology store has format ${version}, expected ${FORMAT}`);
+  if (version < 1 || version > STORE_FORMAT_MAX) {
+    throw new RingkeepError(
+      'FORMAT_TOO_NEW',
+      `the topology store has format ${version}, expected at most ${STORE_FORMAT_MAX}`,
+    );
   }
   return { revision: readU64(row, 8), value: packr.unpack(row.subarray(ROW_HEADER_BYTES)) };
 }
@@ -300,7 +309,7 @@ export class EmbeddedTopologyStore extends QueuedStore {
   #encode(commits: readonly StoreCommit[]): Put[] {
     const rows = newestEntries(commits).map((entry) => {
       const rowKey = ENTRY_PREFIX + entry.key;
-      const row = encodeRow(rowKey, entry.revision, entry.value);
+      const row = encodeRow(rowKey, entry.revision, entry.value, formatFor(entry));
       const hash = rowHash(rowKey, row);
       this.#digest = BigInt.asUintN(64, this.#digest - (this.#hashes.get(entry.key) ?? 0n) + hash);
       this.#hashes.set(entry.key, hash);

@@ -15,9 +15,7 @@ import { randomBytes } from 'node:crypto';
 import { RingkeepError } from '../../common/errors.ts';
 import { type KeyValue, type Operation, put } from '../../wire/etcd/index.ts';
 import type { StoreEntry, StoreKey } from '../controller/index.ts';
-import { isValidEntry, type StoreState } from './topology-store.ts';
-
-const FORMAT = 1;
+import { isValidEntry, STORE_FORMAT_MAX, type StoreState } from './topology-store.ts';
 
 /**
  * Marks a migration of the topology into or out of etcd, as part of the value of the etcd key `store/head`.
@@ -42,6 +40,8 @@ export type MigrationMarker =
  * migration into etcd, and after a migration out of it.
  */
 export interface StoreHeadFields {
+  /** The store's format (`formatFor`). Defaults to 1. */
+  readonly format?: number | undefined;
   readonly storeId: string;
   readonly revision: number;
   readonly move?: MigrationMarker;
@@ -59,9 +59,9 @@ export interface StoreHead extends StoreHeadFields {
  * Creates a value for the etcd key `store/head`. A random field makes the value unique, so a transaction that
  * compares it detects any other write to the topology store.
  */
-export function makeStoreHead({ storeId, revision, move }: StoreHeadFields): StoreHead {
-  const fields = { storeId, revision, ...(move && { move }) };
-  const text = JSON.stringify({ format: FORMAT, ...fields, write: randomBytes(8).toString('hex') });
+export function makeStoreHead({ format = 1, storeId, revision, move }: StoreHeadFields): StoreHead {
+  const fields = { format, storeId, revision, ...(move && { move }) };
+  const text = JSON.stringify({ ...fields, write: randomBytes(8).toString('hex') });
   return { ...fields, text };
 }
 
@@ -98,14 +98,19 @@ export class EtcdKeys {
     const row = found.find(({ key }) => key === this.head);
     if (row === undefined) return null;
     const { format, storeId, revision, move } = this.parse<StoreHeadFields & { format: number }>(row);
-    if (format > FORMAT)
+    if (format > STORE_FORMAT_MAX)
       throw new RingkeepError(
         'FORMAT_TOO_NEW',
-        `the topology in etcd has format ${format}, expected ${FORMAT}`,
+        `the topology in etcd has format ${format}, expected at most ${STORE_FORMAT_MAX}`,
       );
-    if (format !== FORMAT || typeof storeId !== 'string' || !Number.isSafeInteger(revision))
+    if (
+      !Number.isInteger(format) ||
+      format < 1 ||
+      typeof storeId !== 'string' ||
+      !Number.isSafeInteger(revision)
+    )
       throw this.#damagedError(row.key);
-    return { storeId, revision, ...(move && { move }), text: row.value };
+    return { format, storeId, revision, ...(move && { move }), text: row.value };
   }
 
   /**

@@ -22,7 +22,7 @@ import {
 } from '../../wire/etcd/index.ts';
 import { EtcdKeys, type MigrationMarker, makeStoreHead, type StoreHead } from './etcd-keys.ts';
 import { evaluateAll, loadStore, newestEntries, type QueuedCall, QueuedStore } from './queued-store.ts';
-import { type StoreCommit, type StoreState, TopologyTable } from './topology-store.ts';
+import { formatFor, type StoreCommit, type StoreState, TopologyTable } from './topology-store.ts';
 
 /** The size limits of one etcd transaction, chosen below etcd's defaults of 128 operations and 1.5 MiB. */
 export const TRANSACTION_LIMITS = { entries: 120, bytes: 1024 * 1024 };
@@ -138,8 +138,8 @@ export class EtcdTopologyStore extends QueuedStore {
   async rewriteHead(move?: MigrationMarker): Promise<StoreState> {
     await loadStore(this);
     for (;;) {
-      const { storeId, revision } = this.#head;
-      if (await this.#commit([], makeStoreHead({ storeId, revision, ...(move && { move }) })))
+      const { format, storeId, revision } = this.#head;
+      if (await this.#commit([], makeStoreHead({ format, storeId, revision, ...(move && { move }) })))
         return this.#state;
     }
   }
@@ -161,7 +161,9 @@ export class EtcdTopologyStore extends QueuedStore {
       const table = new TopologyTable(this.#state);
       const commits = evaluateAll(group, table);
       const state = table.state();
-      if (!(await this.#commit(commits, commits.length === 0 ? null : makeStoreHead(state)))) continue;
+      const format = formatFor(state.entries.get('cluster'));
+      const head = commits.length === 0 ? null : makeStoreHead({ ...state, format });
+      if (!(await this.#commit(commits, head))) continue;
       this.#state = state;
       return [...this.#unnotified.splice(0), ...commits];
     }

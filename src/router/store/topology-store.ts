@@ -113,6 +113,17 @@ export class TopologyTable {
   }
 }
 
+/** The highest format of a topology store that this build reads. */
+export const STORE_FORMAT_MAX = 2;
+
+/**
+ * Returns the format that a store needs for an entry. Format 2 differs only in its number, and applies from the first
+ * order to split. It keeps older routers, which would delete the copies and misplace keys, from becoming the controller.
+ */
+export function formatFor(entry: StoreEntry | undefined): number {
+  return entry?.key === 'cluster' && (entry.value.splitTarget || entry.value.basePartitions) ? 2 : 1;
+}
+
 /** Asserts that `changes` are well-formed. Malformed changes are a bug in the caller. */
 export function checkChanges(changes: readonly StoreChange[]): void {
   assert(changes.length > 0, 'a compare-and-swap changes something');

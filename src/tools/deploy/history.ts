@@ -60,7 +60,7 @@ export function impossibleChanges(history: History, description: Description): M
   if (partitions !== history.partitions)
     mistakes.push({
       line: lines.partitions,
-      text: `the number of partitions cannot change: set it back to ${history.partitions}`,
+      text: `the number of partitions cannot change here, because it only founds the cluster: set it back to ${history.partitions}, and raise it with \`ringkeep split\``,
     });
   if (description.backup?.restoreFrom && history.restoredFrom === undefined)
     mistakes.push({

@@ -51,7 +51,7 @@ export function firstDescription(hostArguments: readonly string[], settings: Ini
   const text = `# A Ringkeep cluster. This file has no secrets: keep it in git. After a change, run \`ringkeep deploy render\`.
 name: ${scalar(settings.name)}
 
-# This cannot be changed later. Choose at least four for each node that you expect to have.
+# The number at the start: about four for each node. Later, leave it as it is, and use \`ringkeep split\`.
 partitions: ${settings.partitions ?? Math.max(24, 4 * hosts.length * nodesPerHost)}
 
 # A host's name is also the id of its node. Give a machine that replaces another a new name.

@@ -20,7 +20,8 @@ import { type Failure, judgeProcesses, type ProcessFacts, tlsAction } from './pr
 
 /** All observations about a cluster that has answered. Most are fields of its model. */
 export interface ClusterObservations
-  extends Pick<ClusterModel, 'clusterId' | 'problems' | 'store' | 'backups'> {
+  extends Pick<ClusterModel, 'clusterId' | 'problems' | 'store' | 'backups'>,
+    Partial<Pick<ClusterModel, 'splits'>> {
   /** The wall-clock time, in ms since the Unix epoch. */
   readonly now: number;
   readonly nodes: readonly Pick<
@@ -143,6 +144,23 @@ function judgeZones({ nodes, routers, partitions }: ClusterObservations): Findin
     : [ok(`Every partition keeps its quorum if one of the ${zones.length} zones is lost.`)];
 }
 
+function judgePartitions({ splits }: ClusterObservations): Finding[] {
+  if (!splits) return [];
+  const { ok, warning } = findingsFor('partitions');
+  const { state, partitions, target, recommendation, waitingFor } = splits;
+  if (state !== 'idle') return [ok(`A split to ${target} partitions is in progress.`)];
+  if (recommendation === null)
+    return [ok(`The cluster has ${plural(partitions, 'partition')}, and no split is recommended.`)];
+  return [
+    warning(
+      `A split to ${recommendation.partitions} partitions is recommended: ${recommendation.reason}.`,
+      waitingFor === ''
+        ? 'Check `ringkeep split --plan`, and run `ringkeep split`.'
+        : `The automatic split is held back, because ${waitingFor}.`,
+    ),
+  ];
+}
+
 function judgeFreeSpace({ nodes }: ClusterObservations): Finding[] {
   return nodes
     .filter(({ alive }) => alive)
@@ -209,6 +227,7 @@ export function judgeCluster(observed: ClusterObservations): Finding[] {
     judgeCertificates(observed),
     judgeStore(observed),
     ...judgeZones(observed),
+    ...judgePartitions(observed),
     ...judgeBackups(observed),
     ...judgeFreeSpace(observed),
     ...judgeProcesses(observed.processes),

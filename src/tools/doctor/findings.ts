@@ -12,6 +12,7 @@ export type Check =
   | 'certificate'
   | 'etcd'
   | 'zones'
+  | 'partitions'
   | 'backup'
   | 'free_space'
   | 'fsync'

@@ -36,7 +36,7 @@ export function findWiped(directory: string, names: readonly string[]): string[]
 }
 
 /** Returns the topology with the highest revision among those that the nodes have stored on disk. */
-function newestStoredTopology(directory: string, names: readonly string[]): Topology | undefined {
+export function newestStoredTopology(directory: string, names: readonly string[]): Topology | undefined {
   return names
     .filter((name) => existsSync(join(directory, name, TOPOLOGY_NAME)))
     .flatMap((name) => readTopology(new NodeDisk(join(directory, name))) ?? [])
@@ -110,7 +110,8 @@ export function formatMissingUpFile(directory: string, file: string, names: read
   const happened = `${directory} has parts of a cluster (${names.join(', ')}), but its ${file} is gone`;
   const topology = newestStoredTopology(directory, names);
   if (topology === undefined || topology.partitions === 0) return `${happened}. ${recreateAdvice(directory)}`;
-  const { partitions, replicationFactor } = topology;
+  const { replicationFactor } = topology;
+  const partitions = topology.basePartitions || topology.partitions;
   const nodes = topology.nodes.filter(({ membership }) => membership !== 'NODE_GONE').length;
   // Include the router count in the suggested up.json, because a router other than the first (router2,
   // router3, ...) may hold the topology.

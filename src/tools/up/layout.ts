@@ -45,7 +45,14 @@ import {
   LOGS_NAME,
   UP_FILE_NAME,
 } from './data-directory.ts';
-import { assessLoss, findWiped, formatMissingUpFile, formatWiped, isMissing } from './data-loss.ts';
+import {
+  assessLoss,
+  findWiped,
+  formatMissingUpFile,
+  formatWiped,
+  isMissing,
+  newestStoredTopology,
+} from './data-loss.ts';
 import { Routers } from './routers.ts';
 import {
   type Addresses,
@@ -147,7 +154,8 @@ export class Layout {
     this.secure = requested.secure === true || saved?.secure === true;
     this.isSwitchingToTls = this.secure && saved?.formed === true && !saved.secure;
     const formed = saved?.formed === true ? saved : null;
-    this.shape = formed === null ? newShape(requested) : mergeShape(formed, requested);
+    this.shape =
+      formed === null ? newShape(requested) : mergeShape(formed, requested, this.partitionCount(formed));
     this.routers = new Routers(directory, formed, requested);
     this.existed = formed !== null;
     this.addresses = saved?.addresses ?? {};
@@ -164,6 +172,13 @@ export class Layout {
     } catch {
       return !isMissing(path);
     }
+  }
+
+  /** Returns the number of partitions that the nodes last knew. up.json keeps the number from before any split. */
+  partitionCount({ nodes, partitions }: Shape = this.shape): number {
+    let stored = 0;
+    ignoreErrors(() => (stored = newestStoredTopology(this.directory, nodeNames(nodes))?.partitions ?? 0));
+    return Math.max(partitions, stored);
   }
 
   /** Returns true if `ringkeep down` has requested a stop. */
@@ -245,7 +260,7 @@ export class Layout {
 
   /**
    * Atomically writes the cluster's size, router settings and addresses to up.json. `formed` records that the
-   * nodes have been started, which fixes the partition count and replication factor.
+   * nodes have been started, after which `up` cannot change the partition count or replication factor.
    */
   save(addresses: Addresses, formed: boolean): void {
     const kind =

@@ -77,18 +77,23 @@ const IMMUTABLE_FIELDS = [
     'replication factor',
     'start it, and then `ringkeep rebalance --replication-factor N`',
   ],
-  ['partitions', 'partitions', 'leave --partitions out, or start a new cluster with --data'],
+  [
+    'partitions',
+    'partitions',
+    'leave --partitions out, and then raise their number with `ringkeep split`; or start a new cluster with --data',
+  ],
 ] as const;
 
 /**
  * Returns the size of an existing cluster after applying the options given to `up`. Only the node count may
- * change, and only upwards; any other change throws.
+ * change, and only upwards; any other change throws. `partitions` is the count after any splits, which is accepted too.
  */
-export function mergeShape(saved: UpFile, requested: RequestedShape): Shape {
+export function mergeShape(saved: UpFile, requested: RequestedShape, partitions = saved.partitions): Shape {
+  const current = { ...saved, partitions };
   for (const [field, name, advice] of IMMUTABLE_FIELDS) {
     const value = requested[field] ?? saved[field];
-    const has = `the cluster in this directory has ${name} ${saved[field]}`;
-    if (value !== saved[field])
+    const has = `the cluster in this directory has ${name} ${current[field]}`;
+    if (value !== saved[field] && value !== current[field])
       throw invalidArgument(`${has}; it cannot be changed to ${value} here: ${advice}`);
   }
   const { nodes = saved.nodes } = requested;

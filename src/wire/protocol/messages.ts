@@ -906,6 +906,19 @@ export interface RaiseVersionsReply {
   unordered: number[]; // The partitions whose records had no sufficient jump before this call.
   unfinished: number[]; // The other partitions that have yet to jump, or to regain their voters.
 }
+export type SplitOrder = 'SPLIT_STATUS' | 'SPLIT_PLAN' | 'SPLIT_START' | 'SPLIT_STOP' | 'SPLIT_CONFIGURE';
+export interface SplitRequest {
+  hello: Hello | null;
+  order: SplitOrder;
+  partitions: number; // The count to reach. For SPLIT_PLAN, 0 means that of the split in progress, or else the next doubling.
+  force: boolean; // Starts despite old clients, and despite the estimate of disk space.
+  automatic?: boolean;
+  sizeBytes?: number;
+  requestsPerSecond?: number;
+}
+export interface SplitReply {
+  json: string; // A SplitReplyJson of src/admin/model/splits.ts.
+}
 export interface MoveTopologyRequest {
   hello: Hello | null;
   to: string; // The target store: embedded, or etcd://HOST:PORT[,HOST:PORT][/PREFIX]
@@ -1263,6 +1276,7 @@ export interface Rpcs {
   backups: { request: BackupsRequest; response: BackupsReply };
   recover: { request: RecoverRequest; response: RecoverReply };
   raiseVersions: { request: RaiseVersionsRequest; response: RaiseVersionsReply };
+  split: { request: SplitRequest; response: SplitReply };
   giveUp: { request: GiveUpRequest; response: GiveUpReply };
   moveTopology: { request: MoveTopologyRequest; response: MoveTopologyReply };
   access: { request: AccessRequest; response: AccessReply };

@@ -1,4 +1,4 @@
-/** The page Cluster: nodes by zone, routers, replica moves, backups and partitions. */
+/** The page Cluster: nodes by zone, routers, replica moves, splits, backups and partitions. */
 
 import type { StatusResponse } from '../../api/types.ts';
 import { live } from '../../state/live.ts';
@@ -10,6 +10,7 @@ import { BackupsCard } from './backups.tsx';
 import { MovesCard } from './moves.tsx';
 import { PartitionsCard } from './partitions.tsx';
 import { NodesCard, RoutersCard } from './processes.tsx';
+import { SplitsCard } from './splits.tsx';
 
 function summaryOf({ nodes, partitionCount, replicationFactor }: StatusResponse): string {
   const zones = new Set(nodes.map(({ zone }) => zone).filter((zone) => zone !== ''));
@@ -42,6 +43,7 @@ export function ClusterPage() {
             <RoutersCard routers={status.routers} figures={figures?.routers ?? []} />
             <MovesCard moves={status.moves} />
           </div>
+          <SplitsCard splits={status.splits} />
           <BackupsCard status={status} />
           <PartitionsCard nodes={status.nodes} />
         </>

@@ -5,7 +5,7 @@
  */
 export { countHosts } from './hosts.ts';
 export { raiseVersions } from './index-jumps.ts';
-export { MoveCommands, type PendingReply, stepConfiguration } from './move-commands.ts';
+export { checkRange, MoveCommands, type PendingReply, stepConfiguration } from './move-commands.ts';
 export { adoptMovePlan, currentGoal, knownVoters, stepMovePlan } from './move-plan.ts';
 export type { PlanStatus } from './move-status.ts';
 export { copyingNodes } from './move-steps.ts';

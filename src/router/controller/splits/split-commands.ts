@@ -4,7 +4,13 @@
  * INVARIANT: an order names an absolute count, so repeating it never doubles twice.
  * INVARIANT: an automatic split starts only if its plan has neither an obstacle nor a warning.
  */
-import { blockingObstacles, type SplitPlan, type SplitReplyJson, type SplitSettings, type SplitStatus } from '../../../admin/model/index.ts';
+import {
+  blockingObstacles,
+  type SplitPlan,
+  type SplitReplyJson,
+  type SplitSettings,
+  type SplitStatus,
+} from '../../../admin/model/index.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import { SPLIT_LOAD, SPLIT_SIZE_BYTES } from '../../../common/limits.ts';
 import type { SplitCall } from '../../../wire/protocol/index.ts';
@@ -44,9 +50,17 @@ export class SplitCommands {
    * Handles a command. Only SPLIT_PLAN and SPLIT_START read the `survey`.
    * @throws RingkeepError INVALID_ARGUMENT
    */
-  handle(now: number, call: SplitCall, sizes: TransferSizes, survey: SplitSurvey): PendingReply<SplitReplyJson> {
+  handle(
+    now: number,
+    call: SplitCall,
+    sizes: TransferSizes,
+    survey: SplitSurvey,
+  ): PendingReply<SplitReplyJson> {
     const { order, partitions = 0, force = false } = call;
-    const reply = (): SplitReplyJson => ({ status: this.status(sizes), isServing: areSplitsServing(this.#context) });
+    const reply = (): SplitReplyJson => ({
+      status: this.status(sizes),
+      isServing: areSplitsServing(this.#context),
+    });
     const plan = (): SplitPlan => planSplit(this.#context, now, partitions, sizes, survey);
     switch (order) {
       case 'SPLIT_STATUS':
@@ -93,7 +107,11 @@ export class SplitCommands {
       sizes: partitionSizes(this.#context, sizes),
       loads: store.partitions().map(({ partition, leader }) => nodes.loadOf(partition, leader?.node ?? '')),
     };
-    this.#recommendation.observe(now, recommendSplit(measurements, this.#storedSettings), options.splitAfterMs);
+    this.#recommendation.observe(
+      now,
+      recommendSplit(measurements, this.#storedSettings),
+      options.splitAfterMs,
+    );
   }
 
   /** Orders the recommended split if it is still due and nothing speaks against it. */
@@ -104,7 +122,8 @@ export class SplitCommands {
     const plan = planSplit(this.#context, now, partitions, sizes, survey);
     const refusal = plan.obstacles[0]?.message ?? plan.warnings[0];
     if (refusal === undefined) return this.#start(plan, false, reason);
-    if (this.#automaticRefusal === '') emit(this.#context, 'warn', 'split_held_back', { target: partitions, reason: refusal });
+    if (this.#automaticRefusal === '')
+      emit(this.#context, 'warn', 'split_held_back', { target: partitions, reason: refusal });
     this.#automaticRefusal = refusal;
   }
 
@@ -124,11 +143,17 @@ export class SplitCommands {
   #start(plan: SplitPlan, force: boolean, reason: string): void {
     if (plan.isOrdered) return;
     const obstacles = blockingObstacles(plan, force);
-    if (obstacles.length > 0) refuse(`the split is refused: ${obstacles.map(({ message }) => message).join('; ')}`);
+    if (obstacles.length > 0)
+      refuse(`the split is refused: ${obstacles.map(({ message }) => message).join('; ')}`);
     const { pending } = this.#context;
     pending.splitTarget = Math.max(plan.target, pending.splitTarget ?? 0);
     this.#recommendation.reset();
-    emit(this.#context, 'info', 'split_requested', { partitions: plan.partitions, target: plan.target, force, reason });
+    emit(this.#context, 'info', 'split_requested', {
+      partitions: plan.partitions,
+      target: plan.target,
+      force,
+      reason,
+    });
   }
 
   #stop(): void {
@@ -141,10 +166,15 @@ export class SplitCommands {
 
   #configure(call: SplitCall): void {
     const before = this.#pendingSettings ?? this.#storedSettings;
-    const { automatic = before.automatic, sizeBytes = before.sizeBytes, requestsPerSecond = before.requestsPerSecond } = call;
+    const {
+      automatic = before.automatic,
+      sizeBytes = before.sizeBytes,
+      requestsPerSecond = before.requestsPerSecond,
+    } = call;
     checkRange('the size in bytes', sizeBytes, SPLIT_SIZE_BYTES.min, SPLIT_SIZE_BYTES.max);
     checkRange('the requests per second', requestsPerSecond, SPLIT_LOAD.min, SPLIT_LOAD.max);
-    if (sizeBytes !== before.sizeBytes || requestsPerSecond !== before.requestsPerSecond) this.#recommendation.reset();
+    if (sizeBytes !== before.sizeBytes || requestsPerSecond !== before.requestsPerSecond)
+      this.#recommendation.reset();
     this.#pendingSettings = { automatic, sizeBytes, requestsPerSecond };
     this.stepSettings();
   }

@@ -29,7 +29,11 @@ function isSameDisk(a: NodeDisk | null, b: NodeDisk | null): boolean {
   return a.totalBytes === b.totalBytes && Math.abs(a.freeBytes - b.freeBytes) <= SAME_DISK_BYTES;
 }
 
-function growthOf(node: string, splits: readonly PlannedSplit[], movesPerNode: number): { copyBytes: number; peakBytes: number } {
+function growthOf(
+  node: string,
+  splits: readonly PlannedSplit[],
+  movesPerNode: number,
+): { copyBytes: number; peakBytes: number } {
   const copies: number[] = [];
   let [gain, highestGain] = [0, 0];
   for (const { bytes, parentNodes, childNodes } of splits) {
@@ -56,7 +60,8 @@ export function estimateDiskNeeds(
     .map((node) => ({ node, disk: diskOf(node), ...growthOf(node, splits, movesPerNode) }));
   return nodes.map(({ node, disk, copyBytes }) => {
     const sharing = nodes.filter((other) => other.node === node || isSameDisk(disk, other.disk));
-    const neededBytes = sum(sharing.map(({ peakBytes }) => peakBytes)) + TRANSFER_RESERVE_FACTOR * DISK_RESERVE_BYTES;
+    const neededBytes =
+      sum(sharing.map(({ peakBytes }) => peakBytes)) + TRANSFER_RESERVE_FACTOR * DISK_RESERVE_BYTES;
     return { node, copyBytes, neededBytes, freeBytes: disk?.freeBytes ?? null };
   });
 }

@@ -8,10 +8,10 @@ import { SPLIT_PROTOCOL } from '../../../common/protocol-versions.ts';
 import type { RouterRecord } from '../../../common/topology.ts';
 import type { TransferSizes } from '../replicas/index.ts';
 import { type Context, isGone, isMember, missingRouters } from '../state/index.ts';
+import { placeChildren } from './child-copies.ts';
 import { estimateDiskNeeds, type NodeDisk } from './split-disk.ts';
 import { nextDoubling } from './split-policy.ts';
 import { copySizes, type SplitProgress, splitProgress } from './split-progress.ts';
-import { placeChildren } from './child-copies.ts';
 
 /** What the shell has found out by asking the running routers and nodes. */
 export interface SplitSurvey {
@@ -32,11 +32,17 @@ function resolveTarget(progress: SplitProgress, requested: number): number {
     throw new RingkeepError('INVALID_ARGUMENT', text);
   };
   if (target > max)
-    refuse(`this cluster can have at most ${max} partitions, because it was created with ${basePartitions}; it has ${partitions}`);
+    refuse(
+      `this cluster can have at most ${max} partitions, because it was created with ${basePartitions}; it has ${partitions}`,
+    );
   if (target < partitions)
-    refuse(`the cluster already has ${partitions} partitions, and they cannot be merged into ${target}; name the total number that you want`);
+    refuse(
+      `the cluster already has ${partitions} partitions, and they cannot be merged into ${target}; name the total number that you want`,
+    );
   if (target < progress.target)
-    refuse(`a split to ${progress.target} partitions is in progress; \`ringkeep split --stop\` ends it early`);
+    refuse(
+      `a split to ${progress.target} partitions is in progress; \`ringkeep split --stop\` ends it early`,
+    );
   return target;
 }
 
@@ -66,7 +72,9 @@ function warningsOf(context: Context, { silent }: SplitSurvey): string[] {
   const down = context.store.nodes().filter((node) => isMember(node) && !context.nodes.isAlive(node.id));
   return [
     ...down.map(({ id }) => `node ${id} is down, and the split may have to wait for it`),
-    ...missingRouters(context).map(({ id }) => `router ${id} is not running, and can return only with protocol ${SPLIT_PROTOCOL} or later`),
+    ...missingRouters(context).map(
+      ({ id }) => `router ${id} is not running, and can return only with protocol ${SPLIT_PROTOCOL} or later`,
+    ),
     ...silent.map((id) => `${id} did not answer, so it could not be checked for old clients or disk space`),
   ];
 }
@@ -76,7 +84,13 @@ function warningsOf(context: Context, { silent }: SplitSurvey): string[] {
  * doubling.
  * @throws RingkeepError INVALID_ARGUMENT
  */
-export function planSplit(context: Context, now: number, requested: number, sizes: TransferSizes, survey: SplitSurvey): SplitPlan {
+export function planSplit(
+  context: Context,
+  now: number,
+  requested: number,
+  sizes: TransferSizes,
+  survey: SplitSurvey,
+): SplitPlan {
   const { store } = context;
   const progress = splitProgress(context, sizes);
   const { partitions, basePartitions } = progress;
@@ -98,7 +112,9 @@ export function planSplit(context: Context, now: number, requested: number, size
     copyBytes: nodes.reduce((total, { copyBytes }) => total + copyBytes, 0),
     nodes,
     oldClients: survey.oldClients,
-    obstacles: isOrdered ? [] : [...serverObstacles(context, survey), ...clientObstacles(survey), ...nodes.flatMap(diskObstacles)],
+    obstacles: isOrdered
+      ? []
+      : [...serverObstacles(context, survey), ...clientObstacles(survey), ...nodes.flatMap(diskObstacles)],
     warnings: warningsOf(context, survey),
   };
 }

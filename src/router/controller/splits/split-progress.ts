@@ -11,7 +11,10 @@ export type SplitProgress = Omit<SplitStatus, 'settings' | 'recommendation'>;
 /** Returns the bytes of each partition: the most that a voter reports, because a new one has not measured itself yet. */
 export function partitionSizes({ store, partitions }: Context, sizes: TransferSizes): number[] {
   return Array.from({ length: partitions.size }, (_, partition) =>
-    Math.max(0, ...(store.partition(partition)?.voters ?? []).map(({ node }) => sizes.bytesOf(partition, node))),
+    Math.max(
+      0,
+      ...(store.partition(partition)?.voters ?? []).map(({ node }) => sizes.bytesOf(partition, node)),
+    ),
   );
 }
 
@@ -54,8 +57,14 @@ export function areSplitsServing(context: Context): boolean {
 export function splitProgress(context: Context, sizes: TransferSizes): SplitProgress {
   const { store, partitionMap: map } = context;
   const cluster = store.cluster()!;
-  const children = store.partitions().flatMap(({ child }) => (child && child.partition >= map.partitions ? [child] : []));
-  const target = Math.max(begunCount(context), cluster.splitTarget ?? 0, ...children.map(({ partition }) => partition + 1));
+  const children = store
+    .partitions()
+    .flatMap(({ child }) => (child && child.partition >= map.partitions ? [child] : []));
+  const target = Math.max(
+    begunCount(context),
+    cluster.splitTarget ?? 0,
+    ...children.map(({ partition }) => partition + 1),
+  );
   const states = splitStates(context, map);
   const purging = states.reduce((count, state) => count + countUnpurged(context, state, map), 0);
   const isSplitting = target > map.partitions || states.some(({ record }) => record === null);

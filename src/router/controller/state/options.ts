@@ -1,5 +1,5 @@
 /** Defines the controller's tuning options, with their defaults and the reasons for those defaults. */
-import { INDEX_JUMP_GAP, SEAL_GRACE_MS } from '../../../common/limits.ts';
+import { INDEX_JUMP_GAP, SEAL_GRACE_MS, SPLIT_AFTER_MS } from '../../../common/limits.ts';
 import { PROTOCOL_MAX } from '../../../common/protocol-versions.ts';
 import type { AckLevel, MoveSettings } from '../../../common/topology.ts';
 import type { DetectorOptions } from './failure-detector.ts';
@@ -99,6 +99,8 @@ export const CONTROLLER_DEFAULTS = {
    */
   plannedMax: 2,
   drainMax: 16,
+  /** How long the partitions' size or load must exceed its threshold before a split is recommended. */
+  splitAfterMs: SPLIT_AFTER_MS,
   /** The delay before a failed read of the topology store is retried. */
   storeRetryMs: 1_000,
   /** The controller becomes quiescent and ticks less often after it has been idle for this long. */

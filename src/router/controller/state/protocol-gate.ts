@@ -6,9 +6,10 @@
  * cannot diverge when they learn of a new gate at different times.
  * INVARIANT: the gate sent to the nodes is at most the stored gate, this controller's own version, and the
  * version of every known node.
+ * INVARIANT: after a split, the gate never falls below SPLIT_PROTOCOL. This takes precedence, and older processes stop.
  * INVARIANT: a node whose protocol version is below the gate is not attached.
  */
-import { UNGATED_PROTOCOL } from '../../../common/protocol-versions.ts';
+import { SPLIT_PROTOCOL, UNGATED_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { type Context, emit } from './context.ts';
 import { isGone } from './store-entries.ts';
 
@@ -18,10 +19,15 @@ import { isGone } from './store-entries.ts';
  * predate the gate preserve the cluster record but store no version for the nodes that they admit, so those
  * nodes count as UNGATED_PROTOCOL.
  */
-export function supportedProtocol({ options, nodes, store }: Context): number {
+export function supportedProtocol(context: Context): number {
+  const { options, nodes, store } = context;
   const stored = store.nodes().filter((node) => !isGone(node));
   const versions = [...stored, ...nodes.attached()].map(({ protocol = 0 }) => protocol);
-  return Math.max(UNGATED_PROTOCOL, Math.min(options.protocolMax, ...versions));
+  return Math.max(lowestGate(context), Math.min(options.protocolMax, ...versions));
+}
+
+function lowestGate({ store }: Context): number {
+  return store.cluster()?.basePartitions ? SPLIT_PROTOCOL : UNGATED_PROTOCOL;
 }
 
 function storedGate({ store }: Context): number {
@@ -33,7 +39,7 @@ function storedGate({ store }: Context): number {
  * immediately.
  */
 export function protocolGate(context: Context): number {
-  return Math.min(storedGate(context), supportedProtocol(context));
+  return Math.max(lowestGate(context), Math.min(storedGate(context), supportedProtocol(context)));
 }
 
 /**
@@ -65,9 +71,14 @@ export function stepProtocolGate(context: Context): void {
 export function refuseBelowGate(context: Context, id: string, protocol: number): boolean {
   const gate = protocolGate(context);
   if (gate <= Math.max(protocol, UNGATED_PROTOCOL)) return false;
+  const wanted = Math.max(protocol, UNGATED_PROTOCOL);
+  const advice =
+    wanted < lowestGate(context)
+      ? 'and remove any --protocol-max, because the partitions have been split'
+      : `or first restart all routers with --protocol-max ${wanted}`;
   const message =
     `node ${id} speaks protocol ${protocol}, but the cluster's logs use protocol ${gate}: ` +
-    `upgrade the node, or first restart all routers with --protocol-max ${Math.max(protocol, UNGATED_PROTOCOL)}`;
+    `upgrade the node, ${advice}`;
   context.outbox.rejections.push({ node: id, code: 'VERSION_MISMATCH', message });
   emit(context, 'error', 'node_below_protocol_gate', { node: id, protocol, gate });
   return true;

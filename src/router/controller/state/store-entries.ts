@@ -3,6 +3,7 @@
  * record for each node and each partition.
  */
 
+import type { SplitSettings } from '../../../admin/model/index.ts';
 import type {
   AckDefaults,
   MoveSettings,
@@ -24,6 +25,8 @@ export interface ClusterRecord {
   readonly basePartitions?: number;
   /** The number of partitions that splits are to reach. No copy for a further split begins if it is absent or reached. */
   readonly splitTarget?: number;
+  /** The settings of automatic splitting. If absent, `SPLIT_SETTINGS` applies. */
+  readonly splitSettings?: SplitSettings;
   /** Lets the latest child start even if all replicas of its parent are lost before the child has a record. */
   readonly newestChild?: ChildOrigin;
   /** The desired number of voters per partition. Initially it is capped at the number of founding nodes. */
