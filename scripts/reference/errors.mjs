@@ -14,7 +14,7 @@ export const httpStatusOf = (name) => problemOf(new RingkeepError(name, '')).sta
 export function generate() {
   const notes = memberDocstrings('src/common/errors.ts', 'ERROR_CODES');
   const describe = (name) => {
-    const retried = retryClass(name) === 'never' ? 'Not retried' : 'Retried';
+    const retried = retryClass(name) === 'never' && name !== 'PARTITION_SPLIT' ? 'Not retried' : 'Retried';
     return blocks(
       `### ${name}`,
       prose(`${ERROR_CODES[name]} ${notes.get(name)}`.trim()),

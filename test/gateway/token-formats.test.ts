@@ -22,3 +22,9 @@ it('reads a receipt, only for its own queue', () => {
   expect(check('@queue:mail')).not.toThrow();
   expect(check('@queue:other')).toThrow('another queue');
 });
+
+it('reads the token of a session that has written at `leader` before and after a split', () => {
+  const session = Session.from(GOLDEN.splitSession);
+  expect(session.buildGet(1, 1)).toMatchObject({ sessionIndex: 8, early: [{ index: 7, epoch: 1 }] });
+  expect(session.token).toBe(GOLDEN.splitSession);
+});

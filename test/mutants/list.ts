@@ -22,6 +22,7 @@ import { ROUTER_BYTE_MUTANTS } from './router-bytes.ts';
 import { SESSION_ARCHIVE_MUTANTS } from './session-archive.ts';
 import { SICKNESS_MUTANTS } from './sickness.ts';
 import { SPLIT_CUT_OVER_MUTANTS } from './splits-cut-over.ts';
+import { SPLIT_ROUTING_MUTANTS } from './splits-routing.ts';
 import { STORAGE_MUTANTS } from './storage.ts';
 import { TRANSACTION_MUTANTS } from './transactions.ts';
 
@@ -32,6 +33,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ELECTION_MUTANTS,
   ...STORAGE_MUTANTS,
   ...CLIENT_MUTANTS,
+  ...SPLIT_ROUTING_MUTANTS,
   ...READ_MUTANTS,
   ...COALESCING_MUTANTS,
   ...PLAIN_ENTRY_MUTANTS,

@@ -77,7 +77,7 @@ export class ClusterInfo implements PartitionMap {
 
   /**
    * Raises the count to the lowest one at which the slice exists. Ignores a slice that this cluster cannot have.
-   * The count never falls again, so the slice must come from the cluster, or from a token that the cluster stores. For a
+   * The count never falls again, so the slice must come from the cluster. For a
    * caller's token, only set `OperationSpec.modulus`: the count then rises once a node has served the slice.
    */
   learn(slice: Slice): void {

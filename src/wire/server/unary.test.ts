@@ -106,6 +106,27 @@ describe('unary calls', () => {
     expect(handler.sessions.map((session) => session.requests[0]?.get)).toEqual([LINEARIZABLE_GET, stale]);
   });
 
+  it('follow a split under the same request id, and then serve session reads linearizably', async () => {
+    const split = new RingkeepError('PARTITION_SPLIT', 'split', 'not_applied', {
+      partition: 47,
+      modulus: 96,
+    });
+    const { handler, call, put } = await serve((request) => {
+      if (request.modulus !== 96 || request.keyspace === 'refused') return failed(request, split);
+      return request.get ? valueReply(request.id, Buffer.from('v')) : receiptReply(request);
+    });
+    const id = { clientId: Buffer.alloc(16, 1), sequence: 9, lowWater: 8 };
+    expect(await put({ ...id, modulus: 5 })).toMatchObject({ response: { version: 9 } });
+    const get = { ...LINEARIZABLE_GET, level: 'READ_SESSION', sessionIndex: 7 } as const;
+    await call(methods.get, { hello: null, request: { ...putRequest(0), put: null, operation: 'get', get } });
+    expect(handler.sessions.flatMap(({ requests }) => requests)).toMatchObject([
+      { ...id, modulus: 0 },
+      { ...id, modulus: 96 },
+      { get: LINEARIZABLE_GET, modulus: 96 },
+    ]);
+    expect(await put({ keyspace: 'refused' })).toMatchObject({ error: { details: 'UNAVAILABLE: split' } });
+  });
+
   it('answer Increment with all of its 64 bits', async () => {
     const { handler, call } = await serve((request) => {
       const reply = receiptReply(request);
