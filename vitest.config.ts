@@ -131,18 +131,28 @@ export default defineConfig({
           isolate: true,
         },
       })),
-      ...['etcd', 'secure', 'proxies', 'grpcurl', 's3', 'backup', 'disk', 'netns', 'soak', 'monitoring'].map(
-        (name) => ({
-          test: {
-            name,
-            include: [`test/${name}/**/*.test.ts`],
-            testTimeout: 120_000,
-            hookTimeout: 60_000,
-            fileParallelism: false,
-            sequence: { groupOrder: 1 },
-          },
-        }),
-      ),
+      ...[
+        'etcd',
+        'secure',
+        'proxies',
+        'grpcurl',
+        's3',
+        'backup',
+        'disk',
+        'netns',
+        'soak',
+        'growth',
+        'monitoring',
+      ].map((name) => ({
+        test: {
+          name,
+          include: [`test/${name}/**/*.test.ts`],
+          testTimeout: 120_000,
+          hookTimeout: 60_000,
+          fileParallelism: false,
+          sequence: { groupOrder: 1 },
+        },
+      })),
       {
         test: {
           name: 'model',

@@ -113,3 +113,26 @@ it.each(BUILDS)(
     await expectRestorable();
   },
 );
+
+it('leaves the last release no way to restore or prune wrongly after a split', async () => {
+  const [cluster, scratch] = [
+    await openCluster({ nodes: 1, partitions: 1 }),
+    await openCluster({ nodes: 1, partitions: 1 }),
+  ];
+  const [db, target] = [cluster.connect(), temporaryFolder()];
+  const run = (build: Build, ...args: string[]): Promise<unknown> =>
+    runIn(project, process.execPath, [programOf(build), 'backup', ...args]);
+  await serve('released', cluster.url, target, 1, () => db.put('before', 1));
+  await serve('present', cluster.url, target, 0, async () => {
+    await db.admin.splitPartitions({ partitions: 2 });
+    await db.putMany([...'abcdefgh'].map((key) => [key, 2]));
+  });
+  const restore = ['restore', '--url', scratch.url, '--yes'];
+  for (const args of [restore, [...restore, '--salvage'], ['verify']])
+    await expect(run('released', ...args, '--from', target)).rejects.toThrow('has format 2');
+  await run('present', ...restore, '--from', target);
+  expect(await contentOf(scratch.connect())).toEqual(await contentOf(db));
+  await run('present', 'create', '--to', target, '--url', cluster.url);
+  for (const args of [restore, ['list'], ['prune', '--keep', '1h']])
+    await expect(run('released', ...args, '--from', target)).rejects.toThrow('has format 2');
+});

@@ -21,6 +21,7 @@ import { REPLICATION_MUTANTS } from './replication.ts';
 import { ROUTER_BYTE_MUTANTS } from './router-bytes.ts';
 import { SESSION_ARCHIVE_MUTANTS } from './session-archive.ts';
 import { SICKNESS_MUTANTS } from './sickness.ts';
+import { SPLIT_BACKUP_MUTANTS } from './splits-backup.ts';
 import { SPLIT_CUT_OVER_MUTANTS } from './splits-cut-over.ts';
 import { SPLIT_ROUTING_MUTANTS } from './splits-routing.ts';
 import { STORAGE_MUTANTS } from './storage.ts';
@@ -46,6 +47,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...RECOVERY_MUTANTS,
   ...SPLIT_CUT_OVER_MUTANTS,
   ...BACKUP_MUTANTS,
+  ...SPLIT_BACKUP_MUTANTS,
   ...SICKNESS_MUTANTS,
   ...ROUTER_BYTE_MUTANTS,
 ];

@@ -17,7 +17,8 @@ import { soon } from './wait.ts';
 const REQUESTS = { signal: new AbortController().signal, timeoutMs: 60_000, readSettings: async () => null };
 
 export class SteppedArchive {
-  readonly reader: ClusterReader;
+  /** A test may replace it with that of a new client. */
+  reader: ClusterReader;
   readonly target: MemoryTarget;
   readonly repository: Repository;
   /** The reasons for which archivers have lost history. */
