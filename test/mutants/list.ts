@@ -23,6 +23,7 @@ import { SESSION_ARCHIVE_MUTANTS } from './session-archive.ts';
 import { SICKNESS_MUTANTS } from './sickness.ts';
 import { SPLIT_BACKUP_MUTANTS } from './splits-backup.ts';
 import { SPLIT_CUT_OVER_MUTANTS } from './splits-cut-over.ts';
+import { SPLIT_RANGE_MUTANTS } from './splits-ranges.ts';
 import { SPLIT_ROUTING_MUTANTS } from './splits-routing.ts';
 import { STORAGE_MUTANTS } from './storage.ts';
 import { TRANSACTION_MUTANTS } from './transactions.ts';
@@ -36,6 +37,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CLIENT_MUTANTS,
   ...SPLIT_ROUTING_MUTANTS,
   ...READ_MUTANTS,
+  ...SPLIT_RANGE_MUTANTS,
   ...COALESCING_MUTANTS,
   ...PLAIN_ENTRY_MUTANTS,
   ...PLAIN_WRITE_MUTANTS,

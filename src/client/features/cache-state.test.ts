@@ -123,3 +123,13 @@ it('ends the watch of a partition that is not read for 30 s', () => {
   state.lookup(KEY, 50);
   expect([30_049, 30_050].map((now) => state.isIdle(watches[0]!, now))).toEqual([false, true]);
 });
+
+it('does not store a result from a partition that a split created during the get', () => {
+  const { state, watches } = watchingCache();
+  const fetch = state.beginFetch(KEY, 0, 0);
+  // The child's watch may begin after a write that the result lacks.
+  state.beginFetch(Buffer.from('other'), 1, 0);
+  state.watchStarted(watches[1]!);
+  state.endFetch(fetch, result(5, { partition: 1 }));
+  expect(state.lookup(KEY, 0)).toBeUndefined();
+});

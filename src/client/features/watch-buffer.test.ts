@@ -1,6 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import type { Slice } from '../../common/partition-map.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { halvesOf, type Slice } from '../../common/partition-map.ts';
 import { WatchBuffer } from './watch-buffer.ts';
 import type { FeedItem, WatchFeed } from './watch-feed.ts';
 import type { Position } from './watch-position.ts';
@@ -11,16 +12,27 @@ const at = (index: number): Position => ({ index, skip: 0, cursor: null });
 class ManualFeed {
   readonly slice: Slice;
   position = at(0);
+  fork = (): ManualFeed[] => [];
   poll: { resolve(items: FeedItem[]): void; reject(error: Error): void } | null = null;
 
-  constructor(partition: number) {
-    this.slice = { partition, modulus: 2 };
+  constructor(partition: number, modulus = 2) {
+    this.slice = { partition, modulus };
   }
 
   next(): Promise<FeedItem[]> {
     return new Promise((resolve, reject) => {
       this.poll = { resolve, reject };
     });
+  }
+
+  /** Refuses the open poll because of a split, and resolves with the halves. */
+  async split(): Promise<ManualFeed[]> {
+    const halves = halvesOf(this.slice).map(({ partition, modulus }) => new ManualFeed(partition, modulus));
+    for (const half of halves) half.position = this.position;
+    this.fork = () => halves;
+    this.poll!.reject(new RingkeepError('PARTITION_SPLIT', 'the partition has been split'));
+    await setImmediate();
+    return halves;
   }
 
   /** Answers the open poll with changes of 1,000 bytes at `versions`, up to the log index `end`. */
@@ -80,4 +92,17 @@ it('throws the error of a feed after the changes that arrived before it', async 
   await setImmediate();
   expect(await take()).toBe(2);
   await expect(take()).rejects.toThrow('failed');
+});
+
+it('forks a position only when the caller has taken all changes before the split', async () => {
+  const { feeds, take, indexes } = await busyCaller();
+  await feeds[1].reply(6, 4, 5);
+  const [parent, child] = await feeds[1].split();
+  await child!.reply(8, 8);
+  await parent!.reply(20);
+  await parent!.split();
+  expect(indexes()).toEqual([1, 0]);
+  expect([await take(), indexes()]).toEqual([4, [1, 4]]);
+  expect([await take(), indexes()]).toEqual([5, [1, 20, 20, 6]]);
+  expect([await take(), indexes()]).toEqual([8, [1, 20, 20, 8]]);
 });

@@ -1,4 +1,5 @@
 /** The features of the model test. To add one, write a file like the others and list it here. */
+
 import type { Feature, World } from '../world.ts';
 import { archive } from './archive.ts';
 import { bytePath } from './byte-path.ts';
@@ -18,6 +19,7 @@ import { queues } from './queues.ts';
 import { reads } from './reads.ts';
 import { salts } from './salts.ts';
 import { schedules } from './schedules.ts';
+import { splits } from './splits.ts';
 import { storage } from './storage.ts';
 import { transactions } from './transactions.ts';
 import { views } from './views.ts';
@@ -52,6 +54,7 @@ export const FEATURES: Readonly<Record<string, (world: World) => Feature>> = {
   archive,
   copies,
   faults,
+  splits,
   profiles,
   storage,
 };

@@ -1,0 +1,49 @@
+/** The golden samples of watch tokens, group offsets and export checkpoints, before and after a split. */
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import type { KeyspaceContext } from '../../../src/client/features/index.ts';
+import { positionsOf, tokenOf } from '../../../src/client/features/watch-position.ts';
+import { packOffset, partitionKeys } from '../../../src/client/groups/group-rows.ts';
+import { slicesOf } from '../../../src/common/partition-map.ts';
+import { ExportFile } from '../../../src/tools/import-export/export-file.ts';
+
+const GOLDEN = JSON.parse(
+  readFileSync(new URL('../../golden/split-positions.json', import.meta.url), 'utf8'),
+);
+
+it.each([2, 5])('keeps the stored positions of %i partitions with the base 2', async (partitions) => {
+  const context = { cluster: { basePartitions: 2, partitions } } as KeyspaceContext;
+  const slices = slicesOf(context.cluster);
+  const position = { index: 17, skip: 1, cursor: null };
+  const positions = new Map(slices.map((slice) => [slice, position]));
+  const offsets = slices.map(({ partition, modulus }) => [
+    partitionKeys(context, partition).offset,
+    JSON.stringify(packOffset(context, { origin: 'golden/1', position, attempts: null, gaps: 0, modulus })),
+  ]);
+
+  const directory = mkdtempSync(join(tmpdir(), 'ringkeep-export-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const file = new ExportFile(join(directory, 'out'));
+  await file.begin();
+  const progress = {
+    partition: 1,
+    cursor: Buffer.from('\0k'),
+    rows: 1,
+    ...(partitions > 2 && { partitions }),
+  };
+  await file.add({ bytes: Buffer.from('1\n'), position: progress });
+  await file.interrupt({
+    cluster: 'golden',
+    keyspace: '',
+    allKeyspaces: false,
+    withKeys: false,
+    gzip: false,
+  });
+  const checkpoint = readFileSync(join(directory, 'out.ringkeep-export'), 'utf8');
+
+  const watch = tokenOf('range', positions, 2);
+  expect({ watch, offsets: Object.fromEntries(offsets), checkpoint }).toEqual(GOLDEN[partitions]);
+  expect(positionsOf(watch, 'range', 2)).toEqual(positions);
+});
