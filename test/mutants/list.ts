@@ -27,6 +27,7 @@ import { SPLIT_RANGE_MUTANTS } from './splits-ranges.ts';
 import { SPLIT_ROUTING_MUTANTS } from './splits-routing.ts';
 import { STORAGE_MUTANTS } from './storage.ts';
 import { TRANSACTION_MUTANTS } from './transactions.ts';
+import { SPLIT_TRANSACTION_MUTANTS } from './splits-transactions.ts';
 
 /** Every mutant that a unit test or the simulation catches. */
 export const MUTANTS: readonly Mutant[] = [
@@ -45,6 +46,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...EXPIRY_MUTANTS,
   ...SESSION_ARCHIVE_MUTANTS,
   ...TRANSACTION_MUTANTS,
+  ...SPLIT_TRANSACTION_MUTANTS,
   ...CONSUMER_MUTANTS,
   ...RECOVERY_MUTANTS,
   ...SPLIT_CUT_OVER_MUTANTS,

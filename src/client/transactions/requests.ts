@@ -5,7 +5,6 @@
 
 import { randomBytes } from 'node:crypto';
 import { NO_BYTES } from '../../common/bytes.ts';
-import { RingkeepError } from '../../common/errors.ts';
 import { RESERVATION_MS_MAX } from '../../common/limits.ts';
 import { modulusOf } from '../../common/partition-map.ts';
 import {
@@ -26,7 +25,7 @@ import {
   throwUnexpectedReply,
 } from '../calls/index.ts';
 import type { ClusterInfo } from '../engine/index.ts';
-import type { CallDeadline, KeyspaceContext } from '../features/index.ts';
+import { type CallDeadline, isSplit, type KeyspaceContext } from '../features/index.ts';
 import { CommitCoalescer } from './commit-coalescer.ts';
 
 /** The longest wait for a reservation. It exceeds the time for which a leader queues one. */
@@ -141,7 +140,7 @@ export class TransactionRequests {
           ({ transaction }) => transaction!.conflict,
           // The refusal has raised the number of partitions, so the group is divided this time.
           (error) =>
-            error instanceof RingkeepError && error.code === 'PARTITION_SPLIT'
+            isSplit(error)
               ? this.validate(group)
               : Promise.reject(error),
         ),

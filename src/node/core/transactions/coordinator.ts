@@ -209,7 +209,6 @@ export class Coordinator {
     if (attempt.phase === 'ended') return null;
     if (this.#context.host.protocolGate < TRANSACTION_PROTOCOL)
       return this.#fail(attempt, 'VERSION_MISMATCH');
-    if (!matchesLog(this.#context, attempt.map)) return this.#fail(attempt, 'NOT_LEADER');
     if (attempt.phase === 'refused') return this.#report(attempt, command as Commit);
     if (this.#control.coversSaltedCounter(attempt.own.footprint))
       return this.#fail(attempt, 'COUNTER_SALTED');
@@ -316,7 +315,7 @@ export class Coordinator {
       if (host.now < retryAt) continue;
       this.#postponed.delete(attempt);
       const { handle, id } = attempt.proposal;
-      if (leader.isPaused || !matchesLog(this.#context, attempt.map)) this.#fail(attempt, 'NOT_LEADER');
+      if (leader.isPaused) this.#fail(attempt, 'NOT_LEADER');
       else if (host.isOpen(handle)) this.transact(handle, attempt.request, id.client, attempt.since);
     }
   }

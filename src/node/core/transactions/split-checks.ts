@@ -10,10 +10,6 @@ import type { Conflict } from '../state/index.ts';
 import type { TransactionContext } from './context.ts';
 import type { Part, ReadSet } from './parts.ts';
 
-function hasUndecidedSplit({ leader, replica }: TransactionContext): boolean {
-  return leader.modulus > replica.machine.ownership.modulus;
-}
-
 /** Returns the map by which a home divides a transaction: its node's, or a later one if the home has just been split. */
 export function knownMap({ host: { partitionMap }, replica }: TransactionContext): PartitionMap {
   const { basePartitions } = partitionMap;
@@ -27,9 +23,8 @@ export function matchesLog({ leader, replica }: TransactionContext, map: Partiti
 }
 
 /** Returns whether a participant cannot lock a part, because a split is in progress or has moved one of its keys. */
-export function isHinderedBySplit(context: TransactionContext, { footprint }: Part): boolean {
-  const { leader } = context;
-  if (leader.isSplitting || hasUndecidedSplit(context)) return true;
+export function isHinderedBySplit({ leader }: TransactionContext, { footprint }: Part): boolean {
+  if (leader.isSplitting || leader.hasUndecidedSplit) return true;
   const hasMoved = (name: string): boolean => !leader.owns(fromLatin1(name));
   return leader.modulus > 0 && (footprint.writes.some(hasMoved) || footprint.reads.some(hasMoved));
 }
@@ -41,7 +36,7 @@ export function isHinderedBySplit(context: TransactionContext, { footprint }: Pa
 export function findSplitConflict(context: TransactionContext, { keys, ranges }: ReadSet): Conflict | null {
   const { leader, replica } = context;
   if (leader.modulus === 0) return null;
-  const splitIndex = hasUndecidedSplit(context)
+  const splitIndex = leader.hasUndecidedSplit
     ? Number.POSITIVE_INFINITY
     : replica.machine.ownership.splits.at(-1)!.index;
   const name =
