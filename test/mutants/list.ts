@@ -25,9 +25,9 @@ import { SPLIT_BACKUP_MUTANTS } from './splits-backup.ts';
 import { SPLIT_CUT_OVER_MUTANTS } from './splits-cut-over.ts';
 import { SPLIT_RANGE_MUTANTS } from './splits-ranges.ts';
 import { SPLIT_ROUTING_MUTANTS } from './splits-routing.ts';
+import { SPLIT_TRANSACTION_MUTANTS } from './splits-transactions.ts';
 import { STORAGE_MUTANTS } from './storage.ts';
 import { TRANSACTION_MUTANTS } from './transactions.ts';
-import { SPLIT_TRANSACTION_MUTANTS } from './splits-transactions.ts';
 
 /** Every mutant that a unit test or the simulation catches. */
 export const MUTANTS: readonly Mutant[] = [

@@ -139,10 +139,7 @@ export class TransactionRequests {
         this.#sendValidate(partition, group, this.#deadline.nextOptions).then(
           ({ transaction }) => transaction!.conflict,
           // The refusal has raised the number of partitions, so the group is divided this time.
-          (error) =>
-            isSplit(error)
-              ? this.validate(group)
-              : Promise.reject(error),
+          (error) => (isSplit(error) ? this.validate(group) : Promise.reject(error)),
         ),
       ),
     );

@@ -2,10 +2,10 @@
 import { expect, it } from 'vitest';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import type { SnapshotReply } from '../../wire/protocol/index.ts';
+import type { OperationSpec } from '../calls/index.ts';
+import { ClusterInfo } from '../engine/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import { takeSnapshot } from './take-snapshot.ts';
-import { ClusterInfo } from '../engine/index.ts';
-import { type OperationSpec } from '../calls/index.ts';
 
 /** Returns a cluster of one partition whose first request fails with `code`. */
 function failingOnce(code: ErrorCode): KeyspaceContext {
@@ -45,7 +45,10 @@ it.each([
   const submit = async ({ transactional }: OperationSpec): Promise<SnapshotReply> => {
     const moduli = transactional!.snapshot!.step === 'SNAPSHOT_RELEASE' ? releases.shift()! : [0];
     const state = { index: 1, prepared: [], committed: [], counters: [] };
-    return { view: 'view', partitions: moduli.map((modulus, partition) => ({ partition, modulus, ...state })) };
+    return {
+      view: 'view',
+      partitions: moduli.map((modulus, partition) => ({ partition, modulus, ...state })),
+    };
   };
   const context = { name: '', cluster, runner: { submit } } as unknown as KeyspaceContext;
   const { map, views } = await takeSnapshot(context, { timeoutMs: 60_000 });

@@ -181,6 +181,32 @@ describe('unary calls', () => {
   });
 
   it.each([
+    ['its receipt', null, { response: { version: 1 } }],
+    ['the first error if that fails', 'NOT_LEADER', { error: { details: 'ACK_NOT_REACHED: committed' } }],
+  ] as const)(
+    'ask again after a commit whose home has changed leaders, and return %s',
+    async (_, code, result) => {
+      const { call, handler } = await serve((request) => {
+        if (request.attempt === 1)
+          return failed(request, new RingkeepError('ACK_NOT_REACHED', 'committed', 'applied'));
+        return code === null ? receiptReply(request) : failed(request, new RingkeepError(code, 'refused'));
+      });
+      const { put: _put, ...base } = putRequest(1);
+      const item = { keyspace: '', key: base.key, operation: 'delete', delete: {} } as const;
+      const transact = { items: [item], reads: [], reservation: '' };
+      const request: Request = {
+        ...base,
+        clientId: Buffer.alloc(0),
+        timeLeftMs: 0,
+        operation: 'transact',
+        transact,
+      };
+      expect(await call(methods.transact, { hello: null, request })).toMatchObject(result);
+      expect(handler.sessions.map(({ requests }) => requests[0]!.sequence)).toEqual([1, 1]);
+    },
+  );
+
+  it.each([
     ['NOT_LEADER', Status.FAILED_PRECONDITION],
     ['NO_QUORUM', Status.UNAVAILABLE],
     ['OVERLOADED', Status.RESOURCE_EXHAUSTED],

@@ -142,6 +142,11 @@ export class ClientIdPool {
  * change between attempts.
  */
 const SESSION_TIME_ATTEMPTS = 3;
+/**
+ * A split or a handover can end the leadership of a transaction's home between the commit and its receipt. The next
+ * leader is then asked for the receipt, if the call has this much time left.
+ */
+const RECEIPT_RETRY_MS_MIN = 500;
 
 type UnaryKind = 'get' | 'put' | 'delete' | 'increment' | 'batch' | 'transact';
 
@@ -341,8 +346,11 @@ export class UnaryMethods {
     const needsId = kind !== 'get' && received.clientId.length === 0 && caller.hello.clientId.length === 0;
     const pooledId = needsId ? this.#pool.acquire() : undefined;
     const peer = pooledId ? { ...caller, hello: { ...caller.hello, clientId: pooledId.clientId } } : caller;
+    /** The error of a commit whose receipt is being asked for again. Unlike a later error, it has the true outcome. */
+    let committed: Failure | undefined;
     const finish = (reply: Reply | Failure): void => {
       if (pooledId) this.#pool.release(pooledId);
+      if (committed && ('code' in reply || reply.failure)) return fail(committed);
       if ('code' in reply) return fail(reply);
       const conflict = reply.receipt?.transaction?.conflict;
       if (conflict) return fail(toFailure(conflictError(conflict)));
@@ -365,7 +373,15 @@ export class UnaryMethods {
         this.#context.splits.learnFrom(reply);
         if (failure.code === 'SESSION_TIME' && mayRepeat)
           attempt({ ...request, timeLeftMs, sessionTime: failure.logTime, attempt: request.attempt + 1 });
-        else if (failure.code !== 'PARTITION_SPLIT') finish(reply);
+        else if (
+          kind === 'transact' &&
+          failure.outcome === 'applied' &&
+          !committed &&
+          timeLeftMs >= RECEIPT_RETRY_MS_MIN
+        ) {
+          committed = failure;
+          attempt({ ...request, timeLeftMs, attempt: request.attempt + 1 });
+        } else if (failure.code !== 'PARTITION_SPLIT') finish(reply);
         else if (this.#context.identity().partitions > map.partitions) attempt({ ...request, timeLeftMs });
         else finish({ ...failure, code: 'UNAVAILABLE' });
       };

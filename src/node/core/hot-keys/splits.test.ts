@@ -1,6 +1,13 @@
 /** Salted keys whose home, or the partition of one of whose sub-counters, is split. */
 import { expect, it } from 'vitest';
-import { CHILD, IN_1, KEPT, MOVED, PARENT, SplittingBench } from '../../../../test/support/fixtures/splitting-bench.ts';
+import {
+  CHILD,
+  IN_1,
+  KEPT,
+  MOVED,
+  PARENT,
+  SplittingBench,
+} from '../../../../test/support/fixtures/splitting-bench.ts';
 import { LINEARIZABLE_GET, type Salts } from '../../../wire/protocol/index.ts';
 import { openSubCounterKey, TABLE_VALUES, userKey } from '../state/index.ts';
 
@@ -12,7 +19,9 @@ function salt(bench: SplittingBench, key: string, counter: boolean, copies = 2):
 
 /** Reads a key's copy in partition 2, as a client that assumes `modulus` for the key's home. */
 function readCopy(bench: SplittingBench, key: string, modulus: number): string {
-  return bench.summary(bench.send(2, { operation: 'get', get: LINEARIZABLE_GET, key: Buffer.from(key), saltIn: 3, modulus }));
+  return bench.summary(
+    bench.send(2, { operation: 'get', get: LINEARIZABLE_GET, key: Buffer.from(key), saltIn: 3, modulus }),
+  );
 }
 
 /** Adds 1 to a sub-counter, as a client that has not heard of the split. */
@@ -32,7 +41,10 @@ it("only a key's owner keeps its salts after a split", () => {
   salt(bench, KEPT, false);
   salt(bench, MOVED, true);
   bench.split();
-  for (const [partition, key] of [[PARENT, KEPT], [CHILD, MOVED]] as const) {
+  for (const [partition, key] of [
+    [PARENT, KEPT],
+    [CHILD, MOVED],
+  ] as const) {
     const { salting } = bench.node(bench.leaders[partition]!).core.leadershipOf(partition)!;
     expect(salting.report().map((salted) => Buffer.from(salted.key).toString())).toEqual([key]);
     expect([...bench.machineOf(partition).salts.all()].map(([name]) => name)).toEqual([`\0${key}`]);

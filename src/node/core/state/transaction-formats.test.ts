@@ -16,6 +16,7 @@ import {
   NO_CONDITION,
   protocolOfEntry,
 } from './entry.ts';
+import { decodeStep, encodeStep } from './transaction-steps.ts';
 
 /** All bytes are in hexadecimal. */
 interface GoldenTransactions {
@@ -106,4 +107,13 @@ it('a stored trailer has the held lock and the undelivered decision', () => {
   expect([...transactions.decisions.values()]).toEqual([
     { id: '1.1.4', index: 9, timestamp: 9, votes: [{ partition: 2, index: 70_000 }] },
   ]);
+});
+
+it.each([
+  [{}, '9293a5302e312e3190c0a0'],
+  [{ partitions: 13 }, '9294a5302e312e3190c00da0'],
+])('a commit stores the number of partitions only after a split: %j', (count, golden) => {
+  const step = { kind: 'commit', id: '0.1.1', votes: [], conflict: null, code: '', ...count } as const;
+  expect(Buffer.from(encodeStep(step)).toString('hex')).toBe(golden);
+  expect(decodeStep('commit', Buffer.from(golden, 'hex'), [])).toEqual({ ...step, items: [] });
 });

@@ -1,7 +1,20 @@
 /** Transactions that meet the split of their home or of a participant. */
 import { describe, expect, it } from 'vitest';
-import { CHILD, IN_1, IN_2, KEPT, MOVED, PARENT, SplittingBench } from '../../../../test/support/fixtures/splitting-bench.ts';
-import { checkItem, incrementItem, putItem, readOf } from '../../../../test/support/fixtures/transaction-bench.ts';
+import {
+  CHILD,
+  IN_1,
+  IN_2,
+  KEPT,
+  MOVED,
+  PARENT,
+  SplittingBench,
+} from '../../../../test/support/fixtures/splitting-bench.ts';
+import {
+  checkItem,
+  incrementItem,
+  putItem,
+  readOf,
+} from '../../../../test/support/fixtures/transaction-bench.ts';
 import type { TransactionItem, TransactionRead } from '../../../wire/protocol/index.ts';
 import { TABLE_VALUES, userKey } from '../state/index.ts';
 
@@ -15,7 +28,10 @@ function readParent(bench: SplittingBench): TransactionRead {
 }
 
 function validate(bench: SplittingBench, partition: number, read: TransactionRead): number {
-  return bench.send(partition, { operation: 'validate', validate: { partition, reads: [read], reservation: '' } });
+  return bench.send(partition, {
+    operation: 'validate',
+    validate: { partition, reads: [read], reservation: '' },
+  });
 }
 
 describe('reads', () => {
@@ -55,7 +71,9 @@ describe('reads', () => {
   it("a range may lie in a child of which the home's node has not heard", () => {
     const bench = new SplittingBench();
     const read = { ...readOf(''), isRange: true, partition: CHILD };
-    const results = [0, 5, 6].map((modulus) => bench.summary(bench.transact(puts(IN_1), [{ ...read, modulus }])));
+    const results = [0, 5, 6].map((modulus) =>
+      bench.summary(bench.transact(puts(IN_1), [{ ...read, modulus }])),
+    );
     expect(results).toEqual(['INVALID_ARGUMENT', 'INVALID_ARGUMENT', 'waiting']);
   });
 });
@@ -110,15 +128,18 @@ describe('parts', () => {
   it.each([
     ['the parent', KEPT],
     ['another partition', IN_2],
-  ])("a moved key is written in the child although the home's topology is outdated, with %s as the home", (_, first) => {
-    const bench = new SplittingBench();
-    bench.requestSplit();
-    bench.resumeParent();
-    const id = bench.transact(puts(first, MOVED));
-    bench.startChild();
-    bench.advance(200);
-    expect([bench.summary(id), ...bench.valuesOf(first, MOVED)]).toEqual(['ok', 'new', 'new']);
-  });
+  ])(
+    "a moved key is written in the child although the home's topology is outdated, with %s as the home",
+    (_, first) => {
+      const bench = new SplittingBench();
+      bench.requestSplit();
+      bench.resumeParent();
+      const id = bench.transact(puts(first, MOVED));
+      bench.startChild();
+      bench.advance(200);
+      expect([bench.summary(id), ...bench.valuesOf(first, MOVED)]).toEqual(['ok', 'new', 'new']);
+    },
+  );
 
   it('a home whose log lacks a split of its topology coordinates nothing', () => {
     const bench = new SplittingBench();
@@ -137,7 +158,8 @@ describe('results', () => {
     ['another home', [IN_1, MOVED, KEPT]],
   ])('a commit that is retried after a split gets its original counters from %s', (_, keys) => {
     const bench = new SplittingBench();
-    const send = (sequence: number) => bench.reply(bench.transact(counted(keys), [], '', { sequence }))!.receipt!;
+    const send = (sequence: number) =>
+      bench.reply(bench.transact(counted(keys), [], '', { sequence }))!.receipt!;
     const { items, transaction } = send(50);
     bench.advance(200);
     bench.split();
@@ -150,7 +172,9 @@ describe('results', () => {
   it.each([1, 2])('a failed condition in a child is reported for its item, at attempt %i', (attempt) => {
     const bench = new SplittingBench();
     bench.split();
-    const id = bench.transact([...puts(IN_1, KEPT), checkItem(MOVED, 'CONDITION_EXISTS')], [], '', { attempt });
+    const id = bench.transact([...puts(IN_1, KEPT), checkItem(MOVED, 'CONDITION_EXISTS')], [], '', {
+      attempt,
+    });
     expect(bench.reply(id)!.receipt!.items.map((item) => item.conditionFailed)).toEqual([false, false, true]);
   });
 
@@ -161,7 +185,8 @@ describe('results', () => {
     bench.resumeParent();
     bench.cut.add('c');
     bench.startChild();
-    const counts = (): number[] => [PARENT, CHILD].map((at) => bench.machineOf(at).transactions.decisions.size);
+    const counts = (): number[] =>
+      [PARENT, CHILD].map((at) => bench.machineOf(at).transactions.decisions.size);
     expect(counts()).toEqual([1, 0]);
     expect(bench.transactionsOf(CHILD).isIdle).toBe(true);
     bench.cut.clear();
