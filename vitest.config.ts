@@ -35,7 +35,7 @@ const SLOW = [
   'test/mutants/list.test.ts',
   'test/sim/{more-seeds,archive-retention,moves-under-writes,recovery,revoked-views,transactions}.test.ts',
   'test/sim/sickness/*.test.ts',
-  'test/store/{model,value-log,version-order,views}.test.ts',
+  'test/store/{model,purge,value-log,version-order,views}.test.ts',
   'test/types/*.test.ts',
 ];
 const WITH_CLUSTER = ['test/{cluster,gateway}/**/*.test.ts'];

@@ -292,6 +292,21 @@ describe.each([
     expect(await get(store, 'b00001')).toBe('again');
   });
 
+  it('clears only the keys that a filter selects, while the others of the range are written', async () => {
+    const names = Array.from({ length: 3000 }, (_, n) => `b${`${n}`.padStart(5, '0')}`);
+    const filter = (key: Uint8Array): boolean => text(key)! >= 'b01500' && key.at(-1)! % 2 === 1;
+    store.write(
+      [...names, 'c1'].map((name) => put(name, '')),
+      (error) => expect(error).toBeNull(),
+    );
+    const clearing = call<void>((done) => store.clear(bytes('b'), bytes('c'), done, { filter }));
+    expect(() => store.write([put('b91', '')], () => {})).toThrow('being cleared');
+    await write(store, put('b90', ''), put('d', ''));
+    await clearing;
+    const kept = [...names.filter((name) => !filter(bytes(name))), 'b90', 'c1', 'd'];
+    expect(await readAll(store)).toEqual(kept.map((name) => `${name}=`));
+  });
+
   it('refuses writes into a range while it is being cleared', async () => {
     const clearing = call<void>((done) => store.clear(bytes('b'), bytes('c'), done));
     expect(() => store.write([put('bb', '')], () => {})).toThrow('being cleared');

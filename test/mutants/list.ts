@@ -25,6 +25,7 @@ import { SPLIT_BACKUP_MUTANTS } from './splits-backup.ts';
 import { SPLIT_CUT_OVER_MUTANTS } from './splits-cut-over.ts';
 import { SPLIT_RANGE_MUTANTS } from './splits-ranges.ts';
 import { SPLIT_ROUTING_MUTANTS } from './splits-routing.ts';
+import { SPLIT_STORE_MUTANTS } from './splits-store.ts';
 import { SPLIT_TRANSACTION_MUTANTS } from './splits-transactions.ts';
 import { STORAGE_MUTANTS } from './storage.ts';
 import { TRANSACTION_MUTANTS } from './transactions.ts';
@@ -35,6 +36,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CONTROLLER_MUTANTS,
   ...ELECTION_MUTANTS,
   ...STORAGE_MUTANTS,
+  ...SPLIT_STORE_MUTANTS,
   ...CLIENT_MUTANTS,
   ...SPLIT_ROUTING_MUTANTS,
   ...READ_MUTANTS,

@@ -18,6 +18,7 @@ export { ENTRY_TRACES_MAX, Leader, type LeaderRole, Replica } from './replicatio
 export {
   ALL_KEYS,
   addRowChecksum,
+  afterSplit,
   appliedMarkTrailer,
   type Command,
   commandDependencies,
@@ -57,6 +58,8 @@ export {
   Machine,
   type MachineState,
   NO_CONDITION,
+  type Ownership,
+  ownsKey,
   PREPARED_ROWS_RANGE,
   preparedRowKey,
   protocolOfEntry,

@@ -3,6 +3,7 @@
  * other replicas is marked as damaged, and the controller replaces it. A partition's only replica is salvaged
  * from its remaining data.
  */
+import { modulusOf, partitionMapOf } from '../../common/partition-map.ts';
 import { parseReplicaId } from '../../common/replica-id.ts';
 import type { PartitionRecord, Topology } from '../../common/topology.ts';
 import {
@@ -111,9 +112,17 @@ function markForReplacement(replica: RecoveredReplica): DamageDecision {
   return { replica, outcome: 'replaced', records: meta.damaged ? [] : [record] };
 }
 
+/** Returns a partition's modulus in the topology, or 0 if that shows no split of it. */
+function splitModulusOf(partition: number, topology: Topology | null): number {
+  if (topology === null || partition >= topology.partitions) return 0;
+  const map = partitionMapOf(topology);
+  const modulus = modulusOf(partition, map);
+  return modulus > map.basePartitions ? modulus : 0;
+}
+
 async function salvageReplica(
   replica: RecoveredReplica,
-  { options, store, lost, opened, usesTransactions }: RecoveryContext,
+  { options, store, lost, opened, topology, usesTransactions }: RecoveryContext,
 ): Promise<DamageDecision> {
   const { partition } = replica;
   const damaged = {
@@ -121,6 +130,7 @@ async function salvageReplica(
     store,
     lost,
     usesTransactions,
+    modulus: splitModulusOf(partition, topology),
     limits: dedupLimits(options),
     endIndex: opened.trueLastIndexes.get(partition) ?? null,
     entries: (from: number) => opened.entries(partition, from),

@@ -52,6 +52,7 @@ import {
 } from '../store/index.ts';
 import type { RecoveredReplica, ReplicaMeta, WalEntry } from '../wal/index.ts';
 import { redo, writeBatch } from './redo.ts';
+import { dropMovedState, salvageOwnership } from './split-salvage.ts';
 import { type KnownState, SuspectKeys } from './suspect-keys.ts';
 import { TransactionSalvage } from './transaction-salvage.ts';
 
@@ -74,6 +75,8 @@ export interface DamagedReplica extends RecoveredReplica {
   readonly limits: DedupLimits;
   /** False if the replica is known never to have had a lock or a commit decision. */
   readonly usesTransactions: boolean;
+  /** The partition's modulus in the node's topology, if that shows a split of it. */
+  readonly modulus?: number;
 }
 
 /** Returns the replica's applied index as recorded in the store, or 0 if that row is missing or damaged. */
@@ -163,8 +166,17 @@ class Salvage {
         ? highestIndex + 1
         : Math.max(highestIndex, endIndex ?? 0) + UNKNOWN_END_INDEX_GAP;
     const epoch = Math.max(state.mark.epoch, epochRuns.at(-1)?.epoch ?? 0, meta.baseEpoch, 1);
+    const { firstIndex, modulus = 0 } = this.#replica;
+    const unmarked = decodeEntries(
+      entries(Math.max(firstIndex, storedIndex(store, this.#replica) + 1)),
+      lastIndex,
+    );
+    const ownership = salvageOwnership(state.ownership, unmarked, { modulus, index, epoch });
     const markRow = (logTime: number): StoreWrite =>
-      this.#checksummedWrite(TABLE_META, encodeApplied({ index, epoch, logTime }, encodeTrailer(state)));
+      this.#checksummedWrite(
+        TABLE_META,
+        encodeApplied({ index, epoch, logTime }, encodeTrailer({ ...state, ownership })),
+      );
     await writeBatch(store, [...this.#corruptRowDeletions, markRow(state.mark.logTime)]);
     const isNotMarkRow = ({ key }: StoreWrite): boolean => relativeKey(key)[0] !== TABLE_META;
     const { mark, epochs, dedup } = await redo(
@@ -179,6 +191,7 @@ class Salvage {
       key: this.#key(TABLE_VALUES, key),
       value: stored && encodeValue(key, stored),
     }));
+    dropMovedState(state, partition, ownership.modulus);
     await writeBatch(store, [
       ...transactionRows,
       markRow(now + 1),

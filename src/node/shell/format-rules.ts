@@ -74,8 +74,9 @@ export class FormatRules {
 
   #noteState(partition: number): void {
     const replica = this.#runner.core.replicas.byPartition.get(partition);
-    if (replica !== undefined)
-      this.#upgrader.noteState(partition, replica.machine.protocolOfState, replica.log.lastIndex);
+    if (replica === undefined) return;
+    const { protocolOfState, transactions } = replica.machine;
+    this.#upgrader.noteState(partition, protocolOfState, replica.log.lastIndex, !transactions.isEmpty);
   }
 
   // ---------------------------------------------------------------- membership of the cluster

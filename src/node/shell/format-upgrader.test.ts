@@ -1,9 +1,10 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { appendOfEntry } from '../../../test/support/wal-records.ts';
 import { createLog } from '../../common/log.ts';
 import {
   EXPIRY_PROTOCOL,
   PROTOCOL_MAX,
+  SPLIT_PROTOCOL,
   TRANSACTION_PROTOCOL,
   UNGATED_PROTOCOL,
 } from '../../common/protocol-versions.ts';
@@ -178,4 +179,17 @@ describe('FormatUpgrader', () => {
     upgrader.beforeAppend({ type: 'drop', partition: 0 });
     expect([check(1, 99), check(1, 100)]).toEqual([3, 1]);
   });
+});
+
+it('keeps format 5 for a split partition, and says once why', () => {
+  const format = { version: 5, usesTransactions: false, setVersion: vi.fn() };
+  const log = { info: vi.fn(), warn: vi.fn() };
+  const upgrader = new FormatUpgrader(format, [], TRANSACTION_PROTOCOL, log);
+  for (const lsn of [1, 2]) {
+    upgrader.noteState(3, SPLIT_PROTOCOL, 10);
+    upgrader.check({ firstIndex: () => 11 }, { appendedLsn: lsn, durableLsn: lsn });
+  }
+  expect(format.setVersion).not.toHaveBeenCalled();
+  const reason = expect.stringContaining('partition 3 has been split');
+  expect(log.warn.mock.calls).toEqual([['format_not_lowered', { format: 5, reason }]]);
 });

@@ -10,7 +10,12 @@
 
 import type { Log } from '../../common/log.ts';
 import { ENTRY_PREFIX_BYTES, packedEntryEnd } from '../../common/packed-entries.ts';
-import { EXPIRY_PROTOCOL, TRANSACTION_PROTOCOL, VALUE_LOG_PROTOCOL } from '../../common/protocol-versions.ts';
+import {
+  EXPIRY_PROTOCOL,
+  SPLIT_PROTOCOL,
+  TRANSACTION_PROTOCOL,
+  VALUE_LOG_PROTOCOL,
+} from '../../common/protocol-versions.ts';
 import { DiskError } from '../../disk/disk.ts';
 import { isTransactionEntry, protocolOfEntry } from '../core/index.ts';
 import { type Format, formatOfProtocol, RENEWAL_FORMAT, VALUE_LOG_FORMAT } from '../meta/index.ts';
@@ -53,6 +58,7 @@ export class FormatUpgrader {
   #postponed: number | null = null;
   /** Like `Format.usesTransactions`, but also true while the write that says so is postponed. */
   #usesTransactions: boolean;
+  #hasExplainedSplit = false;
 
   constructor(
     format: VersionedFormat,
@@ -126,13 +132,30 @@ export class FormatUpgrader {
 
   /**
    * Raises the data format if a replica's state needs the protocol version `protocol`, as archived sessions,
-   * locks and commit decisions do. Once a newer state is gone, the format is lowered only after the log up to
+   * locks, commit decisions and splits do. Once a newer state is gone, the format is lowered only after the log up to
    * `lastIndex` is gone too, that is, after a checkpoint has stored a state without it. Call it before `check`.
    */
-  noteState(partition: number, protocol: number, lastIndex: number): void {
+  noteState(
+    partition: number,
+    protocol: number,
+    lastIndex: number,
+    hasTransactions = protocol === TRANSACTION_PROTOCOL,
+  ): void {
+    if (protocol >= SPLIT_PROTOCOL) this.#explainSplit(partition);
     if (this.#partitionsWithNewerState.delete(partition)) this.#noteNewer(partition, lastIndex);
     if (formatOfProtocol(protocol) > this.#targetFormat) this.#partitionsWithNewerState.add(partition);
-    this.#note(partition, protocol, lastIndex, protocol >= TRANSACTION_PROTOCOL);
+    this.#note(partition, protocol, lastIndex, hasTransactions);
+  }
+
+  /** Warns once if the node is waiting to lower its format, which a split rules out. */
+  #explainSplit(partition: number): void {
+    const format = formatOfProtocol(SPLIT_PROTOCOL);
+    if (format <= this.#targetFormat || this.#hasExplainedSplit) return;
+    this.#hasExplainedSplit = true;
+    const reason =
+      `partition ${partition} has been split, and older versions cannot read a split partition; ` +
+      'start the node without --protocol-max, or export the data into a cluster of the older version';
+    this.#log.warn('format_not_lowered', { format, reason });
   }
 
   /**

@@ -12,6 +12,12 @@ import { userKey } from '../../../src/node/core/state/layout.ts';
 import type { CommitDecision, Lock } from '../../../src/node/core/state/transaction-state.ts';
 
 const safe = fc.nat({ max: Number.MAX_SAFE_INTEGER });
+/** `split` commands. */
+export const splits = fc.record({
+  kind: fc.constant('split' as const),
+  modulus: fc.integer({ min: 2, max: 0xffff }),
+  voters: fc.array(fc.record({ id: fc.string(), node: fc.string({ unit: 'grapheme' }) }), { maxLength: 5 }),
+});
 const bytes = fc.uint8Array({ maxLength: 300 });
 const condition = fc.oneof(
   fc.constantFrom({ kind: 'none' } as const, { kind: 'absent' } as const, { kind: 'exists' } as const),
@@ -120,6 +126,7 @@ const command = fc.oneof(
     salted: bytes,
     counter: fc.record({ id: safe, delta: int64 }),
   }),
+  splits,
   fc.record({ kind: fc.constant('fold' as const), salted: bytes, id: safe, sum: int64 }),
   fc.record({ kind: fc.constantFrom('expireSessions' as const, 'archiveSessions' as const), before: safe }),
   fc.record({

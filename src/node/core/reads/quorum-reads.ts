@@ -219,10 +219,12 @@ export class QuorumReads {
         key,
         () => true,
         (error, stored) => {
-          if (error !== null) failed = true;
+          // The key's new partition may have a newer value, so the reader must first decide the split.
+          if (!machine.owns(key)) newest[at] = machine.ownership.splits.at(-1)!.index;
+          else if (error !== null) failed = true;
           // An absent key has no stored version, and any decided entry may have deleted it. Report the index
-          // of the last decided entry. The same goes for a key that has moved, so that the reader learns of the split.
-          else newest[at] = stored === null || !machine.owns(key) ? machine.decidedIndex : stored.version;
+          // of the last decided entry.
+          else newest[at] = stored === null ? machine.decidedIndex : stored.version;
           onLookupDone();
         },
       );

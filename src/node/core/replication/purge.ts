@@ -25,7 +25,8 @@ export class Purge {
 
   /** True unless a purge is waiting for `tick` to start it. */
   get isIdle(): boolean {
-    return this.#replica.machine.ownership.isPurged || this.#isRunning || !this.#replica.usable;
+    const replica = this.#replica;
+    return replica.machine.ownership.isPurged || this.#isRunning || replica.isDropped || !replica.usable;
   }
 
   /** Starts a purge if one is due. */
@@ -59,7 +60,7 @@ export class Purge {
       collectsValues: true,
       done: (error) => {
         this.#isRunning = false;
-        if (isAbandoned()) return;
+        if (isAbandoned()) return this.tick();
         if (error === null) return this.#clear(remaining);
         this.#retryAt = host.now + RETRY_MS;
         replica.onReadError('the rows to purge', error);

@@ -1,9 +1,10 @@
-/** The locks, decisions and salt sets that are stored with the applied index. */
+/** The splits, locks, decisions and salt sets that are stored with the applied index. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { decisions, locks } from '../../../../test/support/generators/entry-arbitraries.ts';
+import { decisions, locks, splits } from '../../../../test/support/generators/entry-arbitraries.ts';
 import { type AppliedTrailer, decodeTrailer, encodeTrailer } from './applied-trailer.ts';
 import { DamagedRowError } from './layout.ts';
+import { afterSplit, UNSPLIT } from './ownership.ts';
 import { SaltSets } from './salt-sets.ts';
 
 const SALT_SET = { partitions: [1, 2], automatic: false, counter: null };
@@ -14,17 +15,29 @@ const trailers = fc
     fc.uniqueArray(locks, { maxLength: 3, selector: ({ id }) => id }),
     fc.uniqueArray(decisions, { maxLength: 3, selector: ({ id }) => id }),
     fc.boolean(),
+    fc.array(splits, { maxLength: 4 }),
+    fc.boolean(),
   )
-  .map(([held, decided, isSalted]) => {
+  .map(([held, decided, isSalted, commands, isPurged]) => {
     const trailer = decodeTrailer();
     for (const lock of held) trailer.transactions.lock(lock);
     for (const decision of decided) trailer.transactions.decide(decision);
     if (isSalted) trailer.salts.set(Buffer.from('\0hot'), SALT_SET);
-    return trailer;
+    const ownership = commands.reduce(
+      (before, split, at) => afterSplit(before, split, { index: 2 ** 40 + at, epoch: at }),
+      UNSPLIT,
+    );
+    return { ...trailer, ownership: isPurged ? { ...ownership, isPurged } : ownership };
   });
 
-function contentOf({ salts, transactions }: AppliedTrailer): unknown {
-  return [[...salts.all()], [...transactions.locks], [...transactions.decisions], transactions.decisionBytes];
+function contentOf({ ownership, salts, transactions }: AppliedTrailer): unknown {
+  return [
+    ownership,
+    [...salts.all()],
+    [...transactions.locks],
+    [...transactions.decisions],
+    transactions.decisionBytes,
+  ];
 }
 
 it('decodes to the same tables in the same order, which encode to the same bytes', () => {

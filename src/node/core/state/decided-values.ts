@@ -37,6 +37,7 @@ interface Owner {
   readonly decidedIndex: number;
   readonly isWaiting: boolean;
   readonly transactions: Pick<TransactionState, 'locks' | 'isLocked'>;
+  owns(key: Uint8Array): boolean;
   endTurn(): void;
 }
 
@@ -232,6 +233,9 @@ export class DecidedValues {
           return done(new DiskError('EOTHER', 'the data of this replica is no longer in use'), null, 0);
         if (error !== null && error.code === 'EIO') this.#hooks.onDamaged(error.message);
         if (error !== null) return done(error, null, 0);
+        // A purged key may well exist in its new partition.
+        if (bytes === undefined && !this.#owner.owns(key))
+          return done(new DiskError('EOTHER', 'a split has moved the key to another partition'), null, 0);
         const value = decodeOrReportDamage(this.#hooks, decodeValue, key, bytes);
         if (value === 'damaged') done(new DiskError('EIO', 'a value failed its checksum'), null, 0);
         else done(null, value, this.#pendingReads.indexOf(pending, value));

@@ -112,6 +112,7 @@ export type { MachineHooks } from './machine-hooks.ts';
 export { EXPIRY_ROW_BYTES, type ExpirySummary } from './new-expiries.ts';
 export { decodeEffects, holdsLargeValue, type KeyEffect, Outcomes, outcomeRow } from './outcomes.ts';
 export {
+  afterSplit,
   endOfModulus,
   isMovedRow,
   type Ownership,
