@@ -7,7 +7,7 @@ import { soon } from '../support/wait.ts';
 import { PurgeLoad } from './purge-load.ts';
 import { ALL, keyOf, span, ValueLogFixture } from './value-log-fixture.ts';
 
-const OPTIONS = { reclaimBytes: 256 * 1024, refreshMs: 5, clearPauseMs: 1, valueFileBytesMin: 32 * 1024 };
+const OPTIONS = { reclaimBytes: 32 * 1024, refreshMs: 5, clearPauseMs: 1, valueFileBytesMin: 32 * 1024 };
 const SIZES = [
   { place: 'the tables', keys: 2_000, valueBytes: 600 },
   { place: 'the value log', keys: 1_000, valueBytes: 2_000 },

@@ -6,7 +6,7 @@
  * view still reads keep their space until the view is closed. With a filter, only some rows are deleted, and the
  * others may be written meanwhile.
  * INVARIANT: after each compaction, the removal pauses for three times as long as the compaction took,
- * leaving the disk to other work.
+ * leaving the disk to other work. With a filter, whose caller waits for the end, it pauses for equally long.
  */
 
 import { keyAfter } from '../../common/bytes.ts';
@@ -24,14 +24,15 @@ export interface RemovalOptions {
 }
 
 /**
- * Returns the limits of a deletion with a filter, which is expected to select half of the rows. Its compactions rewrite the
- * remaining rows, also those of the tables at both ends of a part, so it takes larger parts if the disk has room.
+ * Returns the limits of a deletion with a filter, which is expected to select half of the rows. `spareBytes` is the free
+ * disk space beyond what a compaction needs.
  */
-export function filteredRemovalOptions(options: RemovalOptions, hasAmpleRoom: boolean): RemovalOptions {
+export function filteredRemovalOptions(options: RemovalOptions, spareBytes: number): RemovalOptions {
   return {
     ...options,
     clearRowsMax: 2 * options.clearRowsMax,
-    reclaimBytes: (hasAmpleRoom ? 4 : 1) * options.reclaimBytes,
+    // In a range that takes writes, LevelDB rewrites about ten tables however small the part is.
+    reclaimBytes: Math.max(options.reclaimBytes, Math.min(32 * options.reclaimBytes, spareBytes / 4)),
     // The size of the range stays visible to users, so even a small one is compacted.
     reclaimBytesMin: options.reclaimBytesMin / 16,
   };
@@ -192,7 +193,7 @@ export class RangeRemoval {
     await this.#host.compact(this.#unreclaimedFrom, to);
     this.#unreclaimedFrom = to;
     this.#unreclaimedBytes = 0;
-    await pause(3 * (performance.now() - startedAt));
+    await pause((this.#range.filter === undefined ? 3 : 1) * (performance.now() - startedAt));
   }
 }
 

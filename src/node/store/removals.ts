@@ -43,8 +43,12 @@ export class Removals {
     else await this.#filtered.run(() => this.#removeSelected(range));
     host.collector.requestBytes(valueBytes);
     // The caller of a filtered deletion records its end, and does not repeat it after a restart.
-    while (range.filter !== undefined && valueBytes > 0 && host.collector.hasRequest) {
-      if (host.isClosing()) throw closedError();
+    if (range.filter !== undefined && valueBytes > 0) await this.#waitWhile(() => host.collector.hasRequest);
+  }
+
+  async #waitWhile(condition: () => boolean): Promise<void> {
+    while (condition()) {
+      if (this.#host.isClosing()) throw closedError();
       await delay(this.#options.refreshMs);
     }
   }
@@ -66,16 +70,16 @@ export class Removals {
   async #removeSelected(range: ClearedRange): Promise<void> {
     const host = this.#host;
     const { reclaimer } = host;
+    const lacksRoom = (): boolean => !reclaimer.hasRoom && range.isAbandoned?.() !== true;
+    await this.#waitWhile(lacksRoom);
     if (range.isAbandoned?.()) return;
     // Rows in the memtable have no size yet. They could also reach the deepest level in one table with their deletions,
     // and LevelDB does not compact such a table.
     if ((await host.page(range.from, range.to, 1)).rows.length > 0) await host.sync();
-    const space = this.#options.diskSpace?.();
-    const hasAmpleRoom =
-      space === undefined || space.freeBytes >= space.reserveBytes + 4 * reclaimer.workingBytes;
-    await new RangeRemoval(range, filteredRemovalOptions(this.#options, hasAmpleRoom), {
+    const freeBytes = this.#options.diskSpace?.().freeBytes ?? Number.POSITIVE_INFINITY;
+    await new RangeRemoval(range, filteredRemovalOptions(this.#options, freeBytes - reclaimer.workingBytes), {
       ...host,
-      isDeferred: () => !reclaimer.hasRoom && range.isAbandoned?.() !== true,
+      isDeferred: lacksRoom,
       compact: async (from, to) => {
         if (range.isAbandoned?.()) return;
         // A concurrent write can cancel the compaction's own flush, which would leave the deletions out.
