@@ -54,8 +54,8 @@ export class Splitter {
     const leader = this.#leader;
     const { host, log, machine, meta } = leader.replica;
     if (machine.decidedIndex < this.#lastLockIndex || machine.transactions.locks.size > 0) return;
-    if (!leader.isPaused) leader.pause();
     if (leader.child === null || host.protocolGate < SPLIT_PROTOCOL || meta.lost !== undefined) return;
+    if (!leader.isPaused) leader.pause();
     const { partition, replicas: voters } = leader.child;
     if (machine.decidedIndex < log.lastIndex) return;
     if (voters.some(({ id }) => leader.progress.get(id)!.match < log.lastIndex)) return;

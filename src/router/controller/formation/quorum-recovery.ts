@@ -137,15 +137,10 @@ function findSurvivors(
   record: PartitionRecord,
   running: readonly NodeState[],
 ): Survivor[] {
-  const survivors = running
-    .flatMap(({ id: node, reports }) =>
-      [...(reports.get(record.partition)?.values() ?? [])].map((report) => ({
-        id: report.replica,
-        node,
-        report,
-      })),
-    )
-    .filter((replica) => nodes.health(record.partition, replica) === 'healthy');
+  const survivors = nodes
+    .healthyReplicas(record.partition)
+    .filter(({ node }) => running.some(({ id }) => id === node))
+    .map((replica) => ({ ...replica, report: nodes.reportOf(record.partition, replica)! }));
   // Within an epoch, no follower is ahead of the leader, even if the follower's report is the more recent one.
   const leads = ({ report }: Survivor): number => Number(report.ledEpoch > 0);
   return survivors.sort(
@@ -155,6 +150,15 @@ function findSurvivors(
       b.report.lastIndex - a.report.lastIndex ||
       (a.id < b.id ? -1 : 1),
   );
+}
+
+/** Returns the copies for a coming split that have data. They hold committed entries, but cannot lead the partition. */
+function findCopies({ nodes, partitions }: Context, { record: { child } }: Loss): Survivor[] {
+  if (!child || partitions.has(child.partition)) return [];
+  return nodes
+    .healthyReplicas(child.partition)
+    .map((replica) => ({ ...replica, report: nodes.reportOf(child.partition, replica)! }))
+    .filter(hasData);
 }
 
 function hasData({ report }: Survivor): boolean {
@@ -183,6 +187,10 @@ function findRefusals(
   if (empty.length > 0 && !allowEmpty) {
     const which = partitionsText(empty.map(({ state }) => state.partition));
     refusals.push(`no replica of ${which} survives: use --allow-empty to continue without that data`);
+    for (const id of new Set(empty.flatMap((loss) => findCopies(context, loss)).map(({ node }) => node)))
+      refusals.push(
+        `${id} has a copy of that data for a split, which the recovery overwrites: save its data directory first`,
+      );
   }
   if (losses.some((loss) => loss.survivors.length === 0) && hostsOfEmpty(context).length === 0)
     refusals.push('no node is running that could hold an empty partition: start one');
@@ -198,9 +206,11 @@ function hostsOfEmpty(context: Context): string[] {
 }
 
 /** Returns the last reports of all replicas of a partition, also those of nodes that have stopped since. */
-function allReports({ nodes }: Context, { state, lost, survivors }: Loss): ReplicaReport[] {
+function allReports(context: Context, loss: Loss): ReplicaReport[] {
+  const { nodes } = context;
+  const { state, lost, survivors } = loss;
   const ofLost = lost.flatMap((replica) => nodes.reportOf(state.partition, replica) ?? []);
-  return [...ofLost, ...survivors.map(({ report }) => report)];
+  return [...ofLost, ...[...survivors, ...findCopies(context, loss)].map(({ report }) => report)];
 }
 
 function describeLoss(context: Context, loss: Loss): LostPartition {

@@ -57,15 +57,10 @@ function evidenceFromRecord(record: PartitionRecord): Evidence {
 }
 
 /** Returns the reports of the partition's healthy replicas on attached nodes, keyed by replica id. */
-function reportsOf(context: Context, partition: number): Map<string, ReplicaReport> {
-  const found = new Map<string, ReplicaReport>();
-  for (const node of context.nodes.attached()) {
-    for (const report of node.reports.get(partition)?.values() ?? []) {
-      if (context.nodes.health(partition, { id: report.replica, node: node.id }) !== 'healthy') continue;
-      found.set(report.replica, report);
-    }
-  }
-  return found;
+function reportsOf({ nodes }: Context, partition: number): Map<string, ReplicaReport> {
+  return new Map(
+    nodes.healthyReplicas(partition).map((replica) => [replica.id, nodes.reportOf(partition, replica)!]),
+  );
 }
 
 /**

@@ -23,7 +23,7 @@ import {
 import { storedHost } from './hosts.ts';
 
 /** Returns whether a partition has yet to jump, or to regain its voters after a jump. */
-function isJumpOpen(record: PartitionRecord): boolean {
+export function isJumpOpen(record: PartitionRecord): boolean {
   return (record.jump?.refillNodes.length ?? 0) > 0;
 }
 

@@ -4,9 +4,9 @@
  * `move-steps.ts` schedules the moves. `reconfiguration.ts` changes the voters of one partition.
  */
 export { countHosts } from './hosts.ts';
-export { raiseVersions } from './index-jumps.ts';
+export { isJumpOpen, raiseVersions } from './index-jumps.ts';
 export { checkRange, MoveCommands, type PendingReply, stepConfiguration } from './move-commands.ts';
-export { adoptMovePlan, currentGoal, knownVoters, stepMovePlan } from './move-plan.ts';
+export { adoptMovePlan, avoidedNodes, currentGoal, knownVoters, stepMovePlan } from './move-plan.ts';
 export type { PlanStatus } from './move-status.ts';
 export { copyingNodes } from './move-steps.ts';
 export { placeAdded, placePartitions } from './placement-rule.ts';

@@ -99,7 +99,7 @@ function unconfirmedPartitions({ partitions }: Context): Set<number> {
 }
 
 /** Returns the ids of the nodes in `goal` that are avoided as sick. */
-function avoidedNodes({ sickness }: Context, goal: PlacementGoal): string[] {
+export function avoidedNodes({ sickness }: Context, goal: PlacementGoal): string[] {
   return goal.nodes.map(({ id }) => id).filter((id) => sickness.isAvoided(id));
 }
 

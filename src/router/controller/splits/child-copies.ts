@@ -5,8 +5,16 @@
  */
 import { modulusOf, parentOf } from '../../../common/partition-map.ts';
 import type { Replica } from '../../../common/topology.ts';
-import { copyingNodes, currentGoal, knownVoters, placeAdded } from '../replicas/index.ts';
-import { type Context, emit, type PartitionState, sameSet, withChild, writeRecord } from '../state/index.ts';
+import { avoidedNodes, copyingNodes, currentGoal, knownVoters, placeAdded } from '../replicas/index.ts';
+import {
+  type Context,
+  emit,
+  type PartitionState,
+  type PlacementGoal,
+  sameSet,
+  withChild,
+  writeRecord,
+} from '../state/index.ts';
 
 /** Returns the state of a child's parent, or undefined unless this child is that parent's next one. */
 export function parentStateOf(
@@ -23,23 +31,12 @@ export function listedCopies(context: Context, child: number): readonly Replica[
   return listed?.partition === child ? listed.replicas : [];
 }
 
-/** Returns the healthy replicas of a child that nodes report, which a restored topology store may not list. */
-function reportedCopies({ nodes }: Context, child: number): Replica[] {
-  return nodes
-    .attached()
-    .flatMap(({ id: node, reports }) => [...(reports.get(child)?.keys() ?? [])].map((id) => ({ id, node })))
-    .filter((replica) => nodes.health(child, replica) === 'healthy');
-}
-
-function hasBegun(context: Context, child: number): boolean {
-  const isFed = (copy: Replica): boolean => context.nodes.reportOf(child, copy)!.promiseEpoch > 0;
-  return listedCopies(context, child).length > 0 || reportedCopies(context, child).some(isFed);
-}
-
 /** Returns the count of partitions that the cluster will have once the copies that have begun are split off. */
-export function begunCount(context: Context): number {
-  let count = context.partitions.size;
-  while (hasBegun(context, count)) count++;
+export function begunCount({ nodes, partitions }: Context): number {
+  let count = partitions.size;
+  // A rebuilt record lists no child, so there may be gaps.
+  for (const { record } of partitions.values()) count = Math.max(count, (record?.child?.partition ?? 0) + 1);
+  while (nodes.healthyReplicas(count).some((copy) => nodes.reportOf(count, copy)!.promiseEpoch > 0)) count++;
   return count;
 }
 
@@ -51,11 +48,11 @@ export function placeChildren(context: Context, now: number, count: number): str
   for (let child = first; child < count; child++) {
     const listed = listedCopies(context, child);
     const copies =
-      listed.length > 0 ? listed : reportedCopies(context, child).slice(0, goal.replicationFactor);
+      listed.length > 0 ? listed : context.nodes.healthyReplicas(child).slice(0, goal.replicationFactor);
     current.push(copies.map(({ node }) => node));
   }
   if (goal.nodes.length === 0) return current.slice(first).map(() => []);
-  const avoided = new Set(goal.nodes.map(({ id }) => id).filter((id) => context.sickness.isAvoided(id)));
+  const avoided = new Set(avoidedNodes(context, goal));
   const knownNodes = context.store.nodes();
   return placeAdded(current, first, { ...goal, partitions: current.length, avoided, knownNodes });
 }
@@ -111,7 +108,7 @@ function startObstacle(context: Context, parent: PartitionState, targets: readon
 function copyOn(context: Context, child: number, id: string): Replica | undefined {
   const { nodes, random } = context;
   const listed = listedCopies(context, child).filter((copy) => nodes.health(child, copy) !== 'lost');
-  const known = [...reportedCopies(context, child), ...listed].find(({ node }) => node === id);
+  const known = [...nodes.healthyReplicas(child), ...listed].find(({ node }) => node === id);
   return known ?? (nodes.live(id) === null ? undefined : nodes.allocateReplica(id, random));
 }
 
@@ -119,21 +116,27 @@ function copyOn(context: Context, child: number, id: string): Replica | undefine
  * Begins the copy of a child, or replaces those of its replicas that are lost or whose nodes have left. Returns why
  * the child lacks replicas, or an empty string if the parent's record lists the right ones.
  */
-export function stepCopy(context: Context, child: number, now: number): string {
+export function stepCopy(context: Context, child: number, goal: PlacementGoal, now: number): string {
   const parent = parentStateOf(context, child);
   if (parent === undefined) return 'an earlier split comes first';
   const { partition, record } = parent;
   if (!isSettled(context, parent)) return `partition ${partition} has no steady leader`;
+  if (context.nodes.get(record!.leader!.node)?.vitals?.lost.includes(partition))
+    return `partition ${partition} has lost keys: see \`ringkeep damage\``;
+  const listed = listedCopies(context, child);
+  const isIntact = (copy: Replica): boolean =>
+    goal.nodes.some(({ id }) => id === copy.node) && context.nodes.health(child, copy) === 'healthy';
+  if (listed.length >= goal.replicationFactor && listed.every(isIntact)) return '';
   const targets = placeChildren(context, now, child + 1).at(-1)!;
-  const needed = Math.min(context.store.cluster()!.replicationFactor, record!.voters.length);
+  const needed = Math.min(goal.replicationFactor, record!.voters.length);
   if (targets.length < needed)
     return `partition ${child} needs ${needed} hosts, but only ${targets.length} are left`;
-  const obstacle = hasBegun(context, child) ? '' : startObstacle(context, parent, targets);
+  const obstacle = child < begunCount(context) ? '' : startObstacle(context, parent, targets);
   if (obstacle !== '') return obstacle;
   const copies = targets.map((id) => copyOn(context, child, id));
   const replicas = copies.filter((copy) => copy !== undefined);
   if (replicas.length < copies.length) return nodeObstacle(context, targets[copies.indexOf(undefined)]!);
-  if (sameSet(replicas, listedCopies(context, child))) return '';
+  if (sameSet(replicas, listed)) return '';
   emit(context, 'info', 'split_copy_started', { partition, child, nodes: targets.join(',') });
   writeRecord(context, parent, withChild(record!, { partition: child, replicas }));
   return `partition ${partition} is being copied`;

@@ -60,11 +60,7 @@ export function splitProgress(context: Context, sizes: TransferSizes): SplitProg
   const children = store
     .partitions()
     .flatMap(({ child }) => (child && child.partition >= map.partitions ? [child] : []));
-  const target = Math.max(
-    begunCount(context),
-    cluster.splitTarget ?? 0,
-    ...children.map(({ partition }) => partition + 1),
-  );
+  const target = Math.max(begunCount(context), cluster.splitTarget ?? 0);
   const states = splitStates(context, map);
   const purging = states.reduce((count, state) => count + countUnpurged(context, state, map), 0);
   const isSplitting = target > map.partitions || states.some(({ record }) => record === null);

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { ScriptedCluster } from '../../../../test/support/doubles/scripted-cluster.ts';
 import type { Replica } from '../../../common/topology.ts';
+import type { NodeVitals } from '../../../wire/protocol/index.ts';
 import type { Controller } from '../controller.ts';
 
 const THREE = ['n1', 'n2', 'n3'];
@@ -81,6 +82,53 @@ describe('the steps of splits', () => {
       .record(1)
       .voters.filter(({ id }) => !copies.some((copy) => copy.id === id));
     expect(replaced.map(({ node }) => node)).toEqual(['n2']);
+  });
+
+  it('begin a copy again that a rebuild has dropped, because a later copy waits for it', () => {
+    const { cluster, controller } = settled(3);
+    cluster.passes = (kind) => kind !== 'prepare';
+    controller.splitTo(6);
+    cluster.until('two copies', () => cluster.eventsNamed('split_copy_started').length === 2);
+    controller.splitTo(0);
+    cluster.run(1_000);
+    for (const id of THREE) cluster.replica(id, 3).damaged = true;
+    for (const id of THREE) cluster.replica(id, 0).promiseEpoch += 5;
+    cluster.passes = () => true;
+    untilServed(cluster, 5);
+    expect(cluster.eventsNamed('record_rebuilt')).toHaveLength(1);
+  });
+
+  it.each([
+    ['lost keys', { lost: [0] }],
+    ['a waiting transaction', { lost: [], oldLocks: [{ partition: 0, ageMs: 9_000 }] }],
+  ])('do not pause a parent with %s', (_, fields) => {
+    const { cluster, controller } = settled();
+    const report = (vitals: Partial<NodeVitals>): void =>
+      controller.nodeMessage(cluster.now, cluster.store.record(0).leader!.node, {
+        heartbeat: {
+          sequence: 0,
+          draining: false,
+          diskBytes: 0,
+          diskFull: false,
+          durableLsn: 0,
+          figures: [],
+          vitals: vitals as NodeVitals,
+        },
+      });
+    report(fields);
+    controller.splitTo(2);
+    cluster.run(2_000);
+    expect(cluster.eventsNamed('planned_change_started')).toEqual([]);
+    report({ lost: [] });
+    untilServed(cluster, 2);
+  });
+
+  it('leave copies that a recovery of the parent names before it overwrites them', () => {
+    const { cluster, controller } = copied();
+    for (const id of THREE) cluster.replica(id, 0).damaged = true;
+    cluster.run(1_000);
+    const { refusals } = controller.recover({ lostNodes: [], apply: false, allowEmpty: false });
+    expect(refusals).toContainEqual(expect.stringContaining('n2 has a copy of that data'));
   });
 
   it('adopt the copies that a lost topology store had listed', () => {

@@ -6,6 +6,7 @@
 import { backoff } from '../../../common/backoff.ts';
 import { SPLIT_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { startChange } from '../leaders/index.ts';
+import { currentGoal, isJumpOpen } from '../replicas/index.ts';
 import { type Context, protocolGate, withChild, writeRecord } from '../state/index.ts';
 import {
   begunCount,
@@ -16,7 +17,7 @@ import {
   stepCopy,
 } from './child-copies.ts';
 
-/** The interval between steps, each of which computes a placement. */
+/** The interval between steps, each of which may compute a placement. */
 const STEP_INTERVAL_MS = 50;
 
 /** Performs the steps of splits that are due. */
@@ -42,8 +43,9 @@ export function stepSplits(context: Context, now: number): void {
     splits.waitingFor = `a node or router uses a protocol below ${SPLIT_PROTOCOL}`;
     return;
   }
-  splits.waitingFor = stepCopy(context, next, now) || stepCutOver(context, next, now);
-  for (let child = next + 1; child < end; child++) stepCopy(context, child, now);
+  const goal = currentGoal(context, now);
+  splits.waitingFor = stepCopy(context, next, goal, now) || stepCutOver(context, next, now);
+  for (let child = next + 1; child < end; child++) stepCopy(context, child, goal, now);
 }
 
 /** Writes a risen count or a new target to the cluster's record. */
@@ -61,14 +63,16 @@ function storeCounts({ store, pending, partitionMap, splits }: Context): void {
 function stepCutOver(context: Context, child: number, now: number): string {
   const { nodes, splits, options, partitionMap } = context;
   const parent = parentStateOf(context, child)!;
-  const { partition, epoch, leader, jump } = parent.record!;
+  const { partition, epoch, leader } = parent.record!;
   if (child > partitionMap.basePartitions && context.partitions.get(child - 1)!.record?.established !== true)
     return `partition ${child - 1} has no leader`;
   const copies = listedCopies(context, child);
   const obstacle = [leader!, ...copies].map(({ node }) => nodeObstacle(context, node)).find(Boolean);
   if (obstacle !== undefined) return obstacle;
-  if (jump?.refillNodes.length)
+  if (isJumpOpen(parent.record!))
     return `partition ${partition} is being recovered, or is raising its versions`;
+  if (nodes.get(leader!.node)!.vitals?.oldLocks?.some((lock) => lock.partition === partition))
+    return `a transaction waits in partition ${partition}: see \`ringkeep transactions\``;
   const report = nodes.reportOf(partition, leader!);
   const level = report?.ledEpoch === epoch && !report.paused ? report.levelLearners : [];
   if (!copies.every((copy) => level.includes(copy.id) && nodes.health(child, copy) === 'healthy'))

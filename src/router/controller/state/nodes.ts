@@ -18,7 +18,7 @@ import {
   STOP_ANNOUNCED,
   type Topology,
 } from '../../../common/topology.ts';
-import type { Heartbeat, Register, ReplicaReport } from '../../../wire/protocol/index.ts';
+import type { Heartbeat, NodeVitals, Register, ReplicaReport } from '../../../wire/protocol/index.ts';
 import { type DetectorOptions, FailureDetector, type Verdict } from './failure-detector.ts';
 import { Shutdowns } from './shutdowns.ts';
 
@@ -60,6 +60,8 @@ export interface NodeState extends Omit<NodeAttachment, 'reports'> {
    */
   readonly walRegression: string;
   readonly heartbeat: Heartbeat | null;
+  /** From the latest heartbeat that had any. */
+  readonly vitals?: NodeVitals;
   /** The node's latest replica reports, by partition and then by replica id. */
   readonly reports: ReadonlyMap<number, ReadonlyMap<string, ReplicaReport>>;
   /** The smoothed requests per second of each partition that the node leads. */
@@ -69,6 +71,7 @@ export interface NodeState extends Omit<NodeAttachment, 'reports'> {
 interface MutableNode extends NodeState {
   attached: boolean;
   heartbeat: Heartbeat | null;
+  vitals?: NodeVitals;
   readonly reports: Map<number, Map<string, ReplicaReport>>;
   loads: ReadonlyMap<number, number>;
 }
@@ -163,6 +166,7 @@ export class NodeRegistry {
     const node = this.#nodes.get(id);
     if (node === undefined) return;
     node.heartbeat = heartbeat;
+    if (heartbeat.vitals) node.vitals = heartbeat.vitals;
     if (heartbeat.draining) this.shutdowns.announce(id, node);
     this.#recordDurableLsn(id, heartbeat.durableLsn);
     const { figures: stats } = heartbeat;
@@ -296,6 +300,15 @@ export class NodeRegistry {
   reportOf(partition: number, replica: Replica | Leader): ReplicaReport | undefined {
     const id = 'id' in replica ? replica.id : replica.replica;
     return this.#nodes.get(replica.node)?.reports.get(partition)?.get(id);
+  }
+
+  /** Returns the healthy replicas of a partition on attached nodes, whether or not a record lists them. */
+  healthyReplicas(partition: number): Replica[] {
+    return this.attached()
+      .flatMap(({ id: node, reports }) =>
+        [...(reports.get(partition)?.keys() ?? [])].map((id) => ({ id, node })),
+      )
+      .filter((replica) => this.health(partition, replica) === 'healthy');
   }
 
   health(partition: number, replica: Replica): ReplicaHealth {
