@@ -157,10 +157,10 @@ export class ReplicaSet {
   }
 
   /** Deletes the rows of all generations of a partition below `generation`. */
-  #clearGenerationsBelow(partition: number, generation: number): void {
+  #clearGenerationsBelow(partition: number, generation: number, collectsValues = false): void {
     const { from } = storeRange(partition, 0);
     const { from: to } = storeRange(partition, generation);
-    this.#host.store({ kind: 'clear', from, to, collectsValues: true });
+    this.#host.store({ kind: 'clear', from, to, collectsValues });
   }
 
   /**
@@ -199,7 +199,7 @@ export class ReplicaSet {
       const { generation, report } = this.pendingDrops.shift()!;
       // A replica that is created later stores its rows under a higher generation number, so nothing is
       // written into the range being cleared.
-      this.#clearGenerationsBelow(report.partition, generation + 1);
+      this.#clearGenerationsBelow(report.partition, generation + 1, true);
       this.#removed.push(report);
     }
     return this.#removed.slice(before);

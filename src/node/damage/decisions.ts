@@ -68,6 +68,17 @@ export function isSoleVoter(meta: ReplicaMeta, record: PartitionRecord | undefin
 }
 
 /**
+ * Checks whether a replica is the copy of a child that is not among the cluster's `partitions` yet. Its parent replaces
+ * it. A salvage would raise its log index, so that it would skip entries of the parent.
+ */
+export function isUnstartedCopy(
+  { partition, meta }: Pick<RecoveredReplica, 'partition' | 'meta'>,
+  partitions: number,
+): boolean {
+  return meta.configuration === 0 && partition >= partitions;
+}
+
+/**
  * Finds the replicas that are their partition's only voter and whose metadata (META) record was lost with
  * part of the WAL. The topology still lists them on this node, and the store may still hold their rows.
  */
@@ -176,7 +187,7 @@ export async function resolveDamage(context: RecoveryContext): Promise<DamageDec
     const record = topology?.records.find((candidate) => candidate.partition === partition);
     try {
       decisions.push(
-        isOwn && isSoleVoter(meta, record)
+        isOwn && isSoleVoter(meta, record) && !isUnstartedCopy(replica, topology?.partitions ?? 0)
           ? await salvageReplica(replica, context)
           : markForReplacement(replica),
       );

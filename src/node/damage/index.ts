@@ -7,6 +7,7 @@ export {
   type DamageDecision,
   hasLostRows,
   isSoleVoter,
+  isUnstartedCopy,
   OUTCOME_MESSAGES,
   resolveDamage,
 } from './decisions.ts';

@@ -7,7 +7,7 @@ import type { DamageReport } from '../../common/damage.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { TICK_MS } from '../../common/ticks.ts';
 import { type CoreEvent, describeLostRanges } from '../core/index.ts';
-import { type Findings, isSoleVoter, OUTCOME_MESSAGES } from '../damage/index.ts';
+import { type Findings, isSoleVoter, isUnstartedCopy, OUTCOME_MESSAGES } from '../damage/index.ts';
 import type { CoreRunner } from './core-runner.ts';
 import type { NodeDirectory } from './directory.ts';
 
@@ -59,7 +59,9 @@ export class DamageService {
     const { core } = this.#runner;
     const meta = core.replicas.byPartition.get(partition)?.meta;
     if (meta === undefined || this.#directory.replicasMarkedForReplacement.has(meta.replica)) return false;
-    const isOnlyReplica = isSoleVoter(meta, core.recordOf(partition));
+    const isOnlyReplica =
+      isSoleVoter(meta, core.recordOf(partition)) &&
+      !isUnstartedCopy({ partition, meta }, core.partitionCount);
     const action = isOnlyReplica ? 'the node reopens its data directory' : OUTCOME_MESSAGES.replaced;
     this.#findings.add({
       kind: 'replica',
@@ -74,7 +76,9 @@ export class DamageService {
   /** Checks that the node has at least one replica, and that each is its partition's only voter. */
   hasOnlySoleVoters(): boolean {
     const { core } = this.#runner;
-    const all = [...core.replicas.byPartition.values()];
+    const all = [...core.replicas.byPartition.values()].filter(
+      (replica) => !isUnstartedCopy(replica, core.partitionCount),
+    );
     return all.length > 0 && all.every(({ meta, partition }) => isSoleVoter(meta, core.recordOf(partition)));
   }
 

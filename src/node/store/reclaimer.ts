@@ -5,12 +5,14 @@
  * INVARIANT: a compaction starts only if the disk has room for its output.
  * INVARIANT: each compaction of a pass is for a single key, so that it takes one table of each level, and those that overlap it.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { keyAfter } from '../../common/bytes.ts';
 import { flushRoomBytes, type LevelStoreOptions } from './options.ts';
 import type { StoreReader } from './reader.ts';
 import type { Table } from './table.ts';
 import type { TableSet } from './table-set.ts';
+import { TaskQueue } from './task-queue.ts';
 import type { ValueHost } from './values/index.ts';
 
 const SAMPLES_PER_TABLE = 32;
@@ -56,6 +58,7 @@ export class Reclaimer {
   #checkedSequence = -1;
   /** The free space when the current compaction began, or 0 if there is none. */
   #freeBytesBefore = 0;
+  readonly #compactions = new TaskQueue();
   #working: { readonly set: TableSet; readonly bytes: number } | null = null;
 
   constructor(reader: StoreReader, host: ReclaimerHost, options: LevelStoreOptions) {
@@ -164,12 +167,14 @@ export class Reclaimer {
   }
 
   /** Compacts a range with live rows, and counts the space that this takes as borrowed. */
-  async compact(from: Uint8Array, to: Uint8Array): Promise<void> {
-    this.#freeBytesBefore = this.#options.diskSpace?.().freeBytes ?? 0;
-    try {
-      await this.#host.compact(from, to);
-    } finally {
-      this.#freeBytesBefore = 0;
-    }
+  compact(from: Uint8Array, to: Uint8Array): Promise<void> {
+    return this.#compactions.run(async () => {
+      this.#freeBytesBefore = this.#options.diskSpace?.().freeBytes ?? 0;
+      try {
+        await this.#host.compact(from, to);
+      } finally {
+        this.#freeBytesBefore = 0;
+      }
+    });
   }
 }
