@@ -123,6 +123,8 @@ class SnapshotTaker {
   }
 
   async take(): Promise<SnapshotViews> {
+    const { cluster } = this.#context;
+    let { partitions } = cluster;
     for (let pauseMs = RETRY_MS.first; ; pauseMs = backoff(pauseMs, RETRY_MS.max, 1)) {
       const captured = new Map<number, Captured>();
       try {
@@ -130,6 +132,9 @@ class SnapshotTaker {
         return { map: this.#mapOf(captured), views: await this.#complete(captured) };
       } catch (error) {
         void sendToViews(this.#context, 'SNAPSHOT_CLOSE', captured);
+        // Splits in a row leave only short gaps in which every partition has a leader.
+        if (cluster.partitions > partitions) pauseMs = RETRY_MS.first;
+        partitions = cluster.partitions;
         const isTransient = error instanceof RingkeepError && TRANSIENT.has(error.code);
         if (!isTransient || !(await this.#deadline.pause(pauseMs * (0.5 + Math.random() / 2)))) throw error;
       }

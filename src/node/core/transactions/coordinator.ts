@@ -59,13 +59,15 @@ import {
   REPLY_MARGIN_MS,
   toSentConflict,
 } from './receipts.ts';
-import { knownMap, matchesLog } from './split-checks.ts';
+import { isStartingChild, knownMap, matchesLog, mayBeSplitting } from './split-checks.ts';
 
 /** A transaction is aborted if it lacks a vote after this time, plus twice the time allowed for its values. */
 const VOTE_MS = 1_000;
 /** A transaction that has met the split of a participant is divided again at this interval, and for at most this long. */
 const SPLIT_RETRY_MS = 40;
 const SPLIT_WAIT_MS_MAX = 5_000;
+
+const NOT_PREPARED = 'the transaction could not be prepared in time';
 
 /** The messages of the errors with which a part is refused before it is appended. */
 export const PART_REFUSALS: Readonly<Partial<Record<ErrorCode, string>>> = {
@@ -253,6 +255,11 @@ export class Coordinator {
     if (replica.machine.transactions.decisionBytes >= PARTITION_LOCK_BYTES_MAX)
       return this.#fail(attempt, 'OVERLOADED');
     const { id, others, own, request, proposal } = attempt;
+    for (const partition of others.keys()) {
+      if (!isStartingChild(this.#context, partition)) continue;
+      this.#postpone(attempt, partition);
+      return null;
+    }
     const transferMs = (batchBytes(request.transact!.items) / 2 ** 20) * RETRY_MS_PER_MIB;
     advance(attempt, 'voting');
     attempt.deadline = Math.min(
@@ -306,7 +313,7 @@ export class Coordinator {
     );
     this.#end(attempt);
     if (retryAt < deadline) this.#postponed.set(attempt, retryAt);
-    else this.#fail(attempt, 'UNAVAILABLE', partition, 'its split did not finish in time');
+    else this.#fail(attempt, 'UNAVAILABLE', partition, NOT_PREPARED);
   }
 
   #restartPostponed(): void {
@@ -474,15 +481,18 @@ export class Coordinator {
       if (attempt.phase === 'appended') continue;
       if (leader.isPaused) this.#fail(attempt, 'NOT_LEADER');
       else if (attempt.deadline <= host.now || !host.isOpen(attempt.proposal.handle))
-        this.#fail(
-          attempt,
-          'UNAVAILABLE',
-          [...attempt.requests.keys()][0],
-          'the transaction could not be prepared in time',
-        );
+        this.#onVoteTimeout(attempt);
     }
     this.#restartPostponed();
     this.decisions.tick();
+  }
+
+  #onVoteTimeout(attempt: CommitAttempt): void {
+    const silent = [...attempt.requests.keys()];
+    const isSplitting =
+      silent.length > 0 && silent.every((partition) => mayBeSplitting(this.#context, partition));
+    if (isSplitting) this.#postpone(attempt, silent[0]!);
+    else this.#fail(attempt, 'UNAVAILABLE', silent[0], NOT_PREPARED);
   }
 
   /** Fails the attempts whose `commit` entry was not appended. write-path.ts fails the others. */

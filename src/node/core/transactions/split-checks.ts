@@ -5,7 +5,7 @@
  */
 
 import { fromLatin1 } from '../../../common/bytes.ts';
-import { impliedCount, modulusOf, type PartitionMap } from '../../../common/partition-map.ts';
+import { impliedCount, modulusOf, type PartitionMap, parentOf } from '../../../common/partition-map.ts';
 import type { Conflict } from '../state/index.ts';
 import type { TransactionContext } from './context.ts';
 import type { Part, ReadSet } from './parts.ts';
@@ -20,6 +20,22 @@ export function knownMap({ host: { partitionMap }, replica }: TransactionContext
 /** Returns whether `map` gives a leader's partition exactly the keys that its log owns. */
 export function matchesLog({ leader, replica }: TransactionContext, map: PartitionMap): boolean {
   return modulusOf(replica.partition, map) === (leader.modulus || map.basePartitions);
+}
+
+/** Returns whether a partition is the newest child, or a still newer one, and the node knows no leader of it. */
+export function isStartingChild({ host }: TransactionContext, partition: number): boolean {
+  const { basePartitions, partitions } = host.partitionMap;
+  return partition >= Math.max(basePartitions, partitions - 1) && !host.recordOf(partition)?.leader;
+}
+
+/** Returns whether a split may be why a partition does not answer, because both of its sides change epochs. */
+export function mayBeSplitting({ host }: TransactionContext, partition: number): boolean {
+  const { basePartitions, partitions } = host.partitionMap;
+  if (host.recordOf(partition)?.child) return true;
+  return (
+    partitions > basePartitions &&
+    [partitions - 1, parentOf(partitions - 1, basePartitions)].includes(partition)
+  );
 }
 
 /** Returns whether a participant cannot lock a part, because a split is in progress or has moved one of its keys. */

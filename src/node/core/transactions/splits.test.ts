@@ -106,6 +106,30 @@ describe('locks', () => {
     expect(bench.reply(id)?.failure).toMatchObject({ code: 'UNAVAILABLE', outcome: 'not_applied' });
   });
 
+  it('a transaction outwaits a child that starts slowly, without a lock', () => {
+    const bench = new SplittingBench();
+    bench.requestSplit();
+    bench.resumeParent();
+    const id = bench.transact(puts(KEPT, IN_2, MOVED));
+    expect(bench.valuesOf(IN_2)).toEqual(['absent']);
+    bench.advance(1_200);
+    bench.startChild();
+    bench.advance(60);
+    expect(bench.summary(id)).toBe('ok');
+  });
+
+  it('a transaction outwaits a parent that resumes slowly', () => {
+    const bench = new SplittingBench();
+    bench.requestSplit();
+    bench.cut.add('a');
+    const id = bench.transact(puts(IN_1, KEPT));
+    bench.advance(1_200);
+    bench.cut.clear();
+    bench.resumeParent();
+    bench.advance(300);
+    expect(bench.summary(id)).toBe('ok');
+  });
+
   it('a transaction that waits for a split is answered when its home changes leaders', () => {
     const bench = new SplittingBench();
     bench.requestSplit();
