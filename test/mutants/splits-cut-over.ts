@@ -6,7 +6,7 @@ export const SPLIT_CUT_OVER_MUTANTS: readonly Mutant[] = [
   {
     name: 'a child is fed entries that its parent has not committed',
     breaks: [2],
-    edits: [{ in: 'LogSender.#lastIndexFor', returns: 'this.#replica.log.lastIndex' }],
+    edits: [{ in: 'LogSender.lastIndexFor', returns: 'this.#replica.log.lastIndex' }],
     test: 'gets no entry that the parent has not committed',
   },
   {

@@ -52,6 +52,18 @@ describe('the steps of splits', () => {
     expect(cluster.events.filter(({ level }) => level !== 'info')).toEqual([]);
   });
 
+  it('rest in a long series of cut-overs, so that a slow transaction can commit', () => {
+    const { cluster, controller } = settled(3);
+    controller.splitTo(96);
+    const counts = Array.from({ length: 14 }, () => {
+      cluster.run(500);
+      return cluster.store.records().length;
+    });
+    expect(counts.some((count, at) => count > 3 && count === counts[at + 3] && count < counts.at(-1)!)).toBe(
+      true,
+    );
+  });
+
   it('begin no more copies than the limit of moves, and finish these after a stop', () => {
     const { cluster, controller } = settled(6);
     cluster.passes = (kind) => kind !== 'prepare';

@@ -256,6 +256,8 @@ class SplitState {
   steppedAt = Number.NEGATIVE_INFINITY;
   /** The latest attempt at a cut-over: its child, its start, and the number of that child's earlier attempts. */
   attempt: { readonly child: number; readonly at: number; readonly failures: number } | null = null;
+  /** The start of the first cut-over since the last rest between two of them. */
+  seriesStartedAt = 0;
   /** The origin that the cluster's record gets together with the count. */
   newestChild: ChildOrigin | null = null;
 }
