@@ -3,7 +3,7 @@
  * index. If the hashes differ, it searches for the keys that differ.
  */
 import { RingkeepError } from '#src/common/errors.ts';
-import { partitionOf } from '#src/common/hash.ts';
+import { ownerOf } from '#src/common/partition-map.ts';
 import type { HashReply } from '#src/wire/protocol/index.ts';
 import { type Difference, eventually, type ProcessCluster } from './cluster/index.ts';
 import { describeReplicaValue, readFromNodes } from './workload/index.ts';
@@ -84,9 +84,11 @@ export async function compareReplicas(
   partitions: number,
   timeoutMs: number,
   keys: Iterable<string> = [],
+  basePartitions = partitions,
 ): Promise<Difference[]> {
   const keysByPartition: string[][] = Array.from({ length: partitions }, () => []);
-  for (const key of new Set(keys)) keysByPartition[partitionOf(Buffer.from(key), partitions)]!.push(key);
+  for (const key of new Set(keys))
+    keysByPartition[ownerOf(Buffer.from(key), { basePartitions, partitions })]!.push(key);
   const differences: Difference[] = [];
   let waitMs = timeoutMs;
   for (const [partition, partitionKeys] of keysByPartition.entries()) {

@@ -182,6 +182,6 @@ class ExternalTarget implements Target<ExternalCluster> {
 
 /** Creates the target of a chaos run from an already running cluster. */
 export async function createExternalTarget(cluster: ExternalCluster): Promise<Target<ExternalCluster>> {
-  const { nodes, partitions, replicationFactor } = await cluster.topology();
-  return new ExternalTarget(cluster, { nodes: nodes.length, partitions, replicationFactor });
+  const { nodes, partitions, basePartitions, replicationFactor } = await cluster.topology();
+  return new ExternalTarget(cluster, { nodes: nodes.length, partitions, basePartitions, replicationFactor });
 }

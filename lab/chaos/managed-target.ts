@@ -7,6 +7,7 @@ import {
   CertificateRenewer,
   type ClusterSize,
   type Comparison,
+  eventually,
   ManagedRecovery,
   type ProcessCluster,
   prepareProcesses,
@@ -102,8 +103,17 @@ class ManagedTarget implements Target<ProcessCluster> {
   }
 
   async compare(keys: Iterable<string>): Promise<Comparison> {
+    const { partitions } = await eventually('the topology', (notYet) =>
+      this.cluster.topology().catch((error: unknown) => notYet(String(error))),
+    );
     return {
-      problems: await compareReplicas(this.cluster, this.size.partitions, CONVERGE_TIMEOUT_MS, keys),
+      problems: await compareReplicas(
+        this.cluster,
+        partitions,
+        CONVERGE_TIMEOUT_MS,
+        keys,
+        this.size.partitions,
+      ),
       uncompared: 0,
     };
   }

@@ -3,7 +3,9 @@
  * counted, and planned leader handovers that turned into failovers. The data comes from the servers' status
  * and logs and from the operating system, never from client observations.
  */
+
 import { readFileSync } from 'node:fs';
+import { type PartitionMap, partitionMapOf } from '#src/common/partition-map.ts';
 import type { Topology } from '#src/common/topology.ts';
 import type { ChaosCluster } from './cluster/index.ts';
 import type { Layout } from './healthy-quorums.ts';
@@ -66,6 +68,8 @@ function layoutOf({ records }: Topology, { processes, nodes }: ChaosCluster): La
 export class Monitor {
   /** Where the replicas were at the last successful poll. */
   layout: Layout = { placements: [], routers: [] };
+  /** The highest number of partitions that a poll has found. */
+  map: PartitionMap = { basePartitions: 0, partitions: 0 };
   readonly #cluster: ChaosCluster;
   readonly #epochs = new Map<number, number>();
   readonly #changes: LeaderChange[] = [];
@@ -107,6 +111,7 @@ export class Monitor {
     }
     this.#lastPollSucceeded = topology !== null;
     if (topology !== null) this.layout = layoutOf(topology, this.#cluster);
+    if (topology !== null && topology.partitions > this.map.partitions) this.map = partitionMapOf(topology);
     const at = nowUs();
     for (const { partition, epoch, leader } of topology?.records ?? []) {
       if (leader === null || (this.#epochs.get(partition) ?? -1) >= epoch) continue;

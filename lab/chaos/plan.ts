@@ -99,6 +99,12 @@ export const SCENARIOS: readonly Scenario[] = [
     mixed: 0.5,
   },
   {
+    name: 'resharding',
+    text: 'partitions are split, mostly while processes are killed, paused, cut off or wiped',
+    faults: ['reshard', 'kill', 'kill-router', 'pause', 'split-one', 'wipe'],
+    mixed: 0.7,
+  },
+  {
     name: 'planned',
     text: 'graceful restarts, upgrades and moves: no write may be lost at any acknowledgement level',
     faults: ['terminate', 'rolling-restart', 'rolling-upgrade', 'join', 'replace'],

@@ -162,10 +162,10 @@ export class Rounds<C extends ChaosCluster> {
 
   /** Runs one round, and resolves with whether the cluster is healthy again afterwards. */
   async #runRound(number: number, { kinds, holdMs, seed }: Round, check: SickNodeCheck): Promise<boolean> {
-    const { cluster, size, keyspace } = this.#target;
+    const { cluster, keyspace } = this.#target;
     const random = createRandom(seed);
     const { tuning } = this.#options;
-    const context = { cluster, random, holdMs, partitions: size.partitions, keyspace, tuning };
+    const context = { cluster, random, holdMs, map: this.#monitor.map, kinds, keyspace, tuning };
     const drivers = kinds.map((kind) => this.#options.drivers.find((driver) => driver.kind === kind)!);
     try {
       const prepared: SupportedFault<C>[] = [];
@@ -260,6 +260,15 @@ export class Rounds<C extends ChaosCluster> {
     const to = nowUs();
     const after = injected.map(({ driver }) => driver.kind).join(', ');
     const recoveryMs = await this.#supervisor.recover(after);
+    for (const [at, { driver, active }] of injected.entries()) {
+      const { finished } = active;
+      if (finished === undefined) continue;
+      proofs[at] = { proof: '', problem: 'it did not finish' };
+      const run = async (): Promise<void> => {
+        proofs[at] = { proof: await finished, problem: '' };
+      };
+      if (recoveryMs !== null) await this.#supervisor.check({ name: `the end of ${driver.kind}`, run });
+    }
     const scrubbed = recoveryMs === null ? NOT_SCRUBBED : await this.#scrub(injected, after);
     if (recoveryMs !== null)
       await this.#supervisor.check({

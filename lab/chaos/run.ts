@@ -84,6 +84,7 @@ class Run<C extends ChaosCluster> {
       nodes: cluster.nodeAddresses,
       routerZones: cluster.routerZones ?? [],
       partitions: size.partitions,
+      basePartitions: size.basePartitions,
       keyspace,
       clients,
       paceMs,

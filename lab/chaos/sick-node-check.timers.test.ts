@@ -48,12 +48,13 @@ async function runRound(script: Script): Promise<SickNodeResult | null> {
   };
   const history = [{ key: 'probe-0-0', call: from - calmMs * 1_000, return: from, output: { result: 'ok' } }];
   const harness = {
-    options: { partitions: 2, paceMs: 12 },
+    options: { paceMs: 12 },
     history,
     client: () => ({ put }),
     nextValue: String,
   };
   const monitor = {
+    map: { basePartitions: 2, partitions: 2 },
     layout: { placements: PLACEMENTS, routers: ['r'] },
     harnessStalls: Array.from({ length: script.stallEveryMs === undefined ? 1 : 300 }, (_, at) => {
       const start = from + at * (script.stallEveryMs ?? 0) * 1_000;

@@ -46,7 +46,7 @@ export interface CheckedFault {
 /** The parts of a chaos run that the check uses. */
 export interface SickNodeContext {
   readonly harness: WorkloadHarness;
-  readonly monitor: Pick<Monitor, 'layout' | 'harnessStalls'>;
+  readonly monitor: Pick<Monitor, 'layout' | 'map' | 'harnessStalls'>;
   /** The factor by which both bounds are multiplied. */
   readonly slack: number;
 }
@@ -108,7 +108,7 @@ export class SickNodeCheck {
     this.#baseline = {
       layout: monitor.layout,
       slowAboveMs: slowThresholdMs(calm),
-      writes: new TimedWrites(harness),
+      writes: new TimedWrites(harness, monitor.map),
     };
   }
 

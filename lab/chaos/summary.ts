@@ -150,6 +150,7 @@ function findViolations(run: ChaosRun): Violation[] {
   const windows = checkedRouterOutages(run);
   const { directClients: direct } = harness;
   const { leaderChanges } = monitor;
+  const { partitions, basePartitions } = options;
   return [
     ...harness.violations,
     ...findIllegalHistories(check),
@@ -157,7 +158,7 @@ function findViolations(run: ChaosRun): Violation[] {
     ...findUnwrittenValues(history),
     ...findUncountedLosses({ lost: leaderAckWrites.lost, counted: monitor.loggedLeaderAckLosses }, faults),
     ...findMemoryViolations(monitor.residentMax, RESIDENT_BYTES_MAX),
-    ...findUnservedPartitions({ windows, history, direct, partitions: options.partitions, leaderChanges }),
+    ...findUnservedPartitions({ windows, history, direct, partitions, basePartitions, leaderChanges }),
   ];
 }
 
@@ -258,7 +259,9 @@ function judge(run: ChaosRun): { rulings: GuaranteeVerdict[]; bounds: Bound[] | 
   const rulings = judgeGuarantees(collectEvidence(run));
   const afterG11 = rulings.findIndex(({ guarantee }) => guarantee === 'G11') + 1;
   rulings.splice(afterG11, 0, judgeSickNodes(run.sickNodes));
-  const bounds = options.zones === true ? measureRunBounds(run, rulings) : null;
+  const hasBounds =
+    options.zones === true || run.faultRequirements.some(({ requirements }) => requirements.length > 0);
+  const bounds = hasBounds ? measureRunBounds(run, rulings) : null;
   if (bounds !== null) rulings.push(judgeBounds(bounds, run.unconfirmedKinds));
   // Determine whether any guarantee held before adding the security verdict, because successful certificate
   // renewals alone must not make a run pass.

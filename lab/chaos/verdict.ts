@@ -70,7 +70,7 @@ export interface GuaranteeVerdict {
 
 /**
  * The guarantees that this file judges in every chaos run. G13 is judged in sick-node-verdict.ts. The other two
- * depend on the cluster: `bounds` (time limits for recovery) is judged only with zones and etcd, in bounds.ts,
+ * depend on the cluster: `bounds` (time limits for recovery) is judged only with etcd or `reshard`, in bounds.ts,
  * and `secure` only with TLS.
  */
 export type GeneralGuarantee = Exclude<Guarantee, 'G13' | 'bounds' | 'secure'>;

@@ -5,8 +5,8 @@
  * violation names a key that demonstrates it.
  */
 
-import { partitionOf } from '#src/common/hash.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
+import { ownerOf } from '#src/common/partition-map.ts';
 import { toJson } from '#src/common/text.ts';
 import type { CheckReport } from '../check/index.ts';
 import type { Window } from './stats.ts';
@@ -104,7 +104,9 @@ export interface RouterOutages {
   readonly history: readonly HistoryEvent[];
   /** The names of the clients that connect directly to leaders. */
   readonly direct: ReadonlySet<string>;
+  /** The partitions when the run began. Each later one appears in `leaderChanges`. */
   readonly partitions: number;
+  readonly basePartitions?: number | undefined;
   readonly leaderChanges: readonly { readonly at: number; readonly partition: number }[];
 }
 
@@ -123,10 +125,12 @@ export function isCheckableOutage({ from, to }: Window): boolean {
 
 function findUnservedInWindow(
   window: Window,
-  { history, direct, partitions, leaderChanges }: RouterOutages,
+  { history, direct, partitions, basePartitions, leaderChanges }: RouterOutages,
 ): Violation[] {
   const from = window.from + ROUTER_DOWN_US.from;
   const to = window.from + ROUTER_DOWN_US.to;
+  const counts = leaderChanges.filter(({ at }) => at < from).map(({ partition }) => partition + 1);
+  const map = { basePartitions: basePartitions || partitions, partitions: Math.max(partitions, ...counts) };
   const requested = new Map<number, { readonly key: string; readonly count: number }>();
   const answered = new Set<number>();
   for (const { client, call, return: end, output, key } of history) {
@@ -135,7 +139,7 @@ function findUnservedInWindow(
     // down, and were called early enough to complete by `to`. Those called before `from` count too, because a
     // blocked client sends no further request.
     if (!direct.has(client) || until < from || call > to - RESPONSE_US) continue;
-    const partition = partitionOf(Buffer.from(key), partitions);
+    const partition = ownerOf(Buffer.from(key), map);
     const before = requested.get(partition);
     requested.set(partition, { key: before?.key ?? key, count: (before?.count ?? 0) + 1 });
     if (output?.result === 'ok' && until <= to) answered.add(partition);

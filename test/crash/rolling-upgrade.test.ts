@@ -32,7 +32,8 @@ it('leaves every process at the current version when it is interrupted', {
 }, async () => {
   const cluster = await startCluster({ partitions: PARTITIONS });
   const random = createRandom(1);
-  const context = { cluster, random, holdMs: 60_000, partitions: PARTITIONS, keyspace: '' };
+  const map = { basePartitions: PARTITIONS, partitions: PARTITIONS };
+  const context = { cluster, random, holdMs: 60_000, map, kinds: ['rolling-upgrade'], keyspace: '' };
   const fault = await upgrade!.inject(context);
   await eventually('a node of an earlier version', async (missing) => {
     const found = await cluster.fetchProtocol(cluster.node('n2')).catch(() => 0);

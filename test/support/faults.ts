@@ -42,7 +42,8 @@ export async function injectAndRecover(
   options: FaultOptions = {},
 ): Promise<string> {
   const { seed = 1, holdMs = 1_500, during } = options;
-  const context = { cluster, random: createRandom(seed), holdMs, partitions: 6, keyspace: '' };
+  const map = { basePartitions: 6, partitions: 6 };
+  const context = { cluster, random: createRandom(seed), holdMs, map, kinds: [driver.kind], keyspace: '' };
   requireFault(driver.unsupportedReason(cluster));
   const fault = await driver.inject(context);
   let proof: string;

@@ -55,10 +55,12 @@ export interface ChaosCluster {
   topology(): Promise<Topology>;
 }
 
-/** The size of a cluster. */
+/** The size of a cluster when the run begins. */
 export interface ClusterSize {
   readonly nodes: number;
   readonly partitions: number;
+  /** The number of partitions with which the cluster was created. Absent or 0 unless it has been split. */
+  readonly basePartitions?: number | undefined;
   readonly replicationFactor: number;
 }
 
@@ -71,6 +73,7 @@ export type FaultFamily =
   | 'limits'
   | 'clients'
   | 'members'
+  | 'partitions'
   | 'availability';
 
 /** The properties of a fault that decide whether it explains the exit of a process. */

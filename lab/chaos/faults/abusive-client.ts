@@ -2,7 +2,7 @@
  * An abusive client. It is a separate program, so that it does not block the event loop of the run's own
  * clients:
  *
- *     node abusive-client.js flood|slow-reader|half-open HOST:PORT PARTITIONS [KEYSPACE]
+ *     node abusive-client.js flood|slow-reader|half-open HOST:PORT PARTITIONS [KEYSPACE [BASE_PARTITIONS]]
  *
  * `flood` sends writes and ignores credit and retry-after, so only the transport limits it. `slow-reader`
  * requests large values and never reads a response. `half-open` opens connections, sends an incomplete
@@ -10,6 +10,7 @@
  * The program prints one JSON line on stdout when the abuse has had an effect, and another with its report
  * once its stdin or its stream has ended. It authenticates with the workloads' credentials.
  */
+
 import { randomBytes } from 'node:crypto';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect as connectTcp } from 'node:net';
@@ -18,6 +19,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import { credentialsOf } from '#src/client/api/index.ts';
 import { CLIENT_ID_BYTES } from '#src/common/limits.ts';
+import { modulusOf, type PartitionMap } from '#src/common/partition-map.ts';
 import { methods } from '#src/wire/codecs/index.ts';
 import { type Credentials, createConnector, parseAddress } from '#src/wire/dial/index.ts';
 import {
@@ -28,7 +30,7 @@ import {
   type Request,
   type RequestStream,
 } from '#src/wire/protocol/index.ts';
-import { keysIn, rawRequest } from '../workload/index.ts';
+import { keysIn, mapAfter, modulusFor, rawRequest } from '../workload/index.ts';
 
 /** The final report of an abusive client on its requests and the responses to them. */
 export interface AbuseReport {
@@ -72,6 +74,7 @@ let refused = 0;
 let wrong = 0;
 const refusedKeys: string[] = [];
 let keyspace = '';
+let map: PartitionMap = { basePartitions: 1, partitions: 1 };
 let credentials: Credentials | null = null;
 
 let hasEffect = false;
@@ -95,22 +98,20 @@ function reportAndExit(): void {
   process.stdout.write(`${JSON.stringify(report)}\n`, () => process.exit(0));
 }
 
-function requestOf(id: number, part: Partial<Request>): Request {
-  return rawRequest({ id, timeLeftMs: 10_000, keyspace, ...part });
+function requestOf(id: number, part: Partial<Request> & Pick<Request, 'key'>): Request {
+  return rawRequest({ id, timeLeftMs: 10_000, keyspace, modulus: modulusFor(part.key, map), ...part });
 }
 
 /** Sends writes to one partition as fast as the transport accepts them. */
 class Flood {
   readonly #session: RequestStream;
   readonly #partition: number;
-  readonly #partitions: number;
   readonly #inFlight = new Map<number, string>();
   #nextId = 1;
   #logTime = 0;
 
-  constructor(address: string, partitions: number) {
-    this.#partitions = partitions;
-    this.#partition = Math.floor(Math.random() * partitions);
+  constructor(address: string) {
+    this.#partition = Math.floor(Math.random() * map.partitions);
     const hello = makeHello({ role: 'client', clientId: randomBytes(CLIENT_ID_BYTES) });
     this.#session = createConnector(credentials).openStream(address, hello, {
       onWelcome: () => {},
@@ -126,6 +127,7 @@ class Flood {
     const key = this.#inFlight.get(id);
     this.#inFlight.delete(id);
     if (failure === null || failure === undefined) return;
+    map = mapAfter(failure, map);
     if (failure.code === 'SESSION_TIME') this.#logTime = failure.logTime;
     if (failure.code !== 'OVERLOADED') return;
     refused += 1;
@@ -158,11 +160,12 @@ class Flood {
   async run(): Promise<void> {
     const name = randomBytes(4).toString('hex');
     for (let burst = 0; ; burst += 1) {
+      const modulus = modulusOf(this.#partition, map);
       // A client's first write to a partition must carry the leader's log time, which the dedup table needs.
       // To learn that time, send a write without it: the leader returns the time in its SESSION_TIME error.
-      if (this.#logTime === 0) this.#send(keysIn(this.#partition, this.#partitions, 1, `opening${name}`)[0]!);
+      if (this.#logTime === 0) this.#send(keysIn(this.#partition, modulus, 1, `opening${name}`)[0]!);
       else {
-        const keys = keysIn(this.#partition, this.#partitions, BURST / 16, `flood${name}x${burst}`);
+        const keys = keysIn(this.#partition, modulus, BURST / 16, `flood${name}x${burst}`);
         for (let copy = 0; copy < 16; copy += 1)
           for (const key of keys) if (!this.#send(copy === 0 ? key : `{${key}}${copy}`)) break;
       }
@@ -253,10 +256,17 @@ function openHalfOpenConnections(address: string): void {
   }
 }
 
-function main([mode = '', address = '', partitions = '1', keyspaceName = '']: readonly string[]): void {
+function main([
+  mode = '',
+  address = '',
+  partitions = '1',
+  keyspaceName = '',
+  base = partitions,
+]: readonly string[]): void {
   keyspace = keyspaceName;
+  map = { basePartitions: Number(base), partitions: Number(partitions) };
   credentials = credentialsOf(undefined, JSON.parse(process.env[ACCESS_VARIABLE] ?? '{}'));
-  if (mode === 'flood') void new Flood(address, Number(partitions)).run();
+  if (mode === 'flood') void new Flood(address).run();
   else if (mode === 'slow-reader') for (let number = 0; number < 4; number += 1) void runSlowReader(address);
   else openHalfOpenConnections(address);
   process.stdin.resume();

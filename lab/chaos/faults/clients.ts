@@ -64,6 +64,8 @@ function createStopper(child: ChildProcess): () => Promise<AbuseStats | null> {
 export interface AbuseTarget {
   readonly server: { readonly name: string; readonly address: string };
   readonly partitions: number;
+  /** The number of partitions with which the cluster was created, if that differs. */
+  readonly basePartitions?: number;
   readonly keyspace: string;
   readonly access: ChaosCluster['access'];
 }
@@ -74,12 +76,16 @@ export interface AbuseTarget {
  */
 export function startAbusiveClient(
   mode: string,
-  { server, partitions, keyspace, access }: AbuseTarget,
+  { server, partitions, basePartitions = partitions, keyspace, access }: AbuseTarget,
 ): ActiveFault {
-  const child = spawn(process.execPath, [PROGRAM, mode, server.address, `${partitions}`, keyspace], {
-    stdio: ['pipe', 'pipe', 'ignore'],
-    env: { ...process.env, [ACCESS_VARIABLE]: JSON.stringify(access) },
-  });
+  const child = spawn(
+    process.execPath,
+    [PROGRAM, mode, server.address, `${partitions}`, keyspace, `${basePartitions}`],
+    {
+      stdio: ['pipe', 'pipe', 'ignore'],
+      env: { ...process.env, [ACCESS_VARIABLE]: JSON.stringify(access) },
+    },
+  );
   child.stdin!.on('error', () => {});
   const confirmed = waitForEvent<{ text: string }>(child, 'effect', EFFECT_TIMEOUT_MS).then(
     ({ text }) => text,
@@ -103,10 +109,10 @@ function clientFault(mode: string, text: string): FaultDriver<ChaosCluster> {
     family: 'clients',
     text,
     unsupportedReason: ALWAYS_SUPPORTED,
-    inject: async ({ cluster, random, partitions, keyspace }) => {
+    inject: async ({ cluster, random, map, keyspace }) => {
       // A flood targets the router, because the router can reach the leader of any partition.
       const server = mode === 'flood' ? cluster.router : pick(random, cluster.processes);
-      return startAbusiveClient(mode, { server, partitions, keyspace, access: cluster.access });
+      return startAbusiveClient(mode, { server, ...map, keyspace, access: cluster.access });
     },
   };
 }

@@ -14,6 +14,7 @@ import { LIMIT_FAULTS } from './limits.ts';
 import { LOST_QUORUM_FAULT } from './lost-quorum.ts';
 import { MEMBER_FAULTS } from './members.ts';
 import { PROCESS_FAULTS } from './processes.ts';
+import { RESHARD_FAULT } from './reshard.ts';
 import { SLOW_LINK_FAULTS } from './slow-links.ts';
 import { SPLIT_FAULTS } from './splits.ts';
 import { STALE_CONTROL_FAULTS } from './stale-control.ts';
@@ -32,6 +33,7 @@ export const DRIVERS: readonly FaultDriver[] = [
   ...CLOCK_FAULTS,
   ...LIMIT_FAULTS,
   ...MEMBER_FAULTS,
+  RESHARD_FAULT,
 ];
 
 /** The faults that need a zoned cluster with etcd. */

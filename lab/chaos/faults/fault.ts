@@ -7,6 +7,7 @@
  */
 
 import { RingkeepError } from '#src/common/errors.ts';
+import type { PartitionMap } from '#src/common/partition-map.ts';
 import type { Random } from '#src/common/random.ts';
 import {
   type ChaosCluster,
@@ -28,7 +29,10 @@ export interface FaultContext<C extends ChaosCluster = ProcessCluster> {
   readonly random: Random;
   /** How long the fault will stay active before it is undone, in ms. */
   readonly holdMs: number;
-  readonly partitions: number;
+  /** The cluster's partitions when the round begins. */
+  readonly map: PartitionMap;
+  /** The kinds of all faults of the round. */
+  readonly kinds: readonly string[];
   /** The keyspace that abusive clients write to. */
   readonly keyspace: string;
   readonly tuning?: Tuning | undefined;
@@ -115,6 +119,11 @@ export interface ActiveFault {
    * `confirmed` resolves.
    */
   readonly requirements?: readonly Requirement[];
+  /**
+   * Present for a change that other faults can block. It is awaited after they have ended, and its result replaces the
+   * evidence of `confirmed`. If it rejects with RingkeepError, the cluster has not recovered.
+   */
+  readonly finished?: Promise<string>;
   /** Ends the fault. Idempotent. */
   undo(): Promise<void>;
   /**

@@ -126,6 +126,13 @@ const upgrade: FaultDriver = {
     'SIGTERM to all processes one after the other, each restarted with protocol ' +
     `${EARLIER_PROTOCOLS.join(' or ')}; then again with ${PROTOCOL_MAX}`,
   unsupportedReason: ALWAYS_SUPPORTED,
+  prepare: async ({ map, kinds }) => {
+    if (map.partitions > map.basePartitions || kinds.includes('reshard'))
+      throw new RingkeepError(
+        'NOT_READY',
+        'a cluster whose partitions are split cannot run an earlier protocol',
+      );
+  },
   inject: async ({ cluster, holdMs, random }) => {
     const earlier = pick(random, EARLIER_PROTOCOLS);
     const rollingUpgrade = new RollingUpgrade(cluster);

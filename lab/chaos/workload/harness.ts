@@ -4,12 +4,14 @@
  * the router, and the others connect directly to the leaders.
  * INVARIANT: every operation of a recorded client is in `history`, with the result that its caller received.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { credentialsOf } from '#src/client/api/index.ts';
 import { type AccessOptions, connect, type RingkeepClient } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { partitionOf } from '#src/common/hash.ts';
 import type { HistoryEvent, TransactionEvent } from '#src/common/history.ts';
+import { modulusOf, partitionMapOf } from '#src/common/partition-map.ts';
 import type { Random } from '#src/common/random.ts';
 import { createConnector } from '#src/wire/dial/index.ts';
 import { inKeyspace, type KeyspaceClient } from './keyspace.ts';
@@ -89,7 +91,9 @@ export interface HarnessOptions {
    * random and could leave a router unused.
    */
   readonly routerZones: readonly string[];
+  /** The partitions when the run begins. The workloads keep their keys, which later splits divide. */
   readonly partitions: number;
+  readonly basePartitions?: number | undefined;
   /** The keyspace of all workload keys. Empty for the default keyspace. */
   readonly keyspace: string;
   /** The number of clients, at least two. */
@@ -255,9 +259,10 @@ export class WorkloadHarness {
   keysOf(prefix: string, perPartition: number): string[] {
     const { partitions } = this.options;
     const usedPartitions = Math.min(partitions, WORKLOAD_PARTITIONS_MAX);
-    return Array.from({ length: usedPartitions }, (_, at) =>
-      keysIn(Math.floor((at * partitions) / usedPartitions), partitions, perPartition, prefix),
-    ).flat();
+    return Array.from({ length: usedPartitions }, (_, at) => {
+      const partition = Math.floor((at * partitions) / usedPartitions);
+      return keysIn(partition, modulusOf(partition, partitionMapOf(this.options)), perPartition, prefix);
+    }).flat();
   }
 
   addViolation(guarantee: Guarantee, key: string | null, text: string): void {
@@ -275,12 +280,12 @@ export function nowUs(): number {
   return Number(process.hrtime.bigint() / 1_000n);
 }
 
-/** Returns `count` keys that hash to the given partition. */
-export function keysIn(partition: number, partitions: number, count: number, prefix: string): string[] {
+/** Returns `count` keys that hash to the given partition. Until it is split, its `modulus` is the number of partitions. */
+export function keysIn(partition: number, modulus: number, count: number, prefix: string): string[] {
   const keys: string[] = [];
   for (let number = 0; keys.length < count; number += 1) {
     const key = `${prefix}-${partition}-${number}`;
-    if (partitionOf(Buffer.from(key), partitions) === partition) keys.push(key);
+    if (partitionOf(Buffer.from(key), modulus) === partition) keys.push(key);
   }
   return keys;
 }

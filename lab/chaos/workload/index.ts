@@ -20,7 +20,7 @@ export { MinorityProbes } from './minority-probes.ts';
 export { describeReplicaValue, readFromNodes } from './node-client.ts';
 export { AvailabilityProbes, READ_PROBE_PREFIX, WeakReads, WRITE_PROBE_PREFIX } from './observers.ts';
 export { PER_CLIENT_PREFIX, PerClientKeys } from './per-client-keys.ts';
-export { rawRequest } from './raw-request.ts';
+export { mapAfter, modulusFor, rawRequest } from './raw-request.ts';
 export { Counters, Registers } from './registers.ts';
 export { SALTED_COUNTER_PREFIX, SaltedCounters } from './salted-counters.ts';
 export { type TimedWriter, TimedWrites } from './timed-writes.ts';

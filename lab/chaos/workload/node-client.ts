@@ -3,10 +3,12 @@
  * this, because it would fail over to another node.
  * INVARIANT: a request that gets no response within its timeout stays unanswered. No request is ever resent.
  */
+
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { decodeValue } from '#src/client/calls/index.ts';
 import { CLIENT_ID_BYTES } from '#src/common/limits.ts';
+import { type PartitionMap, partitionMapOf } from '#src/common/partition-map.ts';
 import { toJson } from '#src/common/text.ts';
 import {
   type Connector,
@@ -17,7 +19,7 @@ import {
   type Request,
   type RequestStream,
 } from '#src/wire/protocol/index.ts';
-import { rawRequest } from './raw-request.ts';
+import { mapAfter, modulusFor, rawRequest } from './raw-request.ts';
 
 const TIMEOUT_MS = 2_000;
 const POLL_MS = 20;
@@ -47,6 +49,8 @@ export class NodeClient {
   readonly #inFlight = new Map<number, (reply: Reply) => void>();
   readonly #session: RequestStream;
   #nextId = 1;
+  /** The partitions, as far as the node has revealed them. */
+  #map: PartitionMap = { basePartitions: 0, partitions: 0 };
   /**
    * The log time that a leader last reported. A client's first write to a partition must carry that time,
    * which the dedup table needs.
@@ -67,7 +71,11 @@ export class NodeClient {
     this.#keyspace = keyspace;
     const hello = makeHello({ role: 'client', clientId });
     this.#session = connector.openStream(address, hello, {
-      onWelcome: () => {},
+      onWelcome: (welcome) => {
+        this.#map = partitionMapOf(welcome);
+        // A node without a topology cannot say how keys are mapped, so the caller must connect again.
+        if (welcome.partitions === 0) this.close();
+      },
       onReplies: (replies) => {
         for (const reply of replies) this.#onReply(reply);
       },
@@ -81,6 +89,7 @@ export class NodeClient {
   #onReply(reply: Reply): void {
     const { failure } = reply;
     if (failure?.code === 'SESSION_TIME') this.#logTime = failure.logTime;
+    if (failure) this.#map = mapAfter(failure, this.#map);
     this.#inFlight.get(reply.id)?.(reply);
     this.#inFlight.delete(reply.id);
   }
@@ -93,7 +102,7 @@ export class NodeClient {
     if (!this.#session.ready) return false;
     const id = this.#nextId++;
     const defaults = { id, timeLeftMs: TIMEOUT_MS, keyspace: this.#keyspace, key: Buffer.from(key) };
-    const request = rawRequest({ ...defaults, ...part });
+    const request = rawRequest({ ...defaults, modulus: modulusFor(defaults.key, this.#map), ...part });
     this.#inFlight.set(id, onReply);
     return this.#session.send(request.operation === 'get' ? { get: LINEARIZABLE_GET, ...request } : request);
   }

@@ -2,8 +2,10 @@
  * Times writes at `quorum` while a node is sick, for the guarantee G13. Each partition has two sequential
  * writers, one through a router and one direct, because a fault may affect only one of the two paths.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
+import { type PartitionMap, slicesOf } from '#src/common/partition-map.ts';
 import { keysIn, nowUs, type WorkloadHarness } from './harness.ts';
 
 /** The shortest pause between two writes of a writer, in ms. */
@@ -28,11 +30,10 @@ export class TimedWrites {
   readonly #tasks: Promise<void>[] = [];
   #stopped = false;
 
-  constructor(harness: WorkloadHarness) {
-    const { partitions } = harness.options;
-    for (let partition = 0; partition < partitions; partition += 1) {
+  constructor(harness: WorkloadHarness, map: PartitionMap) {
+    for (const { partition, modulus } of slicesOf(map)) {
       for (const [client, path] of PATHS.entries()) {
-        const writer = { partition, key: keysIn(partition, partitions, 1, path)[0]!, waits: [] };
+        const writer = { partition, key: keysIn(partition, modulus, 1, path)[0]!, waits: [] };
         this.writers.push(writer);
         this.#tasks.push(this.#write(harness, client, writer));
       }
