@@ -4,7 +4,7 @@
  */
 import { assert } from '../../../common/errors.ts';
 import { countHosts, type HostedNode, hostOf } from './hosts.ts';
-import { partitionToken, Ring, type RingNode } from './ring.ts';
+import { partitionToken, type Ring, type RingNode, ringOf } from './ring.ts';
 
 /** The default maximum number of voters on a node, as a multiple of its fair share. */
 export const LOAD_BOUND_DEFAULT = 1.25;
@@ -63,7 +63,7 @@ export class ReplicaLayout {
     const indexById = new Map(nodes.map(({ id }, index) => [id, index]));
     this.voters = current.map((ids) => ids.map((id) => indexById.get(id)).filter((at) => at !== undefined));
     this.votersPerPartition = Math.min(replicationFactor, countHosts(nodes));
-    this.#ring = new Ring(nodes, input.vnodes);
+    this.#ring = ringOf(nodes, input.vnodes);
     this.#orders = new Array<Uint16Array | undefined>(partitions);
     this.#ranks = new Array<Uint16Array | undefined>(partitions);
     const slots = partitions * this.votersPerPartition;

@@ -95,3 +95,12 @@ export class Ring {
     return low;
   }
 }
+
+let lastRing: { readonly key: string; readonly ring: Ring } | null = null;
+
+/** Returns the ring of `nodes`. It reuses the last one if it can, because a split asks for it many times a second. */
+export function ringOf(nodes: readonly RingNode[], vnodes?: number): Ring {
+  const key = JSON.stringify([vnodes, nodes.map(({ id, weight }) => [id, weight])]);
+  if (lastRing?.key !== key) lastRing = { key, ring: new Ring(nodes, vnodes) };
+  return lastRing.ring;
+}

@@ -21,10 +21,9 @@ import {
 const STEP_INTERVAL_MS = 50;
 /**
  * Each cut-over makes the open transactions that have scanned all partitions run again, and delays cluster snapshots.
- * After cut-overs have followed each other for `SERIES_MS_MAX`, the next one therefore starts `REST_MS` after the last.
+ * After cut-overs have followed each other for `SERIES_MS_MAX`, the next one therefore starts `splitRestMs` after the last.
  */
 const SERIES_MS_MAX = 3_000;
-const REST_MS = 2_500;
 
 /** Performs the steps of splits that are due. */
 export function stepSplits(context: Context, now: number): void {
@@ -89,7 +88,7 @@ function stepCutOver(context: Context, child: number, now: number): string {
     now - splits.attempt!.at < backoff(options.planBackoffMs, options.planBackoffMsMax, failures - 1)
   )
     return `partition ${partition} had a lock or a slow replica at its last attempt, which will be repeated`;
-  if (splits.attempt === null || now - splits.attempt.at >= REST_MS) splits.seriesStartedAt = now;
+  if (splits.attempt === null || now - splits.attempt.at >= options.splitRestMs) splits.seriesStartedAt = now;
   if (now - splits.seriesStartedAt > SERIES_MS_MAX)
     return 'long transactions get time to commit between splits';
   splits.attempt = { child, failures, at: now };

@@ -57,6 +57,8 @@ export const CONTROLLER_DEFAULTS = {
   urgentPrepareMs: 500,
   /** Replaces `prepareMs` for a split. It doubles with each failed attempt, so that slow links can split too. */
   splitPrepareMs: 300,
+  /** The pause after a series of cut-overs, in which long transactions can commit. */
+  splitRestMs: 2_500,
   /**
    * If a leader's writes stay paused by a Prepare for this long although this controller has no planned
    * change in progress, another controller is assumed to have abandoned its change. A new epoch is then
