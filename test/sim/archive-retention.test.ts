@@ -49,7 +49,7 @@ class Scene {
     const { nodes, controllers, sessions } = this.cluster;
     for (const process of [...nodes.slice(0, SHAPE.nodes), ...controllers]) process.start();
     this.until('a leader', () => this.record?.established === true);
-    this.#client = new RangeClient('backup', { world, sessions, nodes, routers: [] });
+    this.#client = new RangeClient('backup', { world, sessions, nodes, workload: SHAPE, routers: [] });
     for (const target of targets)
       this.tell({
         report: { target, location: target, lastBackupAt: 1, everyMs: 60_000, archivedUntil: 1, problem: '' },

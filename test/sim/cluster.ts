@@ -76,6 +76,8 @@ export interface ClusterShape {
   readonly transactions?: boolean;
   /** True if most calls are plain, and stay on the byte path unless a fault forces them off it. */
   readonly plainLoad?: boolean;
+  /** True if the number of partitions is doubled twice. */
+  readonly splits?: boolean;
 }
 
 /** Numbers that a test sets; the others are drawn from the seed. */
@@ -192,7 +194,10 @@ export class Cluster {
   readonly network: Network;
   /** How the network is when nothing ails it. */
   readonly baseProfile: NetworkProfile;
+  /** One for each partition. The list grows when a split commits. */
   readonly ghosts: readonly GhostPartition[];
+  /** The number of partitions after all splits. */
+  readonly finalPartitions: number;
   readonly invariants: Invariants;
   readonly rows: RowChecks;
   readonly checks: ClientChecks;
@@ -242,14 +247,16 @@ export class Cluster {
       sequencesMax: SESSION_SEQUENCES_MAX,
       sessionsMax: SESSIONS_MAX,
     };
-    this.ghosts = Array.from(
+    this.finalPartitions = shape.partitions * (shape.splits ? 4 : 1);
+    const ghosts = Array.from(
       { length: shape.partitions },
-      (_, partition) => new GhostPartition(world, partition, () => new DedupTable(limits)),
+      (_, partition) => new GhostPartition(world, partition, shape.partitions, () => new DedupTable(limits)),
     );
+    this.ghosts = ghosts;
     this.versions = new Versions(world, shape.transactions === true, overrides.hasCurrentVersions);
     for (const ghost of this.ghosts)
       ghost.onEntry = (where, entry) => this.versions.onCommitted(where, entry);
-    this.invariants = new Invariants(world, this.ghosts);
+    this.invariants = new Invariants(world, ghosts);
     this.rows = new RowChecks(world, this.ghosts, this.invariants);
     this.checks = new ClientChecks(world, this.ghosts, this.invariants);
     this.store = new SimTopologyStore({
@@ -264,16 +271,18 @@ export class Cluster {
       leaseMs === undefined ? null : new SimEtcd(this.network, this.store, leaseMs, () => this.isStoreFlaky);
     this.workload = {
       partitions: shape.partitions,
-      keys: [...keysFor('k', 2, shape.partitions), ...TAGGED_KEYS],
-      counters: [...keysFor('n', 1, shape.partitions), ...TAGGED_COUNTERS],
+      keys: [...keysFor('k', 2, this.finalPartitions), ...TAGGED_KEYS],
+      counters: [...keysFor('n', 1, this.finalPartitions), ...TAGGED_COUNTERS],
       saltedCounters: hasSalting(world)
         ? [
             ...keysFor(EQUAL_PREFIX, 1, shape.partitions).slice(0, 2),
             ...keysFor(MIXED_PREFIX, 1, shape.partitions).slice(0, 1),
           ]
         : [],
-      concurrency: shape.transactions ? 2 : 8,
-      thinkMs: world.pick(hasSalting(world) ? [1, 2, 4] : [2, 4, 8]) * (shape.transactions ? 8 : 1),
+      concurrency: shape.transactions || shape.splits ? 2 : 8,
+      thinkMs:
+        world.pick(hasSalting(world) ? [1, 2, 4] : [2, 4, 8]) *
+        (shape.splits ? 20 : shape.transactions ? 8 : 1),
       // A key that is written all the time has no copies.
       reads: hasSalting(world) ? 0.93 : 0.35,
       hot: hasSalting(world) ? 0.6 : 0,
@@ -299,13 +308,21 @@ export class Cluster {
   private onStoreCommit(entries: readonly StoreEntry[]): void {
     this.backups.push(this.store.state());
     for (const { value } of entries) {
-      if ('clusterId' in value)
+      if ('clusterId' in value) {
         this.versions.onGateStored(value.protocolGate ?? 0, this.nodeRecords.values());
+        this.invariants.splits.onCountStored(value.partitions);
+      }
       if ('run' in value) this.nodeRecords.set(value.id, value);
       if (!('partition' in value)) continue;
       this.invariants.onRecordWritten(value);
       for (const listener of [...this.recordListeners]) listener(value);
     }
+  }
+
+  /** The number of partitions that the topology store says splits are to reach. */
+  get storedSplitTarget(): number | undefined {
+    const value = this.store.state().entries.get('cluster')?.value;
+    return value !== undefined && 'clusterId' in value ? value.splitTarget : undefined;
   }
 
   /** The first one that runs and does not stand by. */
@@ -354,10 +371,10 @@ export class Cluster {
 
   /**
    * True if every other node speaks an old protocol to clients and routers, which has neither coalesced requests nor
-   * transactions. That is so in every fifth seed, and more rarely in seeds with transactions.
+   * transactions. That is so in every fifth seed, and more rarely in seeds with transactions. Splits rule it out.
    */
   get hasOldSessions(): boolean {
-    return this.world.seed % (this.shape.transactions ? 25 : 5) === 0;
+    return !this.shape.splits && this.world.seed % (this.shape.transactions ? 25 : 5) === 0;
   }
 
   /** Crashes a node together with its clients' connections. */
@@ -429,10 +446,11 @@ export class Cluster {
       idempotencyMs: shape.idempotencyMs,
       logCacheBytes: world.pick([200, 2_000, 100_000]),
       // A small append leaves the remaining entries to the next one, by which time the leader may have
-      // changed.
-      appendEntriesMax: world.pick([1, 2, 8, 2_048, 2_048, 2_048]),
-      appendBytesTarget: world.pick([100, MESSAGE_BYTES_TARGET, MESSAGE_BYTES_TARGET]),
-      snapshotChunkBytes: world.pick([100, 1_000]),
+      // changed. The copies of a split get about one append per tick, and would never catch up with the smallest.
+      appendEntriesMax: world.pick(shape.splits ? [16, 2_048] : [1, 2, 8, 2_048, 2_048, 2_048]),
+      appendBytesTarget: world.pick([shape.splits ? 2_000 : 100, MESSAGE_BYTES_TARGET, MESSAGE_BYTES_TARGET]),
+      // Under load, copies may slow down to two chunks a second, and splits need up to 45 of them.
+      snapshotChunkBytes: world.pick(shape.splits ? [4_000, 30_000] : [100, 1_000]),
       // Sometimes so slow that leaders change while a snapshot is under way.
       snapshotBytesPerSecond: world.pick([200_000, 200_000, 3_000]),
       scrubIntervalMs: 3_000,
@@ -453,7 +471,7 @@ export class Cluster {
       control,
       versions: this.versions,
       core,
-      segmentBytes: this.overrides.segmentBytes ?? world.pick([600, 4_096]),
+      segmentBytes: this.overrides.segmentBytes ?? world.pick([shape.splits ? 2_048 : 600, 4_096]),
       // As in the product, well below the silence that counts as death.
       slowTickMs: Math.max(HEARTBEAT_MS, (SLOW_TICK_MS * this.floorMs) / SUSPECT_FLOOR_MS),
       clockRate: this.overrides.clockRate,
@@ -496,7 +514,7 @@ export class Cluster {
     const ack = ACKS[this.workload.defaultAck];
     const moves = {
       ...MOVE_SETTINGS,
-      bytesPerSecond: world.pick([1_000_000, 100_000, 5_000]),
+      bytesPerSecond: world.pick([1_000_000, 100_000, shape.splits ? 1_000_000 : 5_000]),
       perNode: world.pick([1, 2]),
       // Sometimes so soon that nodes are replaced that only restart.
       lostAfterSeconds: world.pick([0, 0.5, 5]),
@@ -522,6 +540,7 @@ export class Cluster {
       reconfigureMs: world.chance(0.3) ? world.between(30, 300) : world.between(500, 5_000),
       prepareMs: world.between(200, 2_000),
       requiredSealMs: world.between(100, 1_500),
+      splitRestMs: 200,
       planBackoffMs: 200,
       planBackoffMsMax: 2_000,
       balanceAfterMs: world.between(300, 3_000),
@@ -534,7 +553,9 @@ export class Cluster {
     };
     const options = { ...(!this.overrides.hasProductionTimeouts && drawn), indexJumpGap: INDEX_JUMP_GAP };
     const leasing = etcd && { etcd, checks: new ElectionChecks(world, etcd) };
-    const protocolMax = () => this.versions.startController(etcd !== null || shape.controllers === 1);
+    // A cluster that has been split cannot go back to an old controller.
+    const protocolMax = () =>
+      shape.splits ? PROTOCOL_MAX : this.versions.startController(etcd !== null || shape.controllers === 1);
     const deps = { world, control, store, leasing, bootstrap, options, protocolMax };
     return Array.from({ length: shape.controllers }, (_, at) => new SimController(`c${at + 1}`, deps));
   }

@@ -1,18 +1,18 @@
 /**
- * `npm run sim -- --seed N | --seeds A..B [--steps] [--faults LIST] [--leased] [--transactions] [--minutes M]
- * [--jobs J] [--hashes]`: runs seeds in child processes (this file again, with `--child`), and sums up their
+ * `npm run sim -- --seed N | --seeds A..B [--steps] [--faults LIST] [--leased] [--transactions] [--splits]
+ * [--minutes M] [--jobs J] [--hashes]`: runs seeds in child processes (this file again, with `--child`), and sums up their
  * results. The summary is the last line. Exit status 1 on a violation, which is shrunk and printed first, and
  * 2 on a wrong command line. `--hashes` prints the hash of every trace. `--keep LIST` (places in the plan of
  * the faults) and `--clients N` repeat a run as the shrinker has reduced it. `--leased` gives the controller
- * of every seed a lease, and `--transactions` gives every seed transactions. `--no-shrink` prints a failure
- * without shrinking it.
+ * of every seed a lease, `--transactions` gives every seed transactions, and `--splits` doubles the partitions of
+ * every seed twice. `--no-shrink` prints a failure without shrinking it.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { type SimulationOptions, simulate } from './run.ts';
 import { onlyFaults, shrink } from './shrink.ts';
-import { findCoverageGaps, findTransactionGaps, Summary } from './summary.ts';
+import { findCoverageGaps, findSplitGaps, findTransactionGaps, Summary } from './summary.ts';
 import { SimulationFailure } from './world.ts';
 
 type Mutable<T> = { -readonly [Field in keyof T]: T[Field] };
@@ -38,6 +38,7 @@ const { values } = parseArgs({
     faults: { type: 'string' },
     leased: { type: 'boolean', default: false },
     transactions: { type: 'boolean', default: false },
+    splits: { type: 'boolean', default: false },
     'no-shrink': { type: 'boolean', default: false },
     minutes: { type: 'string' },
     jobs: { type: 'string' },
@@ -72,6 +73,7 @@ function runOptions(): SimulationOptions {
   if (values.leased) Object.assign(options, { leased: true, flags: `${options.flags} --leased` });
   if (values.transactions)
     Object.assign(options, { transactions: true, flags: `${options.flags} --transactions` });
+  if (values.splits) Object.assign(options, { splits: true, flags: `${options.flags} --splits` });
   return options;
 }
 
@@ -176,7 +178,11 @@ async function main(): Promise<void> {
   process.stdout.write(`${summary.describe()}\n`);
   const isPlain = values.faults === undefined && values.keep === undefined && !values.leased;
   const missing = isPlain
-    ? [...(values.transactions ? [] : findCoverageGaps(summary)), ...findTransactionGaps(summary)]
+    ? [
+        ...(values.transactions || values.splits ? [] : findCoverageGaps(summary)),
+        ...findTransactionGaps(summary),
+        ...findSplitGaps(summary),
+      ]
     : [];
   for (const text of missing) process.stdout.write(`${text}\n`);
   process.stdout.write(`${summary.formatLine(seconds)}\n`);

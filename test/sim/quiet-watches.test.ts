@@ -64,7 +64,7 @@ it.each([1, 2])('quiet watches keep up with the log and survive a leader crash (
   };
   for (const process of [...nodes, ...controllers]) process.start();
   runUntil('formed', () => ghosts.every(({ partition }) => invariants.record(partition)?.established));
-  const client = new RangeClient('quiet', { world, sessions, nodes, routers: [] });
+  const client = new RangeClient('quiet', { world, sessions, nodes, workload: SHAPE, routers: [] });
   const watchers = ghosts.map(({ partition }) => new QuietWatcher(client, partition));
   runUntil('watching', () => watchers.every(({ position }) => position !== null));
   const starts = watchers.map(({ position }) => position!);

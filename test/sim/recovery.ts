@@ -3,16 +3,19 @@
  * while the controller and the survivors crash, and brings the lost nodes back. `simulateRaise` raises the versions
  * during an ordinary run. Both throw a `SimulationFailure`.
  */
-import { rawRequest } from '../../lab/chaos/workload/raw-request.ts';
-import { partitionOf } from '../../src/common/hash.ts';
+import { modulusFor, rawRequest } from '../../lab/chaos/workload/raw-request.ts';
+import { ownerOf, parentOf } from '../../src/common/partition-map.ts';
 import { type PartitionRecord, quorumSize, recoveryEpochOf } from '../../src/common/topology.ts';
 import { LINEARIZABLE_GET } from '../../src/wire/protocol/reads.ts';
 import { checkHistory, describeKey } from './checks/history.ts';
+import { mapOf } from './checks/lineage.ts';
 import type { ShadowLog } from './checks/shadow.ts';
+import { SPLIT_STEPS, type SplitStep } from './checks/split-checks.ts';
 import { Cluster, drawShape } from './cluster.ts';
-import { isEstablished, requireProgress, runUntil, settle, simulate } from './run.ts';
+import { isEstablished, requireProgress, requireSplits, runUntil, settle, simulate } from './run.ts';
 import type { SimNode } from './servers/sim-node.ts';
 import { onlyFaults } from './shrink.ts';
+import { orderSplits } from './splits.ts';
 import { World } from './world.ts';
 
 const LIMIT_MS = 60_000;
@@ -74,9 +77,44 @@ function loseQuorum(cluster: Cluster, laggard: SimNode | null): SimNode[] {
   }
   world.run(world.now + world.between(25, 250));
   const voters = invariants.record(0)!.voters.map(({ node }) => nodeOf(cluster, node));
+  return crashMajority(cluster, voters, laggard);
+}
+
+/** Crashes a majority of the parent or the child at a step of a split, often after one of their replicas has fallen behind. */
+function loseQuorumInSplit(cluster: Cluster): SimNode[] {
+  const { world, nodes, invariants, shape } = cluster;
+  const child = shape.partitions + world.random.integer(3);
+  const step = world.pick(SPLIT_STEPS);
+  const reached = new Set<SplitStep>();
+  invariants.splits.listeners.add((each, partition) => partition === child && reached.add(each));
+  const runTo = (wanted: SplitStep, limitMs: number): void => {
+    if (!reached.has(wanted)) world.run(world.now + limitMs, () => reached.has(wanted));
+  };
+  startClients(cluster, 'before');
+  orderSplits(cluster, world.between(100, 400));
+  runTo(step === 'copy' ? step : 'pause', LIMIT_MS);
+  const replicas = world.chance(0.7)
+    ? invariants.record(parentOf(child, shape.partitions))!.voters
+    : invariants.splits.firstVotersOf(child);
+  const voters = replicas.map(({ node }) => nodeOf(cluster, node));
+  const laggard = world.chance(0.6) ? world.pick(voters) : null;
+  if (SPLIT_STEPS.indexOf(step) >= SPLIT_STEPS.indexOf('append')) runTo('append', LAG_MS);
+  if (laggard !== null) cutOff(cluster, laggard, nodes);
+  runTo(step, LAG_MS);
+  world.run(world.now + world.between(0, world.pick([0, 5, 200])));
+  world.trace(`a quorum is lost at the step ${step} of p${child}`);
+  return crashMajority(cluster, voters, laggard);
+}
+
+/** Crashes most or all of `voters`, but not the laggard, and waits until the clients have stopped. */
+function crashMajority(cluster: Cluster, voters: readonly SimNode[], laggard: SimNode | null): SimNode[] {
+  const { world, nodes } = cluster;
   const count = nodes.length > voters.length && world.chance(0.2) ? voters.length : quorumSize(voters.length);
   const others = voters.filter((node) => node !== laggard);
-  const lost = Array.from({ length: count }, () => others.splice(world.random.integer(others.length), 1)[0]!);
+  const lost = Array.from(
+    { length: Math.min(count, others.length) },
+    () => others.splice(world.random.integer(others.length), 1)[0]!,
+  );
   // A node that is restarting would start again by itself.
   runUntil(cluster, LIMIT_MS, 'all nodes run', () => nodes.every(({ running }) => running));
   for (const node of lost) cluster.stopNode(node, 'power');
@@ -138,12 +176,12 @@ function recover(cluster: Cluster, lostNodes: string[]): Map<number, ShadowLog> 
 
 /** Starts the lost nodes with their old data, at first without a controller, and asks them at every read level. */
 function bringBack(cluster: Cluster, lost: readonly SimNode[]): void {
-  const { workload, shape, invariants } = cluster;
+  const { workload, ghosts, invariants } = cluster;
   const world: World = cluster.world;
   const askAll = (): void => {
     for (const node of lost)
       for (const key of workload.keys.map((name) => Buffer.from(name))) {
-        if (!invariants.isLeftBehind(node.id, partitionOf(key, shape.partitions))) continue;
+        if (!invariants.isLeftBehind(node.id, ownerOf(key, mapOf(ghosts)))) continue;
         const connection = node.accept(Buffer.alloc(16, 1), ({ result }) => {
           world.check(result === 'failure', () => `invariant 19: the lost node ${node.id} serves a read`);
           world.count('lost node refused a read');
@@ -156,6 +194,7 @@ function bringBack(cluster: Cluster, lost: readonly SimNode[]): void {
               timeLeftMs: 300,
               keyspace: '',
               key,
+              modulus: node.core === null ? 0 : modulusFor(key, node.core.partitionMap),
               get: { ...LINEARIZABLE_GET, level },
             }),
           );
@@ -188,13 +227,20 @@ function restartEmpty(cluster: Cluster, node: SimNode): void {
 export function simulateRecovery(
   seed: number,
   print: ((line: string) => void) | null = null,
-  losses: 'random' | 'lagging survivor' = 'random',
+  losses: 'random' | 'lagging survivor' | 'amid splits' = 'random',
 ): Map<string, number> {
   const world: World = new World(seed, print);
-  const [nodes, replicationFactor] = losses === 'random' ? world.pick(SHAPES) : [5, 5];
+  const [nodes, replicationFactor] = losses === 'lagging survivor' ? [5, 5] : world.pick(SHAPES);
+  const splits = losses === 'amid splits';
   const cluster = new Cluster(
     world,
-    drawShape(world, { nodes, replicationFactor, spares: 0, controllers: 1 }),
+    drawShape(world, {
+      nodes,
+      replicationFactor,
+      spares: 0,
+      controllers: 1,
+      ...(splits && { splits, partitions: world.pick([1, 1, 2]) }),
+    }),
     {
       moves: { bytesPerSecond: 1_000_000 },
       core: { snapshotBytesPerSecond: 200_000 },
@@ -203,7 +249,9 @@ export function simulateRecovery(
   const { checks, invariants, controllers } = cluster;
   for (const process of [...cluster.nodes, ...controllers]) process.start();
   runUntil(cluster, LIMIT_MS, 'the cluster is formed', () => isEstablished(cluster));
-  const lost = loseQuorum(cluster, losses === 'random' ? null : world.pick(cluster.nodes));
+  const lost = splits
+    ? loseQuorumInSplit(cluster)
+    : loseQuorum(cluster, losses === 'random' ? null : world.pick(cluster.nodes));
   for (const key of checkHistory(checks.history.splice(0))) world.check(false, () => describeKey(key));
   checks.floors.clear();
   const wiped = lost.filter(() => world.chance(0.3));
@@ -230,6 +278,7 @@ export function simulateRecovery(
   }
   bringBack(cluster, declared);
   for (const node of declared) restartEmpty(cluster, node);
+  requireSplits(cluster);
   requireProgress(cluster);
   for (const client of cluster.clients) client.stop();
   runUntil(cluster, LIMIT_MS, 'the partitions regain their voters', () => isRefilled(cluster));

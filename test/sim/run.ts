@@ -4,9 +4,10 @@
  * clients is linearizable. Some seeds end with a calm phase, which checks the deadlines of G13 for one sick node.
  * A failure is thrown as a `SimulationFailure` that names the seed and the command that repeats it.
  */
+
 import { partitionOf } from '../../src/common/hash.ts';
 import { MOVE_BYTES_PER_SECOND_MIN } from '../../src/common/limits.ts';
-import { PROTOCOL_MAX, TRANSACTION_PROTOCOL } from '../../src/common/protocol-versions.ts';
+import { PROTOCOL_MAX, SPLIT_PROTOCOL, TRANSACTION_PROTOCOL } from '../../src/common/protocol-versions.ts';
 import type { PartitionRecord } from '../../src/common/topology.ts';
 import type { Leadership } from '../../src/node/core/leadership.ts';
 import { isMember } from '../../src/router/controller/state/index.ts';
@@ -33,6 +34,7 @@ import {
   weightsOf,
 } from './faults/nemesis.ts';
 import { runCalmPhase } from './sickness/calm-phase.ts';
+import { addLoadAtCutOvers, hasSplits, isPurged, isSplit, orderSplits } from './splits.ts';
 import { SimulationFailure, World } from './world.ts';
 
 /** The options of a run, which all have defaults. Times are in virtual ms. */
@@ -42,6 +44,8 @@ export interface SimulationOptions {
   readonly leased?: boolean;
   /** Whether some clients run transactions; the default depends on the seed. */
   readonly transactions?: boolean;
+  /** Whether the partitions are doubled twice. The default depends on the seed, unless other features or faults are chosen. */
+  readonly splits?: boolean;
   readonly faults?: Partial<FaultWeights>;
   /** How long faults are injected. */
   readonly faultMs?: number;
@@ -72,6 +76,14 @@ export interface SimulationResult {
 const LEASED_STRETCH = 1.6;
 /** A run with transactions injects faults for this share of the usual time, so that thousands of seeds are affordable. */
 const TRANSACTION_SHARE = 0.5;
+/** Splits need all of their replicas, so a run with splits spreads its faults over so much more time. */
+const SPLIT_STRETCH = 2;
+/** Faults go on for at most this long after the last split. */
+const AFTER_SPLITS_MS = 500;
+/** No further fault is aimed at splits once one of them has taken this long. */
+const STALLED_SPLIT_MS = 4_000;
+/** After healing, each of the remaining splits takes at most this long. */
+const SPLIT_MS = 20_000;
 /** After healing, the elected router must be the only controller within this many leases plus a second. */
 const ELECTION_LEASES = 3;
 /** A new cluster serves within this. */
@@ -94,16 +106,19 @@ const ROUTERS_MS = 5_000;
 export function simulate(seed: number, options: SimulationOptions = {}): SimulationResult {
   const world = new World(seed, options.print ?? null, options.flags);
   const { leased = isLeased(seed), transactions = hasTransactions(seed) } = options;
+  const isChosen = (options.leased ?? options.transactions ?? options.faults) !== undefined;
+  const { splits = !isChosen && hasSplits(seed) } = options;
   const shape = {
     ...(leased && drawLease(world)),
     ...(transactions && drawTransactionShape(world)),
     // A run that chooses its own faults tests particular paths, which need all kinds of calls.
     ...(!transactions && options.faults === undefined && hasPlainLoad(world) && { plainLoad: true }),
+    ...(splits && { splits, partitions: world.pick([1, 1, 1, 1, 2, 2, 3]) }),
     ...options.shape,
   };
   const cluster = new Cluster(world, drawShape(world, shape));
-  const weights = { ...weightsOf(seed, leased), ...options.faults };
-  const stretch = leased ? LEASED_STRETCH : 1;
+  const weights = { ...weightsOf(seed, leased, splits), ...options.faults };
+  const stretch = (leased ? LEASED_STRETCH : 1) * (splits ? SPLIT_STRETCH : 1);
   const durationMs =
     options.faultMs ?? world.between(1_500, 3_500) * stretch * (transactions ? TRANSACTION_SHARE : 1);
   const plan = planFaults(
@@ -113,7 +128,7 @@ export function simulate(seed: number, options: SimulationOptions = {}): Simulat
     options.faultEveryMs ?? world.between(30, 200) * stretch,
   );
   try {
-    run(cluster, new Nemesis(cluster, weights), plan, durationMs, options);
+    run(cluster, weights, plan, durationMs, options);
   } catch (error) {
     if (error instanceof SimulationFailure) {
       error.faults = plan.length;
@@ -135,7 +150,7 @@ export function simulate(seed: number, options: SimulationOptions = {}): Simulat
 
 function run(
   cluster: Cluster,
-  nemesis: Nemesis,
+  weights: FaultWeights,
   plan: readonly PlannedFault[],
   durationMs: number,
   options: SimulationOptions,
@@ -160,12 +175,21 @@ function run(
     cluster.startCacheClient();
   }
   cluster.startTransactionClients();
-  if (cluster.shape.transactions) upgradeOldNodes(cluster, durationMs / 2);
+  if (cluster.shape.splits) {
+    upgradeOldNodes(cluster, SPLIT_PROTOCOL, durationMs / 4);
+    addLoadAtCutOvers(cluster);
+    orderSplits(cluster, world.between(100, 600));
+  } else if (cluster.shape.transactions) upgradeOldNodes(cluster, TRANSACTION_PROTOCOL, durationMs / 2);
   options.operate?.(cluster);
+  const nemesis = new Nemesis(cluster, weights);
   nemesis.start(plan.filter(({ index }) => options.keepFaults?.has(index) ?? true));
-  world.run(world.now + durationMs);
+  const endMs = world.now + durationMs;
+  if (cluster.shape.splits) world.run(endMs, () => isSplit(cluster));
+  world.run(cluster.shape.splits ? Math.min(endMs, world.now + AFTER_SPLITS_MS) : endMs);
   nemesis.heal();
+  if (cluster.shape.splits && weights.reshard > 0) hitRemainingSplits(cluster, new Nemesis(cluster, weights));
   requireController(cluster);
+  requireSplits(cluster);
   requireProgress(cluster);
   requireTransactionProgress(cluster);
   settle(cluster);
@@ -178,11 +202,11 @@ function run(
   world.trace(`end after ${world.events} events`);
 }
 
-/** Restarts each node that has no transactions at a random time, so that the protocol gate can rise during the run. */
-function upgradeOldNodes({ world, nodes }: Cluster, withinMs: number): void {
+/** Restarts each node below `protocol` at a random time, so that the protocol gate can rise during the run. */
+function upgradeOldNodes({ world, nodes }: Cluster, protocol: number, withinMs: number): void {
   for (const node of nodes)
     world.schedule(world.between(0, withinMs), () => {
-      if (node.core !== null && !node.paused && node.protocol < TRANSACTION_PROTOCOL) node.restart();
+      if (node.core !== null && !node.paused && node.protocol < protocol) node.restart();
     });
 }
 
@@ -200,9 +224,38 @@ function requireController(cluster: Cluster): void {
   );
 }
 
+/** Aims a fault at each split that the random faults have held back, until one of them stalls, and heals again. */
+function hitRemainingSplits(cluster: Cluster, nemesis: Nemesis): void {
+  const { world, ghosts, shape } = cluster;
+  for (let count = 0; count < ghosts.length && !isSplit(cluster); ) {
+    count = ghosts.length;
+    nemesis.start([{ index: -count, atMs: 0, kind: 'reshard', seed: world.random.integer(2 ** 32) }]);
+    world.run(world.now + STALLED_SPLIT_MS, () => ghosts.length > count || isSplit(cluster));
+  }
+  world.counts.set('split committed amid faults', ghosts.length - shape.partitions);
+  nemesis.heal();
+}
+
+/** The splits that the faults have delayed are finished while the workload continues. */
+export function requireSplits(cluster: Cluster): void {
+  const { world, ghosts, shape, finalPartitions } = cluster;
+  if (!shape.splits) return;
+  upgradeOldNodes(cluster, SPLIT_PROTOCOL, 0);
+  while (!isSplit(cluster)) {
+    const count = ghosts.length;
+    runUntil(
+      cluster,
+      SPLIT_MS,
+      `invariant 13: splits go on from ${count} to ${finalPartitions} partitions`,
+      () => ghosts.length > count || isSplit(cluster),
+    );
+  }
+  world.count('split target reached');
+}
+
 /** Every partition takes a quorum write of fresh clients, direct and routed, while the workload continues. */
 export function requireProgress(cluster: Cluster): void {
-  const { world, workload, shape } = cluster;
+  const { world, workload, finalPartitions } = cluster;
   const probes = [cluster.addClient('probe', 0), cluster.addClient('routed-probe', 0, true)];
   const done = new Set<string>();
   const start = world.now;
@@ -226,14 +279,14 @@ export function requireProgress(cluster: Cluster): void {
   };
   for (const key of workload.saltedCounters) readCounter(key);
   for (const [at, key] of workload.keys.entries()) {
-    if (at >= shape.partitions * 2) break;
-    for (const probe of probes) attempt(probe, key, partitionOf(Buffer.from(key), shape.partitions));
+    if (at >= finalPartitions * 2) break;
+    for (const probe of probes) attempt(probe, key, partitionOf(Buffer.from(key), finalPartitions));
   }
   runUntil(
     cluster,
     RECOVERY_MS,
     'invariant 13: every partition takes writes again',
-    () => done.size === shape.partitions * probes.length && read.size === workload.saltedCounters.length,
+    () => done.size === finalPartitions * probes.length && read.size === workload.saltedCounters.length,
   );
 }
 
@@ -298,6 +351,7 @@ export function settle(cluster: Cluster): void {
     isConfigured = true;
     return isBalanced(cluster);
   });
+  if (cluster.shape.splits) runUntil(cluster, SETTLE_MS, 'every replica is purged', () => isPurged(cluster));
   runUntil(cluster, SETTLE_MS, 'every voter applies everything', () => isCaughtUp(cluster));
   const oldCopies = cluster.nodes.filter(({ directory }) => directory.isOldCopy).map(({ id }) => id);
   world.check(

@@ -2,7 +2,9 @@
  * Sums up many seeds: operations, effective faults by kind, and how often each path of the protocol was
  * taken. A simulation whose faults have no effect proves nothing, so a path that is never taken is a finding.
  */
+import { SPLIT_STEPS } from './checks/split-checks.ts';
 import { FAULT_KINDS, type FaultKind, weightsOf } from './faults/nemesis.ts';
+import { SPLIT_VICTIMS } from './faults/reshard-faults.ts';
 
 /** The result of one seed. `counts` are pairs, so that they can be sent between processes. */
 export interface SeedResult {
@@ -201,6 +203,21 @@ const TRANSACTION_PATHS: readonly string[] = [
 /** The number of seeds with transactions from which on a path of theirs that was never taken counts as missing. */
 const TRANSACTION_SEEDS_MIN = 100;
 
+/** The paths that a large set of seeds with splits must exercise together. */
+const SPLIT_PATHS: readonly string[] = [
+  ...SPLIT_STEPS.flatMap((step) => SPLIT_VICTIMS.map((victim) => `split step ${step} lost its ${victim}`)),
+  'reply PARTITION_SPLIT',
+  'split child rebuilt',
+  'split committed amid faults',
+  'split committed by a later leader',
+  'split copy replaced',
+  'split forked a scan',
+  'split forked a watch',
+];
+
+/** The number of seeds with splits from which on a path of theirs that was never taken counts as missing. */
+const SPLIT_SEEDS_MIN = 200;
+
 export class Summary {
   seeds = 0;
   operations = 0;
@@ -253,6 +270,7 @@ export class Summary {
       `(${completed} completed), ${(this.virtualMs / 3_600_000).toFixed(2)} virtual hours; ` +
       `leaders established ${total('node leader_established')}; on average ${average(completed)} completed, ` +
       `${average(kinds)} kinds of faults, ${average(total('node leader_established'))} leaders a seed; ` +
+      `splits: ${total('split step commit')}, ${total('split committed amid faults')} amid faults; ` +
       `runs: ${total('run of writes')} of writes, ${total('run of gets')} of gets; faults: ${faults}; ` +
       `${this.failures.length} failed${this.failures.length > 0 ? `: ${this.failures.join(' ')}` : ''}`
     );
@@ -275,6 +293,12 @@ const COVERAGE_MIN = { operations: 300, leaders: 2, faultKinds: 3, partWithFault
 export function findTransactionGaps({ counts }: Summary): string[] {
   if ((counts.get('transaction client started')?.seeds ?? 0) < TRANSACTION_SEEDS_MIN) return [];
   return TRANSACTION_PATHS.filter((name) => !counts.has(name)).map((name) => `never taken: ${name}`);
+}
+
+/** Returns the paths of splits that no seed has taken, if enough seeds had splits. */
+export function findSplitGaps({ counts }: Summary): string[] {
+  if ((counts.get('split target reached')?.seeds ?? 0) < SPLIT_SEEDS_MIN) return [];
+  return SPLIT_PATHS.filter((name) => !counts.has(name)).map((name) => `never taken: ${name}`);
 }
 
 /** Returns the required coverage that the seeds have missed, if there were enough of them. */

@@ -7,6 +7,7 @@
 import {
   PROTOCOL_MAX,
   RENEWAL_PROTOCOL,
+  SPLIT_PROTOCOL,
   TRANSACTION_PROTOCOL,
   UNGATED_PROTOCOL,
 } from '../../src/common/protocol-versions.ts';
@@ -84,6 +85,11 @@ export class Versions {
       this.world.check(
         this.highestGate >= RENEWAL_PROTOCOL,
         () => `protocol gate: ${where} removes expiry rows, but the gate never passed ${this.highestGate}`,
+      );
+    if (command.kind === 'split')
+      this.world.check(
+        this.highestGate >= SPLIT_PROTOCOL,
+        () => `protocol gate: ${where} splits, but the gate never passed ${this.highestGate}`,
       );
     if (command.kind === 'archiveSessions')
       this.world.check(

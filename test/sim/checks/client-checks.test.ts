@@ -13,10 +13,15 @@ import type { Invariants } from './invariants.ts';
 /** Checks a put that ended with `result`, and that this many entries have applied. */
 function check(result: 'ok' | 'not_applied', length: number): () => void {
   const command = { kind: 'batch', items: [put('other', 'u1.2'), put('k', 'u1.1')] };
-  const ghost = { length, at: () => ({ effect: 'applied', entry: { command } }) };
+  const ghost = {
+    partition: 0,
+    modulusAt: () => 1,
+    length,
+    at: () => ({ effect: 'applied', entry: { command } }),
+  };
   const checks = new ClientChecks(new World(1), [ghost as unknown as GhostPartition], {} as Invariants);
   const wish = { kind: 'put', key: 'k', ack: 'quorum', condition: null, ttlMs: 0 } as const;
-  const asked = { client: 'u1', partition: 0, input: 'u1.1', request: '', seen: null };
+  const asked = { client: 'u1', input: 'u1.1', request: '', seen: null };
   checks.call({ ...wish, ...SINGLE_KEY, ...DEFAULT_READ, ...asked }).result = { result };
   return () => checks.checkPutsOnce();
 }

@@ -6,6 +6,7 @@
  * comparing every replica with the ghost. This file also keeps the history of all operations for checkers
  * that know nothing of logs.
  */
+
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import type { ErrorCode, Outcome } from '../../../src/common/errors.ts';
 import { partitionOf } from '../../../src/common/hash.ts';
@@ -25,7 +26,8 @@ import type { World } from '../world.ts';
 import { Floors } from './floors.ts';
 import { type GhostEntry, type GhostPartition, type KeyState, requestName } from './ghost.ts';
 import type { Invariants } from './invariants.ts';
-import { isSaltedCounter, type Pin, SaltedCounterChecks } from './salted-counter-checks.ts';
+import { ownerGhost } from './lineage.ts';
+import { ghostOfPin, isSaltedCounter, type Pin, SaltedCounterChecks } from './salted-counter-checks.ts';
 import { SeenIndexChecks } from './seen-index.ts';
 import { TransactionChecks, userName } from './transaction-checks.ts';
 
@@ -68,7 +70,6 @@ export type ReadLevel = 'linearizable' | 'quorum' | 'session' | 'stale';
 /** One operation of a client, from call to return. Times are virtual ms. */
 export interface Operation extends OperationSpec {
   readonly client: string;
-  readonly partition: number;
   /** The value to put or the delta, as text. */
   readonly input: string;
   /** Name of the request id, known at the end at the latest; empty for reads. */
@@ -139,7 +140,7 @@ export class ClientChecks {
     this.ghosts = ghosts;
     this.invariants = invariants;
     this.counterChecks = new SaltedCounterChecks(world, ghosts);
-    this.floors = new Floors(world, ghosts.length);
+    this.floors = new Floors(world);
     this.seenIndex = new SeenIndexChecks(world, ghosts);
     this.transactions = new TransactionChecks(world, ghosts);
   }
@@ -154,7 +155,7 @@ export class ClientChecks {
 
   /** A batch is in the history by its parts; the checker that looks at it knows single keys. */
   private start(spec: NewOperation, parts: Operation[]): Operation {
-    const floor = this.floors.floorOf(spec.key, spec.partition);
+    const floor = this.floors.floorOf(spec.key);
     const started = { ...spec, call: this.world.now, floor, end: null, result: null, parts, pins: [] };
     if (isSaltedCounter(spec.key)) {
       this.counterChecks.onCall(started);
@@ -240,9 +241,9 @@ export class ClientChecks {
   /** Ends a write or read without a result. */
   onFailed(operation: Operation, outcome: 'applied' | 'not_applied' | 'unknown', code: ErrorCode): void {
     if (isSaltedCounter(operation.key)) return this.onCounterFailed(operation, outcome, code);
-    const { kind, partition, request } = operation;
+    const { kind, key, request } = operation;
     // An earlier operation with the same idempotency key took effect, and may have reached too few voters.
-    const ghost = this.ghost(partition);
+    const ghost = this.ownerOf(key);
     const isApplied = outcome === 'applied' && ghost.effectOf(request) !== undefined;
     const isRepeat = outcome === 'applied' && !isApplied && ghost.repeatOf(request) !== undefined;
     const result = isRepeat ? 'not_applied' : outcome;
@@ -272,7 +273,7 @@ export class ClientChecks {
     this.counts[outcome === 'not_applied' ? 'notApplied' : outcome] += 1;
     this.counterChecks.onEnd(operation, outcome);
     if (outcome !== 'not_applied') return;
-    for (const { partition, request } of operation.pins) this.ghost(partition).markNotApplied(request);
+    for (const pin of operation.pins) ghostOfPin(this.ghosts, pin).markNotApplied(pin.request);
   }
 
   /** Checks that an early-acknowledged write of an epoch is really lost when a session is told so. */
@@ -283,10 +284,10 @@ export class ClientChecks {
       epoch > 0 || get === null,
       () => `${describe(operation)} is told that what is committed is not there`,
     );
-    this.losses.add(lossKey(operation, epoch));
+    this.losses.add(this.lossKey(operation, epoch));
     const mark = get?.early.find((early) => early.epoch === epoch);
     if (mark === undefined) return;
-    const entry = this.ghost(operation.partition).at(mark.index)?.entry;
+    const entry = this.ownerOf(operation.key).at(mark.index)?.entry;
     this.world.check(
       entry?.epoch !== epoch,
       () => `${describe(operation)} is told that ${mark.index} of epoch ${epoch} is lost, which is committed`,
@@ -330,8 +331,8 @@ export class ClientChecks {
     const marks = seen!.early.map(({ index }) => index);
     this.findPosition({ ...operation, floor: Math.max(seen!.sessionIndex, ...marks) }, version, text);
     for (const { index, epoch } of seen!.early) {
-      if (this.losses.has(lossKey(operation, epoch))) continue;
-      const entry = this.ghost(operation.partition).at(index)?.entry;
+      if (this.losses.has(this.lossKey(operation, epoch))) continue;
+      const entry = this.ownerOf(operation.key).at(index)?.entry;
       this.world.check(
         entry?.epoch === epoch,
         () => `${describe(operation)} does not tell that ${index} is lost`,
@@ -351,7 +352,7 @@ export class ClientChecks {
 
   /** Returns the earliest position at or after the floor at which the key had this content. */
   private findPosition(operation: Operation, version: number, content: string | null): number {
-    const ghost = this.ghost(operation.partition);
+    const ghost = this.ownerOf(operation.key);
     const key = toLatin1(userKey('', Buffer.from(operation.key)));
     const states = [INITIAL, ...ghost.history(key)];
     const position =
@@ -368,9 +369,7 @@ export class ClientChecks {
 
   /** Returns the writes that were acknowledged at `leader` and are not committed; call once everything is. */
   lostWrites(): Operation[] {
-    return this.leaderAcked.filter(
-      ({ partition, request }) => this.ghost(partition).effectOf(request) === undefined,
-    );
+    return this.leaderAcked.filter(({ key, request }) => this.ownerOf(key).effectOf(request) === undefined);
   }
 
   /**
@@ -382,6 +381,8 @@ export class ClientChecks {
     const applyCounts = new Map<string, number>();
     for (const ghost of this.ghosts) {
       for (let index = 1; index <= ghost.length; index += 1) {
+        // The entries before a child's own `split` are counted at its parent.
+        if (ghost.partition >= ghost.modulusAt(index)) continue;
         for (const value of valuesPutBy(ghost.at(index)!))
           applyCounts.set(value, (applyCounts.get(value) ?? 0) + 1);
       }
@@ -410,7 +411,9 @@ export class ClientChecks {
     const ghost = this.ghost(receipt.partition);
     const name = requestName(toLatin1(clientId), request.sequence);
     const label = `${node} acknowledges ${receipt.durability} ${name} as p${receipt.partition}/${receipt.version}`;
-    const partition = request.saltSet ? request.saltIn! - 1 : partitionOf(request.key, this.ghosts.length);
+    const partition = request.saltSet
+      ? request.saltIn! - 1
+      : partitionOf(request.key, request.modulus || ghost.basePartitions);
     this.world.check(receipt.partition === partition, () => `${label}: the key is in p${partition}`);
     if (request.transact) return this.checkTransactionReceipt(label, name, request, receipt);
     if (receipt.durability === 'leader') {
@@ -461,7 +464,7 @@ export class ClientChecks {
 
   private checkTransactionReceipt(label: string, name: string, request: Request, receipt: Receipt): void {
     this.transactions.onReceipt(label, name, request, receipt);
-    const commit = this.transactions.commitOf(receipt.partition, name);
+    const commit = this.transactions.commitOf(request.key, name);
     if (commit === undefined || receipt.durability !== 'all') return;
     this.checkAckAll(receipt, this.ghost(commit.home).epochAt(commit.index)!, label);
   }
@@ -533,6 +536,17 @@ export class ClientChecks {
     this.world.trace(`${describe(operation)} ends: ${Object.values(result).join(' ')}`);
   }
 
+  /** Names the loss of a session's writes of one epoch. A child inherits the epochs of its ancestors. */
+  private lossKey({ client, key }: Operation, epoch: number): string {
+    const { partition, basePartitions } = this.ownerOf(key);
+    return `${client} p${partition % basePartitions} e${epoch}`;
+  }
+
+  /** Returns the ghost of the partition that owns a key. */
+  ownerOf(key: string | Uint8Array): GhostPartition {
+    return ownerGhost(this.ghosts, key);
+  }
+
   private ghost(partition: number): GhostPartition {
     const ghost = this.ghosts[partition];
     this.world.check(ghost !== undefined, () => `partition ${partition} does not exist`);
@@ -545,10 +559,6 @@ function valuesPutBy({ entry: { command }, effect, changes }: GhostEntry): strin
   if (command.kind === 'finish') return changes.map(({ state }) => state.content);
   if (effect !== 'applied') return [];
   return keyCommands(command).flatMap((item) => (item.kind === 'put' ? toLatin1(item.value) : []));
-}
-
-function lossKey({ client, partition }: Operation, epoch: number): string {
-  return `${client} p${partition} e${epoch}`;
 }
 
 /** The value as a client reads it. A counter arrives as digits. */

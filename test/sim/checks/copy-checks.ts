@@ -2,7 +2,7 @@
  * Checks invariant 12: a copy of a hot key that can answer has the current value of its key. The check runs
  * constantly on all nodes, so it also finds a stale copy that no client happens to read.
  */
-import { partitionOf } from '../../../src/common/hash.ts';
+
 import { quorumSize } from '../../../src/common/topology.ts';
 import type { Leadership } from '../../../src/node/core/leadership.ts';
 import type { Leader } from '../../../src/node/core/replication/leader.ts';
@@ -11,6 +11,7 @@ import type { SimNode } from '../servers/sim-node.ts';
 import type { World } from '../world.ts';
 import type { GhostPartition } from './ghost.ts';
 import type { Invariants } from './invariants.ts';
+import { ownerGhost } from './lineage.ts';
 
 /** Time between two looks, ms. */
 const CHECK_INTERVAL_MS = 3;
@@ -40,7 +41,7 @@ function checkCopies(deps: CopyCheckDeps, node: string, { leader, salting }: Lea
   for (const [name, value] of salting.heldCopies.all()) {
     if (!mayBeConfirmed(deps, leader)) return;
     const { key } = splitUserKey(Buffer.from(name, 'latin1'));
-    const states = ghosts[partitionOf(key, ghosts.length)]!.history(name);
+    const states = ownerGhost(ghosts, key).history(name);
     const last = states.at(-1);
     const currentVersion = last === undefined || last.kind === 'absent' ? 0 : last.index;
     const heldVersion = value.found ? value.version : 0;

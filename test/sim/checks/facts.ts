@@ -2,14 +2,18 @@
  * Records the facts about nodes, replicas, partitions and epochs that the checks observe from outside the
  * cores. It only stores them and answers a few queries. `invariants.ts` decides which are violations.
  */
+import { parentOf } from '../../../src/common/partition-map.ts';
 import type { PartitionRecord, Replica } from '../../../src/common/topology.ts';
 import type { World } from '../world.ts';
 import type { GhostPartition } from './ghost.ts';
+import { sourceGhost } from './lineage.ts';
 import type { ShadowLog, ShadowWal } from './shadow.ts';
 
 /** The facts about one replica id, which survive crashes. */
 export interface ReplicaFacts {
   readonly node: string;
+  /** Undefined until its node has created it. */
+  partition?: number;
   /** Highest epoch of a Seal that it accepted, and the reservation. */
   sealedEpoch: number;
   reservationId: string;
@@ -40,7 +44,16 @@ export interface EpochFacts {
   lastIndex: number;
 }
 
+/** How a split has created a partition. */
+export interface Origin {
+  /** The epoch whose leader has committed the `split` entry. This and all earlier epochs are the parent's. */
+  readonly epoch: number;
+  readonly voters: readonly Replica[];
+}
+
 export interface PartitionFacts {
+  /** Null for a partition with which the cluster was created. */
+  readonly origin: Origin | null;
   readonly ghost: GhostPartition;
   /** As the topology store holds it. */
   record: PartitionRecord | null;
@@ -53,8 +66,25 @@ export interface PartitionFacts {
   readonly epochs: Map<number, EpochFacts>;
   /** Every move of the commit point: how far, and by the leader of which epoch. */
   readonly commits: { readonly index: number; readonly epoch: number }[];
-  /** `epoch:index` → hash and the epoch of the entry before. */
-  readonly entries: Map<string, { readonly hash: number; readonly previousEpoch: number }>;
+  /** `epoch:index` → hash, the epoch of the entry before, and the modulus after the entry. */
+  readonly entries: Map<
+    string,
+    { readonly hash: number; readonly previousEpoch: number; readonly modulus: number }
+  >;
+}
+
+function newFacts(ghost: GhostPartition, origin: Origin | null): PartitionFacts {
+  return {
+    ghost,
+    origin,
+    record: null,
+    restored: false,
+    forgottenEpoch: 0,
+    epochMax: 0,
+    epochs: new Map(),
+    commits: origin === null ? [] : [{ index: ghost.length, epoch: origin.epoch }],
+    entries: new Map(),
+  };
 }
 
 /** The memory of one simulation's checks. */
@@ -63,19 +93,43 @@ export class Facts {
   readonly replicas = new Map<string, ReplicaFacts>();
   private readonly world: World;
   private readonly partitions: PartitionFacts[];
+  private readonly ghosts: GhostPartition[];
+  /** The highest number of partitions that the topology store has ever had. */
+  announcedCount: number;
 
-  constructor(world: World, ghosts: readonly GhostPartition[]) {
+  constructor(world: World, ghosts: GhostPartition[]) {
     this.world = world;
-    this.partitions = ghosts.map((ghost) => ({
-      ghost,
-      record: null,
-      restored: false,
-      forgottenEpoch: 0,
-      epochMax: 0,
-      epochs: new Map(),
-      commits: [],
-      entries: new Map(),
-    }));
+    this.ghosts = ghosts;
+    this.announcedCount = ghosts.length;
+    this.partitions = ghosts.map((ghost) => newFacts(ghost, null));
+  }
+
+  /** Adds the partition that a committed split has created, also to the list of ghosts that all checks share. */
+  addChild(ghost: GhostPartition, origin: Origin): void {
+    this.ghosts.push(ghost);
+    this.partitions.push(newFacts(ghost, origin));
+  }
+
+  /** Removes the newest child if a recovery of `parent` has lost its `split` entry before any controller knew of it. */
+  dropUnknownChild(parent: GhostPartition): void {
+    const { ghost, epochMax } = this.partitions.at(-1)!;
+    const isLost = ghost.partition === parent.partition + parent.modulusAt(parent.length);
+    if (!isLost || epochMax > 0 || this.announcedCount > ghost.partition) return;
+    this.world.count('split undone by a recovery');
+    this.ghosts.pop();
+    this.partitions.pop();
+  }
+
+  /** Returns the facts of a partition, or those of its parent until its split has committed. */
+  source(partition: number): PartitionFacts {
+    return this.partition(sourceGhost(this.ghosts, partition)?.partition ?? partition);
+  }
+
+  /** Returns the facts of the partition whose leader sends entries to the replicas of `partition` in `epoch`. */
+  sender(partition: number, epoch: number): PartitionFacts {
+    const part = this.source(partition);
+    if (part.origin === null || epoch > part.origin.epoch) return part;
+    return this.partition(parentOf(partition, part.ghost.basePartitions));
   }
 
   /** The shadow of a node's durable log of a partition. */
@@ -100,10 +154,10 @@ export class Facts {
     return this.replicas.get(voter.id)?.dead === true || this.nodes.get(voter.node)?.wal.tainted === true;
   }
 
-  /** Whether the partition has a record and no replica is lost that it names, or that the promises of those name. */
+  /** Whether the partition has a record, or a split that names its voters, and no replica is lost that it names, or that the promises of those name. */
   isIntact(partition: number): boolean {
-    const { record } = this.partition(partition);
-    if (record === null) return false;
+    const { record, origin } = this.partition(partition);
+    if (record === null) return origin?.voters.every((voter) => !this.isLost(voter)) ?? false;
     const named = [...record.voters, ...record.previousVoters];
     const promised = named.flatMap(({ id, node }) => {
       const meta = this.durableLog(node, partition)?.meta;

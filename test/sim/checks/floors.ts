@@ -3,7 +3,9 @@
  * Positions are indexes in the log of a key's partition. A read of a whole partition, which is a page of a
  * scan or the answer of a watch, counts for all of its keys.
  */
+
 import { partitionOf } from '../../../src/common/hash.ts';
+import type { Slice } from '../../../src/common/partition-map.ts';
 import type { World } from '../world.ts';
 
 /** The time at which a position rose, and its new value. */
@@ -15,18 +17,15 @@ interface FloorChange {
 /** The positions of finished operations. */
 export class Floors {
   private readonly world: World;
-  private readonly partitions: number;
   /** Per key: the highest position of a finished operation. */
   private readonly keyFloors = new Map<string, number>();
   /** ... and when it rose. */
   private readonly changes = new Map<string, FloorChange[]>();
-  /** Per partition: that of reads of all of it. */
-  private readonly partitionFloors: number[];
+  /** Per slice: that of reads of all of it. */
+  private readonly sliceFloors = new Map<string, Slice & { readonly position: number }>();
 
-  constructor(world: World, partitions: number) {
+  constructor(world: World) {
     this.world = world;
-    this.partitions = partitions;
-    this.partitionFloors = new Array<number>(partitions).fill(0);
   }
 
   /** The highest position of a finished operation on that key alone. */
@@ -35,15 +34,22 @@ export class Floors {
   }
 
   /** The position that an operation on a key must reach if it starts now. */
-  floorOf(key: string, partition: number): number {
-    return Math.max(this.keyFloor(key), this.partitionFloors[partition]!);
+  floorOf(key: string): number {
+    const bytes = Buffer.from(key);
+    let floor = this.keyFloor(key);
+    for (const { partition, modulus, position } of this.sliceFloors.values())
+      if (position > floor && partitionOf(bytes, modulus) === partition) floor = position;
+    return floor;
   }
 
-  /** The position that a read of a whole partition must reach if it starts now. */
-  partitionFloor(partition: number): number {
-    let floor = this.partitionFloors[partition]!;
+  /** The position that a read of a whole slice must reach if it starts now. Reads of its ancestors and halves count. */
+  sliceFloor({ partition, modulus }: Slice): number {
+    let floor = 0;
+    for (const other of this.sliceFloors.values())
+      if ((other.partition - partition) % Math.min(other.modulus, modulus) === 0)
+        floor = Math.max(floor, other.position);
     for (const [key, position] of this.keyFloors) {
-      if (position > floor && partitionOf(Buffer.from(key), this.partitions) === partition) floor = position;
+      if (position > floor && partitionOf(Buffer.from(key), modulus) === partition) floor = position;
     }
     return floor;
   }
@@ -66,11 +72,13 @@ export class Floors {
   clear(): void {
     this.keyFloors.clear();
     this.changes.clear();
-    this.partitionFloors.fill(0);
+    this.sliceFloors.clear();
   }
 
-  /** A read of a whole partition has ended at that position. */
-  raisePartition(partition: number, position: number): void {
-    this.partitionFloors[partition] = Math.max(this.partitionFloors[partition]!, position);
+  /** A read of a whole slice has ended at that position. */
+  raiseSlice({ partition, modulus }: Slice, position: number): void {
+    const name = `${partition}/${modulus}`;
+    if (position > (this.sliceFloors.get(name)?.position ?? 0))
+      this.sliceFloors.set(name, { partition, modulus, position });
   }
 }

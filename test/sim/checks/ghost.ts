@@ -6,7 +6,10 @@
  * INVARIANT: the log only grows, unless an operator recovers the partition; a request id takes effect at most
  * once (docs/internals/protocol.md, invariant 11).
  */
+
 import { toLatin1 } from '../../../src/common/bytes.ts';
+import { partitionOf } from '../../../src/common/hash.ts';
+import type { Slice } from '../../../src/common/partition-map.ts';
 import { CODEC_COUNTER } from '../../../src/common/text.ts';
 import { SUB_COUNTER_RETENTION_MS } from '../../../src/node/core/state/apply-salts.ts';
 import type { DedupTable } from '../../../src/node/core/state/dedup-table.ts';
@@ -105,6 +108,14 @@ export function requestName(client: string, sequence: number): string {
   return `${client}#${sequence}`;
 }
 
+/** Returns whether a slice has a latin1 user key. All have the internal keys, and a copy has those of its parent. */
+export function isOwned({ partition, modulus }: Slice, name: string): boolean {
+  if (name.startsWith('\xff')) return true;
+  return (
+    partitionOf(Buffer.from(name.slice(1 + name.charCodeAt(0)), 'latin1'), modulus) === partition % modulus
+  );
+}
+
 function conditionHolds(command: KeyCommand, current: KeyState): boolean {
   const isPresent = current.kind !== 'absent';
   if (command.kind === 'touch' && !isPresent) return false;
@@ -133,6 +144,10 @@ function toBlindWrite(command: KeyCommand, { kind, content, expiresAt }: KeyStat
 /** Committed log and state of one partition. */
 export class GhostPartition {
   readonly partition: number;
+  /** The number of partitions with which the cluster was created. */
+  readonly basePartitions: number;
+  /** The committed `split` entries, including those of its ancestors. */
+  private readonly splits: { readonly index: number; readonly modulus: number }[] = [];
   private readonly world: World;
   private readonly log: GhostEntry[] = [];
   /** Of the entry that is being committed. */
@@ -153,7 +168,7 @@ export class GhostPartition {
   /** Called with every entry before it is committed. */
   onEntry: (where: string, entry: Entry) => void = () => {};
   /** Called after each entry is committed. */
-  afterEntry: (entry: GhostEntry) => void = () => {};
+  afterEntry: (ghost: GhostPartition, entry: GhostEntry) => void = () => {};
   /** All parts of transactions that were ever locked here, in log order. */
   readonly parts: GhostPart[] = [];
   /** The parts that are locked after the last entry, by transaction id. */
@@ -165,7 +180,8 @@ export class GhostPartition {
   /** The requests that were reported as `not_applied`, by name. */
   private readonly notApplied = new Set<string>();
 
-  constructor(world: World, partition: number, makeSessions: () => DedupTable) {
+  constructor(world: World, partition: number, basePartitions: number, makeSessions: () => DedupTable) {
+    this.basePartitions = basePartitions;
     this.world = world;
     this.partition = partition;
     this.makeSessions = makeSessions;
@@ -187,6 +203,30 @@ export class GhostPartition {
     return index === 0 ? 0 : this.log[index - 1]?.entry.epoch;
   }
 
+  /** Returns the modulus after the entry at `index`. */
+  modulusAt(index: number): number {
+    return this.splits.findLast((split) => split.index <= index)?.modulus ?? this.basePartitions;
+  }
+
+  /** Returns whether the state after the entry at `index` owns a latin1 user key. Other keys keep their history. */
+  owns(name: string, index = this.length): boolean {
+    return (
+      this.splits.length === 0 || isOwned({ partition: this.partition, modulus: this.modulusAt(index) }, name)
+    );
+  }
+
+  /** Returns the ghost of the child that the last entry has created. It shares all earlier entries. */
+  fork(partition: number): GhostPartition {
+    const child = new GhostPartition(this.world, partition, this.basePartitions, this.makeSessions);
+    child.onEntry = this.onEntry;
+    child.afterEntry = this.afterEntry;
+    for (const committed of this.log) child.log.push(committed);
+    for (const index of this.recoveryJumps) child.recoveryJumps.add(index);
+    for (const name of this.notApplied) child.notApplied.add(name);
+    child.rewind(this.length - 1);
+    return child;
+  }
+
   /** Commits the next entry. */
   extend(payload: Uint8Array, hash: number): void {
     const entry = decodeEntry(payload);
@@ -196,7 +236,7 @@ export class GhostPartition {
     this.changes = [];
     const effect = this.applyEntry(entry);
     this.log.push({ entry, hash, effect, changes: this.changes });
-    this.afterEntry(this.log.at(-1)!);
+    this.afterEntry(this, this.log.at(-1)!);
   }
 
   /**
@@ -234,6 +274,7 @@ export class GhostPartition {
     ])
       map.clear();
     this.parts.length = 0;
+    this.splits.length = 0;
     this.sessions = this.makeSessions();
     for (const committed of kept) {
       this.changes = [];
@@ -294,14 +335,16 @@ export class GhostPartition {
 
   /** The keys (latin1 user keys) that are present after the entry at `index`. */
   presentKeys(index: number): string[] {
-    return [...this.keys.keys()].filter((key) => this.stateAt(key, index).kind !== 'absent');
+    return [...this.keys.keys()].filter(
+      (key) => this.stateAt(key, index).kind !== 'absent' && this.owns(key, index),
+    );
   }
 
   /** Whether a value is present whose time was before `clock`. */
   hasExpiredBefore(clock: number): boolean {
-    for (const states of this.keys.values()) {
+    for (const [key, states] of this.keys) {
       const { kind, expiresAt } = states.at(-1)!;
-      if (kind !== 'absent' && expiresAt > 0 && expiresAt < clock) return true;
+      if (kind !== 'absent' && expiresAt > 0 && expiresAt < clock && this.owns(key)) return true;
     }
     return false;
   }
@@ -313,6 +356,7 @@ export class GhostPartition {
     if (isSaltCommand(command)) this.salt(entry, command);
     if (command.kind === 'prepare') this.prepare(entry, command);
     if (command.kind === 'finish') this.finish(entry, command);
+    if (command.kind === 'split') this.split(entry, command);
     if (requestId === null) return 'none';
     const name = requestName(requestId.client, requestId.sequence);
     this.checkNotArchived(entry, requestId.client);
@@ -347,6 +391,15 @@ export class GhostPartition {
     // changes.
     for (const key of this.expiredKeys) this.push(key, { ...ABSENT, index: entry.index });
     return effect;
+  }
+
+  private split({ index }: Entry, { modulus, voters }: Extract<Command, { kind: 'split' }>): void {
+    this.world.check(
+      this.locks.size === 0 || voters.length === 0,
+      () =>
+        `split invariant 3: p${this.partition}/${index} splits while ${[...this.locks.keys()]} holds a lock`,
+    );
+    this.splits.push({ index, modulus });
   }
 
   /** Returns true if an item of a transaction depends on a value that has expired but is still stored. */
@@ -521,6 +574,7 @@ export class GhostPartition {
         expiresAt > 0 && expiresAt <= entry.timestamp,
         () => `${where} ends ${name} at ${entry.timestamp}, before its time ${expiresAt}`,
       );
+      if (!this.owns(name)) continue;
       const state = this.stateAt(name, entry.index);
       const isExpired = state.kind !== 'absent' && state.expiresAt === expiresAt;
       this.world.count(isExpired ? 'value expired' : 'value overwritten before its time');
@@ -567,6 +621,14 @@ export class GhostPartition {
   }
 
   private push(key: string, state: KeyState): void {
+    this.world.check(
+      this.owns(key),
+      () => `split invariant 2: p${this.partition}/${state.index} writes ${key.slice(1)}, which has moved`,
+    );
+    this.world.check(
+      state.index >= (this.history(key).at(-1)?.index ?? 0),
+      () => `split invariant 5: p${this.partition}/${state.index} lowers the version of ${key.slice(1)}`,
+    );
     for (const { id, locks } of this.locks.values())
       this.world.check(
         !locks(key),

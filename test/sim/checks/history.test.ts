@@ -15,7 +15,6 @@ function operation(
   return {
     client: 'u1',
     key: 'k0',
-    partition: 0,
     kind,
     input,
     ack: 'quorum',

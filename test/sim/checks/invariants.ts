@@ -23,17 +23,20 @@ import { Facts, type NodeFacts, type PartitionFacts } from './facts.ts';
 import type { GhostPartition } from './ghost.ts';
 import { RecoveryChecks } from './recovery-checks.ts';
 import { type ShadowLog, ShadowWal } from './shadow.ts';
+import { SplitChecks } from './split-checks.ts';
 
 /** All checks of one simulation. Every method throws a `SimulationFailure` when an invariant is broken. */
 export class Invariants {
   private readonly world: World;
   private readonly facts: Facts;
   readonly recoveries: RecoveryChecks;
+  readonly splits: SplitChecks;
 
-  constructor(world: World, ghosts: readonly GhostPartition[]) {
+  constructor(world: World, ghosts: GhostPartition[]) {
     this.world = world;
     this.facts = new Facts(world, ghosts);
     this.recoveries = new RecoveryChecks(world, this.facts);
+    this.splits = new SplitChecks(world, this.facts, ghosts);
   }
 
   /** A node begins with an empty data directory; whatever it had before is gone for ever. */
@@ -87,8 +90,17 @@ export class Invariants {
 
   /** Whether every set of a partition's record keeps a quorum of intact replicas when this node's replica is lost (G1). */
   toleratesLoss(partition: number, node: string, oneOfTwo = false): boolean {
-    const { record, forgottenEpoch } = this.facts.partition(partition);
-    if (forgottenEpoch > 0 || record === null) return false;
+    const part = this.facts.partition(partition);
+    const { origin } = part;
+    const record =
+      part.record ??
+      (origin && {
+        voters: origin.voters,
+        previousVoters: [],
+        learners: [] as Replica[],
+        established: false,
+      });
+    if (part.forgottenEpoch > 0 || record === null || !this.splits.toleratesLoss(part, node)) return false;
     // A learner whose damage is still hidden may replace an intact voter.
     const isJoining = (set: readonly Replica[]): boolean =>
       set === record.voters &&
@@ -199,6 +211,7 @@ export class Invariants {
       const lower = same && before !== null && before.promiseEpoch > promiseEpoch && !staysDamaged;
       this.world.check(!lower, () => `invariant 5: ${replica} lowers its promise to ${promiseEpoch}`);
       const fact = this.facts.replica(replica, node);
+      fact.partition = record.partition;
       if (damaged) fact.dead = true;
     }
     facts.wal.append(lsn, record);
@@ -228,7 +241,9 @@ export class Invariants {
     const before = facts.record;
     const world: World = this.world;
     const name = `p${record.partition} revision ${record.revision}`;
-    const rebuilt = facts.restored && record.revision >= (before?.revision ?? 0) + REVISION_JUMP;
+    const startsChild = before === null && facts.origin !== null;
+    const rebuilt =
+      (facts.restored || startsChild) && record.revision >= (before?.revision ?? 0) + REVISION_JUMP;
     const isRecovery = record.jump?.recoveryEpoch === record.epoch && before?.epoch !== record.epoch;
     const problem = (isRecovery ? recoveredProblem : rebuilt ? rebuiltProblem : transitionProblem)(
       before,
@@ -251,6 +266,7 @@ export class Invariants {
         world.check(kept, () => `invariant 1: ${name}: the leader of epoch ${record.epoch} changes`);
       }
     }
+    this.splits.onRecordWritten(facts, record);
     if (isRecovery) this.recoveries.onRecovered(facts, record);
     facts.record = record;
     facts.epochMax = Math.max(facts.epochMax, record.epoch);
@@ -275,7 +291,9 @@ export class Invariants {
   /** Checks a core's reports after an event: the commit indexes and the evidence for them. */
   onReports(node: string, reports: readonly ReplicaReport[]): void {
     const facts = this.facts.node(node);
-    for (const report of reports) {
+    // A copy, which has `configuration` 0, may report what its parent has committed in this turn.
+    const isCopy = ({ configuration }: ReplicaReport): number => Number(configuration === 0);
+    for (const report of reports.toSorted((a, b) => isCopy(a) - isCopy(b))) {
       this.world.check(
         report.state !== 'damaged' || facts.wasDamaged,
         () => `invariant 9: ${node} p${report.partition} is found damaged, but nothing has damaged it`,
@@ -283,6 +301,7 @@ export class Invariants {
       if (report.state === 'damaged' || report.state === 'removed') continue;
       this.checkReport(node, facts, report);
     }
+    this.splits.checkInherited();
   }
 
   /** A message leaves a replica. */
@@ -290,10 +309,11 @@ export class Invariants {
     const world: World = this.world;
     const facts = this.facts.replicas.get(message.from);
     const name = `${message.from} (${node}) p${message.partition} epoch ${message.epoch}`;
-    const { ghost } = this.facts.partition(message.partition);
     if (message.body === 'append' || message.body === 'confirm') {
       const leader = `${message.from}@${this.facts.node(node).boot}`;
-      const epoch = this.facts.epoch(this.facts.partition(message.partition), message.epoch);
+      const part = this.facts.sender(message.partition, message.epoch);
+      const { ghost } = part;
+      const epoch = this.facts.epoch(part, message.epoch);
       world.check(
         epoch.appender === leader,
         () => `invariant 1: ${name}: ${leader} sends as leader, not ${epoch.appender}`,
@@ -310,7 +330,8 @@ export class Invariants {
     if (!grants && reply === null) return;
     const action = grants ? 'confirms' : 'acknowledges';
     world.check(facts?.dead !== true, () => `invariant 9: damaged or wiped ${name} ${action}`);
-    const log = this.durableLog(node, message.partition);
+    // A copy for a child replies to the parent's partition.
+    const log = this.durableLog(node, facts?.partition ?? message.partition);
     world.check(
       log?.meta?.replica === message.from,
       () => `invariant 9: ${name} ${action} before it is durably there`,
@@ -373,6 +394,7 @@ export class Invariants {
     world.check(log?.meta != null, () => `${name}: no replica is there`);
     world.check(index === log.lastIndex + 1, () => `${name}: follows ${log.lastIndex}`);
     world.check(epoch >= log.lastEpoch, () => `${name}: follows epoch ${log.lastEpoch}`);
+    if (this.splits.noteInherited(name, record)) return;
     const shadow = { hash: crc32c(record.payload), previousEpoch: log.lastEpoch };
     const part = this.facts.partition(partition);
     const key = `${epoch}:${index}`;
@@ -382,7 +404,9 @@ export class Invariants {
       world.check(equal, () => `invariant 2: ${name} differs from an entry of the same epoch and index`);
       return;
     }
-    part.entries.set(key, shadow);
+    const modulus =
+      part.entries.get(`${log.lastEpoch}:${index - 1}`)?.modulus ?? part.ghost.modulusAt(index - 1);
+    part.entries.set(key, { ...shadow, modulus: this.splits.checkAppended(name, record, modulus) });
     const leader = `${log.meta.replica}@${facts.boot}`;
     const epochFacts = this.facts.epoch(part, epoch);
     if (epochFacts.appender === '') {
@@ -445,7 +469,7 @@ export class Invariants {
     );
     if (commitIndex === before) return;
     facts.commits.set(partition, { replica, commit: commitIndex });
-    const part = this.facts.partition(partition);
+    const part = this.facts.source(partition);
     this.recoveries.followJump(part, log, commitIndex);
     if (commitIndex > part.ghost.length) this.commit(node, part, report, log);
     const epoch = log.epochAt(commitIndex);
@@ -485,6 +509,7 @@ export class Invariants {
       world.check(next !== undefined, () => `${name}: entry ${index} is not in the leader's log`);
       ghost.extend(next.payload, next.hash);
       this.recoveries.onCommitted(part);
+      this.splits.onCommitted(part, ledEpoch);
     }
     part.commits.push({ index: commitIndex, epoch: ledEpoch });
     for (const [epoch, { start, appender }] of part.epochs) {
@@ -500,7 +525,8 @@ export class Invariants {
 
   /** Invariant 8: no quorum of every set of the record may be without the last committed entry. */
   private checkHolders(partition: number): void {
-    const part = this.facts.partition(partition);
+    const part = this.facts.source(partition);
+    if (part.ghost.partition !== partition) return;
     const { record, ghost } = part;
     const index = ghost.length;
     const epoch = ghost.epochAt(index);
@@ -523,7 +549,7 @@ export class Invariants {
   }
 
   private checkAcknowledged(name: string, message: PeerMessage, log: ShadowLog, matchIndex: number): void {
-    const { epochs } = this.facts.partition(message.partition);
+    const { epochs } = this.facts.sender(message.partition, message.epoch);
     const epochFacts = epochs.get(message.epoch);
     const start = epochFacts?.start ?? null;
     this.world.check(

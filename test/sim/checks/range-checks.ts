@@ -4,8 +4,10 @@
  * had seen before the request. In a read view that entry stays the same. An answer of a watch lists the
  * changes of the committed entries up to its index, each once and in order.
  */
+
 import type { ScanPage, ScanRow } from '../../../src/client/calls/results.ts';
 import { toLatin1 } from '../../../src/common/bytes.ts';
+import { halvesOf, type Slice } from '../../../src/common/partition-map.ts';
 import { CODEC_COUNTER } from '../../../src/common/text.ts';
 import { keyCommands } from '../../../src/node/core/state/entry.ts';
 import { userKey } from '../../../src/node/core/state/layout.ts';
@@ -26,7 +28,7 @@ const RECORD_PREFIX = '\xff';
 /** A scan, over all of its pages. */
 export interface ScanState {
   readonly client: string;
-  readonly scan: ScanOperation;
+  readonly scan: ScanOperation & Slice;
   /** The entry that its read view shows; null: each page is as of now. */
   readonly view: number | null;
   /** The user keys that were returned or counted, in order. */
@@ -38,8 +40,18 @@ export interface ScanState {
   last: number;
 }
 
+/** Returns the scans of the two halves that continue a scan which was refused because of a split. */
+export function forkScan(state: ScanState): ScanState[] {
+  return halvesOf(state.scan).map((half) => ({
+    ...state,
+    scan: { ...state.scan, ...half },
+    seenKeys: [...state.seenKeys],
+  }));
+}
+
 /** The state at the start of a request. */
 export interface RequestStart {
+  readonly slice: Slice;
   readonly at: number;
   /** The highest position in the partition that any client had seen by then. */
   readonly floor: number;
@@ -58,12 +70,20 @@ export class RangeChecks {
   }
 
   /** Records the start of a request to a partition. */
-  beginRequest(partition: number): RequestStart {
-    return { at: this.world.now, floor: this.clients.floors.partitionFloor(partition) };
+  beginRequest(slice: Slice): RequestStart {
+    return { slice, at: this.world.now, floor: this.clients.floors.sliceFloor(slice) };
+  }
+
+  private checkModulus(label: string, { partition, modulus }: Slice, index: number): void {
+    const actual = this.ghosts[partition]!.modulusAt(index);
+    this.world.check(
+      actual === modulus,
+      () => `split invariant 6: ${label} for the modulus ${modulus}, not ${actual}`,
+    );
   }
 
   /** A page has come. */
-  page(scanState: ScanState, { at, floor }: RequestStart, page: ScanPage): void {
+  page(scanState: ScanState, { slice, at, floor }: RequestStart, page: ScanPage): void {
     const { scan, view, seenKeys, client } = scanState;
     const { partition, reverse = false, rowsMax = 0, content } = scan;
     const world: World = this.world;
@@ -76,7 +96,8 @@ export class RangeChecks {
       () =>
         `invariant 10: ${label}, ${view === null ? 'shown before were' : 'its view is of'} ${view ?? floor}`,
     );
-    if (view === null) this.clients.floors.raisePartition(partition, page.index);
+    this.checkModulus(label, slice, page.index);
+    if (view === null) this.clients.floors.raiseSlice(slice, page.index);
     const { cursor: start } = scanState;
     const cursor = toLatin1(page.cursor);
     const isBefore = (key: string, bound: string): boolean => (reverse ? key >= bound : key < bound);
@@ -88,9 +109,11 @@ export class RangeChecks {
     const count = content === 'SCAN_COUNT' ? page.count : page.rows.length;
     const expected = remaining.slice(0, count);
     const isCut = !isLastPage && isWriteLocked(ghost, reverse ? cursor.slice(0, -1) : cursor, page.index);
+    // A page may consist of keys that have moved and are not purged yet, or be followed only by such keys.
+    const isFiltered = slice.modulus > ghost.basePartitions && cursor !== start;
     const isComplete =
       remaining.filter(isCovered).length === count &&
-      (isLastPage || (count > 0 && (isCut || remaining.length > count)));
+      (isLastPage || isFiltered || (count > 0 && (isCut || remaining.length > count)));
     const names = page.rows.map(nameOf);
     const isExpected =
       content === 'SCAN_COUNT' || names.every((name, position) => name === expected[position]);
@@ -155,7 +178,7 @@ export class RangeChecks {
     const ghost = this.ghosts[partition]!;
     const stableKeys = ghost.presentKeys(first).filter((key) => {
       const since = ghost.history(key).filter(({ index }) => index > first && index <= last);
-      return isInRange(key, scan) && since.every(({ kind }) => kind !== 'absent');
+      return isInRange(key, scan) && ghost.owns(key, last) && since.every(({ kind }) => kind !== 'absent');
     });
     const missing = stableKeys.filter((key) => !seenKeys.includes(key));
     const isInOrder = seenKeys.every(
@@ -168,11 +191,22 @@ export class RangeChecks {
     );
   }
 
+  /** Checks that a watch is refused because of a split only after it has all changes before that split. */
+  checkFork(client: string, { partition, modulus }: Slice, after: number | null): void {
+    const ghost = this.ghosts[partition]!;
+    this.world.check(
+      ghost.modulusAt((after ?? ghost.length) + 1) > modulus,
+      () =>
+        `watch: ${client} is told that p${partition} was split, but entry ${after} is not the last of the modulus ${modulus}`,
+    );
+    this.world.count('split forked a watch');
+  }
+
   /** The answer to a watch has come. */
   checkChanges(
     client: string,
     watch: WatchOperation,
-    { floor }: RequestStart,
+    { slice, floor }: RequestStart,
     { changes, index, more }: Changes,
   ): void {
     const { partition, after, now } = watch;
@@ -184,7 +218,11 @@ export class RangeChecks {
       index >= from && index <= ghost.length,
       () => `watch: ${label}, ${ghost.length} are committed`,
     );
-    this.clients.floors.raisePartition(partition, index);
+    // A half of a slice may be told nothing new at the entry before its split.
+    if (now || index > after) {
+      this.checkModulus(label, slice, index);
+    }
+    this.clients.floors.raiseSlice(slice, index);
     world.check(
       more === true ? index > from : index >= floor,
       () => `watch: ${label}${more === true ? ', and that there is more' : `, and ${floor} had been shown`}`,

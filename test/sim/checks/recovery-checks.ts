@@ -60,6 +60,7 @@ export class RecoveryChecks {
     );
     this.world.count(kept < ghost.length ? 'recovery lost committed entries' : 'recovery lost nothing');
     ghost.rewind(kept);
+    this.facts.dropUnknownChild(ghost);
     const commits = part.commits.map(({ index, epoch }) => ({ index: Math.min(index, kept), epoch }));
     part.commits.splice(0, commits.length, ...commits);
   }

@@ -4,6 +4,7 @@
  * index. Each replica chooses at random whether it decides a plain entry in place or decodes it, so replicas are also
  * compared with each other, byte for byte: each version of a value, and the whole state at equal applied indexes.
  */
+
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import { crc32c } from '../../../src/common/crc32c.ts';
 import {
@@ -24,6 +25,7 @@ import type { SimStore } from '../servers/sim-store.ts';
 import type { World } from '../world.ts';
 import type { GhostPartition, KeyState } from './ghost.ts';
 import type { Invariants } from './invariants.ts';
+import { sourceGhost } from './lineage.ts';
 
 const NO_ROW = new Uint8Array(0);
 /** The tables whose rows depend only on the log. */
@@ -105,6 +107,13 @@ export class RowChecks {
     const values = parsed.filter(({ key }) => key.table === TABLE_VALUES);
     for (const { key, value } of values) this.checkValue(node, key, value, mark);
     const ghost = this.ghost(partition);
+    const foreign = values
+      .map(({ key }) => toLatin1(key.row))
+      .filter((name) => !ghost.owns(name, mark.index));
+    this.world.check(
+      foreign.length === 0,
+      () => `${node} p${partition} has not purged ${JSON.stringify(foreign)}`,
+    );
     const expiries = new Set(
       parsed.filter(({ key }) => key.table === TABLE_EXPIRIES).map(({ key }) => toLatin1(key.row)),
     );
@@ -166,7 +175,7 @@ export class RowChecks {
   }
 
   private ghost(partition: number): GhostPartition {
-    const ghost = this.ghosts[partition];
+    const ghost = sourceGhost(this.ghosts, partition);
     this.world.check(ghost !== undefined, () => `partition ${partition} does not exist`);
     return ghost;
   }

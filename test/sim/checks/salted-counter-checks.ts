@@ -4,12 +4,14 @@
  * acknowledged before its call, and none that was called after its end. If all increments are equal,
  * linearizable reads never go back, so some order of all operations explains every read.
  */
+
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import { userKey } from '../../../src/node/core/state/layout.ts';
 import { closedSubCounterKey, openSubCounterKey } from '../../../src/node/core/state/sub-counter-rows.ts';
 import type { World } from '../world.ts';
 import type { Operation } from './client-checks.ts';
 import type { GhostPartition } from './ghost.ts';
+import { ownerGhost } from './lineage.ts';
 
 /** Prefix of counters that all increments add 1 to, and of those that increments add anything to. */
 export const EQUAL_PREFIX = 's';
@@ -22,8 +24,14 @@ export function isSaltedCounter(key: string): boolean {
 
 /** Where an operation was pinned, and under which request id. */
 export interface Pin {
-  readonly partition: number;
+  /** The partition of a sub-counter, which stays there, or the key whose owner decides the request. */
+  readonly place: number | string;
   readonly request: string;
+}
+
+/** Returns the ghost that has the effect of a pinned request, if it has one. */
+export function ghostOfPin(ghosts: readonly GhostPartition[], { place }: Pin): GhostPartition {
+  return typeof place === 'number' ? ghosts[place]! : ownerGhost(ghosts, place);
 }
 
 /** The slowest clock of a node, to the time of the world. */
@@ -114,10 +122,10 @@ export class SaltedCounterChecks {
   }
 
   private checkEffects({ operation, outcome }: Increment): number {
-    const appliedPins = operation.pins.filter(({ partition, request }) => {
-      return this.ghosts[partition]!.effectOf(request) !== undefined;
-    });
-    const label = `${operation.client} ${operation.key} ${operation.pins.map(({ partition, request }) => `p${partition} ${request}`).join(', ')}`;
+    const appliedPins = operation.pins.filter(
+      (pin) => ghostOfPin(this.ghosts, pin).effectOf(pin.request) !== undefined,
+    );
+    const label = `${operation.client} ${operation.key} ${operation.pins.map(({ place, request }) => `${request} at ${place}`).join(', ')}`;
     const upperBound = outcome === 'not_applied' ? 0 : 1;
     this.world.check(
       appliedPins.length <= upperBound && (outcome !== 'applied' || appliedPins.length === 1),
@@ -129,15 +137,13 @@ export class SaltedCounterChecks {
   /** Checks at the end that every counter equals the sum of the increments that took effect. */
   finish(): void {
     for (const [key, increments] of this.increments) {
-      const [first] = increments;
-      if (first === undefined) continue;
+      if (increments.length === 0) continue;
       const expected = increments.reduce(
         (sum, increment) => sum + increment.delta * this.checkEffects(increment),
         0,
       );
-      const home = first.operation.partition;
-      const own = this.ghosts[home]!.lastOf(toLatin1(userKey('', Buffer.from(key))));
-      const found = Number(own.content) + this.subCounterSum(key, home);
+      const own = ownerGhost(this.ghosts, key).lastOf(toLatin1(userKey('', Buffer.from(key))));
+      const found = Number(own.content) + this.subCounterSum(key);
       this.world.check(
         found === expected,
         () => `invariant 11: ${key} has come to ${found}, and increments to ${expected}`,
@@ -146,12 +152,12 @@ export class SaltedCounterChecks {
   }
 
   /** Returns the sum of a counter's sub-counters after the last committed entries. */
-  subCounterSum(key: string, home: number): number {
+  subCounterSum(key: string): number {
     const user = userKey('', Buffer.from(key));
     const contentOf = (partition: number, row: Uint8Array): number =>
       Number(this.ghosts[partition]!.lastOf(toLatin1(row)).content);
     let sum = 0;
-    const set = this.ghosts[home]!.subSetOf(toLatin1(user));
+    const set = ownerGhost(this.ghosts, key).subSetOf(toLatin1(user));
     for (const partition of set?.partitions ?? []) {
       const { counter } = set!;
       sum +=

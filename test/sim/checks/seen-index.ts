@@ -45,10 +45,10 @@ export class SeenIndexChecks {
     const message = (reason: string): string =>
       `invariant 10: ${source} returns ${toLatin1(key)} as ${found ? `${content} version ${version}` : 'absent'} ` +
       `with seenIndex p${partition}/${seenIndex}, ${reason}`;
-    world.check(partition === partitionOf(key, this.#ghosts.length), () =>
-      message("not in the key's partition"),
-    );
     const ghost = this.#ghosts[partition]!;
+    world.check(partition === partitionOf(key, ghost.modulusAt(seenIndex)), () =>
+      message("not in the key's partition (split invariant 6)"),
+    );
     world.check(seenIndex <= ghost.length, () => message(`but only ${ghost.length} entries are committed`));
     world.check(seenIndex >= sessionIndex, () => message(`but the session has seen ${sessionIndex}`));
     const state = ghost.stateAt(toLatin1(userKey(keyspace, key)), seenIndex);

@@ -5,15 +5,14 @@
  * A transaction takes effect at the moment at which its `commit` entry enters the ghost log of its home.
  */
 import { toLatin1 } from '../../../src/common/bytes.ts';
-import { partitionOf } from '../../../src/common/hash.ts';
-import { partitionMapOf } from '../../../src/common/partition-map.ts';
+import { ownerOf } from '../../../src/common/partition-map.ts';
 import type { Entry, TransactionCommand } from '../../../src/node/core/state/entry.ts';
 import { userKey } from '../../../src/node/core/state/layout.ts';
 import { parseTransactionId } from '../../../src/node/core/state/transaction-steps.ts';
 import type { PeerMessage, Receipt, Request, TransactionRead } from '../../../src/wire/protocol/messages.ts';
-import { partitionOfRead } from '../../../src/wire/protocol/transactions.ts';
 import type { World } from '../world.ts';
 import type { GhostEntry, GhostPart, GhostPartition, KeyState } from './ghost.ts';
+import { heirsOf, mapOf, ownerGhost } from './lineage.ts';
 
 /** A moment of the whole cluster: the virtual time, and the length of each partition's ghost log. */
 export interface Moment {
@@ -57,13 +56,12 @@ export class TransactionChecks {
   /** The committed transactions whose decision the home still stores, by id. */
   readonly decisions = new Map<string, Commit>();
   /** For each partition, the parts of committed transactions that write there, in the order of their commits. */
-  readonly #committedParts: { readonly part: GhostPart; readonly committedAt: number }[][];
+  readonly #committedParts: { readonly part: GhostPart; readonly committedAt: number }[][] = [];
 
   constructor(world: World, ghosts: readonly GhostPartition[]) {
     this.#world = world;
     this.#ghosts = ghosts;
-    this.#committedParts = ghosts.map(() => []);
-    for (const ghost of ghosts) ghost.afterEntry = (entry) => this.#afterEntry(ghost, entry);
+    for (const ghost of ghosts) ghost.afterEntry = (source, entry) => this.#afterEntry(source, entry);
   }
 
   /** Returns the current moment. */
@@ -71,23 +69,25 @@ export class TransactionChecks {
     return { at: this.#world.now, lengths: this.#ghosts.map(({ length }) => length) };
   }
 
-  /** Returns the transaction that a request has committed in its home, if it has. */
-  commitOf(home: number, request: string): Commit | undefined {
-    const ghost = this.#ghosts[home]!;
+  /** Returns the transaction that a request has committed, if it has. `key` is the request's, which selects the home. */
+  commitOf(key: Uint8Array, request: string): Commit | undefined {
+    const ghost = ownerGhost(this.#ghosts, key);
     const command = ghost.at(ghost.effectOf(request) ?? 0)?.entry.command;
     return command?.kind === 'commit' ? this.#commits.get(command.id) : undefined;
   }
 
-  /** Returns the index of the entry that has applied a transaction's writes in a partition. */
-  writeIndex({ home, index, parts }: Commit, partition: number): number {
+  /** Returns the index of the entry that has applied a transaction's write of a key. */
+  writeIndex({ home, index, parts, before }: Commit, key: string | Uint8Array): number {
+    const partition = ownerOf(Buffer.from(key), mapOf(this.#ghosts, before.lengths.length));
     return partition === home ? index : parts.find((part) => part.partition === partition)!.endIndex;
   }
 
-  /** Returns the current states of all keys, including the writes of committed transactions that are still locked. */
+  /** Returns the current states of the clients' keys, including the writes of committed transactions that are still locked. */
   currentStates(): Map<string, KeyState> {
     const states = new Map<string, KeyState>();
     for (const ghost of this.#ghosts)
-      for (const name of ghost.presentKeys(ghost.length)) states.set(name, ghost.lastOf(name));
+      for (const name of ghost.presentKeys(ghost.length))
+        if (ownerGhost(this.#ghosts, name.slice(1)) === ghost) states.set(name, ghost.lastOf(name));
     for (const { parts } of this.decisions.values())
       for (const [name, state] of parts.filter(isLocked).flatMap(({ future }) => [...future]))
         states.set(name, state);
@@ -129,7 +129,10 @@ export class TransactionChecks {
     const commit = { id, home, index, before, parts };
     this.#commits.set(id, commit);
     if (parts.length > 0) this.decisions.set(id, commit);
-    for (const part of parts) this.#committedParts[part.partition]!.push({ part, committedAt: at });
+    for (const part of parts) {
+      this.#committedParts[part.partition] ??= [];
+      this.#committedParts[part.partition]!.push({ part, committedAt: at });
+    }
     world.count(`transaction committed in ${votes.length === 0 ? 'one partition' : 'several partitions'}`);
     if (parts.length < voted.length) world.count('transaction committed with a participant that only reads');
   }
@@ -169,12 +172,12 @@ export class TransactionChecks {
   }
 
   /** Checks the receipt of a `transact` request with the name `name` as it leaves a node. */
-  onReceipt(label: string, name: string, { transact }: Request, receipt: Receipt): void {
+  onReceipt(label: string, name: string, { key: homeKey, transact }: Request, receipt: Receipt): void {
     const world: World = this.#world;
     const { id, positions } = receipt.transaction!;
     // A refusal of a first attempt is not logged. Its client checks that no attempt takes effect.
     if (id === '') return;
-    const commit = this.commitOf(receipt.partition, name);
+    const commit = this.commitOf(homeKey, name);
     world.check(
       commit?.id === id && commit.index === receipt.version,
       () =>
@@ -190,8 +193,7 @@ export class TransactionChecks {
     }
     for (const [at, { key, increment }] of transact!.items.entries()) {
       if (!increment) continue;
-      const partition = partitionOf(key, this.#ghosts.length);
-      const { content } = this.#ghosts[partition]!.stateAt(userName(key), this.writeIndex(commit, partition));
+      const { content } = ownerGhost(this.#ghosts, key).stateAt(userName(key), this.writeIndex(commit, key));
       const told = String(receipt.items[at]?.counter);
       world.check(told === content, () => `invariant 11: ${label}: counter ${told}, is ${content}`);
     }
@@ -205,7 +207,7 @@ export class TransactionChecks {
    * committed before `calledAt`.
    */
   checkFresh(reader: string, calledAt: number, partition: number, index: number, covers: Covers): void {
-    for (const { part, committedAt } of this.#committedParts[partition]!) {
+    for (const { part, committedAt } of this.#committedParts[partition] ?? []) {
       if (part.endIndex <= index || committedAt >= calledAt) continue;
       const missed = [...part.future.keys()].find(covers);
       this.#world.check(
@@ -220,20 +222,29 @@ export class TransactionChecks {
   /** Checks that nothing had changed the keys and ranges that a transaction has read by the given moment. */
   checkCurrent(reader: string, reads: readonly TransactionRead[], { at, lengths }: Moment): void {
     for (const read of reads) {
-      const partition = partitionOfRead(read, partitionMapOf({ partitions: lengths.length }));
       const from = userName(read.key);
       const covers: Covers = (name) =>
         read.isRange ? from <= name && name < userName(read.to!) : name === from;
-      for (let index = read.index + 1; index <= lengths[partition]!; index += 1) {
-        const changed = this.#ghosts[partition]!.at(index)!.changes.find(({ key }) => covers(key));
-        this.#world.check(
-          changed === undefined,
-          () =>
-            `${reader} has succeeded with an outdated read: it read ${changed!.key.slice(1)} as of ` +
-            `p${partition}/${read.index}, and entry ${index} has changed that`,
-        );
+      for (const { partition } of this.#holdersOf(read, lengths.length)) {
+        for (let index = read.index + 1; index <= lengths[partition]!; index += 1) {
+          const changed = this.#ghosts[partition]!.at(index)!.changes.find(({ key }) => covers(key));
+          this.#world.check(
+            changed === undefined,
+            () =>
+              `${reader} has succeeded with an outdated read: it read ${changed!.key.slice(1)} as of ` +
+              `p${partition}/${read.index}, and entry ${index} has changed that`,
+          );
+        }
+        this.checkFresh(reader, at, partition, read.index, covers);
       }
-      this.checkFresh(reader, at, partition, read.index, covers);
     }
+  }
+
+  /** Returns the partitions that had the keys of a read when there were `count` partitions. */
+  #holdersOf({ isRange, key, index, partition = 0 }: TransactionRead, count: number): GhostPartition[] {
+    const ghosts = this.#ghosts.slice(0, count);
+    return isRange
+      ? heirsOf(ghosts, { partition, modulus: ghosts[partition]!.modulusAt(index) })
+      : [ownerGhost(ghosts, key)];
   }
 }

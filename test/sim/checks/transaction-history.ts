@@ -3,6 +3,7 @@
  * (lab/check) judges the history of the lists without knowing any log, and the ghost logs confirm the reads
  * of all other keys.
  */
+
 import { checkTransactions, formatTransactionReport } from '../../../lab/check/transactions/check.ts';
 import type { Outcome } from '../../../src/common/errors.ts';
 import type { TransactionEvent, TransactionStep } from '../../../src/common/history.ts';
@@ -10,12 +11,14 @@ import type { TransactionRead } from '../../../src/wire/protocol/messages.ts';
 import type { World } from '../world.ts';
 import type { GhostPartition } from './ghost.ts';
 import { toMicros } from './history.ts';
+import { ownerGhost } from './lineage.ts';
 import type { Commit, Moment, TransactionChecks } from './transaction-checks.ts';
 
 /** A `transact` request. `name` is that of its request id. */
 interface CommitRequest {
   readonly label: string;
-  readonly home: number;
+  /** The key that selects the home. */
+  readonly key: Uint8Array;
   readonly name: string;
   readonly reads: readonly TransactionRead[];
 }
@@ -56,11 +59,11 @@ export class TransactionHistory {
 
   /** Records how a `transact` request has ended. Returns its commit if the outcome is `applied`. */
   addCommitRequest(request: CommitRequest, outcome: Outcome): Commit | undefined {
-    const { label, home, name } = request;
+    const { label, key, name } = request;
     this.#requests.push(request);
-    if (outcome === 'not_applied') this.#ghosts[home]!.markNotApplied(name);
+    if (outcome === 'not_applied') ownerGhost(this.#ghosts, key).markNotApplied(name);
     if (outcome !== 'applied') return undefined;
-    const commit = this.#checks.commitOf(home, name);
+    const commit = this.#checks.commitOf(key, name);
     this.#world.check(
       commit !== undefined,
       () => `invariant 11: ${label} was told applied and is not committed`,
@@ -76,8 +79,8 @@ export class TransactionHistory {
       return [`the transactions are not strictly serializable: ${lines.pop()}`, ...lines].join('\n');
     });
     for (const validation of this.#validations) this.#checks.checkCurrent(...validation);
-    for (const { label, home, name, reads } of this.#requests) {
-      const commit = this.#checks.commitOf(home, name);
+    for (const { label, key, name, reads } of this.#requests) {
+      const commit = this.#checks.commitOf(key, name);
       if (commit !== undefined) this.#checks.checkCurrent(label, reads, commit.before);
     }
   }

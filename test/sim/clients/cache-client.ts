@@ -11,7 +11,7 @@ import { CacheState, type Subscription } from '../../../src/client/features/cach
 import { upToDateTimeAfter } from '../../../src/client/features/watch-feed.ts';
 import { NO_BYTES, toLatin1 } from '../../../src/common/bytes.ts';
 import type { RingkeepError } from '../../../src/common/errors.ts';
-import { partitionOf } from '../../../src/common/hash.ts';
+import { ownerOf, type Slice, sliceOf } from '../../../src/common/partition-map.ts';
 import { userKey } from '../../../src/node/core/state/layout.ts';
 import type { Changes, Value } from '../../../src/wire/protocol/messages.ts';
 import {
@@ -136,12 +136,11 @@ export class CacheClient {
     const world = this.#world;
     const { checks, workload, ghosts } = this.#options;
     const bytes = Buffer.from(key);
-    const partition = partitionOf(bytes, workload.partitions);
+    const partition = ownerOf(bytes, this.#client.map);
     const spec: OperationSpec = { ...BASE_SPEC, kind: 'get', key, level: 'stale' };
     const operation = checks.call({
       ...spec,
       client: this.id,
-      partition,
       input: '',
       request: '',
       seen: null,
@@ -162,7 +161,7 @@ export class CacheClient {
       }
       checks.seenIndex.check(this.id, { keyspace: '', key: bytes, sessionIndex: 0 }, value);
       if (fetch.newestVersion > value.version) world.count('near cache get overtaken by a write');
-      const seenIndex = this.#inflatesSeenIndex ? ghosts[partition]!.length : value.seenIndex;
+      const seenIndex = this.#inflatesSeenIndex ? ghosts[value.partition]!.length : value.seenIndex;
       this.#state.endFetch(fetch, { ...value, seenIndex });
       this.#check(operation, value, ownVersion);
       done();
@@ -172,9 +171,9 @@ export class CacheClient {
 
   /** Ends a get. `ownVersion` is the client's last write of the key that was acknowledged before the call. */
   #check(operation: Operation, value: Value, ownVersion: number): void {
-    const { checks, ghosts } = this.#options;
-    const { key, partition } = operation;
-    const states = ghosts[partition]!.history(toLatin1(userKey('', Buffer.from(key))));
+    const { checks } = this.#options;
+    const { key } = operation;
+    const states = checks.ownerOf(key).history(toLatin1(userKey('', Buffer.from(key))));
     const reflectsOwnWrite = value.found
       ? value.version >= ownVersion
       : states.some(({ kind, index }) => kind === 'absent' && index >= ownVersion);
@@ -217,37 +216,40 @@ export class CacheClient {
   // ------------------------------------------------------------ watches
 
   #startWatch(subscription: Subscription): void {
-    this.#poll(subscription, null, ({ index }) => {
+    const slice = sliceOf(subscription.partition, this.#client.map);
+    this.#poll(subscription, slice, null, ({ index }) => {
       this.#state.watchStarted(subscription);
-      this.#follow(subscription, index);
+      this.#follow(subscription, slice, index);
     });
   }
 
-  #follow(subscription: Subscription, after: number): void {
-    this.#poll(subscription, after, (reply, sentAt) => {
+  #follow(subscription: Subscription, slice: Slice, after: number): void {
+    this.#poll(subscription, slice, after, (reply, sentAt) => {
       const currentAt = upToDateTimeAfter(reply, sentAt, subscription.currentAt);
       this.#state.watchReported(subscription, reply.changes, currentAt);
-      this.#after(0, () => this.#follow(subscription, reply.index));
+      this.#after(0, () => this.#follow(subscription, slice, reply.index));
     });
   }
 
   /** Asks for the changes after an index, or for the end of the log if `after` is null. Retries like `WatchFeed`, or ends the watch. */
   #poll(
     subscription: Subscription,
+    slice: Slice,
     after: number | null,
     done: (reply: Changes, sentAt: number) => void,
   ): void {
     const world = this.#world;
     const sentAt = world.now;
     const waitMs = after === null ? 0 : this.#state.pollMs;
-    const range = { partition: subscription.partition, from: NO_BYTES, to: NO_BYTES, allKeyspaces: false };
+    const range = { ...slice, from: NO_BYTES, to: NO_BYTES, allKeyspaces: false };
     // Small replies stop short of the end of the log.
     const bytesMax = world.chance(0.1) ? 1 : 100_000;
     const watch = { ...range, after: after ?? 0, now: after === null, keysOnly: true, bytesMax, waitMs };
     const onReply: Callback<Changes> = (reply, error) => {
       if (reply !== null) return done(reply, sentAt);
-      if (after === null || error!.code === 'TOO_OLD') return this.#state.watchEnded(subscription);
-      this.#after(RETRY_MS, () => this.#poll(subscription, after, done));
+      if (after === null || error!.code === 'TOO_OLD' || error!.code === 'PARTITION_SPLIT')
+        return this.#state.watchEnded(subscription);
+      this.#after(RETRY_MS, () => this.#poll(subscription, slice, after, done));
     };
     const onDelayedReply = this.#withRandomDelay(0.03, 3 * this.#maxStalenessMs, onReply);
     this.#client.watch(watch, waitMs + WATCH_TIMEOUT_MS, onDelayedReply);

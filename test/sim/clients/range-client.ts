@@ -14,15 +14,18 @@ import { asPage } from '../../../src/client/features/scan.ts';
 import { asChanges } from '../../../src/client/features/watch-feed.ts';
 import { NO_BYTES, toLatin1 } from '../../../src/common/bytes.ts';
 import type { RingkeepError } from '../../../src/common/errors.ts';
+import { type PartitionMap, partitionMapOf, type Slice } from '../../../src/common/partition-map.ts';
 import type { Changes, ScanOperation, Value, WatchOperation } from '../../../src/wire/protocol/messages.ts';
 import { requestName } from '../checks/ghost.ts';
 import { runGuarded, simClock } from '../sim-clock.ts';
 import type { World } from '../world.ts';
 import { type DirectDeps, directTransport } from './direct-transport.ts';
+import type { Workload } from './workload.ts';
 
 /** The dependencies of such a client. */
 export interface RangeClientDeps extends DirectDeps {
   readonly world: World;
+  readonly workload: Pick<Workload, 'partitions'>;
   /** Places of the routers that it goes through; none: it goes to the nodes. */
   readonly routers: readonly string[];
 }
@@ -65,22 +68,33 @@ export class RangeClient {
     this.runner = new OperationRunner({ ...options, endpoints, mode: isRouted ? 'routed' : 'direct' });
   }
 
+  /** The partitions, as far as this client knows them. */
+  get map(): PartitionMap {
+    const { cluster } = this.runner;
+    return partitionMapOf(cluster.partitions > 0 ? cluster : this.deps.workload);
+  }
+
+  /** Raises the count of partitions to one that has a slice which a reply has named. */
+  learn(slice: Slice): void {
+    this.runner.cluster.learn(slice);
+  }
+
   /** Asks for a page; `done` is called once, with null for the page if there was an error. */
   scan(
-    scan: ScanOperation,
+    { modulus, ...scan }: ScanOperation & Slice,
     timeoutMs: number,
     done: (page: ScanPage | null, error: RingkeepError | null) => void,
   ): void {
-    this.send({ kind: 'scan', resultOf: asPage, scan, watch: null }, timeoutMs, done);
+    this.send({ kind: 'scan', resultOf: asPage, modulus, scan, watch: null }, timeoutMs, done);
   }
 
   /** Asks for changes, likewise. */
   watch(
-    watch: WatchOperation,
+    { modulus = 0, ...watch }: WatchOperation & Partial<Slice>,
     timeoutMs: number,
     done: (changes: Changes | null, error: RingkeepError | null) => void,
   ): void {
-    this.send({ kind: 'watch', resultOf: asChanges, scan: null, watch }, timeoutMs, done);
+    this.send({ kind: 'watch', resultOf: asChanges, modulus, scan: null, watch }, timeoutMs, done);
   }
 
   /** Sends a linearizable get, likewise. */

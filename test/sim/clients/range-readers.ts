@@ -2,6 +2,7 @@
  * The clients that scan and watch ranges of keys in a quarter of the seeds, with their own random numbers.
  * One is routed and one is direct. Each has a scanner, and every partition has a watcher on one of them.
  */
+import { slicesOf } from '../../../src/common/partition-map.ts';
 import { createRandom } from '../../../src/common/random.ts';
 import type { World } from '../world.ts';
 import { RangeClient, type RangeClientDeps } from './range-client.ts';
@@ -21,15 +22,16 @@ export class RangeReaders {
 
   /** Begins to read; the cluster is formed. */
   start(deps: ReaderDeps & RangeClientDeps): void {
-    const { world, workload, routers } = deps;
+    const { world, routers } = deps;
     if (!hasRangeReaders(world)) return;
     const random = createRandom(world.seed * 104_729);
     for (const [id, routerIds] of [['routed-reader', routers] as const, ['direct-reader', []] as const]) {
       const client = new RangeClient(id, { ...deps, routers: routerIds });
       this.clients.push(client);
       this.scanners.push(new Scanner(client, deps, random));
-      for (let partition = 0; partition < workload.partitions; partition += 1)
-        this.watchers.push(new Watcher(partition, client, deps, random));
+      // Some watchers start at the first entry, and the others at the end of the log.
+      for (const slice of slicesOf(client.map))
+        this.watchers.push(new Watcher(slice, random.next() < 0.5 ? 0 : null, client, deps, random));
     }
   }
 
@@ -39,7 +41,7 @@ export class RangeReaders {
    */
   finish(indexes: readonly number[]): void {
     for (const scanner of this.scanners) scanner.stop();
-    for (const watcher of this.watchers) watcher.finish(indexes[watcher.partition]!);
+    for (const watcher of this.watchers) watcher.finish(indexes);
   }
 
   /** Questions without an answer, and watches that have not ended. */

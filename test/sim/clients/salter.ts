@@ -2,6 +2,7 @@
  * Keeps salting and unsalting keys of the workload, at any node that believes that it leads their partition.
  * It runs in a third of the seeds and has its own random numbers, so that the other seeds are unaffected.
  */
+import { modulusFor } from '../../../lab/chaos/workload/raw-request.ts';
 import { NO_BYTES } from '../../../src/common/bytes.ts';
 import { createRandom, type Random } from '../../../src/common/random.ts';
 import type { Request, SaltOperation } from '../../../src/wire/protocol/messages.ts';
@@ -76,7 +77,8 @@ export class Salter {
     this.world.trace(`salter: ${key} ${salt.copies} ${salt.delta ?? ''}`);
     for (const node of this.nodes) {
       const connection = node.paused ? null : node.accept(NO_BYTES, () => node.closed(connection!));
-      if (connection !== null) node.request(connection, this.buildRequest(key, salt));
+      const modulus = node.core === null ? 0 : modulusFor(Buffer.from(key), node.core.partitionMap);
+      if (connection !== null) node.request(connection, { ...this.buildRequest(key, salt), modulus });
     }
   }
 

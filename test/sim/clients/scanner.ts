@@ -3,12 +3,14 @@
  * pauses between them. It also reads in read views, which it keeps open for a while. range-checks.ts judges
  * the results.
  */
+
 import { NO_BYTES } from '../../../src/common/bytes.ts';
 import type { RingkeepError } from '../../../src/common/errors.ts';
+import { type Slice, slicesOf } from '../../../src/common/partition-map.ts';
 import type { Random } from '../../../src/common/random.ts';
 import type { ScanOperation } from '../../../src/wire/protocol/messages.ts';
 import { nodeOfView } from '../../../src/wire/protocol/read-view-id.ts';
-import type { RangeChecks, ScanState } from '../checks/range-checks.ts';
+import { forkScan, type RangeChecks, type ScanState } from '../checks/range-checks.ts';
 import type { SimNode } from '../servers/sim-node.ts';
 import type { World } from '../world.ts';
 import type { RangeClient } from './range-client.ts';
@@ -28,9 +30,8 @@ const PAGE_MS = 2_000;
 const PAUSE_MS = 35;
 
 /** A read view, and the process that keeps it: the core of a later one is another. */
-interface View {
+interface View extends Slice {
   readonly id: string;
-  readonly partition: number;
   readonly index: number;
   readonly owner: SimNode;
   readonly core: SimNode['core'];
@@ -86,10 +87,11 @@ export class Scanner {
     this.later(PAUSE_MS, () => (this.random.next() < 0.15 ? this.openView() : this.scan()));
   }
 
-  private drawScan(partition: number): ScanOperation {
+  private drawScan({ partition, modulus }: Slice): ScanOperation & Slice {
     const { random } = this;
     return {
       partition,
+      modulus,
       cursor: NO_BYTES,
       bytesMax: pick(random, [1, 150, 100_000]),
       ...nextRange(random, this.deps.workload),
@@ -100,7 +102,7 @@ export class Scanner {
   }
 
   private scan(): void {
-    const scan = this.drawScan(Math.floor(this.random.next() * this.deps.workload.partitions));
+    const scan = this.drawScan(pick(this.random, slicesOf(this.client.map)));
     this.readPages(
       { client: this.client.id, scan, view: null, seenKeys: [], first: 0, last: 0 },
       NO_BYTES,
@@ -115,8 +117,13 @@ export class Scanner {
     done: (error: RingkeepError | null) => void,
   ): void {
     const { checks } = this.deps;
-    const start = checks.beginRequest(scanState.scan.partition);
+    const start = checks.beginRequest(scanState.scan);
     this.client.scan({ ...scanState.scan, cursor }, PAGE_MS, (page, error) => {
+      if (error?.code === 'PARTITION_SPLIT') {
+        this.deps.world.count('split forked a scan');
+        const [parent, child] = forkScan(scanState);
+        return this.readPages(parent!, cursor, () => this.readPages(child!, cursor, done));
+      }
       if (page === null) return done(error);
       checks.page(scanState, start, page);
       if (page.cursor.length > 0)
@@ -131,10 +138,10 @@ export class Scanner {
   /** Opens a read view by the first page of a scan. */
   private openView(): void {
     const { nodes, checks } = this.deps;
-    const partition = Math.floor(this.random.next() * this.deps.workload.partitions);
-    const scan: ScanOperation = { ...this.drawScan(partition), viewUse: 'VIEW_OPEN' };
+    const slice = pick(this.random, slicesOf(this.client.map));
+    const scan: ScanOperation & Slice = { ...this.drawScan(slice), viewUse: 'VIEW_OPEN' };
     const revoked = new Map(nodes.map((node) => [node, node.store.revokedViews]));
-    const start = checks.beginRequest(partition);
+    const start = checks.beginRequest(slice);
     this.client.scan(scan, PAGE_MS, (page, error) => {
       if (page === null) {
         this.deps.world.count(`view refused: ${error?.code}`);
@@ -143,7 +150,7 @@ export class Scanner {
       checks.page({ client: this.client.id, scan, view: null, seenKeys: [], first: 0, last: 0 }, start, page);
       const owner = nodes.find(({ id }) => id === nodeOfView(page.view))!;
       const ownership = { owner, core: owner.core, revokedBefore: revoked.get(owner) ?? 0 };
-      this.readView({ id: page.view, partition, index: page.index, ...ownership, closed: false });
+      this.readView({ id: page.view, ...slice, index: page.index, ...ownership, closed: false });
     });
   }
 
@@ -153,7 +160,7 @@ export class Scanner {
     this.later(pick(this.random, [1, 50, 300]), () => {
       const roll = this.random.next();
       if (!view.closed && roll < 0.2) return this.closeView(view);
-      const scan = { ...this.drawScan(view.partition), view: view.id };
+      const scan = { ...this.drawScan(view), view: view.id };
       const scanState = { client: this.client.id, scan, view: view.index, seenKeys: [], first: 0, last: 0 };
       this.readPages(scanState, NO_BYTES, (error) => {
         if (error?.code === 'VIEW_GONE') return this.onViewGone(view);
@@ -180,7 +187,7 @@ export class Scanner {
   }
 
   private closeView(view: View): void {
-    const scan: ScanOperation = { ...this.drawScan(view.partition), view: view.id, viewUse: 'VIEW_CLOSE' };
+    const scan: ScanOperation & Slice = { ...this.drawScan(view), view: view.id, viewUse: 'VIEW_CLOSE' };
     this.client.scan(scan, PAGE_MS, (page) => {
       if (page !== null) view.closed = true;
       this.readView(view);

@@ -6,6 +6,7 @@
  * INVARIANT: a write ends as `not_applied` only if every attempt did.
  */
 
+import { mapAfter, modulusFor } from '../../../lab/chaos/workload/raw-request.ts';
 import { Session } from '../../../src/client/calls/session.ts';
 import { PartitionSequences, type WriteDedupState } from '../../../src/client/engine/dedup.ts';
 import {
@@ -17,7 +18,7 @@ import {
 } from '../../../src/client/engine/retry-policy.ts';
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import { assert, type ErrorCode, type Outcome } from '../../../src/common/errors.ts';
-import { partitionOf } from '../../../src/common/hash.ts';
+import { ownerOf, type PartitionMap, partitionMapOf } from '../../../src/common/partition-map.ts';
 import { Routing } from '../../../src/router/proxy/routing.ts';
 import { fromFailure } from '../../../src/wire/protocol/failure.ts';
 import type {
@@ -68,13 +69,19 @@ interface SubCounter {
   readonly partition: number;
   readonly set: number;
   readonly delta: number;
-  /** The index of the home partition at that time. */
+  /** The home partition at that time, and its index. */
+  readonly home: number;
   readonly index: number;
 }
 
 interface PendingOperation extends WriteDedupState {
   readonly operation: Operation;
   readonly deadline: number;
+  /** The key's partition and the request's modulus in the last attempt. */
+  home: number;
+  modulus: number;
+  /** Of a session read: what the last attempt has asked for. */
+  seen: GetOperation | null;
   sequences: PartitionSequences | null;
   /** Of an increment: the sub-counter that it was pinned to. */
   sub: SubCounter | null;
@@ -88,11 +95,16 @@ interface PendingOperation extends WriteDedupState {
   done: (applied: boolean) => void;
 }
 
-function targetPartition({ copyIn, sub, operation }: PendingOperation): number {
-  return copyIn ?? sub?.partition ?? operation.partition;
+function targetPartition({ copyIn, sub, home }: PendingOperation): number {
+  return copyIn ?? sub?.partition ?? home;
 }
 
-function toGetOperation({ level, seen, maxStalenessMs }: Operation): GetOperation {
+/** Returns whether a split has moved a write out of the partition whose sequence number it has. */
+function hasMoved({ sequences, sub, home }: PendingOperation): boolean {
+  return sequences !== null && sub === null && sequences.partition !== home;
+}
+
+function toGetOperation({ operation: { level, maxStalenessMs }, seen }: PendingOperation): GetOperation {
   if (level === 'session') return seen!;
   if (level === 'stale') return { ...LINEARIZABLE_GET, level: 'READ_STALE', maxStalenessMs };
   return level === 'quorum' ? QUORUM_GET : LINEARIZABLE_GET;
@@ -127,6 +139,8 @@ export class SimClient implements WorkloadClient {
   /** Sub-counters of counters, those of each set together. */
   private readonly subs = new Map<string, SubCounter[][]>();
   private readonly budget = new RetryBudget(RETRY_DEFAULTS);
+  /** Only refusals raise this count, so the client is often behind. */
+  private map: PartitionMap;
   private nextRequest = 1;
   private valueCount = 0;
   private stopped = false;
@@ -137,6 +151,7 @@ export class SimClient implements WorkloadClient {
     this.id = id;
     this.deps = deps;
     this.clientId = Buffer.from(deps.world.random.id(), 'latin1');
+    this.map = partitionMapOf(deps.workload);
     this.refreshTopology();
     for (let worker = 0; worker < deps.workload.concurrency; worker += 1) this.think();
   }
@@ -150,22 +165,25 @@ export class SimClient implements WorkloadClient {
   run(spec: OperationSpec, done: (applied: boolean) => void): void {
     const { world, checks, workload } = this.deps;
     const { kind, key } = spec;
-    const partition = partitionOf(Buffer.from(key), workload.partitions);
+    const partition = ownerOf(Buffer.from(key), this.map);
     const sub = this.subFor(spec);
     const sequences = kind === 'get' ? null : this.sequencesOf(sub?.partition ?? partition);
     const sequence = sequences?.acquire() ?? 0;
     this.valueCount += 1;
     const input = inputOf(spec, this.id, this.valueCount);
     const inputs = inputsOf(spec.items, input);
-    const request = sequences === null ? '' : requestName(toLatin1(this.clientId), sequence);
-    const seen = spec.level === 'session' ? this.session.buildGet(partition) : null;
-    const operation = checks.call({ ...spec, client: this.id, partition, input, request, seen }, inputs);
-    if (sequences !== null) operation.pins.push({ partition: sub?.partition ?? partition, request });
+    const request = sequences === null ? '' : requestName(toLatin1(sequences.clientId), sequence);
+    const seen = spec.level === 'session' ? this.session.buildGet(partition, workload.partitions) : null;
+    const operation = checks.call({ ...spec, client: this.id, input, request, seen }, inputs);
+    if (sequences !== null) operation.pins.push({ place: sub?.partition ?? key, request });
     this.open += 1;
     this.budget.deposit();
     const pending: PendingOperation = {
       operation,
       deadline: world.now + workload.timeoutMs,
+      home: partition,
+      modulus: 0,
+      seen,
       sequences,
       sub,
       sequence,
@@ -193,6 +211,9 @@ export class SimClient implements WorkloadClient {
   private attempt(pending: PendingOperation): void {
     const { world } = this.deps;
     if (pending.operation.end !== null) return;
+    this.followSplits(pending);
+    // A write without a session time cannot have taken effect, and only its new partition can give it one.
+    if (hasMoved(pending) && pending.sessionTime === 0) return this.startOver(pending);
     if (pending.sequences !== null && !pending.sequences.assignSessionTime(pending)) {
       this.fail(pending, 'unknown', 'SESSION_EXPIRED');
       return;
@@ -224,6 +245,15 @@ export class SimClient implements WorkloadClient {
     });
   }
 
+  private followSplits(pending: PendingOperation): void {
+    const key = Buffer.from(pending.operation.key);
+    const home = ownerOf(key, this.map);
+    if (pending.seen !== null && home !== pending.home)
+      pending.seen = this.session.buildGet(home, this.map.basePartitions);
+    pending.home = home;
+    pending.modulus = modulusFor(key, this.map);
+  }
+
   private buildRequest(pending: PendingOperation, id: number, waitMs: number): Request {
     const { kind, key, input, condition, ttlMs, items, parts, once, unread } = pending.operation;
     assert(kind !== 'check', 'checks are in batches');
@@ -232,7 +262,8 @@ export class SimClient implements WorkloadClient {
       timeLeftMs: Math.max(1, Math.floor(waitMs)),
       keyspace: '',
       key: Buffer.from(key),
-      clientId: new Uint8Array(0),
+      modulus: pending.modulus,
+      clientId: pending.sequences?.clientId ?? new Uint8Array(0),
       sequence: pending.sequence,
       lowWater: pending.sequences?.lowWater ?? 0,
       sessionTime: pending.sessionTime,
@@ -256,7 +287,7 @@ export class SimClient implements WorkloadClient {
     if (kind === 'touch') return { ...base, touch: { ttlMs } };
     if (kind === 'delete') return { ...base, delete: {} };
     const saltIn = pending.copyIn === null ? 0 : pending.copyIn + 1;
-    return { ...base, saltIn, get: toGetOperation(pending.operation) };
+    return { ...base, saltIn, get: toGetOperation(pending) };
   }
 
   private onReply(pending: PendingOperation, sessionTime: number, reply: Reply | null): void {
@@ -269,15 +300,15 @@ export class SimClient implements WorkloadClient {
       this.onFailure(pending, sessionTime, reply.failure);
     } else if (pending.operation.end === null) {
       if (reply.receipt != null) {
-        sequences?.recordLogTime(reply.receipt.logTime);
+        if (!hasMoved(pending)) sequences?.recordLogTime(reply.receipt.logTime);
         const { sub, operation } = pending;
         if (sub !== null && reply.receipt.conditionFailed) return this.startOver(pending);
-        if (sub === null) this.session.recordWrite(reply.receipt);
-        else this.session.recordCommit(operation.partition, sub.index);
+        if (sub === null) this.session.recordWrite(reply.receipt, pending.modulus);
+        else this.session.recordCommit(sub.home, sub.index);
         this.learnSubs(operation.key, reply.receipt);
         this.deps.checks.onAcknowledged(pending.operation, reply.receipt);
       } else if (reply.value != null) {
-        this.session.recordRead(reply.value, pending.operation.seen);
+        this.session.recordRead(reply.value, pending.seen, this.map.basePartitions);
         this.learnCopies(pending, reply.value);
         this.deps.checks.onRead(pending.operation, reply.value);
       }
@@ -289,19 +320,21 @@ export class SimClient implements WorkloadClient {
     const error = fromFailure(failure);
     if (error.outcome === 'unknown') pending.maybeApplied = true;
     if (pending.operation.end !== null) return;
+    this.map = mapAfter(failure, this.map);
+    if (error.code === 'PARTITION_SPLIT') return this.attempt(pending);
     if (error.code === 'SESSION_TIME') {
-      pending.sequences?.recordLogTime(failure.logTime);
+      if (!hasMoved(pending)) pending.sequences?.recordLogTime(failure.logTime);
       if (sessionTime === 0) {
         this.attempt(pending);
         return;
       }
     }
-    if (error.code === 'WRITE_LOST') this.onWriteLost(pending.operation, error.epoch ?? 0);
+    if (error.code === 'WRITE_LOST') this.onWriteLost(pending, error.epoch ?? 0);
     if (error.code === 'SESSION_EXPIRED') pending.sequences?.forgetLogTime(sessionTime);
     if (error.outcome === 'applied') {
-      const { sub, operation } = pending;
-      if (sub !== null) this.session.recordCommit(operation.partition, sub.index);
-      else if (error.version !== undefined) this.session.recordCommit(operation.partition, error.version);
+      const { sub, home } = pending;
+      if (sub !== null) this.session.recordCommit(sub.home, sub.index);
+      else if (error.version !== undefined) this.session.recordCommit(home, error.version);
       this.fail(pending, 'applied', error.code);
       return;
     }
@@ -311,9 +344,9 @@ export class SimClient implements WorkloadClient {
     this.retry(pending, error.code, error.retryAfterMs ?? 0);
   }
 
-  private onWriteLost(operation: Operation, epoch: number): void {
-    this.session.recordLostWrite(operation.partition, epoch, operation.seen);
-    this.deps.checks.onWriteLost(operation, epoch, operation.seen);
+  private onWriteLost({ operation, home, seen }: PendingOperation, epoch: number): void {
+    this.session.recordLostWrite(home, epoch, seen, this.map.basePartitions);
+    this.deps.checks.onWriteLost(operation, epoch, seen);
   }
 
   private retry(
@@ -370,12 +403,14 @@ export class SimClient implements WorkloadClient {
   }
 
   /** Remembers all sub-counters that a counter has ever had: an outdated client may use them. */
-  private learnSubs(key: string, { salts, index }: Receipt): void {
+  private learnSubs(key: string, { salts, index, partition: home }: Receipt): void {
     if (!salts?.set) return;
     const known = this.subs.get(key) ?? [];
     this.subs.set(key, known);
     const { set, partitions, delta = 0 } = salts;
-    const subs = partitions.map((partition): SubCounter => ({ partition, set, delta: Number(delta), index }));
+    const subs = partitions.map(
+      (partition): SubCounter => ({ partition, set, delta: Number(delta), home, index }),
+    );
     if (known.at(-1)?.[0]?.set === set) known.pop();
     known.push(subs);
   }
@@ -394,11 +429,11 @@ export class SimClient implements WorkloadClient {
     return sub.delta === 0 || sub.delta === delta ? sub : null;
   }
 
-  /** Restarts at the home partition an increment that the sub-counter has not applied and never will. */
+  /** Restarts at the home partition a write that has not taken effect under its request id, and never will. */
   private startOver(pending: PendingOperation): void {
     const { operation } = pending;
     pending.sequences!.end(pending.sequence);
-    pending.sequences = this.sequencesOf(operation.partition);
+    pending.sequences = this.sequencesOf(pending.home);
     pending.sub = null;
     pending.sequence = pending.sequences.acquire();
     pending.sessionTime = 0;
@@ -406,8 +441,8 @@ export class SimClient implements WorkloadClient {
     pending.maybeApplied = false;
     pending.attempt = 0;
     pending.inFlight = 0;
-    operation.request = requestName(toLatin1(this.clientId), pending.sequence);
-    operation.pins.push({ partition: operation.partition, request: operation.request });
+    operation.request = requestName(toLatin1(pending.sequences.clientId), pending.sequence);
+    operation.pins.push({ place: operation.key, request: operation.request });
     this.attempt(pending);
   }
 
@@ -485,7 +520,12 @@ export class SimClient implements WorkloadClient {
   private sequencesOf(partition: number): PartitionSequences {
     let sequences = this.sequences.get(partition);
     if (sequences === undefined) {
-      sequences = new PartitionSequences();
+      // A child has inherited the sequence numbers of its ancestors.
+      const clientId =
+        partition < this.map.basePartitions
+          ? this.clientId
+          : Buffer.from(this.deps.world.random.id(), 'latin1');
+      sequences = new PartitionSequences(clientId, partition);
       this.sequences.set(partition, sequences);
     }
     return sequences;

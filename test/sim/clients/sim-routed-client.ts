@@ -16,7 +16,7 @@ import { RETRY_DEFAULTS } from '../../../src/client/engine/retry-policy.ts';
 import { OperationRunner } from '../../../src/client/engine/runner.ts';
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import { assert } from '../../../src/common/errors.ts';
-import { partitionOf } from '../../../src/common/hash.ts';
+import { ownerOf, partitionMapOf } from '../../../src/common/partition-map.ts';
 import { PLAIN_DELETE, PLAIN_GET, PLAIN_PUT } from '../../../src/wire/protocol/plain-items.ts';
 import type { ClientChecks, Operation, OperationSpec } from '../checks/client-checks.ts';
 import { requestName } from '../checks/ghost.ts';
@@ -117,15 +117,16 @@ export class SimRoutedClient implements WorkloadClient {
     const { world, checks, workload } = this.deps;
     const { kind, key, condition, ttlMs, items } = spec;
     assert(kind !== 'check', 'checks are in batches');
-    const partition = partitionOf(Buffer.from(key), workload.partitions);
+    const { cluster } = this.runner;
+    const partition = ownerOf(Buffer.from(key), cluster.partitions > 0 ? cluster : partitionMapOf(workload));
     this.valueCount += 1;
     const input = inputOf(spec, this.id, this.valueCount).padEnd(
       kind === 'put' ? (workload.valueBytes ?? 0) : 0,
       '.',
     );
     const inputs = inputsOf(items, input);
-    const seen = spec.level === 'session' ? this.session.buildGet(partition) : null;
-    const operation = checks.call({ ...spec, client: this.id, partition, input, request: '', seen }, inputs);
+    const seen = spec.level === 'session' ? this.session.buildGet(partition, workload.partitions) : null;
+    const operation = checks.call({ ...spec, client: this.id, input, request: '', seen }, inputs);
     const ordinary: CallSpec = {
       modulus: 0,
       kind,
@@ -210,7 +211,11 @@ export class SimRoutedClient implements WorkloadClient {
     const call = original.coalescedInto ?? original;
     const own = call.sequences?.clientId ?? this.clientId;
     operation.request = requestName(toLatin1(own.length > 0 ? own : this.clientId), call.sequence);
-    if (call.partition >= 0) operation.pins.push({ partition: call.partition, request: operation.request });
+    if (call.partition >= 0)
+      operation.pins.push({
+        place: call.saltSet > 0 ? call.partition : operation.key,
+        request: operation.request,
+      });
   }
 
   private finish(call: Call, applied: boolean): void {

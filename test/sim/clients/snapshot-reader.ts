@@ -9,8 +9,8 @@ import { addToCounter, type Patch, patchPage, spanOfPage } from '../../../src/cl
 import { findUnfinishedParts } from '../../../src/client/transactions/take-snapshot.ts';
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import { RingkeepError } from '../../../src/common/errors.ts';
-import { partitionOf } from '../../../src/common/hash.ts';
 import { CLUSTER_SNAPSHOT_HOLD_MS } from '../../../src/common/limits.ts';
+import { impliedCount, type Slice } from '../../../src/common/partition-map.ts';
 import { parseCounter } from '../../../src/common/text.ts';
 import type { Reply, SnapshotOperation, SnapshotPartition } from '../../../src/wire/protocol/messages.ts';
 import { isSaltedCounter } from '../checks/salted-counter-checks.ts';
@@ -19,7 +19,7 @@ import { all, allSettled, sleep, type Task, unwrap } from './tasks.ts';
 import type { TransactionClient } from './transaction-client.ts';
 
 /** A partition for which a node has vouched, with the view that shows it and the changes that the view lacks. */
-type Captured = SnapshotPartition & { readonly view: string; readonly patches: Map<string, Patch> };
+type Captured = SnapshotPartition & Slice & { readonly view: string; readonly patches: Map<string, Patch> };
 
 const STEP_TIMEOUT_MS = 500;
 
@@ -63,6 +63,8 @@ export class SnapshotReader {
   *#capture(views: string[]): Task {
     const world: World = this.#world;
     const located = yield* this.#step({ step: 'SNAPSHOT_LOCATE', partition: 0 });
+    for (const { partition, modulus = 0 } of located.snapshot!.partitions)
+      this.#client.learn({ partition, modulus });
     const holdMs = world.pick([1, 1, 3]) * CLUSTER_SNAPSHOT_HOLD_MS;
     const holds = yield* allSettled(
       located.snapshot!.partitions.map(({ partition }) =>
@@ -79,6 +81,7 @@ export class SnapshotReader {
     );
     holds.forEach(unwrap);
     this.takenAt = world.now;
+    const { basePartitions } = this.#client.map;
     for (const [at, { snapshot }] of releases.entries())
       for (const each of snapshot!.partitions) {
         world.check(
@@ -87,21 +90,24 @@ export class SnapshotReader {
             `snapshot: ${views[at]} shows p${each.partition} as of ${each.index}, but ${lengths[each.partition]} ` +
             'entries were committed between its hold and its release',
         );
-        this.#captured.set(each.partition, { ...each, view: views[at]!, patches: new Map() });
+        const slice = { partition: each.partition, modulus: each.modulus || basePartitions };
+        this.#client.learn(slice);
+        this.#captured.set(each.partition, { ...each, ...slice, view: views[at]!, patches: new Map() });
       }
-    if (this.#captured.size === lengths.length) return;
+    // Like the SDK, the client learns the count only from the moduli.
+    const counts = [...this.#captured.values()].map((slice) => impliedCount(slice, basePartitions));
+    if (this.#captured.size === Math.max(basePartitions, ...counts)) return;
     world.count('snapshot lacked a partition');
     throw new RingkeepError('UNAVAILABLE', 'a partition had no steady leader');
   }
 
   #describeGhosts(): string[] {
-    const { checks, workload } = this.#client.deps;
+    const { checks } = this.#client.deps;
     return [...checks.transactions.currentStates()].flatMap(([name, { kind, content, expiresAt }]) => {
       if (kind === 'absent' || !name.startsWith('\0')) return [];
       const key = name.slice(1);
-      const home = partitionOf(Buffer.from(key), workload.partitions);
       const value = isSaltedCounter(key)
-        ? Number(content) + checks.counterChecks.subCounterSum(key, home)
+        ? Number(content) + checks.counterChecks.subCounterSum(key)
         : content;
       return `${key}=${value} until ${expiresAt}`;
     });
@@ -144,9 +150,9 @@ export class SnapshotReader {
   *#scan(): Task<ScanRow[]> {
     const rows: ScanRow[] = [];
     yield* all(
-      [...this.#captured.values()].map(({ partition, view: id, index, patches }) =>
+      [...this.#captured.values()].map(({ partition, modulus, view: id, index, patches }) =>
         this.#client.scan(
-          partition,
+          { partition, modulus },
           { from: '', to: '' },
           (scan, page) =>
             rows.push(...patchPage(page, spanOfPage('', scan, page), scan.reverse === true, patches).rows),

@@ -10,10 +10,9 @@ import { asPage } from '../../../src/client/features/scan.ts';
 import { boundsOf, spanOfPage } from '../../../src/client/transactions/patches.ts';
 import { NO_BYTES, toLatin1 } from '../../../src/common/bytes.ts';
 import { type Outcome, RingkeepError } from '../../../src/common/errors.ts';
-import { partitionOf } from '../../../src/common/hash.ts';
 import type { TransactionStep } from '../../../src/common/history.ts';
 import { RESERVATION_MS_MAX } from '../../../src/common/limits.ts';
-import { partitionMapOf } from '../../../src/common/partition-map.ts';
+import { modulusOf, type PartitionMap, type Slice, slicesOf } from '../../../src/common/partition-map.ts';
 import type {
   Receipt,
   Reply,
@@ -25,7 +24,7 @@ import type {
 } from '../../../src/wire/protocol/messages.ts';
 import { conflictError, partitionOfRead } from '../../../src/wire/protocol/transactions.ts';
 import type { ClientChecks, Operation } from '../checks/client-checks.ts';
-import type { RangeChecks, ScanState } from '../checks/range-checks.ts';
+import { forkScan, type RangeChecks, type ScanState } from '../checks/range-checks.ts';
 import { type Commit, userName } from '../checks/transaction-checks.ts';
 import type { TransactionHistory } from '../checks/transaction-history.ts';
 import type { World } from '../world.ts';
@@ -72,15 +71,22 @@ export class Attempt {
   /** Reads a range in all partitions, likewise, and returns its rows in key order. */
   *scan(range: KeyRange): Task<ScanRow[]> {
     const rows: ScanRow[] = [];
-    const onPage = (scan: ScanOperation, page: ScanPage): void => {
+    const onPage = (scan: ScanOperation & Slice, page: ScanPage): void => {
       const { from: key, to } = boundsOf('', spanOfPage('', scan, page));
-      this.reads.push({ keyspace: '', key, to, isRange: true, partition: scan.partition, index: page.index });
+      const modulus = scan.modulus > this.#client.map.basePartitions ? { modulus: scan.modulus } : {};
+      this.reads.push({
+        keyspace: '',
+        key,
+        to,
+        ...modulus,
+        isRange: true,
+        partition: scan.partition,
+        index: page.index,
+      });
       rows.push(...page.rows);
     };
     const options = { isTracked: true, deadline: this.#deadline };
-    yield* all(
-      this.#client.partitions.map((partition) => this.#client.scan(partition, range, onPage, options)),
-    );
+    yield* all(this.#client.slices.map((slice) => this.#client.scan(slice, range, onPage, options)));
     return rows.sort((a, b) => Buffer.compare(a.key, b.key));
   }
 }
@@ -109,10 +115,13 @@ const COMMIT_MARGIN_MS = 300;
 
 const asWireReceipt = ({ receipt }: Reply): Receipt => receipt!;
 
+function isSplitRefusal(result: unknown): boolean {
+  return result instanceof RingkeepError && result.code === 'PARTITION_SPLIT';
+}
+
 export class TransactionClient {
   readonly id: string;
   readonly deps: TransactionClientDeps;
-  readonly partitions: readonly number[];
   isDead = false;
   readonly #world: World;
   readonly #client: RangeClient;
@@ -122,9 +131,22 @@ export class TransactionClient {
   constructor(id: string, deps: TransactionClientDeps) {
     this.id = id;
     this.deps = deps;
-    this.partitions = Array.from({ length: deps.workload.partitions }, (_, partition) => partition);
     this.#world = deps.world;
     this.#client = new RangeClient(id, deps);
+  }
+
+  /** The partitions, as far as this client knows them. */
+  get map(): PartitionMap {
+    return this.#client.map;
+  }
+
+  get slices(): Slice[] {
+    return slicesOf(this.map);
+  }
+
+  /** Takes note of a slice that a reply has named. */
+  learn(slice: Slice): void {
+    this.#client.learn(slice);
   }
 
   /** Ends the client's process, whatever it is doing. */
@@ -175,16 +197,16 @@ export class TransactionClient {
     return value;
   }
 
-  /** Reads a range of one partition, in a random direction and with pages of a random size. */
+  /** Reads a range of one slice, in a random direction and with pages of a random size. */
   *scan(
-    partition: number,
+    slice: Slice,
     { from, to }: KeyRange,
-    onPage: (scan: ScanOperation, page: ScanPage, calledAt: number) => void,
+    onPage: (scan: ScanOperation & Slice, page: ScanPage, calledAt: number) => void,
     { isTracked = false, deadline, view }: ScanOptions = {},
   ): Task {
     const { world, ranges } = this.deps;
-    let scan: ScanOperation = {
-      partition,
+    const scan: ScanOperation & Slice = {
+      ...slice,
       cursor: NO_BYTES,
       from: Buffer.from(from),
       to: Buffer.from(to),
@@ -195,7 +217,7 @@ export class TransactionClient {
       reverse: world.chance(0.3),
       rowsMax: world.pick(view ? [8, 100] : [1, 100, 100]),
     };
-    const state: ScanState = {
+    const first: ScanState = {
       client: this.id,
       scan,
       view: view?.index ?? null,
@@ -204,16 +226,27 @@ export class TransactionClient {
       last: 0,
     };
     const transactional = isTracked ? { tracked: true } : null;
-    do {
-      const start = ranges.beginRequest(partition);
-      const page = yield* this.call<ScanPage>(
-        { kind: 'scan', resultOf: asPage, scan, transactional },
-        deadline,
-      );
+    const unfinished = [first];
+    for (let state = unfinished.pop(); state !== undefined; state = unfinished.pop()) {
+      const next = { ...state.scan, cursor: Buffer.from(state.cursor ?? '', 'latin1') };
+      const start = ranges.beginRequest(next);
+      const spec = {
+        kind: 'scan',
+        resultOf: asPage,
+        scan: next,
+        modulus: next.modulus,
+        transactional,
+      } as const;
+      const result = yield* settled(this.call<ScanPage>(spec, deadline));
+      if (isSplitRefusal(result)) {
+        unfinished.push(...forkScan(state));
+        continue;
+      }
+      const page = unwrap(result);
       ranges.page(state, start, page);
-      onPage(scan, page, start.at);
-      scan = { ...scan, cursor: page.cursor };
-    } while (scan.cursor.length > 0);
+      onPage(next, page, start.at);
+      if (page.cursor.length > 0) unfinished.push(state);
+    }
   }
 
   // ---------------------------------------------------------------- transactions
@@ -255,9 +288,7 @@ export class TransactionClient {
   }
 
   #inPartition(partition: number, reads: readonly TransactionRead[]): TransactionRead[] {
-    return reads.filter(
-      (read) => partitionOfRead(read, partitionMapOf({ partitions: this.partitions.length })) === partition,
-    );
+    return reads.filter((read) => partitionOfRead(read, this.map) === partition);
   }
 
   /** Reserves the keys of an attempt for the next one, and returns their partitions. */
@@ -267,8 +298,8 @@ export class TransactionClient {
         Boolean(check) === isChecked ? { keyspace: '', key, index: 0 } : [],
       );
     const durationMs = Math.ceil(Math.min(RESERVATION_MS_MAX, RESERVATION_MS_MAX / 4 + 4 * attemptMs));
-    const requests = this.partitions
-      .map((partition) => ({
+    const requests = this.slices
+      .map(({ partition }) => ({
         partition,
         reservation,
         durationMs,
@@ -279,7 +310,15 @@ export class TransactionClient {
     const halfway = (this.#world.now + deadline) / 2;
     yield* allSettled(
       requests.map((reserve) =>
-        this.call({ kind: 'reserve', resultOf: asWireReceipt, transactional: { reserve } }, halfway),
+        this.call(
+          {
+            kind: 'reserve',
+            resultOf: asWireReceipt,
+            modulus: modulusOf(reserve.partition, this.map),
+            transactional: { reserve },
+          },
+          halfway,
+        ),
       ),
     );
     return requests.map(({ partition }) => partition);
@@ -287,20 +326,35 @@ export class TransactionClient {
 
   #sendValidate({ reservation, deadline }: Run, partition: number, reads: TransactionRead[]): Task<Receipt> {
     const transactional = { validate: { partition, reads, reservation } };
-    return this.call({ kind: 'validate', resultOf: asWireReceipt, transactional }, deadline);
+    return this.call(
+      { kind: 'validate', resultOf: asWireReceipt, modulus: modulusOf(partition, this.map), transactional },
+      deadline,
+    );
+  }
+
+  /** Validates reads in their partitions. The reads of a partition that has been split are grouped again. */
+  *#findConflict(run: Run, reads: readonly TransactionRead[]): Task<TransactionConflict | null> {
+    const groups = this.slices
+      .map(({ partition }) => ({ partition, group: this.#inPartition(partition, reads) }))
+      .filter(({ group }) => group.length > 0);
+    const results = yield* allSettled(
+      groups.map(({ partition, group }) => this.#sendValidate(run, partition, group)),
+    );
+    const conflicts: (TransactionConflict | null)[] = [];
+    for (const [at, result] of results.entries())
+      conflicts.push(
+        isSplitRefusal(result)
+          ? yield* this.#findConflict(run, groups[at]!.group)
+          : unwrap(result).transaction!.conflict,
+      );
+    return conflicts.find(Boolean) ?? null;
   }
 
   *#validate(run: Run, { reads, steps }: Attempt, calledAt: number): Task<TransactionConflict | null> {
     const { checks, history } = this.deps;
     if (reads.length > 0) {
       const moment = checks.transactions.now();
-      const receipts = yield* all(
-        this.partitions.flatMap((partition) => {
-          const group = this.#inPartition(partition, reads);
-          return group.length === 0 ? [] : [this.#sendValidate(run, partition, group)];
-        }),
-      );
-      const conflict = receipts.map(({ transaction }) => transaction!.conflict).find(Boolean);
+      const conflict = yield* this.#findConflict(run, reads);
       if (conflict) return conflict;
       history.addValidation(`${this.id}'s ${run.label}`, reads, moment);
       this.#world.count('transaction validated');
@@ -314,7 +368,6 @@ export class TransactionClient {
     const { history } = this.deps;
     const world: World = this.#world;
     const { key } = items[0]!;
-    const home = partitionOf(key, this.partitions.length);
     const writes = items.flatMap((item) => this.#beginWrite(item));
     const { result, name } = yield* this.#request<Receipt>(
       {
@@ -333,11 +386,11 @@ export class TransactionClient {
     const label = `${this.id}'s ${run.label} ${name}`;
     world.trace(`${label} ends: ${outcome} ${isError ? result.code : result.transaction!.id}`);
     history.add(this.id, run.label, steps, calledAt, outcome === 'applied' ? 'ok' : outcome);
-    const commit = history.addCommitRequest({ label, home, name, reads }, outcome);
+    const commit = history.addCommitRequest({ label, key, name, reads }, outcome);
     // After an error, other partitions may not have applied their parts yet, so their weaker reads promise nothing.
     this.#endWrites(
       writes,
-      { partition: home, request: name },
+      { place: toLatin1(key), request: name },
       isError && commit ? 'unknown' : outcome,
       commit,
     );
@@ -381,7 +434,6 @@ export class TransactionClient {
       client: this.id,
       request: '',
       seen: null,
-      partition: partitionOf(bytes, workload.partitions),
     });
     return [operation];
   }
@@ -396,7 +448,7 @@ export class TransactionClient {
     for (const write of writes) {
       write.request = pin.request;
       write.pins.push(pin);
-      const version = outcome === 'applied' ? checks.transactions.writeIndex(commit!, write.partition) : 0;
+      const version = outcome === 'applied' ? checks.transactions.writeIndex(commit!, write.key) : 0;
       checks.onTransactionWrite(write, outcome, version);
     }
   }
@@ -409,7 +461,7 @@ export class TransactionClient {
     const key = toLatin1(item.key);
     const value = yield* settled(this.get(key, { level: 'READ_SESSION', session: this.#session }));
     if (value instanceof RingkeepError) return;
-    const written = this.deps.checks.transactions.writeIndex(commit, value.partition);
+    const written = this.deps.checks.transactions.writeIndex(commit, key);
     world.check(
       value.seenIndex >= written,
       () =>

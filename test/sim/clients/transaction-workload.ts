@@ -4,6 +4,7 @@
  * - accounts, between which transactions move amounts, so that their sum stays 0;
  * - the keys and counters of the plain clients, which those write blindly, let expire, salt and watch meanwhile.
  */
+
 import type { ScanPage, ScanRow } from '../../../src/client/calls/results.ts';
 import { asReceipt } from '../../../src/client/calls/specs.ts';
 import { retryClass } from '../../../src/client/engine/retry-policy.ts';
@@ -12,6 +13,7 @@ import { toLatin1 } from '../../../src/common/bytes.ts';
 import { type ErrorCode, RingkeepError } from '../../../src/common/errors.ts';
 import { partitionOf } from '../../../src/common/hash.ts';
 import type { ScanStep, TransactionStep } from '../../../src/common/history.ts';
+import type { Slice } from '../../../src/common/partition-map.ts';
 import { CODEC_COUNTER } from '../../../src/common/text.ts';
 import type { ScanOperation, TransactionItem } from '../../../src/wire/protocol/messages.ts';
 import { CODEC_BYTES } from '../checks/client-checks.ts';
@@ -120,7 +122,7 @@ export class TransactionWorkload {
   readAllLists(): void {
     const client = this.#newClient();
     const keys = Array.from({ length: this.#firstList + ACTIVE_LISTS }, (_, number) => listKey(number));
-    const calls = client.partitions.map((partition) => () => this.#readPages(client, partition, keys));
+    const calls = client.slices.map((slice) => () => this.#readPages(client, slice, keys));
     this.#spawn(this.#repeatUntilDone(calls, () => true));
   }
 
@@ -195,7 +197,7 @@ export class TransactionWorkload {
     if (roll < 0.75) return client.transaction('write', (attempt) => this.#writeSharedKeys(client, attempt));
     if (roll < 0.84) return this.#getList(client);
     if (roll < 0.89) return this.#swapList(client);
-    if (roll < 0.94) return this.#readPages(client, world.pick(client.partitions), this.#activeLists());
+    if (roll < 0.94) return this.#readPages(client, world.pick(client.slices), this.#activeLists());
     return this.#snapshot(client);
   }
 
@@ -287,18 +289,18 @@ export class TransactionWorkload {
   }
 
   /** Reads the lists of one partition with a plain scan. Each page is one atomic read of the keys that it covers. */
-  #readPages(client: TransactionClient, partition: number, keys: readonly string[]): Task {
-    const onPage = (scan: ScanOperation, page: ScanPage, calledAt: number): void => {
+  #readPages(client: TransactionClient, slice: Slice, keys: readonly string[]): Task {
+    const onPage = (scan: ScanOperation & Slice, page: ScanPage, calledAt: number): void => {
       const { from, to } = spanOfPage('', scan, page);
       const steps = keys
-        .filter((key) => partitionOf(Buffer.from(key), client.partitions.length) === partition)
+        .filter((key) => partitionOf(Buffer.from(key), scan.modulus) === scan.partition)
         .filter((key) => from <= userName(key) && userName(key) < to)
         .map((key): TransactionStep => {
           return { op: 'read', key, list: listOf(page.rows.find((row) => toLatin1(row.key) === key)) };
         });
       this.#deps.history.add(client.id, 'page', steps, calledAt, 'ok');
     };
-    return client.scan(partition, { from: keys[0]!, to: `${keys.at(-1)}~` }, onPage);
+    return client.scan(slice, { from: keys[0]!, to: `${keys.at(-1)}~` }, onPage);
   }
 
   // ---------------------------------------------------------------- accounts

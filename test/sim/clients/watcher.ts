@@ -1,8 +1,9 @@
 /**
  * Follows the log of one partition by asking its current leader for the changes after an index. It pauses now
- * and then, and resumes at its last position or at an earlier one that it has saved. range-checks.ts judges
- * the results.
+ * and then, and resumes at its last position or at an earlier one that it has saved. At a split it starts a
+ * second watcher for the child. range-checks.ts judges the results.
  */
+import { halvesOf, type Slice } from '../../../src/common/partition-map.ts';
 import type { Random } from '../../../src/common/random.ts';
 import type { Leader } from '../../../src/node/core/replication/leader.ts';
 import type { WatchOperation } from '../../../src/wire/protocol/messages.ts';
@@ -14,50 +15,68 @@ import { nextRange, pick, type ReaderDeps } from './scanner.ts';
 const REPLY_TIMEOUT_MS = 2_000;
 
 export class Watcher {
-  readonly partition: number;
+  private slice: Slice;
+  private readonly children: Watcher[] = [];
   /** All changes up to this index have been delivered. Null until the watch starts. */
-  private position: number | null = null;
+  private position: number | null;
   private readonly client: RangeClient;
   private readonly deps: ReaderDeps;
   private readonly random: Random;
   private readonly saved: number[] = [];
   /** The leader at the time of the last answer. */
   private leader: Leader | null = null;
-  /** The watch ends when it receives this entry. */
-  private endIndex = Number.POSITIVE_INFINITY;
+  /** By partition, the entry at which its watch ends. Empty until then. */
+  private endIndexes: readonly number[] = [];
 
-  constructor(partition: number, client: RangeClient, deps: ReaderDeps, random: Random) {
-    this.partition = partition;
+  constructor(slice: Slice, position: number | null, client: RangeClient, deps: ReaderDeps, random: Random) {
+    this.slice = slice;
+    this.position = position;
     this.client = client;
     this.deps = deps;
     this.random = random;
-    // Some watchers start at the first entry, and the others at the end of the log.
-    if (random.next() < 0.5) this.position = 0;
     this.poll();
   }
 
-  /** Continues up to that entry without a pause, and no further. */
-  finish(endIndex: number): void {
-    this.endIndex = endIndex;
+  /** Continues up to these entries, by partition, without a pause and no further. */
+  finish(endIndexes: readonly number[]): void {
+    this.endIndexes = endIndexes;
+    for (const child of this.children) child.finish(endIndexes);
   }
 
   get isDone(): boolean {
-    return this.position !== null && this.position >= this.endIndex;
+    return this.isAtEnd && this.children.every(({ isDone }) => isDone);
+  }
+
+  private get isAtEnd(): boolean {
+    return (
+      this.position !== null &&
+      this.position >= (this.endIndexes[this.slice.partition] ?? Number.POSITIVE_INFINITY)
+    );
+  }
+
+  private fork(): void {
+    const [parent, half] = halvesOf(this.slice);
+    this.deps.checks.checkFork(this.client.id, this.slice, this.position);
+    const child = new Watcher(half, this.position, this.client, this.deps, this.random);
+    child.finish(this.endIndexes);
+    this.children.push(child);
+    this.slice = parent;
+    this.saved.length = 0;
   }
 
   private schedulePoll(delayMs: number): void {
     this.deps.world.schedule(delayMs, () => {
-      if (!this.isDone) this.poll();
+      if (!this.isAtEnd) this.poll();
     });
   }
 
   private poll(): void {
-    const { random, partition } = this;
+    const { random, slice } = this;
     const { checks, workload } = this.deps;
     const world: World = this.deps.world;
-    const waitMs = pick(random, [0, 10, 100, 600]);
-    const watch: WatchOperation = {
-      partition,
+    const waitMs = pick(random, slice.modulus > workload.partitions ? [0, 600, 600] : [0, 10, 100, 600]);
+    const watch: WatchOperation & Slice = {
+      ...slice,
       after: this.position ?? 0,
       now: this.position === null,
       ...nextRange(random, workload),
@@ -65,7 +84,7 @@ export class Watcher {
       bytesMax: pick(random, [1, 300, 100_000]),
       waitMs,
     };
-    const start = checks.beginRequest(partition);
+    const start = checks.beginRequest(slice);
     const leader = this.findLeader();
     const isInWal =
       leader !== null && this.position !== null && this.position + 1 < leader.replica.log.firstInMemory;
@@ -85,13 +104,16 @@ export class Watcher {
       );
       // The watch continues at the end of the log, and the missed changes are not delivered.
       if (error?.code === 'TOO_OLD') this.position = null;
+      if (error?.code === 'PARTITION_SPLIT') this.fork();
       this.schedulePoll(10);
     });
   }
 
   /** Returns the leader of the partition, as far as the nodes know. */
   private findLeader(): Leader | null {
-    const leaders = this.deps.nodes.flatMap(({ core }) => core?.leadershipOf(this.partition)?.leader ?? []);
+    const leaders = this.deps.nodes.flatMap(
+      ({ core }) => core?.leadershipOf(this.slice.partition)?.leader ?? [],
+    );
     return leaders.find(({ serving }) => serving) ?? null;
   }
 
@@ -105,7 +127,7 @@ export class Watcher {
 
   private continueWatching(): void {
     const { random, saved } = this;
-    if (this.endIndex !== Number.POSITIVE_INFINITY) return this.schedulePoll(0);
+    if (this.endIndexes.length > 0) return this.schedulePoll(0);
     const roll = random.next();
     if (roll < 0.1) saved.push(this.position!);
     if (roll > 0.97 && saved.length > 0) this.position = pick(random, saved);

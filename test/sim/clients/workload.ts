@@ -11,6 +11,7 @@ import { isBlind, nextItems, nextTtl } from './sim-batch.ts';
 
 /** The mix of operations of a client. */
 export interface Workload {
+  /** The number of partitions before any split. */
   readonly partitions: number;
   readonly keys: readonly string[];
   readonly counters: readonly string[];

@@ -1,18 +1,23 @@
 /** Faults of the control plane, and planned changes: controllers, the topology store, moves of voters, changes that are cut short. */
+
 import { type PartitionRecord, quorumSize } from '../../../src/common/topology.ts';
 import type { StoreState } from '../../../src/router/store/topology-store.ts';
+import type { SimController } from '../servers/sim-controller.ts';
 import type { SimNode } from '../servers/sim-node.ts';
 import type { Injection } from './injection.ts';
 import { bothWays, cutFor } from './network-faults.ts';
 
-/** Crashes a controller, unless it is needed to find out an old copy, or starts one that is down. */
+/** Crashes a controller, or starts one that is down. */
 export function controller(injection: Injection): boolean {
+  const chosen = injection.pick(injection.cluster.controllers);
+  if (chosen.running) return crashController(injection, chosen);
+  chosen.start();
+  return true;
+}
+
+/** Crashes a running controller for a while, unless it is needed to find out an old copy. */
+export function crashController(injection: Injection, chosen: SimController): boolean {
   const { controllers, nodes } = injection.cluster;
-  const chosen = injection.pick(controllers);
-  if (!chosen.running) {
-    chosen.start();
-    return true;
-  }
   if (nodes.some(({ directory }) => directory.needsLiveController)) return false;
   chosen.crash();
   injection.later(injection.between(50, 1_500), () => {

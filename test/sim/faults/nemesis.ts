@@ -6,14 +6,17 @@
  * when every partition is established again, and the store is not rolled back while a replica is lost. The
  * faults themselves are in *-faults.ts.
  */
+
 import { createRandom } from '../../../src/common/random.ts';
 import { type Cluster, isLeased } from '../cluster.ts';
+import { hasSplits } from '../splits.ts';
 import * as control from './control-faults.ts';
 import * as seats from './election-faults.ts';
 import { type Fault, Injection, type InjectionHost } from './injection.ts';
 import * as members from './member-faults.ts';
 import * as network from './network-faults.ts';
 import * as process from './process-faults.ts';
+import { reshard } from './reshard-faults.ts';
 import * as routers from './router-faults.ts';
 import * as sickness from './sickness-faults.ts';
 import * as storage from './storage-faults.ts';
@@ -75,6 +78,7 @@ const FAULTS = {
   revokeViews: { weight: 10, inject: storage.revokeViews },
   ...ELECTION_FAULTS,
   ...SICKNESS_FAULTS,
+  reshard: { weight: 60, inject: reshard },
 } as const satisfies Record<string, { readonly weight: number; readonly inject: Fault }>;
 
 /** Name of a kind of fault. */
@@ -103,11 +107,12 @@ export function hasSickness(seed: number): boolean {
 }
 
 /** The weights of a seed for which no others are asked. */
-export function weightsOf(seed: number, leased = isLeased(seed)): FaultWeights {
+export function weightsOf(seed: number, leased = isLeased(seed), splits = hasSplits(seed)): FaultWeights {
   const disabled = [
     ...(seed > PLAIN_SEEDS ? [] : ['rot', 'cleanStop']),
     // These seeds are among those whose clients open read views.
     ...(seed > PLAIN_SEEDS && seed % 16 === 12 ? [] : ['revokeViews']),
+    ...(splits ? [] : ['reshard']),
     ...(leased ? ['restored'] : ELECTION_FAULT_KINDS),
     ...(hasSickness(seed) ? [] : Object.keys(SICKNESS_FAULTS)),
   ];
@@ -164,6 +169,7 @@ export class Nemesis implements InjectionHost {
       weights.failedSync,
       weights.cleanStop,
       weights.killController,
+      weights.reshard,
     ].every((weight) => weight === 0);
   }
 
@@ -171,7 +177,8 @@ export class Nemesis implements InjectionHost {
   start(plan: readonly PlannedFault[]): void {
     const { world } = this.cluster;
     for (const { index, atMs, kind, seed } of plan) {
-      world.schedule(atMs, () => {
+      // This fault waits for its own moment, which may come before the planned time.
+      world.schedule(kind === 'reshard' ? atMs / 4 : atMs, () => {
         if (this.healed) return;
         world.count(`planned ${kind}`);
         world.trace(`nemesis: fault ${index}, ${kind}`);

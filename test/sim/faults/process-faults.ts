@@ -1,4 +1,5 @@
 /** Faults of node processes: crashes with and without a power cut, pauses, graceful restarts, wiped directories. */
+import type { SimNode } from '../servers/sim-node.ts';
 import type { Injection } from './injection.ts';
 
 /** Crashes a node; now and then everything loses power at once. */
@@ -14,8 +15,12 @@ export function crash(injection: Injection): boolean {
 
 /** Stops a process from running for a while. */
 export function pause(injection: Injection): boolean {
+  return pauseNode(injection, injection.pickVictim());
+}
+
+/** Pauses a given node, if it runs. */
+export function pauseNode(injection: Injection, node: SimNode): boolean {
   const { world } = injection.cluster;
-  const node = injection.pickVictim();
   if (!node.running || node.paused) return false;
   world.trace(`${node.id}: paused`);
   node.pause();
@@ -53,8 +58,12 @@ export function drain(injection: Injection): boolean {
 
 /** Takes everything that a node has stored. */
 export function wipe(injection: Injection): boolean {
+  return wipeNode(injection, injection.pickVictim());
+}
+
+/** Wipes a given node, if every partition can afford that. */
+export function wipeNode(injection: Injection, node: SimNode): boolean {
   const { world } = injection.cluster;
-  const node = injection.pickVictim();
   if (!injection.mayDamage(node)) return false;
   world.trace(`${node.id}: wiped`);
   world.count('wiped');

@@ -101,6 +101,7 @@ export class NodeStore {
         store.sync((error) => event(() => effect.done(error)));
         break;
       case 'clear':
+        if (effect.filter) this.deps.invariants.splits.onPurge(Buffer.from(effect.from).readUInt32BE(0));
         store.clear(
           effect.from,
           effect.to,

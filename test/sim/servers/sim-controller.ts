@@ -129,7 +129,10 @@ export class SimController {
     const parts = partitions.map(
       ({ partition, phase, unavailable }) => `p${partition} ${phase} ${unavailable}`,
     );
-    return `${this.id}: ${mode} ${waitingFor} ${parts.join('; ')}; ${plan}`;
+    const split = this.core.formed
+      ? this.core.splits.status({ bytesOf: () => 0, copiedOf: () => 0 }).waitingFor
+      : '';
+    return `${this.id}: ${mode} ${waitingFor} ${parts.join('; ')}; ${plan}; ${split}`;
   }
 
   /** The whole confirmed topology, or null before the cluster is formed. */

@@ -306,7 +306,12 @@ export class SimNode {
     if (message.belowGate === true) return this.restart();
     if (topology !== undefined) this.topologyPushed(topology);
     for (const seal of seals ?? []) this.dispatch((core) => core.seal(seal));
-    for (const prepare of prepares ?? []) this.dispatch((core) => core.prepare(prepare));
+    for (const prepare of prepares ?? [])
+      this.dispatch((core) => {
+        const child = prepare.split ? core.recordOf(prepare.partition)?.child : null;
+        if (child) this.deps.invariants.splits.announce('pause', child.partition);
+        core.prepare(prepare);
+      });
   }
 
   private topologyPushed(topology: Topology): void {

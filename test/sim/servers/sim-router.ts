@@ -200,6 +200,7 @@ export class SimRouter implements SessionServer, ColocatedRouter {
       nodeId: this.id,
       boot: 0,
       partitions: this.topology?.partitions ?? 0,
+      basePartitions: this.topology?.basePartitions ?? 0,
       keyBytesMax: KEY_BYTES_MAX,
       valueBytesMax: this.proxy?.valueBytesMax ?? 0,
     };

@@ -41,7 +41,7 @@ export class WriteProbes {
   /** `suffix` tells the clients from those of other probes. */
   constructor(cluster: Cluster, writers: readonly Writer[], suffix = '') {
     this.cluster = cluster;
-    this.keys = keysFor('probe', 1, cluster.shape.partitions);
+    this.keys = keysFor('probe', 1, cluster.finalPartitions);
     this.clients = writers.map(({ mode, ack }) => ({
       ack,
       client: cluster.addClient(`${mode}-${ack}${suffix}`, 0, mode === 'routed', true, {
@@ -110,7 +110,7 @@ export class WriteProbes {
   }
 
   private partitionOf(key: string): number {
-    return partitionOf(Buffer.from(key), this.cluster.shape.partitions);
+    return partitionOf(Buffer.from(key), this.cluster.finalPartitions);
   }
 
   private write(client: WorkloadClient, ack: Writer['ack'], key: string): void {

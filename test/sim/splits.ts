@@ -1,0 +1,72 @@
+/** Chooses the seeds whose partitions are split, orders the splits as an operator would, and tells when they are done. */
+
+import { RingkeepError } from '../../src/common/errors.ts';
+import { modulusOf } from '../../src/common/partition-map.ts';
+import { mapOf } from './checks/lineage.ts';
+import { nextBurst, nextOperation } from './clients/workload.ts';
+import type { Cluster } from './cluster.ts';
+
+/** The seeds of the remainder with splits that tests name. They keep the runs that they have without splits. */
+const NAMED_SEEDS = [4, 9, 504, 509];
+const ORDER_EVERY_MS = 100;
+/** Each client makes this many further calls, or groups of calls, within this time after a leader is asked to split. */
+const CUT_OVER_LOAD = { turns: 8, withinMs: 60 };
+
+/** Returns true if a seed has splits by default. One in five does. */
+export function hasSplits(seed: number): boolean {
+  return seed > 200 && seed % 5 === 4 && !NAMED_SEEDS.includes(seed);
+}
+
+/** Orders the splits after `delayMs`, and repeats the order, because a crash or a restore of the store can lose it. */
+export function orderSplits(cluster: Cluster, delayMs: number): void {
+  const { world, ghosts, controllers, finalPartitions } = cluster;
+  world.schedule(delayMs, () => {
+    if (ghosts.length < finalPartitions && cluster.storedSplitTarget !== finalPartitions)
+      for (const controller of controllers)
+        controller.command((core) => {
+          try {
+            core.splitTo(finalPartitions);
+          } catch (error) {
+            if (!(error instanceof RingkeepError)) throw error;
+          }
+        });
+    orderSplits(cluster, ORDER_EVERY_MS);
+  });
+}
+
+/** Makes the present clients busy during each cut-over. Their load is otherwise light, because these runs are long. */
+export function addLoadAtCutOvers({ world, clients, workload, checks, invariants }: Cluster): void {
+  const turns = clients.flatMap((client) => Array.from({ length: CUT_OVER_LOAD.turns }, () => client));
+  const loaded = new Set<number>();
+  invariants.splits.listeners.add((step, child) => {
+    if (step !== 'pause' || loaded.has(child)) return;
+    loaded.add(child);
+    for (const client of turns)
+      world.schedule(CUT_OVER_LOAD.withinMs * world.random.next() ** 2, () => {
+        const specs = world.chance(0.25)
+          ? nextBurst(world, workload)
+          : [nextOperation(world, workload, checks)];
+        for (const spec of specs) client.run(spec, () => {});
+      });
+  });
+}
+
+/** Returns whether the cluster has its final number of partitions, and the last one has had a leader. */
+export function isSplit({ ghosts, finalPartitions, invariants }: Cluster): boolean {
+  return ghosts.length === finalPartitions && invariants.record(finalPartitions - 1)?.established === true;
+}
+
+/** Returns whether no record lists a copy, no node keeps one, and every replica has purged the keys of others. */
+export function isPurged({ ghosts, nodes, invariants }: Cluster): boolean {
+  const map = mapOf(ghosts);
+  if (map.partitions === map.basePartitions) return true;
+  return (
+    ghosts.every(({ partition }) => !invariants.record(partition)?.child) &&
+    nodes
+      .flatMap(({ core }) => core?.reportAll() ?? [])
+      .every(
+        ({ partition, state, split }) =>
+          state === 'damaged' || (split?.isPurged && split.modulus === modulusOf(partition, map)),
+      )
+  );
+}
