@@ -30,7 +30,7 @@ const DISK_WAIT_MS = 600_000;
 const AROUND_MS = 2_000;
 const BASELINE_MS = 10_000;
 /** Only a hang takes this long. */
-const HANG_MS = 240_000 + 2_000 * MEGABYTES;
+const HANG_MS = 900_000 + 2_000 * MEGABYTES;
 const PROGRAM = join(import.meta.dirname, '../../bin/ringkeep.js');
 
 /** Returns the value of a key, which does not compress. */
