@@ -127,6 +127,24 @@ describe('unary calls', () => {
     expect(await put({ keyspace: 'refused' })).toMatchObject({ error: { details: 'UNAVAILABLE: split' } });
   });
 
+  it('wait at a router for the end of a pause, and remember an attempt that may have taken effect', async () => {
+    const outcomes = ['not_applied', 'unknown', null, 'unknown'] as const;
+    let attempts = 0;
+    const keyValue = recorder((request) => {
+      if (attempts === outcomes.length) return failed(request, new RingkeepError('OVERLOADED', 'busy'));
+      const outcome = outcomes[attempts++];
+      return outcome
+        ? failed(request, new RingkeepError('NOT_LEADER', 'paused', outcome))
+        : receiptReply(request);
+    });
+    const server = await listen({ keyValue }, { identity: { role: 'router' } });
+    cleanups.push(() => server.stop(0));
+    const put = () => plainClient(server.address)(methods.put, { hello: null, request: putRequest(0) });
+    expect(await put()).toMatchObject({ response: { version: 1 } });
+    const { error } = (await put()) as { error: ServiceError };
+    expect(failureOf(error)).toMatchObject({ code: 'OVERLOADED', outcome: 'unknown' });
+  });
+
   it('answer Increment with all of its 64 bits', async () => {
     const { handler, call } = await serve((request) => {
       const reply = receiptReply(request);

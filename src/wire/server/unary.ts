@@ -6,7 +6,7 @@
  * server supplies one. A write must also carry a timestamp from the partition's log, so the server retries a
  * write that the leader has refused with SESSION_TIME, an error that supplies this timestamp. The client ids
  * are pooled to keep the dedup table small: there is one per write in flight, not one per write.
- * The server also supplies the modulus, and repeats a call under the same request id after PARTITION_SPLIT.
+ * The server also supplies the modulus, and repeats a call that meets a split (unary-retries.ts).
  * INVARIANT: a pooled id is used by one write at a time, with a sequence number that is never reused. The
  * write declares all lower sequence numbers finished (`lowWater`), so a late duplicate of an abandoned write
  * is refused, not applied.
@@ -50,6 +50,7 @@ import { overloaded } from './bounds.ts';
 import { runOrRefuse, type ServerContext, whenAdmitted } from './context.ts';
 import { userIdOf } from './guard.ts';
 import type { Slot } from './slots.ts';
+import { UnaryRetries } from './unary-retries.ts';
 
 /** The gRPC status with which a unary call reports each error. */
 export const STATUSES: Record<ErrorCode, Status> = {
@@ -135,18 +136,6 @@ export class ClientIdPool {
     this.#free.push(entry);
   }
 }
-
-/**
- * Maximum number of retries of a write after SESSION_TIME, the error with which a leader supplies the log
- * timestamp that a write needs for deduplication. More than one retry may be needed, because the leader can
- * change between attempts.
- */
-const SESSION_TIME_ATTEMPTS = 3;
-/**
- * A split or a handover can end the leadership of a transaction's home between the commit and its receipt. The next
- * leader is then asked for the receipt, if the call has this much time left.
- */
-const RECEIPT_RETRY_MS_MIN = 500;
 
 type UnaryKind = 'get' | 'put' | 'delete' | 'increment' | 'batch' | 'transact';
 
@@ -346,57 +335,43 @@ export class UnaryMethods {
     const needsId = kind !== 'get' && received.clientId.length === 0 && caller.hello.clientId.length === 0;
     const pooledId = needsId ? this.#pool.acquire() : undefined;
     const peer = pooledId ? { ...caller, hello: { ...caller.hello, clientId: pooledId.clientId } } : caller;
-    /** The error of a commit whose receipt is being asked for again. Unlike a later error, it has the true outcome. */
-    let committed: Failure | undefined;
+    // A caller with its own id may repeat a transaction without counting its attempts. The leader makes a
+    // conflict final for all attempts only if it knows that there may be others.
+    if (!pooledId && kind === 'transact') received.attempt = Math.max(2, received.attempt);
+    const retries = new UnaryRetries(
+      pooledId ? { ...received, ...pooledId, lowWater: pooledId.sequence } : received,
+      needsId,
+    );
     const finish = (reply: Reply | Failure): void => {
       if (pooledId) this.#pool.release(pooledId);
-      if (committed && ('code' in reply || reply.failure)) return fail(committed);
-      if ('code' in reply) return fail(reply);
+      if ('code' in reply) return fail(retries.finalFailure(reply));
       const conflict = reply.receipt?.transaction?.conflict;
       if (conflict) return fail(toFailure(conflictError(conflict)));
       const response = kind === 'get' ? reply.value : reply.receipt;
       if (response) return respond(response);
-      fail(
-        reply.failure ??
-          toFailure(new RingkeepError('INTERNAL', 'the reply does not match the operation', 'unknown')),
-      );
+      fail(toFailure(new RingkeepError('INTERNAL', 'the reply does not match the operation', 'unknown')));
     };
     let current: SingleRequestStream | undefined;
-    const deadline = performance.now() + received.timeLeftMs;
-    const attempt = (request: Request): void => {
+    const attempt = (): void => {
       const map = partitionMapOf(this.#context.identity());
       const onReply = (reply: Reply | Failure): void => {
         if ('code' in reply || !reply.failure) return finish(reply);
         const { failure } = reply;
-        const timeLeftMs = Math.max(1, Math.floor(deadline - performance.now()));
-        const mayRepeat = pooledId && request.attempt < received.attempt + SESSION_TIME_ATTEMPTS;
         this.#context.splits.learnFrom(reply);
-        if (failure.code === 'SESSION_TIME' && mayRepeat)
-          attempt({ ...request, timeLeftMs, sessionTime: failure.logTime, attempt: request.attempt + 1 });
-        else if (
-          kind === 'transact' &&
-          failure.outcome === 'applied' &&
-          !committed &&
-          timeLeftMs >= RECEIPT_RETRY_MS_MIN
-        ) {
-          committed = failure;
-          attempt({ ...request, timeLeftMs, attempt: request.attempt + 1 });
-        } else if (failure.code !== 'PARTITION_SPLIT') finish(reply);
-        else if (this.#context.identity().partitions > map.partitions) attempt({ ...request, timeLeftMs });
-        else finish({ ...failure, code: 'UNAVAILABLE' });
+        const delayMs = retries.next(failure, map.partitions, this.#context.identity());
+        if (delayMs === null) finish(failure);
+        else if (delayMs === 0) attempt();
+        else setTimeout(() => (call.cancelled ? finish(failure) : attempt()), delayMs);
       };
       runOrRefuse(
         () => {
-          current = new SingleRequestStream(handler, peer, withModulus(request, map), onReply);
+          current = new SingleRequestStream(handler, peer, withModulus(retries.request, map), onReply);
         },
         (error) => finish(toFailure(error)),
       );
     };
     call.on('cancelled', () => current?.cancel());
-    if (pooledId) attempt({ ...received, ...pooledId, lowWater: pooledId.sequence });
-    // A caller with its own id may repeat a transaction without counting its attempts. The leader makes a
-    // conflict final for all attempts only if it knows that there may be others.
-    else attempt(kind === 'transact' ? { ...received, attempt: Math.max(2, received.attempt) } : received);
+    attempt();
   }
 
   /**
