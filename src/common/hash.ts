@@ -1,8 +1,8 @@
 /**
  * Maps keys to partitions. This is a wire contract that clients in every language must reproduce: xxHash64
- * with seed 0 of the hash tag, or of the whole key, modulo the number of partitions. hash.test.ts has the
- * golden vectors.
- * INVARIANT: the mapping never changes for an existing cluster. Changing it requires a new protocol version.
+ * with seed 0 of the hash tag, or of the whole key, modulo the number of partitions or, after a split, the modulus of
+ * partition-map.ts. hash.test.ts has the golden vectors.
+ * INVARIANT: the hash never changes for an existing cluster. Changing it requires a new protocol version.
  */
 import { assert } from './errors.ts';
 import { PARTITIONS_MAX } from './limits.ts';

@@ -180,6 +180,9 @@ const CALLS: [string, Prepare][] = [
     transactions: (admin) => admin.transactions(),
     planRecovery: (admin) => admin.planRecovery(),
     recover: (admin) => admin.recover(),
+    planSplit: (admin) => admin.planSplit(),
+    stopSplit: (admin) => admin.stopSplit(),
+    configureSplits: (admin) => admin.configureSplits({ automatic: false }),
     unsalt: (admin, name) => admin.unsalt(name),
   }),
   ...callsOf('loader', (db) => db.ready().then(() => new BulkLoader(db.context)), {

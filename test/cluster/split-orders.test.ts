@@ -105,7 +105,7 @@ it('splits only once all servers have protocol 8, and then admits no lower one',
   await cluster.startNodes(['r1'], ['n3'], { protocolMax: 7 });
   await cluster.waitUntilSettled('r2');
   await expect(cluster.client('r1').admin.splitPartitions({ force: true })).rejects.toMatchObject(
-    refusal('upgrade r2 and n3'),
+    refusal('upgrade r2, n3'),
   );
   for (const id of ['r2', 'n3']) await cluster.kill(id);
   await cluster.router('r2', standby);

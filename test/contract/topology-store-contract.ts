@@ -60,6 +60,16 @@ export const node = (id: string, expectedRevision: number, revision = expectedRe
   expectedRevision,
   entry: { key: `node/${id}`, revision, value: nodeRecord(id) },
 });
+/** Creates the record of a cluster that is being split. */
+export const splittingCluster: StoreChange = {
+  expectedRevision: 0,
+  entry: {
+    key: 'cluster',
+    revision: 1,
+    value: { clusterId: 'cluster-1', partitions: 4, basePartitions: 3, splitTarget: 6, replicationFactor: 3 },
+  },
+};
+
 export const cluster: StoreChange = {
   expectedRevision: 0,
   entry: {

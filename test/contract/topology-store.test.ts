@@ -29,6 +29,7 @@ import {
   node,
   partition,
   read,
+  splittingCluster,
 } from './topology-store-contract.ts';
 
 function simStore(seed: number, more: Partial<SimTopologyStoreOptions> = {}): SimTopologyStore {
@@ -63,8 +64,7 @@ describe('EmbeddedTopologyStore on disk', () => {
   const tamper = async (change: (database: LevelDatabase) => Promise<void>): Promise<void> => {
     const sizes = { cacheBytes: 1e6, writeBufferBytes: 1e6, tableBytesMax: 1e6, openFilesMax: 100 };
     const database = await openLevel(directory.path, sizes);
-    await change(database);
-    await database.close();
+    await change(database).finally(() => database.close());
   };
   const KEY = Buffer.from('entry/partition/1');
 
@@ -238,6 +238,22 @@ describe('EmbeddedTopologyStore on disk', () => {
     expect(await open().catch(isDamage)).toBe(true);
     code = 'ENOENT';
     await close(await open());
+  });
+
+  it('writes the record of a split cluster in format 2, which older routers refuse', async () => {
+    const store = await open();
+    await cas(store, splittingCluster);
+    await close(store);
+    await tamper(async (database) => {
+      const row = Buffer.from((await database.get(Buffer.from('entry/cluster')))!);
+      expect(row[0]).toBe(2);
+      expect(row.toString('hex')).toBe(
+        readFileSync(new URL('../golden/topology-row-format-2.hex', import.meta.url), 'utf8').trim(),
+      );
+    });
+    const reopened = await open();
+    expect((await load(reopened)).entries.get('cluster')).toEqual(splittingCluster.entry);
+    await close(reopened);
   });
 
   it('refuses a row of a newer format', async () => {

@@ -1,4 +1,4 @@
-/** Runs the examples of the guides to a local cluster, to importing and to exporting, and checks their effects. */
+/** Runs the examples of the guides to a local cluster, importing, exporting and splitting, and checks their effects. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -42,6 +42,23 @@ it('runs the examples of docs/operate/import.md', async () => {
       },
     },
     { begins: '{"email"', run: async (code) => expect(output.slice(-code.length - 1)).toBe(`\n${code}`) },
+  ]);
+});
+
+it('runs the examples of docs/operate/splitting.md', async () => {
+  const { db, reader } = await setUp();
+  const step = (begins: string, splits: object) => ({
+    begins,
+    async run(code: string) {
+      await reader.shell(code);
+      expect(await db.admin.status()).toMatchObject({ splits });
+    },
+  });
+  await followPage('docs/operate/splitting.md', [
+    step('ringkeep split --plan', { partitions: 4 }),
+    step('ringkeep split --partitions', { partitions: 26 }),
+    step('ringkeep split --show', { state: 'idle' }),
+    step('ringkeep split --automatic', { settings: { automatic: true } }),
   ]);
 });
 

@@ -20,6 +20,7 @@ import {
   node,
   partition,
   read,
+  splittingCluster,
 } from '../contract/topology-store-contract.ts';
 import { TestEtcd } from '../support/etcd.ts';
 import { soon } from '../support/wait.ts';
@@ -170,6 +171,17 @@ describe('EtcdTopologyStore', () => {
     expect(entries).toEqual(
       new Map([cluster, node('a', 0), partition(0, 0)].map(({ entry }) => [entry.key, entry])),
     );
+  });
+
+  it('has format 2, which older routers refuse, from the first order to split', async () => {
+    const client = clientOf();
+    const store = await open(client);
+    await cas(store, node('a', 0));
+    expect(JSON.parse(store.head.text).format).toBe(1);
+    await cas(store, splittingCluster);
+    await cas(store, node('b', 0));
+    await (await open(client)).rewriteHead();
+    expect(JSON.parse((await open(client)).head.text).format).toBe(2);
   });
 
   it.each([

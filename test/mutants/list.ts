@@ -23,6 +23,7 @@ import { SESSION_ARCHIVE_MUTANTS } from './session-archive.ts';
 import { SICKNESS_MUTANTS } from './sickness.ts';
 import { SPLIT_BACKUP_MUTANTS } from './splits-backup.ts';
 import { SPLIT_CUT_OVER_MUTANTS } from './splits-cut-over.ts';
+import { SPLIT_OPERATOR_MUTANTS } from './splits-operator.ts';
 import { SPLIT_RANGE_MUTANTS } from './splits-ranges.ts';
 import { SPLIT_ROUTING_MUTANTS } from './splits-routing.ts';
 import { SPLIT_STORE_MUTANTS } from './splits-store.ts';
@@ -35,6 +36,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...REPLICATION_MUTANTS,
   ...CONTROLLER_MUTANTS,
   ...ELECTION_MUTANTS,
+  ...SPLIT_OPERATOR_MUTANTS,
   ...STORAGE_MUTANTS,
   ...SPLIT_STORE_MUTANTS,
   ...CLIENT_MUTANTS,

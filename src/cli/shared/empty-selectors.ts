@@ -40,6 +40,8 @@ interface Selector {
 }
 
 function argumentsOf({ registeredArguments, args }: Command): Selector[] {
+  // A command that lets excess arguments through refuses them itself.
+  if (registeredArguments.length === 0) return [];
   return args.map((value, at) => {
     const name = (registeredArguments[at] ?? registeredArguments.at(-1)!).name();
     return { name, label: `argument '${name}'`, value };

@@ -308,6 +308,7 @@ export class ControllerShell implements ControlHandler {
   async split(call: SplitCall, survey: () => Promise<SplitSurvey>): Promise<SplitReply> {
     const found = call.order === 'SPLIT_PLAN' || call.order === 'SPLIT_START' ? await survey() : EMPTY_SURVEY;
     this.#checkReady();
+    if (call.order === 'SPLIT_CONFIGURE') this.#splitsCheckedAt = Number.NEGATIVE_INFINITY;
     const pending = this.#controller.splits.handle(performance.now(), call, this.#sizes, found);
     return { json: JSON.stringify(await this.#replyWhenStored(pending)) };
   }

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { BackupStatus, HealthProblem } from '../../admin/health/index.ts';
+import type { SplitStatus } from '../../admin/model/index.ts';
 import { LatencyHistogram } from '../../common/latency/index.ts';
 import { DISK_RESERVE_BYTES } from '../../common/limits.ts';
 import { judgeClocks } from './clock-checks.ts';
@@ -10,6 +11,19 @@ import { judgeProcesses, type ProcessFacts } from './process-checks.ts';
 
 const DAY_MS = 86_400_000;
 const NOW = Date.UTC(2026, 11, 1);
+
+const SPLITS: SplitStatus = {
+  state: 'idle',
+  partitions: 12,
+  basePartitions: 12,
+  target: 12,
+  copying: 0,
+  purging: 0,
+  bytesLeft: 0,
+  waitingFor: '',
+  settings: { automatic: false, sizeBytes: 2 ** 32, requestsPerSecond: 2_000 },
+  recommendation: null,
+};
 
 /** Lists the findings that are not ok. */
 const notOk = (findings: readonly Finding[]): string[] =>
@@ -163,6 +177,12 @@ describe('a cluster', () => {
     ['the embedded store', { store: 'embedded', etcdMembers: 0 }, ['warning etcd']],
     ['one etcd member', { store: 'etcd://e:1', etcdMembers: 0 }, ['warning etcd']],
     ['an older controller', { etcdMembers: 0, backups: null }, ['not_checked etcd', 'not_checked backup']],
+    ['a split in progress', { splits: { ...SPLITS, state: 'splitting' } }, []],
+    [
+      'a recommended split',
+      { splits: { ...SPLITS, recommendation: { partitions: 24, reason: 'size' } } },
+      ['warning partitions'],
+    ],
     ['no backup', { backups: [] }, ['warning backup']],
     ['an old backup', { backups: [manual('t', 3 * DAY_MS)] }, ['warning backup t']],
     ['an old and a new backup', { backups: [manual('t', 3 * DAY_MS), manual('u', 1)] }, []],
