@@ -43,7 +43,7 @@ it('refuses a split for which a disk is too small, unless it is forced', async (
   await soon(async () => expect((await json('--plan')).nodes[0].freeBytes).toBeGreaterThan(0));
   const { adminStatus } = grpcConnector;
   const spy = vi.spyOn(grpcConnector, 'adminStatus').mockImplementation(async (...args) => {
-    const reply = await adminStatus(...args);
+    const reply = await adminStatus(args[0], args[1], 30_000);
     for (const { vitals } of reply.nodes) if (vitals) vitals.diskFreeBytes = 1_024;
     return reply;
   });

@@ -23,7 +23,7 @@ export const SPLIT_OPERATOR_MUTANTS: readonly Mutant[] = [
   {
     name: 'an older router can control a cluster after a split',
     breaks: [],
-    edits: [{ in: 'formatFor', returns: '1' }],
+    edits: [{ in: 'storeFormatFor', returns: '1' }],
     test: 'writes the record of a split cluster in format 2',
   },
 ];

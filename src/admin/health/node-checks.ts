@@ -111,7 +111,7 @@ function stallProblem({ id, vitals, avoided }: NodeFacts): HealthProblem {
   return { kind: 'disk_stalled', severity: 'warning', subject: id, message, action };
 }
 
-function diskProblems({ now }: ClusterFacts, { id, isDiskLow, vitals }: NodeFacts): HealthProblem[] {
+function diskProblems({ now, records }: ClusterFacts, { id, isDiskLow, vitals }: NodeFacts): HealthProblem[] {
   const base = { severity: 'warning', subject: id, action: FREE_SPACE_ACTION } as const;
   const space = vitals?.diskTotalBytes
     ? ` (${formatBytes(vitals.diskFreeBytes)} of ${formatBytes(vitals.diskTotalBytes)} free)`
@@ -126,10 +126,12 @@ function diskProblems({ now }: ClusterFacts, { id, isDiskLow, vitals }: NodeFact
   }
   if (vitals?.diskFullInMs) {
     const rate = `${formatBytes(vitals.diskFillBytesPerSecond * 3_600)} an hour`;
+    // The growth by the copies of a split does not continue, and the split's plan has checked that they fit.
+    const isCopying = records.some(({ child }) => child?.replicas.some(({ node }) => node === id));
     problems.push({
       ...base,
       kind: 'disk_filling',
-      severity: vitals.diskFullInMs <= DISK_FULL_WARNING_MS ? 'warning' : 'notice',
+      severity: vitals.diskFullInMs <= DISK_FULL_WARNING_MS && !isCopying ? 'warning' : 'notice',
       message: `${disk} is filling by ${rate}, and will be full in about ${durationText(vitals.diskFullInMs)}.`,
       dueAt: now + vitals.diskFullInMs,
     });

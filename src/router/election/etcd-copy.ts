@@ -19,10 +19,10 @@ import {
 import {
   countFitting,
   EtcdKeys,
-  formatFor,
   makeStoreHead,
   type StoreHead,
   type StoreState,
+  storeFormatFor,
 } from '../store/index.ts';
 import { checkCopy } from './embedded-copy.ts';
 
@@ -63,7 +63,7 @@ export async function copyToEtcd(client: EtcdClient, clusterId: string, source: 
       );
   };
   const storeId = randomBytes(8).toString('hex');
-  const format = formatFor(source.entries.get('cluster'));
+  const format = storeFormatFor(source.entries.get('cluster'));
   const head = makeStoreHead({
     format,
     storeId,

@@ -28,11 +28,11 @@ import { checkDatabase, StoreDamage } from '../../disk/tables/index.ts';
 import type { StoreEntry, StoreKey } from '../controller/index.ts';
 import { evaluateAll, newestEntries, type QueuedCall, QueuedStore } from './queued-store.ts';
 import {
-  formatFor,
   isValidEntry,
   STORE_FORMAT_MAX,
   type StoreCommit,
   type StoreState,
+  storeFormatFor,
   TopologyTable,
 } from './topology-store.ts';
 
@@ -68,7 +68,7 @@ const packr = new Packr({ useRecords: false, copyBuffers: true, int64AsType: 'nu
  * Encodes one LevelDB row of the topology store in the following format.
  *
  *   key    "store" (the header)  |  "entry/" then the StoreKey                     UTF-8
- *   value   0  u8   format version, 1 or 2 (`formatFor`)
+ *   value   0  u8   format version, 1 or 2 (`storeFormatFor`)
  *           1  3 B  zero
  *           4  u32  CRC-32C of the key, then bytes 0 to 3, then all bytes from 8 on
  *           8  u64  revision of the entry, or of the store in the header
@@ -309,7 +309,7 @@ export class EmbeddedTopologyStore extends QueuedStore {
   #encode(commits: readonly StoreCommit[]): Put[] {
     const rows = newestEntries(commits).map((entry) => {
       const rowKey = ENTRY_PREFIX + entry.key;
-      const row = encodeRow(rowKey, entry.revision, entry.value, formatFor(entry));
+      const row = encodeRow(rowKey, entry.revision, entry.value, storeFormatFor(entry));
       const hash = rowHash(rowKey, row);
       this.#digest = BigInt.asUintN(64, this.#digest - (this.#hashes.get(entry.key) ?? 0n) + hash);
       this.#hashes.set(entry.key, hash);

@@ -40,7 +40,7 @@ export type MigrationMarker =
  * migration into etcd, and after a migration out of it.
  */
 export interface StoreHeadFields {
-  /** The store's format (`formatFor`). Defaults to 1. */
+  /** The store's format (`storeFormatFor`). Defaults to 1. */
   readonly format?: number | undefined;
   readonly storeId: string;
   readonly revision: number;

@@ -22,7 +22,7 @@ import {
 } from '../../wire/etcd/index.ts';
 import { EtcdKeys, type MigrationMarker, makeStoreHead, type StoreHead } from './etcd-keys.ts';
 import { evaluateAll, loadStore, newestEntries, type QueuedCall, QueuedStore } from './queued-store.ts';
-import { formatFor, type StoreCommit, type StoreState, TopologyTable } from './topology-store.ts';
+import { type StoreCommit, type StoreState, storeFormatFor, TopologyTable } from './topology-store.ts';
 
 /** The size limits of one etcd transaction, chosen below etcd's defaults of 128 operations and 1.5 MiB. */
 export const TRANSACTION_LIMITS = { entries: 120, bytes: 1024 * 1024 };
@@ -161,7 +161,7 @@ export class EtcdTopologyStore extends QueuedStore {
       const table = new TopologyTable(this.#state);
       const commits = evaluateAll(group, table);
       const state = table.state();
-      const format = formatFor(state.entries.get('cluster'));
+      const format = storeFormatFor(state.entries.get('cluster'));
       const head = commits.length === 0 ? null : makeStoreHead({ ...state, format });
       if (!(await this.#commit(commits, head))) continue;
       this.#state = state;

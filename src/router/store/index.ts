@@ -7,4 +7,4 @@ export * from './etcd-keys.ts';
 export * from './etcd-topology-store.ts';
 export { closeStore, loadStore } from './queued-store.ts';
 export type { StoreState, TopologyStore } from './topology-store.ts';
-export { formatFor } from './topology-store.ts';
+export { storeFormatFor } from './topology-store.ts';

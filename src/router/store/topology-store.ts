@@ -120,7 +120,7 @@ export const STORE_FORMAT_MAX = 2;
  * Returns the format that a store needs for an entry. Format 2 differs only in its number, and applies from the first
  * order to split. It keeps older routers, which would delete the copies and misplace keys, from becoming the controller.
  */
-export function formatFor(entry: StoreEntry | undefined): number {
+export function storeFormatFor(entry: StoreEntry | undefined): number {
   return entry?.key === 'cluster' && (entry.value.splitTarget || entry.value.basePartitions) ? 2 : 1;
 }
 
