@@ -25,7 +25,7 @@ async function violationsOf(steps: readonly { planned: boolean; failsOver: boole
     };
     await new Rounds({
       options: { seed: 1, seconds: 600, rounds: 1, mixed: 0, drivers, timing },
-      target: { cluster, size: { partitions: 1 }, recovery, heal: () => {} },
+      target: { cluster, recovery, heal: () => {} },
       harness,
       monitor,
       supervisor: new Supervisor(recovery as never, harness),
@@ -63,7 +63,8 @@ it('reports a cluster that does not recover from a failed injection in the last 
   const timing = { idleMs: [0, 0], holdMs: [0, 0] };
   const rounds = new Rounds({
     options: { seed: 1, seconds: 600, rounds: 1, mixed: 0, drivers, timing },
-    target: { cluster: { nodes: [] }, size: { partitions: 1 }, recovery },
+    target: { cluster: { nodes: [] }, recovery },
+    monitor: {},
     supervisor: new Supervisor(recovery as never, harness),
   } as unknown as RoundsContext<never>);
   await rounds.run();

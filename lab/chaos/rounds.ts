@@ -261,11 +261,11 @@ export class Rounds<C extends ChaosCluster> {
     const after = injected.map(({ driver }) => driver.kind).join(', ');
     const recoveryMs = await this.#supervisor.recover(after);
     for (const [at, { driver, active }] of injected.entries()) {
-      const { finished } = active;
-      if (finished === undefined) continue;
+      const { finish } = active;
+      if (finish === undefined) continue;
       proofs[at] = { proof: '', problem: 'it did not finish' };
       const run = async (): Promise<void> => {
-        proofs[at] = { proof: await finished, problem: '' };
+        proofs[at] = { proof: await finish(), problem: '' };
       };
       if (recoveryMs !== null) await this.#supervisor.check({ name: `the end of ${driver.kind}`, run });
     }

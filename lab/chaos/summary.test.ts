@@ -45,6 +45,7 @@ function runWith({ seconds = 4, kinds = ['kill-router'], residentMax = 0 }): Cha
     skipped: {},
     sickNodes: [],
     unconfirmedKinds: [],
+    faultRequirements: [],
     certificates: null,
   } as unknown as ChaosRun;
 }

@@ -1,8 +1,13 @@
 /** Tests splits of partitions during a chaos run, both alone and among other faults. */
 import { expect, it } from 'vitest';
+import { compareReplicas } from '../../lab/chaos/compare-replicas.ts';
+import { RESHARD_FAULT } from '../../lab/chaos/faults/reshard.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
+import { keysIn, readFromNodes } from '../../lab/chaos/workload/index.ts';
+import { createRandom } from '../../src/common/random.ts';
 import { SLACK } from '../support/chaos-run.ts';
 import { runCommand } from '../support/command.ts';
+import { startCluster } from '../support/processes.ts';
 
 const TIMEOUT_MS = 420_000;
 
@@ -43,4 +48,19 @@ it('splits partitions of a secure cluster with etcd while nodes are killed', {
     '--secure',
   );
   expect(bounds).toEqual([]);
+});
+
+it('reads single nodes and compares their replicas after a split', { timeout: TIMEOUT_MS }, async () => {
+  const cluster = await startCluster({ nodes: 2, partitions: 2 });
+  const map = { basePartitions: 2, partitions: 2 };
+  const context = { cluster, random: createRandom(1), holdMs: 0, map, kinds: ['reshard'], keyspace: '' };
+  const fault = await RESHARD_FAULT.inject(context);
+  expect(await fault.finish!()).toBe('partition 2 has taken over half of the keys of partition 0');
+  const pause = { of: 'time', limitMs: 500, to: expect.any(Number) };
+  expect(fault.requirements).toMatchObject([{ of: 'failures' }, pause, pause]);
+  const keys = [0, 2].flatMap((partition) => keysIn(partition, 4, 1, 'pause'));
+  expect(await compareReplicas(cluster, 3, TIMEOUT_MS, keys, 2)).toEqual([]);
+  const addresses = cluster.nodes.map(({ address }) => address);
+  const found = await readFromNodes(addresses, { connector: cluster.connector, keyspace: '' }, keys);
+  expect(found.flat()).toMatchObject(Array(4).fill({ value: expect.any(Number) }));
 });

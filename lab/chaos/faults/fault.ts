@@ -120,10 +120,10 @@ export interface ActiveFault {
    */
   readonly requirements?: readonly Requirement[];
   /**
-   * Present for a change that other faults can block. It is awaited after they have ended, and its result replaces the
+   * Present for a change that other faults can block. It is called after they have ended, and its result replaces the
    * evidence of `confirmed`. If it rejects with RingkeepError, the cluster has not recovered.
    */
-  readonly finished?: Promise<string>;
+  readonly finish?: () => Promise<string>;
   /** Ends the fault. Idempotent. */
   undo(): Promise<void>;
   /**

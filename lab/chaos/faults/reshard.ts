@@ -112,7 +112,11 @@ async function inject(context: FaultContext): Promise<ActiveFault> {
     confirmed: isAlone ? finished : Promise.resolve(`partition ${child} was ordered`),
     extraDurationMs: SPLIT_TIMEOUT_MS,
     requirements,
-    finished,
+    finish: async () => {
+      // A split waits for the nodes that the other faults have made sick.
+      await endProbations(context);
+      return finished;
+    },
     undo: async () => {},
   };
 }
