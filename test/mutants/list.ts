@@ -26,6 +26,7 @@ import { SPLIT_CUT_OVER_MUTANTS } from './splits-cut-over.ts';
 import { SPLIT_OPERATOR_MUTANTS } from './splits-operator.ts';
 import { SPLIT_RANGE_MUTANTS } from './splits-ranges.ts';
 import { SPLIT_ROUTING_MUTANTS } from './splits-routing.ts';
+import { SPLIT_SIMULATION_MUTANTS } from './splits-sim.ts';
 import { SPLIT_STORE_MUTANTS } from './splits-store.ts';
 import { SPLIT_TRANSACTION_MUTANTS } from './splits-transactions.ts';
 import { STORAGE_MUTANTS } from './storage.ts';
@@ -54,6 +55,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CONSUMER_MUTANTS,
   ...RECOVERY_MUTANTS,
   ...SPLIT_CUT_OVER_MUTANTS,
+  ...SPLIT_SIMULATION_MUTANTS,
   ...BACKUP_MUTANTS,
   ...SPLIT_BACKUP_MUTANTS,
   ...SICKNESS_MUTANTS,

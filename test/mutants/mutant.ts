@@ -52,6 +52,7 @@ export const SCENARIOS = {
     faults: { wipe: 20, damage: 4, move: 10 },
   },
   transactions: { leased: false, transactions: true },
+  resharding: { leased: false, splits: true, shape: { partitions: 1 }, faults: onlyFaults(['reshard']) },
   seats: {
     leased: true,
     faultEveryMs: 200,
