@@ -31,6 +31,8 @@ const AROUND_MS = 2_000;
 const BASELINE_MS = 10_000;
 /** Only a hang takes this long. */
 const HANG_MS = 900_000 + 2_000 * MEGABYTES;
+/** The timeout of the requests that fill and check a cluster. The traffic keeps the default. */
+const BULK_TIMEOUT_MS = 300_000;
 const PROGRAM = join(import.meta.dirname, '../../bin/ringkeep.js');
 
 /** Returns the value of a key, which does not compress. */
@@ -79,7 +81,7 @@ async function startBackupService({ url }: ProcessCluster, target: string): Prom
 
 /** Expects every key exactly once, with its value. */
 async function expectContent(cluster: ProcessCluster, { expected }: Traffic): Promise<void> {
-  const db = clientOf(cluster, { requestTimeoutMs: HANG_MS });
+  const db = clientOf(cluster, { requestTimeoutMs: BULK_TIMEOUT_MS });
   const wrong: string[] = [];
   const unseen = new Set([...expected.keys(), ...Array(KEYS).keys()]);
   for await (const { key, value } of db.scan())
@@ -128,7 +130,7 @@ it(`grows a cluster with ${MEGABYTES} MB while it serves, and restores it`, {
   timeout: 3 * HANG_MS,
 }, async () => {
   const cluster = await startCluster({ nodes: 3, spares: 3, partitions: FIRST_PARTITIONS });
-  const bulk = clientOf(cluster, { requestTimeoutMs: HANG_MS }).keyspace('bulk');
+  const bulk = clientOf(cluster, { requestTimeoutMs: BULK_TIMEOUT_MS }).keyspace('bulk');
   await mapBounded(
     [...Array(KEYS).keys()],
     async (number) => void (await bulk.put(String(number), valueAt(number))),
