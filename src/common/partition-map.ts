@@ -69,6 +69,11 @@ export function sliceOf(partition: number, map: PartitionMap): Slice {
   return { partition, modulus: modulusOf(partition, map) };
 }
 
+/** Returns the partition that owns a key, with its current modulus. */
+export function sliceOfKey(key: Uint8Array, map: PartitionMap): Slice {
+  return sliceOf(ownerOf(key, map), map);
+}
+
 /** Returns all partitions with their current moduli, in ascending order. */
 export function slicesOf(map: PartitionMap): Slice[] {
   return Array.from({ length: map.partitions }, (_, partition) => sliceOf(partition, map));

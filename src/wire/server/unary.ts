@@ -16,7 +16,7 @@ import { randomBytes } from 'node:crypto';
 import { type handleUnaryCall, Metadata, type ServerUnaryCall, status as Status } from '@grpc/grpc-js';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
-import { modulusOf, ownerOf, type PartitionMap, partitionMapOf } from '../../common/partition-map.ts';
+import { type PartitionMap, partitionMapOf, sliceOfKey } from '../../common/partition-map.ts';
 import { PROTOCOL_MIN } from '../../common/protocol-versions.ts';
 import { stripAccess } from '../../common/topology.ts';
 import { failureCodec, type Method, methods } from '../codecs/index.ts';
@@ -187,7 +187,7 @@ export function completeRequest(
 /** Returns a copy of a request, which a handler may modify, with the modulus of its key's partition. */
 function withModulus(request: Request, map: PartitionMap): Request {
   const { partitions, basePartitions } = map;
-  const modulus = partitions === basePartitions ? basePartitions : modulusOf(ownerOf(request.key, map), map);
+  const modulus = partitions === basePartitions ? basePartitions : sliceOfKey(request.key, map).modulus;
   if (modulus === basePartitions) return { ...request, modulus: 0 };
   // The caller's log position may be that of another descendant of the partition in which it expects the key.
   return { ...request, modulus, ...(request.get?.level === 'READ_SESSION' && { get: LINEARIZABLE_GET }) };
