@@ -3,15 +3,8 @@
  * INVARIANT: once the row `created` exists, every key of the group has had an offset, so a missing one is a gap.
  */
 
-import { sliceOf } from '../../common/partition-map.ts';
-import {
-  baseSlicesIn,
-  type KeyspaceContext,
-  mapBounded,
-  overlaps,
-  unlessSplit,
-  WatchFeed,
-} from '../features/index.ts';
+import { firstModulusOf, sliceOf } from '../../common/partition-map.ts';
+import { baseSlicesIn, type KeyspaceContext, mapBounded, unlessSplit, WatchFeed } from '../features/index.ts';
 import { withFormat } from '../messages/index.ts';
 import {
   CREATED_KEY,
@@ -34,7 +27,7 @@ async function firstOffset(definition: Definition, partition: number, snapshot: 
   const { source: context, range, origin } = definition;
   const slice = sliceOf(partition, context.cluster);
   const offset = { origin, position: INITIAL_SCAN_POSITION, attempts: null, gaps: 0, modulus: slice.modulus };
-  if (snapshot || !overlaps(range, slice)) return offset;
+  if (snapshot) return offset;
   const options = { context, range, keysOnly: true, waitMs: 0, signal: new AbortController().signal };
   const feed = await unlessSplit(WatchFeed.fromNow(slice, options));
   return feed === null
@@ -72,15 +65,22 @@ export async function resetOffsets(
   definition: Definition,
   snapshot: boolean,
 ): Promise<void> {
-  const { range } = definition;
+  const { range, origin } = definition;
   const reset = async (partition: number): Promise<void> => {
     const keys = partitionKeys(context, partition);
     const offset = await firstOffset(definition, partition, snapshot);
-    // Children come first, because running members would take a child without an offset for a gap.
+    // Children come first, because the new position may lie beyond their splits, where they must not inherit it.
     await mapBounded(childrenOf(range, { partition, modulus: offset.modulus }, context.cluster), reset);
+    // The modulus does not rise, because a handler may still be running for a key that has moved. The reader passes the
+    // splits as soon as it follows the reset.
+    const { offset: stored } = await readOffset(context, partition);
+    const modulus =
+      stored.origin === origin
+        ? Math.min(stored.modulus, offset.modulus)
+        : firstModulusOf(partition, context.cluster.basePartitions);
     await writeRows(context, (rows) => {
       rows.delete(keys.owner);
-      rows.put(keys.offset, packOffset(context, offset));
+      rows.put(keys.offset, packOffset(context, { ...offset, modulus }));
     });
     // A member may already have started the child of a split that this client did not know.
     if ((await readModulus(context, partition)) > offset.modulus) await reset(partition);

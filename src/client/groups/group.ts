@@ -15,7 +15,14 @@ import {
 } from '../features/index.ts';
 import { checkNoArguments, checkNoFilter, DeadLetters, readStats } from '../queues/index.ts';
 import { resetOffsets } from './first-offsets.ts';
-import { DEAD_LETTER_SHARDS, type Definition, partitionKeys, readDefinition, readRow } from './group-rows.ts';
+import {
+  DEAD_LETTER_SHARDS,
+  type Definition,
+  partitionKeys,
+  readDefinition,
+  readOffset,
+  readRow,
+} from './group-rows.ts';
 import { type ActiveOffset, readActiveOffsets } from './lineage.ts';
 import { listMembers } from './membership.ts';
 import { checkInitialScanOption, groupContext } from './options.ts';
@@ -67,18 +74,31 @@ const RESET_NAMES: ReadonlySet<string> = new Set(['snapshot']);
 const PARTITIONS_AT_A_TIME = 16;
 
 /** Counts the changes after a position, up to the limit. Resolves with null if it is no longer in the log. */
-async function countLag({ source, range }: Definition, slice: Slice, from: Position): Promise<number | null> {
+async function countLag(
+  context: KeyspaceContext,
+  { source, range, origin }: Definition,
+  slice: Slice,
+  from: Position,
+): Promise<number | null> {
   const controller = new AbortController();
   const options = { context: source, range, keysOnly: true, waitMs: 0, signal: controller.signal };
   // The feed of a slice that has been split ends by itself.
   const endOf = async (part: Slice): Promise<number> =>
     (await unlessSplit(WatchFeed.fromNow(part, options)))?.position.index ?? Number.POSITIVE_INFINITY;
+  // After a reset, a child has its own offset before its parent's has passed the split.
+  const childFeed = async (half: WatchFeed): Promise<WatchFeed> => {
+    const { offset } = await readOffset(context, half.slice.partition);
+    return offset.origin === origin ? new WatchFeed(half.slice, options, offset.position) : half;
+  };
   let count = 0;
   const countUntil = async (feed: WatchFeed, end: number): Promise<void> => {
     while (count < GROUP_LAG_COUNTED_MAX && (feed.position.cursor !== null || feed.position.index < end)) {
       const items = await unlessSplit(feed.next());
       if (items === null) {
-        for (const half of feed.fork()) await countUntil(half, await endOf(half.slice));
+        for (const half of feed.fork()) {
+          const isChild = half.slice.partition !== feed.slice.partition;
+          await countUntil(isChild ? await childFeed(half) : half, await endOf(half.slice));
+        }
         return;
       }
       count += items.length;
@@ -165,7 +185,7 @@ export class ConsumerGroup {
     const { gaps, modulus } = offset;
     const lag =
       offset.origin === definition.origin
-        ? await countLag(definition, { partition, modulus }, offset.position)
+        ? await countLag(context, definition, { partition, modulus }, offset.position)
         : null;
     if (lag === null) return { partition, owner, state: 'gap', lag, error: null, gaps };
     // An attempt that is stored before it begins has no time for a retry until it fails.

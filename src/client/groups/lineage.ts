@@ -3,7 +3,8 @@
  * which partitions it reads: an offset covers the keys of its own modulus, including those that have moved since.
  * INVARIANT: a child gets its first offset no later than its parent's offset passes the split. If the parent's has
  * passed and the child has none, that is a gap.
- * INVARIANT: a child is read only once it has an offset or a gap, so the changes of each key stay in order.
+ * INVARIANT: a child is read only once its parent's offset has passed the split, and only the parent's reader moves an
+ * offset past a split. The changes of each key therefore stay in order, also across a reset.
  */
 
 import {
@@ -70,8 +71,7 @@ export async function readPhase(
   const { basePartitions } = context.cluster;
   if (partition < basePartitions && !hasOneTag(range)) return 'active';
   const { offset } = await readOffset(context, partition);
-  if (offset.origin === origin)
-    return overlaps(range, { partition, modulus: offset.modulus }) ? 'active' : 'finished';
+  if (offset.origin === origin && !overlaps(range, { partition, modulus: offset.modulus })) return 'finished';
   if (partition < basePartitions) return 'active';
   const { offset: parent } = await readOffset(context, parentOf(partition, basePartitions));
   const hasPassed = parent.origin === origin && parent.modulus >= firstModulusOf(partition, basePartitions);

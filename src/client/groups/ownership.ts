@@ -150,7 +150,7 @@ export class Ownership {
     const offset = { ...this.offset, position, attempts: null, modulus: 2 * this.offset.modulus };
     if (child === undefined) return this.store(offset);
     const existing = await readOffset(context, child);
-    // The child has an offset already during a reset, or if this partition has lost its own.
+    // The child has an offset already after a reset, or if this partition has lost its own.
     if (existing.offset.origin === offset.origin) return this.store(offset);
     const putChild = (rows: RowEditor): void =>
       rows.put(partitionKeys(context, child).offset, packOffset(context, offset), existing.version);

@@ -1,5 +1,8 @@
 /** Consumer groups across splits. */
 import { expect, it, vi } from 'vitest';
+import { readDefinition } from '../../../src/client/groups/group-rows.ts';
+import { readPhase } from '../../../src/client/groups/lineage.ts';
+import { groupContext } from '../../../src/client/groups/options.ts';
 import type { Consumer, GroupChange, RingkeepClient } from '../../../src/client/index.ts';
 import { collect, gate, numbers } from '../../support/consumers.ts';
 import {
@@ -87,6 +90,7 @@ it.each(RANGES)(
     await splitTo(8);
     await (await connectLagging()).group(group).reset();
     await write(2);
+    expect(await db.group(group).stats()).toMatchObject({ lag: keys.length, isLagExact: true });
     const seen: GroupChange[] = [];
     const member = join(db, seen, prefix);
     await soon(() => expectRounds(seen, [2], keys));
@@ -138,6 +142,34 @@ it('reads a child only after the handlers of the changes before its split', asyn
   open();
   await soon(() => expectRounds(seen, [0, 1]));
 });
+
+it.each([false, true])(
+  'starts no child at a reset while its parent handles an older change (snapshot: %s)',
+  async (snapshot) => {
+    const { db, splitTo, write } = await openSplittable();
+    const [started, finished] = [gate(), gate()];
+    const seen: GroupChange[] = [];
+    const [key] = MOVING_KEYS as [string];
+    const handler = async (change: GroupChange): Promise<void> => {
+      started.open();
+      if (change.value === 0) await finished.opened;
+      seen.push(change);
+    };
+    await db.consume(key, { group, concurrency: 4 }, handler).ready();
+    await write(0);
+    await started.opened;
+    await splitTo(8);
+    await write(1);
+    await db.group(group).reset({ snapshot });
+    await write(2);
+    const context = groupContext(db.context, group);
+    const definition = (await readDefinition(context))!;
+    const phases = await Promise.all([1, 3, 7].map((partition) => readPhase(context, definition, partition)));
+    finished.open();
+    expect(phases).toEqual(['active', 'pending', 'pending']);
+    await soon(() => expectRounds(seen, [0, 2], [key]));
+  },
+);
 
 it('reports lost and restored offsets as gaps, and delivers only the keys that they covered', async () => {
   const { db, splitTo, write } = await openSplittable();
