@@ -18,7 +18,7 @@ export const COALESCING_MUTANTS: readonly Mutant[] = [
   {
     name: 'the receipt of a probe batch is mistaken for that of its coalesced request',
     breaks: ['G1', 'G5'],
-    edits: [{ in: 'replyForMember', read: 'items.length', to: '0' }],
+    edits: [{ in: 'isProbeReply', returns: 'false' }],
     test: 'is split only after a probe batch, after which a late attempt has no effect',
   },
   {

@@ -52,6 +52,18 @@ export const SPLIT_RANGE_MUTANTS: readonly Mutant[] = [
     test: 'reads a child only after the handlers of the changes before its split',
   },
   {
+    name: "a group's reset passes the splits in place of the readers",
+    breaks: ['G12'],
+    edits: [{ in: 'resetOffsets', variable: 'modulus', to: 'offset.modulus' }],
+    test: 'starts no child at a reset while its parent handles an older change',
+  },
+  {
+    name: 'the bulk loader resends the values of a request that has taken effect',
+    breaks: ['G4'],
+    edits: [{ in: 'asCoalescedReceipt', call: 'isProbeReply', to: 'true' }],
+    test: 'of the bulk loader is probed after a lost',
+  },
+  {
     name: 'the keys of offsets depend on the current count',
     breaks: ['G12'],
     edits: [{ in: 'partitionKeys', variable: 'modulus', to: 'context.cluster.partitions' }],

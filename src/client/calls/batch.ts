@@ -124,15 +124,28 @@ export function batchSpec(
 /**
  * Returns the operation spec for several independent, unconditional puts that are sent as one coalesced
  * request. The keys must be distinct and in one partition, but may have different hash tags. The partition's
- * leader checks this, not this function.
+ * leader checks this, not this function. The receipt is not `applied` if the request was refused, and a probe has shown
+ * that no earlier attempt took effect.
  */
 export function coalescedSpec(
   defaults: CallDefaults,
   batch: readonly BatchItem[],
   options: WriteOptions,
 ): OperationSpec<Receipt> {
-  const spec = callSpec(defaults, 'batch', asReceipt, batch[0]!.key, options);
+  const spec = callSpec(defaults, 'batch', asCoalescedReceipt, batch[0]!.key, options);
   return Object.assign(spec, { ack: ackName(checkAck(options.ack, defaults.ack)), batch, isCoalesced: true });
+}
+
+/**
+ * Returns whether the reply to a coalesced write is that of its probe, which alone has per-item results. The probe has
+ * then used up their common sequence number, so the write can never take effect.
+ */
+export function isProbeReply({ receipt }: Reply): boolean {
+  return Boolean(receipt?.items.length);
+}
+
+function asCoalescedReceipt(reply: Reply, operation: AnsweredOperation): Receipt {
+  return { ...asReceipt(reply, operation), applied: !isProbeReply(reply) };
 }
 
 function encodeItems(

@@ -11,6 +11,7 @@ export {
   batchSpec,
   coalescedSpec,
   encodeItem,
+  isProbeReply,
 } from './batch.ts';
 export {
   CODEC_TAGS,

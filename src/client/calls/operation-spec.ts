@@ -34,6 +34,7 @@ export interface OperationSpec<R = unknown> {
   /**
    * The modulus of the slice that the caller has planned for, even if it is the base. The operation fails with
    * PARTITION_SPLIT if that slice has been split. With 0, each attempt uses the current modulus and follows splits.
+   * Only an operation that names its partition may set it.
    */
   modulus: number;
   /** Monotonic time in ms at which the caller gets an error. */

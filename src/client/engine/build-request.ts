@@ -1,7 +1,7 @@
 /** Builds the wire request for one attempt of an operation. request-pipeline.ts sends it. */
 import { NO_BYTES } from '../../common/bytes.ts';
 import { type GetOperation, LINEARIZABLE_GET, type Request } from '../../wire/protocol/index.ts';
-import { fillCoalescedRequest } from './coalesced-requests.ts';
+import { fillCoalescedRequest, fillProbe } from './coalesced-requests.ts';
 import type { Attempt, Operation } from './operation.ts';
 import { toSessionTimeQuery } from './session-time-query.ts';
 
@@ -62,6 +62,7 @@ function buildFullRequest(attempt: Attempt, id: number, timeLeftMs: number): Req
       request.watch = spec.watch;
       break;
     case 'batch':
+      if (operation.isProbe) return fillProbe(request, spec.batch![operation.keyIndex]!.key);
       request.batch = spec.isCoalesced ? { items: [...spec.batch!], run: true } : { items: [...spec.batch!] };
       break;
     case 'salt':

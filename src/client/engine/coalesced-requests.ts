@@ -11,6 +11,7 @@
 import type { Clock } from '../../common/clock.ts';
 import type { ErrorCode, RingkeepError } from '../../common/errors.ts';
 import type { BatchItem, Condition, Reply, Request } from '../../wire/protocol/index.ts';
+import { isProbeReply } from '../calls/index.ts';
 import type { Coalescer } from './coalescer.ts';
 import type { Attempt, Operation } from './operation.ts';
 import { copyError } from './retry-decision.ts';
@@ -82,13 +83,22 @@ export class CoalescedRequests {
     if (decision === 'split') {
       const transientError = retryClass(error.code) === 'never' ? null : error;
       for (const call of this.#end(coalesced)) this.#sendAlone(call, transientError);
-    } else if (decision === 'probe') {
-      coalesced.coalescing!.probeCount += 1;
-      // After a split, the key of this probe may be in another partition than that of the last attempt.
-      coalesced.mappedCount = 0;
-      this.#host.dispatch(coalesced, this.#clock.now());
-    }
+    } else if (decision === 'probe') this.#probe(coalesced);
     return decision !== 'keep';
+  }
+
+  /** Sends a probe for a bulk write that was refused but may have taken effect. Returns false if it needs none. */
+  tryProbe(bulk: Operation, error: RingkeepError): boolean {
+    const needsProbe = decideSplit(bulk, error) === 'probe';
+    if (needsProbe) this.#probe(bulk);
+    return needsProbe;
+  }
+
+  #probe(coalesced: Operation): void {
+    coalesced.retries.probeCount += 1;
+    // After a split, the key of this probe may be in another partition than that of the last attempt.
+    coalesced.mappedCount = 0;
+    this.#host.dispatch(coalesced, this.#clock.now());
   }
 
   /**
@@ -125,18 +135,27 @@ function itemOf({ spec: { key, put } }: Operation): BatchItem {
  * Fills the wire request with the keys or writes of a coalesced request. If the attempt is a probe, which
  * only asks whether an earlier attempt took effect, fills it with a single `check` item instead.
  */
-export function fillCoalescedRequest(request: Request, { coalescing, isWrite }: Operation): Request {
-  const { members, probeCount } = coalescing!;
-  request.key = members[Math.max(0, probeCount - 1)]!.spec.key;
-  if (!isWrite) request.gets = { keys: members.map(({ spec }) => spec.key) };
-  else if (probeCount === 0) request.batch = { items: members.map(itemOf), run: true };
-  else {
-    request.batch = {
-      items: [{ key: request.key, operation: 'check', check: {}, condition: PROBE_CONDITION }],
-      probe: true,
-    };
-    if (request.ack === 'ACK_LEADER') request.ack = 'ACK_QUORUM';
-  }
+export function fillCoalescedRequest(
+  request: Request,
+  { coalescing, isWrite, isProbe, keyIndex }: Operation,
+): Request {
+  const { members } = coalescing!;
+  const { key } = members[keyIndex]!.spec;
+  if (isProbe) return fillProbe(request, key);
+  request.key = key;
+  if (isWrite) request.batch = { items: members.map(itemOf), run: true };
+  else request.gets = { keys: members.map(({ spec }) => spec.key) };
+  return request;
+}
+
+/** Turns the wire request of a coalesced write into a probe that checks `key`. */
+export function fillProbe(request: Request, key: Uint8Array): Request {
+  request.key = key;
+  request.batch = {
+    items: [{ key, operation: 'check', check: {}, condition: PROBE_CONDITION }],
+    probe: true,
+  };
+  if (request.ack === 'ACK_LEADER') request.ack = 'ACK_QUORUM';
   return request;
 }
 
@@ -145,9 +164,7 @@ export function fillCoalescedRequest(request: Request, { coalescing, isWrite }: 
  * which case the call must be sent individually.
  */
 function replyForMember(reply: Reply, index: number): Reply | null {
-  // A receipt with per-item results comes from a probe, the `check` that was sent under the coalesced write's
-  // sequence number. The probe has then used up that number, so the coalesced write can never take effect.
-  if (!reply.values) return reply.receipt?.items.length ? null : reply;
+  if (!reply.values) return isProbeReply(reply) ? null : reply;
   const value = reply.values.values[index];
   return value === undefined ? null : { id: reply.id, end: true, result: 'value', value };
 }
@@ -169,11 +186,11 @@ const REQUEST_WIDE_ERRORS: ReadonlySet<ErrorCode> = new Set([
 function decideSplit(coalesced: Operation, error: RingkeepError): 'split' | 'probe' | 'keep' {
   const { code, outcome } = error;
   if (coalesced.isProbe) {
-    const { members, probeCount } = coalesced.coalescing!;
+    const keyCount = (coalesced.coalescing?.members ?? coalesced.spec.batch!).length;
     // A probe checks the key of one of the coalesced calls. After an error that is specific to that key,
     // probe again with the key of the next call.
     const isKeyError = code === 'COUNTER_SALTED' || isPermanentDataLoss(error);
-    return isKeyError && probeCount < members.length ? 'probe' : 'keep';
+    return isKeyError && coalesced.retries.probeCount < keyCount ? 'probe' : 'keep';
   }
   if (REQUEST_WIDE_ERRORS.has(code) || (coalesced.isWrite && outcome !== 'not_applied')) return 'keep';
   if (!coalesced.maybeApplied) return 'split';

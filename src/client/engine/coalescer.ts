@@ -199,7 +199,6 @@ export class Coalescer {
 
   #canCoalesce({ spec, bytes, partition }: Operation, now: number): boolean {
     if (now < (this.#disabledUntil.get(partition) ?? now)) return false;
-    if (spec.modulus > 0) return false;
     if (spec.kind === 'get') return this.#valueBytes <= VALUE_BYTES_SMALL;
     if (spec.condition !== null || spec.idempotencyKey.length > 0) return false;
     return (spec.kind === 'put' || spec.kind === 'delete') && bytes <= VALUE_BYTES_SMALL;
@@ -301,7 +300,7 @@ function createCoalescedRequest(calls: readonly Operation[]): Operation {
   coalesced.modulus = modulus;
   // The first call has the oldest count. If that is outdated, the keys of all calls are mapped again.
   coalesced.mappedCount = mappedCount;
-  coalesced.coalescing = { members: calls, probeCount: 0, isPlain: calls.every(isPlain) };
+  coalesced.coalescing = { members: calls, isPlain: calls.every(isPlain) };
   for (const call of calls) {
     call.state = 'coalesced';
     call.coalescedInto = coalesced;

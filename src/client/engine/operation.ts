@@ -9,7 +9,6 @@
 
 import { hashBetween, hashOfKey } from '../../common/bytes.ts';
 import { assert, type Outcome, type RingkeepError } from '../../common/errors.ts';
-import { partitionOf } from '../../common/hash.ts';
 import { ownerBetween, ownerOf, type PartitionMap } from '../../common/partition-map.ts';
 import {
   type GetOperation,
@@ -40,11 +39,6 @@ export type Attempt = AttemptOf<Operation>;
 export interface CoalescingState {
   /** The calls that the coalesced request carries. Empty once the request has ended. */
   members: readonly Operation[];
-  /**
-   * 0 for a normal coalesced request. Above 0, its attempts are probes, which write nothing and only ask
-   * whether an earlier attempt took effect. A probe checks the key of the call `members[probeCount - 1]`.
-   */
-  probeCount: number;
   /** True if all of the calls are plain. */
   readonly isPlain: boolean;
 }
@@ -96,6 +90,11 @@ export class RetryState {
   appliedError: RingkeepError | null = null;
   /** The time of the first DISK_FULL error that announced a new leader, in monotonic ms. Null if there was none. */
   diskFullAt: number | null = null;
+  /**
+   * Above 0, the attempts of a coalesced write are probes, which write nothing and only ask whether an earlier attempt
+   * took effect. A probe checks the key at the index `probeCount - 1`.
+   */
+  probeCount = 0;
 }
 
 /** An operation in progress. */
@@ -232,11 +231,9 @@ export class Operation implements SequencedWrite, AnsweredOperation, Linked<Oper
   homePartition(map: PartitionMap): number {
     const { record, coalescing, spec } = this;
     if (record !== null) return ownerBetween(record.out.bytes, record.keyAt, record.keyEnd, map);
-    if (coalescing !== null)
-      return coalescing.members[Math.max(0, coalescing.probeCount - 1)]!.homePartition(map);
-    return (
-      this.namedPartition ?? (spec.modulus > 0 ? partitionOf(spec.key, spec.modulus) : ownerOf(spec.key, map))
-    );
+    if (coalescing !== null) return coalescing.members[this.keyIndex]!.homePartition(map);
+    if (this.isProbe) return ownerOf(spec.batch![this.keyIndex]!.key, map);
+    return this.namedPartition ?? ownerOf(spec.key, map);
   }
 
   /** The `hashOfKey` of the operation's key. */
@@ -286,7 +283,17 @@ export class Operation implements SequencedWrite, AnsweredOperation, Linked<Oper
   }
 
   get isProbe(): boolean {
-    return this.coalescing !== null && this.coalescing.probeCount > 0;
+    return this.#retries !== null && this.#retries.probeCount > 0;
+  }
+
+  /** For a coalesced request, the index of the key by which its next attempt is routed. */
+  get keyIndex(): number {
+    return this.isProbe ? this.retries.probeCount - 1 : 0;
+  }
+
+  /** True for a coalesced write that its caller has formed (`coalescedSpec`), and that only its caller can split. */
+  get isBulkWrite(): boolean {
+    return this.spec.isCoalesced && this.spec.kind === 'batch';
   }
 
   /** Whether this is a get of a hot key that was known to have copies when the get was sent. */

@@ -458,6 +458,7 @@ export class OperationRunner {
   #onFailure(operation: Operation, error: RingkeepError, address?: string): void {
     this.#noteFailure(operation, error);
     if (operation.coalescing !== null && this.#coalesced.trySplit(operation, error)) return;
+    if (operation.isBulkWrite && this.#coalesced.tryProbe(operation, error)) return;
     const now = this.#clock.now();
     if (error.code === 'NO_QUORUM') this.#routes.suspectStaleTopology(now);
     if (error.code === 'DEADLINE_EXCEEDED') this.#routes.recordTimeout(now);

@@ -10,6 +10,7 @@ import { partitionOf } from '../../common/hash.ts';
 import { modulusOf, parentOf } from '../../common/partition-map.ts';
 import { partitionOfRequest, type Reply, type Request } from '../../wire/protocol/index.ts';
 import { createSpec, Session } from '../calls/index.ts';
+import { BulkLoader } from '../features/index.ts';
 
 useAutoAdvancingTime();
 
@@ -152,6 +153,22 @@ describe('a coalesced request whose keys a split separates', () => {
     await Promise.all(keys.map((key) => db.put(key, 1)));
     expect(cluster.written.sort()).toEqual(keys.sort());
     expect(requests.some(({ batch }) => batch?.probe)).toBe(true);
+  });
+
+  it.each(['request', 'reply'] as const)('of the bulk loader is probed after a lost %s', async (what) => {
+    const { cluster, db } = await setUp();
+    const keys = manyKeys(8).reverse();
+    cluster.loseAndSplit(what, ({ batch }) => batch?.run);
+    const { intercept } = cluster;
+    cluster.intercept = (request, execute) =>
+      request.modulus === 4 && request.batch?.items.length === keys.length
+        ? refusal(request, 'CROSS_PARTITION')
+        : intercept(request, execute);
+    const loader = new BulkLoader(db.context);
+    const load = (key: string) =>
+      new Promise((done) => loader.put(Buffer.from(key), { value: NO_BYTES, codec: 0, ttlMs: 0 }, done));
+    expect(await Promise.all(keys.map(load))).toEqual(keys.map(() => undefined));
+    expect(cluster.written.sort()).toEqual(keys.sort());
   });
 
   it('reads each key from its new partition', async () => {

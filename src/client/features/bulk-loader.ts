@@ -4,7 +4,7 @@
  * every call. The loader waits for requests to fill up, so it suits callers that have many values ready. The
  * caller must never have two writes of the same key pending.
  * INVARIANT: no value fails because of another value. If a coalesced request is refused, its values are sent
- * individually.
+ * individually, once it is certain that it has had no effect (engine/coalesced-requests.ts).
  */
 
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
@@ -96,19 +96,18 @@ export class BulkLoader {
   async #send(partition: number, { items, callbacks, release }: PendingBatch): Promise<void> {
     this.#waiting.delete(partition);
     this.#inFlight++;
-    const error = await this.#submit(() => coalescedSpec(this.#context, items, this.#options));
+    const { receipt, error } = await this.#submit(() => coalescedSpec(this.#context, items, this.#options));
     this.#inFlight--;
     release();
     this.#scheduleFlush();
     const isRefusal =
       error instanceof RingkeepError && (retryClass(error.code) === 'never' || isPermanentDataLoss(error));
-    // Once a split has separated the keys, no earlier attempt can take effect any more.
-    if (isRefusal && (error.outcome === 'not_applied' || error.code === 'CROSS_PARTITION')) {
-      if (error.code === 'VERSION_MISMATCH') this.#supportsCoalescing = false;
+    if (isRefusal && error.code === 'VERSION_MISMATCH') this.#supportsCoalescing = false;
+    if (receipt?.applied === false || (isRefusal && error.outcome === 'not_applied')) {
       for (const [index, item] of items.entries()) void this.#writeAlone(item, callbacks[index]!);
       return;
     }
-    // If the coalesced request was refused but an earlier attempt of it may still take effect, resending its
+    // If the probe was refused too, an earlier attempt of the request may still take effect. Resending its
     // values individually is unsafe: that attempt could overwrite later writes. It is also unknown which
     // value caused the refusal. All values therefore fail with UNAVAILABLE.
     const failure = isRefusal
@@ -120,16 +119,16 @@ export class BulkLoader {
   async #writeAlone({ key, put }: BatchItem, done: DoneCallback): Promise<void> {
     const { value, codec, ttlMs } = put!;
     const options = ttlMs ? { ...this.#options, ttlMs } : this.#options;
-    done(await this.#submit(() => putSpec(this.#context, key, value, codec, options)));
+    const { error } = await this.#submit(() => putSpec(this.#context, key, value, codec, options));
+    done(error);
   }
 
-  /** Submits a write and resolves with its error, or with undefined on success. */
-  async #submit(buildSpec: () => OperationSpec): Promise<unknown> {
+  /** Submits a write and resolves with its receipt or its error. */
+  async #submit<R>(buildSpec: () => OperationSpec<R>): Promise<{ receipt?: R; error?: unknown }> {
     try {
-      await this.#context.runner.submit(buildSpec());
-      return undefined;
+      return { receipt: await this.#context.runner.submit(buildSpec()) };
     } catch (error) {
-      return error;
+      return { error };
     }
   }
 }
