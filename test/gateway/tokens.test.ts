@@ -4,6 +4,7 @@ import { pack, unpack } from 'msgpackr';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
+import { openSplittable } from '../support/fixtures/splittable.ts';
 import { type HttpResponse, openGateway, sharedGateway, type TestGateway } from '../support/gateway.ts';
 
 let cluster: OperatedCluster;
@@ -126,6 +127,18 @@ it('refuses a session token that is damaged or of another cluster', async () => 
   expect((await get(`watch?from=${token}`)).status).toBe(400);
   for (const valid of [token, db.session(token).token, firstParts(token, 2)])
     expect((await put(valid)).status).toBe(200);
+});
+
+it("accepts an SDK's session token that names a child before the gateway has heard of the split", async () => {
+  const { cluster, db, splitTo, write } = await openSplittable();
+  const lagging = await openGateway(cluster.url);
+  await get('keys', lagging);
+  await splitTo(3);
+  await write(0);
+  const headers = { 'ringkeep-session': db.defaultSession.token };
+  const put = ({ http }: TestGateway) => http.send('PUT', '/v1/keyspaces/s/keys/k', { json: 1, headers });
+  expect((await put(lagging)).status).toBe(200);
+  expect((await put(gateway)).json.detail).toContain('another cluster');
 });
 
 it('refuses the id of a watch that is damaged or of another cluster', async () => {

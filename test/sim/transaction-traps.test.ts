@@ -354,7 +354,7 @@ describe('a committed transaction', () => {
     finish.release();
     const session = new Session();
     session.recordWrite(transaction()!.receipt!);
-    const get = scene.get(Y, { get: session.buildGet(1) }, 'c');
+    const get = scene.get(Y, { get: session.buildGet(1, 3) }, 'c');
     entries.release();
     scene.bench.advance(FOLLOW_MS);
     expect(outcomeOf(get())).toBe('new');

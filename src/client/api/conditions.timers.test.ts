@@ -202,7 +202,11 @@ describe('update', () => {
     const { db } = setUp();
     const session = db.session();
     const { receipt } = await db.update('k', () => 1, { session });
-    expect(session.buildGet(receipt!.partition).sessionIndex).toBe(receipt!.version);
-    expect(db.defaultSession.buildGet(receipt!.partition).sessionIndex).toBe(0);
+    expect(session.buildGet(receipt!.partition, db.context.cluster.basePartitions).sessionIndex).toBe(
+      receipt!.version,
+    );
+    expect(
+      db.defaultSession.buildGet(receipt!.partition, db.context.cluster.basePartitions).sessionIndex,
+    ).toBe(0);
   });
 });

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { RingkeepError } from '../../common/errors.ts';
-import { SESSION_MARKS_MAX } from '../../common/limits.ts';
+import { PARTITIONS_MAX, SESSION_MARKS_MAX } from '../../common/limits.ts';
 import type { Receipt, Value } from '../../wire/protocol/messages.ts';
 import { Session } from './session.ts';
 
@@ -25,10 +25,14 @@ describe('a session', () => {
     const session = new Session();
     session.recordWrite(receipt(2, 10, 1, 'quorum'));
     session.recordWrite(receipt(2, 7, 1, 'all'));
-    session.recordRead(value(3, 5), null);
-    expect(session.buildGet(2)).toMatchObject({ level: 'READ_SESSION', sessionIndex: 10, early: [] });
-    expect(session.buildGet(3).sessionIndex).toBe(5);
-    expect(session.buildGet(4).sessionIndex).toBe(0);
+    session.recordRead(value(3, 5), null, PARTITIONS_MAX);
+    expect(session.buildGet(2, PARTITIONS_MAX)).toMatchObject({
+      level: 'READ_SESSION',
+      sessionIndex: 10,
+      early: [],
+    });
+    expect(session.buildGet(3, PARTITIONS_MAX).sessionIndex).toBe(5);
+    expect(session.buildGet(4, PARTITIONS_MAX).sessionIndex).toBe(0);
   });
 
   it('requires early-acknowledged writes by their epoch, until it has read a state that includes them', () => {
@@ -36,47 +40,56 @@ describe('a session', () => {
     session.recordWrite(receipt(1, 10, 4, 'leader'));
     session.recordWrite(receipt(1, 12, 4, 'leader'));
     session.recordWrite(receipt(1, 13, 5, 'leader'));
-    const asked = session.buildGet(1);
+    const asked = session.buildGet(1, PARTITIONS_MAX);
     expect(asked.early).toEqual([
       { index: 12, epoch: 4 },
       { index: 13, epoch: 5 },
     ]);
     // Another level has shown nothing of them.
-    session.recordRead(value(1, 20), null);
-    expect(session.buildGet(1)).toMatchObject({ sessionIndex: 20, early: asked.early });
+    session.recordRead(value(1, 20), null, PARTITIONS_MAX);
+    expect(session.buildGet(1, PARTITIONS_MAX)).toMatchObject({ sessionIndex: 20, early: asked.early });
     session.recordWrite(receipt(1, 21, 5, 'leader'));
-    session.recordRead(value(1, 22), asked);
-    expect(session.buildGet(1).early).toEqual([{ index: 21, epoch: 5 }]);
+    session.recordRead(value(1, 22), asked, PARTITIONS_MAX);
+    expect(session.buildGet(1, PARTITIONS_MAX).early).toEqual([{ index: 21, epoch: 5 }]);
     session.recordWrite(receipt(1, 30, 6, 'leader'));
-    const again = session.buildGet(1);
+    const again = session.buildGet(1, PARTITIONS_MAX);
     session.recordWrite(receipt(1, 31, 6, 'leader'));
-    session.recordLostWrite(1, 5, again);
-    expect(session.buildGet(1)).toMatchObject({ sessionIndex: 22, early: [{ index: 31, epoch: 6 }] });
-    session.recordLostWrite(1, 6, again);
-    expect(session.buildGet(1).early).toEqual([{ index: 31, epoch: 6 }]);
+    session.recordLostWrite(1, 5, again, PARTITIONS_MAX);
+    expect(session.buildGet(1, PARTITIONS_MAX)).toMatchObject({
+      sessionIndex: 22,
+      early: [{ index: 31, epoch: 6 }],
+    });
+    session.recordLostWrite(1, 6, again, PARTITIONS_MAX);
+    expect(session.buildGet(1, PARTITIONS_MAX).early).toEqual([{ index: 31, epoch: 6 }]);
     session.recordWrite(receipt(1, 32, 6, 'quorum'));
-    expect(session.buildGet(1)).toMatchObject({ sessionIndex: 32, early: [] });
+    expect(session.buildGet(1, PARTITIONS_MAX)).toMatchObject({ sessionIndex: 32, early: [] });
   });
 
   it('reports when it has more early writes than a request can carry', () => {
     const session = new Session();
     for (let epoch = 1; epoch <= SESSION_MARKS_MAX; epoch++)
       session.recordWrite(receipt(1, epoch, epoch, 'leader'));
-    expect(session.hasUntrackedWrites(1)).toBe(false);
+    expect(session.hasUntrackedWrites(1, PARTITIONS_MAX)).toBe(false);
     session.recordWrite(receipt(1, 99, 99, 'leader'));
-    expect(session.hasUntrackedWrites(1)).toBe(true);
-    expect(Session.from(session.token).hasUntrackedWrites(1)).toBe(true);
-    session.recordLostWrite(1, 0, null);
-    expect(session.hasUntrackedWrites(1)).toBe(false);
+    expect(session.hasUntrackedWrites(1, PARTITIONS_MAX)).toBe(true);
+    expect(Session.from(session.token).hasUntrackedWrites(1, PARTITIONS_MAX)).toBe(true);
+    session.recordLostWrite(1, 0, null, PARTITIONS_MAX);
+    expect(session.hasUntrackedWrites(1, PARTITIONS_MAX)).toBe(false);
   });
 
   it('requires a write that took effect without acknowledgement, and stops requiring a lost one', () => {
     const session = new Session();
     session.recordCommit(1, 12);
     session.recordWrite(receipt(1, 20, 4, 'leader'));
-    expect(session.buildGet(1)).toMatchObject({ sessionIndex: 12, early: [{ index: 20, epoch: 4 }] });
-    session.recordLostWrite(1, 0, session.buildGet(1));
-    expect(session.buildGet(1)).toMatchObject({ sessionIndex: 0, early: [{ index: 20, epoch: 4 }] });
+    expect(session.buildGet(1, PARTITIONS_MAX)).toMatchObject({
+      sessionIndex: 12,
+      early: [{ index: 20, epoch: 4 }],
+    });
+    session.recordLostWrite(1, 0, session.buildGet(1, PARTITIONS_MAX), PARTITIONS_MAX);
+    expect(session.buildGet(1, PARTITIONS_MAX)).toMatchObject({
+      sessionIndex: 0,
+      early: [{ index: 20, epoch: 4 }],
+    });
   });
 
   it('can be resumed elsewhere from its token', () => {
@@ -90,7 +103,9 @@ describe('a session', () => {
           expect(session.token).toMatch(/^[\w-]*$/);
           const copy = Session.from(session.token);
           for (const [partition] of writes)
-            expect(copy.buildGet(partition)).toEqual(session.buildGet(partition));
+            expect(copy.buildGet(partition, PARTITIONS_MAX)).toEqual(
+              session.buildGet(partition, PARTITIONS_MAX),
+            );
         },
       ),
     );

@@ -43,8 +43,6 @@ interface PartitionProgress {
 }
 
 const TOKEN_VERSION = 1;
-/** A base count with which no partition has an ancestor. */
-const NEVER_SPLIT = PARTITIONS_MAX;
 
 type TokenRow = [
   partition: number,
@@ -86,12 +84,15 @@ export class Session {
   static fromCluster(token: string, clusterId: string, partitions: number): Session {
     const session = Session.from(token);
     const [, , tag] = decodeToken(token);
-    const isOwn =
-      tag === undefined
-        ? session.#rows().every(([partition]) => partition < partitions)
-        : tag === tagOf(clusterId);
+    const isOwn = tag === undefined ? session.#partitions <= partitions : tag === tagOf(clusterId);
     if (!isOwn) throw invalid('the session token belongs to another cluster; begin a new session');
     return session;
+  }
+
+  /** @internal Returns whether a text is a token without a cluster that needs more than this many partitions. */
+  static namesMoreThan(token: string, partitions: number): boolean {
+    const [, rows, tag] = decodeToken(token);
+    return tag === undefined && Array.isArray(rows) && rows.some((row) => isRow(row) && row[0] >= partitions);
   }
 
   /**
@@ -155,11 +156,7 @@ export class Session {
    * @internal Records the log position that a read observed. For a read at level `session`, `request` is the
    * get that was sent; otherwise it is null.
    */
-  recordRead(
-    { partition, seenIndex }: Value,
-    request: GetOperation | null,
-    basePartitions = NEVER_SPLIT,
-  ): void {
+  recordRead({ partition, seenIndex }: Value, request: GetOperation | null, basePartitions: number): void {
     const progress = this.#progressOf(partition);
     // `seenIndex` only has to be an upper bound of the log index at which the value was read. Nodes of every
     // Ringkeep version guarantee that much.
@@ -183,7 +180,7 @@ export class Session {
    * @internal Returns whether the session could not remember all of its writes to this partition that were
    * acknowledged before they were committed. Reads then cannot verify that those writes survived.
    */
-  hasUntrackedWrites(partition: number, basePartitions = NEVER_SPLIT): boolean {
+  hasUntrackedWrites(partition: number, basePartitions: number): boolean {
     if (partition < basePartitions) return this.#progressOf(partition).overflowed;
     return (
       this.#lineageOf(partition, basePartitions).some(([, { overflowed }]) => overflowed) ||
@@ -202,7 +199,7 @@ export class Session {
     partition: number,
     epoch: number,
     request: GetOperation | null,
-    basePartitions = NEVER_SPLIT,
+    basePartitions: number,
   ): void {
     const progress = this.#progressOf(partition);
     // Epoch 0 means that the cluster lost log entries that the session had observed as committed, not a write
@@ -224,7 +221,7 @@ export class Session {
    * @internal Builds a get that requires a state containing everything that the session has observed in the
    * partition.
    */
-  buildGet(partition: number, basePartitions = NEVER_SPLIT): GetOperation {
+  buildGet(partition: number, basePartitions: number): GetOperation {
     const sessionIndex = this.#progressOf(partition).index;
     const early = this.#marksFor(partition, basePartitions).map(({ index, epoch }) => ({ index, epoch }));
     return { level: 'READ_SESSION', sessionIndex, early, maxStalenessMs: 0 };

@@ -184,9 +184,8 @@ export class PartitionSequences {
       write.sessionGeneration = this.#generation;
       return true;
     }
-    // An earlier attempt without a timestamp may have been applied, but only if other writes had already
-    // added this client to the dedup table. Unless the client has discarded its timestamps since that
-    // attempt, those writes carried `#firstLogTime` or later, so `#firstLogTime` is safe to use.
+    // Leaders admit no write without a timestamp, so the unanswered attempt has had no effect. As a precaution, the write
+    // still takes `#firstLogTime`, the earliest timestamp of the deduplication session in which it was first sent.
     if (write.sessionGeneration !== this.#generation) return false;
     write.sessionTime = this.#firstLogTime;
     return true;

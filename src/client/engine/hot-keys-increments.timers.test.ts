@@ -232,8 +232,11 @@ describe.each(['routed', 'direct'] as const)('a client in mode %s', (mode) => {
       session = db.session();
       await db.add('hits', 1, { session });
     }
-    expect(session.buildGet(HOME).sessionIndex).toBe(50);
-    expect(session.buildGet(AT2).sessionIndex + session.buildGet(AT3).sessionIndex).toBe(0);
+    expect(session.buildGet(HOME, db.context.cluster.basePartitions).sessionIndex).toBe(50);
+    expect(
+      session.buildGet(AT2, db.context.cluster.basePartitions).sessionIndex +
+        session.buildGet(AT3, db.context.cluster.basePartitions).sessionIndex,
+    ).toBe(0);
   });
 
   it('makes a session read the home at or after the creation of the set, even if an older write’s receipt names it', async () => {
@@ -244,7 +247,7 @@ describe.each(['routed', 'direct'] as const)('a client in mode %s', (mode) => {
     fixture.reset();
     const session = db.session();
     while (!fixture.requests.some(({ saltIn }) => saltIn)) await db.add('hits', 1, { session });
-    expect(session.buildGet(HOME).sessionIndex).toBe(120);
+    expect(session.buildGet(HOME, db.context.cluster.basePartitions).sessionIndex).toBe(120);
   });
 
   it('makes a session read the home at or after the creation of the set, even if too few voters have an increment', async () => {
@@ -268,8 +271,11 @@ describe.each(['routed', 'direct'] as const)('a client in mode %s', (mode) => {
     while (!(ended instanceof RingkeepError)) ended = await add();
     // No version of the key.
     expect(ended).toMatchObject({ code: 'ACK_NOT_REACHED', outcome: 'applied', version: 0, reached: 2 });
-    expect(session.buildGet(HOME).sessionIndex).toBe(50);
-    expect(session.buildGet(AT2).sessionIndex + session.buildGet(AT3).sessionIndex).toBe(0);
+    expect(session.buildGet(HOME, db.context.cluster.basePartitions).sessionIndex).toBe(50);
+    expect(
+      session.buildGet(AT2, db.context.cluster.basePartitions).sessionIndex +
+        session.buildGet(AT3, db.context.cluster.basePartitions).sessionIndex,
+    ).toBe(0);
   });
 
   it('returns no version for an increment at a sub-counter', async () => {

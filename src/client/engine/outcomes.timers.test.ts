@@ -161,7 +161,9 @@ describe('the outcome of a write', () => {
     expect(error).toMatchObject({ code: 'ACK_NOT_REACHED', outcome: 'applied' });
     expect(error).toMatchObject({ version: 12, reached: 2, voters: 3 });
     // The write took effect, so the next read of this session must show it.
-    expect(db.defaultSession.buildGet(error.partition!).sessionIndex).toBe(12);
+    expect(db.defaultSession.buildGet(error.partition!, db.context.cluster.basePartitions).sessionIndex).toBe(
+      12,
+    );
   });
 
   it('is a receipt if the level is reached when the current leader is asked again', async () => {

@@ -7,14 +7,7 @@
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
-import {
-  halvesOf,
-  ownerOf,
-  type PartitionMap,
-  type Slice,
-  sliceOf,
-  slicesOf,
-} from '../../common/partition-map.ts';
+import { halvesOf, type PartitionMap, type Slice, sliceOfKey, slicesOf } from '../../common/partition-map.ts';
 import { hasOneTag, type Range } from './range.ts';
 
 /** Returns whether an error says that the slice of a request has been split. */
@@ -37,7 +30,7 @@ export function overlaps(range: Range, { partition, modulus }: Slice): boolean {
  * otherwise all.
  */
 export function slicesIn(range: Range, map: PartitionMap): Slice[] {
-  return hasOneTag(range) ? [sliceOf(ownerOf(range.prefix, map), map)] : slicesOf(map);
+  return hasOneTag(range) ? [sliceOfKey(range.prefix, map)] : slicesOf(map);
 }
 
 /** Returns the slices that a range had before the cluster's first split. */
@@ -56,7 +49,7 @@ export async function askOwner<R>(
   key: Uint8Array,
   request: (slice: Slice) => Promise<R>,
 ): Promise<R> {
-  for (let { modulus } = sliceOf(ownerOf(key, map), map); ; modulus *= 2) {
+  for (let { modulus } = sliceOfKey(key, map); ; modulus *= 2) {
     try {
       return await request({ partition: partitionOf(key, modulus), modulus });
     } catch (error) {

@@ -8,7 +8,7 @@
 import { createHash } from 'node:crypto';
 import { partitionOf } from '../../common/hash.ts';
 import { LOAD_LEASE_PREFIX } from '../../common/managed-keyspaces.ts';
-import { modulusOf, ownerOf, type PartitionMap } from '../../common/partition-map.ts';
+import { type PartitionMap, sliceOfKey } from '../../common/partition-map.ts';
 
 /** The bytes of a key beyond this length are replaced with a hash, so that the longest key has a lease too. */
 const KEPT_BYTES_MAX = 1_024;
@@ -33,7 +33,7 @@ export function leaseKeyOf(key: Uint8Array, modulus: number): Uint8Array {
 export function trackLeaseKey(key: Uint8Array, map: PartitionMap): () => Uint8Array {
   let known: { readonly modulus: number; readonly leaseKey: Uint8Array } | undefined;
   return () => {
-    const modulus = modulusOf(ownerOf(key, map), map);
+    const { modulus } = sliceOfKey(key, map);
     if (known?.modulus !== modulus) known = { modulus, leaseKey: leaseKeyOf(key, modulus) };
     return known.leaseKey;
   };

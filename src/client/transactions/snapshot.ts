@@ -6,7 +6,7 @@
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { READ_VIEW_IDLE_MS } from '../../common/limits.ts';
-import { ownerOf, type PartitionMap, partitionMapOf, sliceOf } from '../../common/partition-map.ts';
+import { sliceOfKey } from '../../common/partition-map.ts';
 import { checkKeyspaceName, encodeKey, type Key, type OperationSpec, type ScanPage } from '../calls/index.ts';
 import { ClusterInfo } from '../engine/index.ts';
 import {
@@ -52,13 +52,7 @@ export class SnapshotKeyspace<T = unknown> {
     const bytes = encodeKey(key);
     const query = scanQuery(this.#context, rangeOfKey(bytes), 'SCAN_ROWS', {});
     const { cluster } = this.#context;
-    const { rows } = await readPage(
-      this.#context,
-      sliceOf(ownerOf(bytes, cluster), cluster),
-      query,
-      NO_BYTES,
-      1,
-    );
+    const { rows } = await readPage(this.#context, sliceOfKey(bytes, cluster), query, NO_BYTES, 1);
     return rows[0] && toScannedEntry<V>(rows[0]).value;
   }
 
@@ -153,11 +147,6 @@ export class Snapshot extends SnapshotKeyspace {
       withPageReader({ ...context, cluster }, (spec) => views.readPage(spec)),
       views,
     );
-  }
-
-  /** @internal The partitions that `pages` reads. Later splits do not change them. */
-  get partitionMap(): PartitionMap {
-    return partitionMapOf(this.#context.cluster);
   }
 
   /** Returns a keyspace of the snapshot. The empty name stands for the default keyspace. */

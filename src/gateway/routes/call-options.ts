@@ -1,7 +1,10 @@
 /** Defines the parameters and headers that reads and writes share, and converts them to the SDK's options. */
 
 import { Session } from '../../client/calls/index.ts';
+import { getStored } from '../../client/features/index.ts';
 import type { Ack, IdempotentOptions } from '../../client/index.ts';
+import { probeKeyOf } from '../../client/messages/index.ts';
+import { RingkeepError } from '../../common/errors.ts';
 import {
   IDEMPOTENCY_KEY_BYTES_MAX,
   REQUEST_TIMEOUT_MS,
@@ -80,6 +83,22 @@ export async function connectedCluster({
   return cluster;
 }
 
+/** Asks the leader of partition 0, which splits first. Resolves with true also if the caller has no right to ask. */
+async function mayHaveSplit({ caller, query }: TimedCall): Promise<boolean> {
+  const { context } = caller.db;
+  const { cluster, requestTimeoutMs } = context;
+  try {
+    await getStored(context, probeKeyOf(0, cluster), {
+      read: 'linearizable',
+      timeoutMs: query.timeoutMs ?? requestTimeoutMs,
+    });
+  } catch (error) {
+    if (error instanceof RingkeepError && error.code === 'PERMISSION_DENIED') return true;
+    throw error;
+  }
+  return cluster.partitions > cluster.basePartitions;
+}
+
 async function resumeSession<T>(
   call: TimedCall,
   token: string,
@@ -87,10 +106,13 @@ async function resumeSession<T>(
 ): Promise<T> {
   // If the cluster cannot be reached, the session stays as it is.
   call.reply.header('ringkeep-session', token);
-  const { clusterId, partitions, basePartitions } = await connectedCluster(call);
+  const cluster = await connectedCluster(call);
+  const { clusterId, partitions, basePartitions } = cluster;
+  // The token's client may have heard of a split before the gateway.
+  const mayBeSplit =
+    partitions > basePartitions || (Session.namesMoreThan(token, partitions) && (await mayHaveSplit(call)));
   call.reply.removeHeader('ringkeep-session');
-  // The token's client may have heard of a further split before the gateway.
-  const partitionsMax = partitions > basePartitions ? partitionsMaxOf(basePartitions) : partitions;
+  const partitionsMax = mayBeSplit ? partitionsMaxOf(basePartitions) : partitions;
   const session = token === 'new' ? new Session() : Session.fromCluster(token, clusterId, partitionsMax);
   try {
     return await work(session);

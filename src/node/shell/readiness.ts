@@ -40,7 +40,7 @@ export class SplitPauses {
  * Returns why a node that is connected to the controller is not ready, or null if it is. It is ready if the controller
  * counts it as alive, and each of its voters leads or has caught up with its leader. `now` is on the core's clock.
  */
-export function whyNotCaughtUp(core: NodeCore, now: number, pauses = new SplitPauses()): string | null {
+export function whyNotCaughtUp(core: NodeCore, now: number, pauses: SplitPauses): string | null {
   const { nodeId } = core.options;
   const topology = core.topology();
   const isAlive = topology?.nodes.some(({ id, alive }) => id === nodeId && alive);

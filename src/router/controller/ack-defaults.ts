@@ -1,16 +1,7 @@
-/**
- * Stores the default acknowledgement levels of the cluster and of individual keyspaces in the cluster record.
- * An operator's change stays pending until the store confirms it. Leaders learn of it from the next topology
- * push.
- * INVARIANT: only defaults that the store has confirmed are published.
- * The meaning of each level is implemented in src/node/core/replication/write-path.ts, and the lookup of a
- * write's default in src/node/core/replication/commands.ts.
- */
-import { RingkeepError } from '../../common/errors.ts';
 import { ACK_KEYSPACES_MAX, KEYSPACE_BYTES_MAX } from '../../common/limits.ts';
 import { ACK_DEFAULTS, type AckDefaults } from '../../common/topology.ts';
 import type { AckName } from '../../wire/protocol/index.ts';
-import { type Context, emit } from './state/index.ts';
+import { type Context, emit, refuse } from './state/index.ts';
 
 const ACK_NAMES: ReadonlySet<AckName> = new Set(['ACK_QUORUM', 'ACK_LEADER', 'ACK_ALL', 'ACK_DEFAULT']);
 
@@ -39,9 +30,6 @@ function requestedAcks(context: Context): AckDefaults {
  * have their own default
  */
 export function requestAck(context: Context, keyspace: string, ack: AckName): void {
-  const refuse = (text: string): never => {
-    throw new RingkeepError('INVALID_ARGUMENT', text);
-  };
   if (!ACK_NAMES.has(ack)) refuse('unknown acknowledgement level');
   if (Buffer.byteLength(keyspace) > KEYSPACE_BYTES_MAX)
     refuse(`a keyspace name has at most ${KEYSPACE_BYTES_MAX} bytes`);

@@ -23,6 +23,7 @@ import {
   isGone,
   isMember,
   type MoveConfiguration,
+  refuse,
   writeNodes,
 } from '../state/index.ts';
 import { explainReplicas } from './explain.ts';
@@ -308,8 +309,4 @@ function checkZone(zone: string | undefined, members: readonly NodeRecord[]): vo
   if (!zone || zones.includes(zone)) return;
   const known = zones.length === 0 ? 'none was started with --zone' : `there are ${zones.join(', ')}`;
   refuse(`no node is in zone ${zone}; ${known}`);
-}
-
-function refuse(text: string): never {
-  throw new RingkeepError('INVALID_ARGUMENT', text);
 }

@@ -11,11 +11,10 @@ import {
   type SplitSettings,
   type SplitStatus,
 } from '../../../admin/model/index.ts';
-import { RingkeepError } from '../../../common/errors.ts';
 import { SPLIT_LOAD, SPLIT_SIZE_BYTES } from '../../../common/limits.ts';
 import type { SplitCall } from '../../../wire/protocol/index.ts';
 import { checkRange, type PendingReply, type TransferSizes } from '../replicas/index.ts';
-import { type Context, emit, isMember } from '../state/index.ts';
+import { type Context, emit, isMember, refuse } from '../state/index.ts';
 import { planSplit, type SplitSurvey } from './split-plan.ts';
 import { LastingRecommendation, recommendSplit, SPLIT_SETTINGS } from './split-policy.ts';
 import { areSplitsServing, partitionSizes, splitProgress } from './split-progress.ts';
@@ -178,8 +177,4 @@ export class SplitCommands {
     this.#pendingSettings = { automatic, sizeBytes, requestsPerSecond };
     this.stepSettings();
   }
-}
-
-function refuse(text: string): never {
-  throw new RingkeepError('INVALID_ARGUMENT', text);
 }

@@ -1,13 +1,12 @@
 /** Works out what a split would copy, and what stands in its way. It changes nothing. */
 import { listText } from '../../../admin/health/index.ts';
 import type { SplitDiskNeed, SplitObstacle, SplitOldClient, SplitPlan } from '../../../admin/model/index.ts';
-import { RingkeepError } from '../../../common/errors.ts';
 import { formatBytes } from '../../../common/format.ts';
 import { parentOf, partitionsMaxOf } from '../../../common/partition-map.ts';
 import { SPLIT_PROTOCOL } from '../../../common/protocol-versions.ts';
 import type { RouterRecord } from '../../../common/topology.ts';
 import type { TransferSizes } from '../replicas/index.ts';
-import { type Context, isGone, isMember, missingRouters } from '../state/index.ts';
+import { type Context, isGone, isMember, missingRouters, refuse } from '../state/index.ts';
 import { placeChildren } from './child-copies.ts';
 import { estimateDiskNeeds, type NodeDisk } from './split-disk.ts';
 import { nextDoubling } from './split-policy.ts';
@@ -28,9 +27,6 @@ function resolveTarget(progress: SplitProgress, requested: number): number {
   const { state, partitions, basePartitions } = progress;
   const target = requested || (state === 'idle' ? nextDoubling(progress) : progress.target);
   const max = partitionsMaxOf(basePartitions);
-  const refuse = (text: string): never => {
-    throw new RingkeepError('INVALID_ARGUMENT', text);
-  };
   if (target > max)
     refuse(
       `this cluster can have at most ${max} partitions, because it was created with ${basePartitions}; it has ${partitions}`,

@@ -8,7 +8,6 @@
  */
 
 import type { BackupService, BackupStatus } from '../../../admin/health/index.ts';
-import { RingkeepError } from '../../../common/errors.ts';
 import {
   ARCHIVE_LAG_WARNING_MS,
   ARCHIVE_MOVE_WAIT_MS_MAX,
@@ -24,6 +23,7 @@ import type { Replica } from '../../../common/topology.ts';
 import type { BackupStartFailure, BackupTargetReport } from '../../../wire/protocol/index.ts';
 import { describeState, mergeState, overdueMsOf, troublesOf } from './backup-service-state.ts';
 import { type Context, emit } from './context.ts';
+import { refuse } from './refuse.ts';
 import type { BackupRecord } from './store-entries.ts';
 
 /** The progress of an archive is written to the topology store this rarely, because etcd keeps every write. */
@@ -70,10 +70,6 @@ export function archiveWaitMsMax(context: Context, now: number): number {
   const targets = archiveTargets(context);
   if (!targets.some(isActive)) return 0;
   return ARCHIVE_MOVE_WAIT_MS_MAX[targets.every(isActive) ? 'all' : 'some'];
-}
-
-function refuse(text: string): never {
-  throw new RingkeepError('INVALID_ARGUMENT', text);
 }
 
 function checkTexts(target: string, location: string, texts: readonly string[]): void {

@@ -61,6 +61,7 @@ export {
   withLeader,
   withLearners,
 } from './record-rules.ts';
+export { refuse } from './refuse.ts';
 export { forgetRouter, missingRouters, observeRouters, stepRouterRoster } from './router-roster.ts';
 export type { ChildOrigin, KnownRouter } from './store-entries.ts';
 export {
