@@ -14,7 +14,7 @@ const CUT_OVER_LOAD = { turns: 8, withinMs: 60 };
 
 /** Returns true if a seed has splits by default. One in five does. */
 export function hasSplits(seed: number): boolean {
-  return seed > 200 && seed % 5 === 4 && !NAMED_SEEDS.includes(seed);
+  return seed % 5 === 4 && !NAMED_SEEDS.includes(seed);
 }
 
 /** Orders the splits after `delayMs`, and repeats the order, because a crash or a restore of the store can lose it. */
