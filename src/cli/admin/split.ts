@@ -80,8 +80,9 @@ function isChange(flags: SplitFlags): boolean {
 async function approve(plan: SplitPlan, { force, yes, json }: SplitFlags): Promise<boolean> {
   const obstacles = blockingObstacles(plan, force);
   const willAsk = !yes && obstacles.length === 0 && process.stdin.isTTY;
+  const hasRisks = obstacles.length === 0 && plan.obstacles.length + plan.warnings.length > 0;
   // The error names the obstacles of a refused split.
-  if (!json || willAsk)
+  if (!json || willAsk || hasRisks)
     printNote(`${splitPlanText(obstacles.length > 0 ? { ...plan, obstacles: [] } : plan)}\n`);
   if (obstacles.length > 0) {
     const advice = blockingObstacles(plan, true).length === 0 ? '; --force splits anyway' : '';

@@ -18,7 +18,10 @@ function backupsBefore(all: readonly Manifest[], topology: Topology, partition: 
     );
   const { basePartitions, partitions } = partitionMapOf(topology);
   if (partition < basePartitions || partition >= partitions) return null;
-  const backups = backupsBefore(all, topology, parentOf(partition, basePartitions));
+  const parent = parentOf(partition, basePartitions);
+  // A child has its parent's floor only if it was split off after that jump.
+  if (record?.jump?.floor !== topology.records[parent]?.jump?.floor) return null;
+  const backups = backupsBefore(all, topology, parent);
   return backups?.some(({ cut }) => partition < cut.length) ? null : backups;
 }
 

@@ -27,6 +27,6 @@ export async function resolvePartitions(
     .filter((each) => !partitions.includes(each) && partitions.includes(ancestorIn(restored, each)));
   const warning =
     'The selected partitions have been split since that moment, and only the keys that they own now are restored. ' +
-    `To restore the others too, add ${leftOut.join(',')} to --partitions.`;
+    `If the others are lost too, add ${leftOut.join(',')} to --partitions.`;
   return { map, warnings: leftOut.length > 0 ? [warning] : [] };
 }

@@ -3,8 +3,10 @@
  * INVARIANT: a child's first voters are those of its parent's decided `split` entry, never those of a record.
  * INVARIANT: a child's first epoch exceeds that of every leader of the parent that may still send it entries.
  */
-import { impliedCount } from '../../../common/partition-map.ts';
+import { impliedCount, parentOf } from '../../../common/partition-map.ts';
+import type { IndexJump } from '../../../common/topology.ts';
 import type { ReplicaReport } from '../../../wire/protocol/index.ts';
+import { isJumpOpen } from '../replicas/index.ts';
 import { bootstrapRecord, type ChildOrigin, type Context, recordPromise } from '../state/index.ts';
 
 /** Returns the lowest count of partitions that is consistent with a replica's report. */
@@ -24,6 +26,16 @@ export function originOf(
   return { partition: impliedCount({ partition, modulus }, base) - 1, epoch, promiseEpoch, voters };
 }
 
+/** Returns the floor of a jump that the parent has made before the split. A recovery of the child must exceed it. */
+function inheritedJump(
+  { partitions, basePartitions }: Context,
+  { partition, epoch }: ChildOrigin,
+): IndexJump | null {
+  const { record } = partitions.get(parentOf(partition, basePartitions))!;
+  if (!record?.jump || isJumpOpen(record) || record.jump.recoveryEpoch > epoch) return null;
+  return { floor: record.jump.floor, recoveryEpoch: 0, lostIncarnations: [], refillNodes: [] };
+}
+
 /** Makes a child's origin the evidence for its rebuild, unless a record of the child is known. */
 export function adoptOrigin(context: Context, origin: ChildOrigin, now: number): void {
   const { partition, epoch, promiseEpoch, voters } = origin;
@@ -32,7 +44,8 @@ export function adoptOrigin(context: Context, origin: ChildOrigin, now: number):
   if (context.store.isBusy(`partition/${partition}`)) return;
   // An interrupted formation with more partitions may have left an unused record under this number.
   state.rebuilding = true;
-  state.unverifiedRecords.push({ ...bootstrapRecord(partition, voters), epoch, led: true });
+  const jump = inheritedJump(context, origin);
+  state.unverifiedRecords.push({ ...bootstrapRecord(partition, voters), epoch, led: true, jump });
   state.splitAt = now;
   recordPromise(state, promiseEpoch);
   if (partition === context.partitions.size - 1) context.splits.newestChild = origin;

@@ -1,6 +1,7 @@
 /** Works out what a split would copy, and what stands in its way. It changes nothing. */
 import { listText } from '../../../admin/health/index.ts';
 import type { SplitDiskNeed, SplitObstacle, SplitOldClient, SplitPlan } from '../../../admin/model/index.ts';
+import { RingkeepError } from '../../../common/errors.ts';
 import { formatBytes } from '../../../common/format.ts';
 import { parentOf, partitionsMaxOf } from '../../../common/partition-map.ts';
 import { SPLIT_PROTOCOL } from '../../../common/protocol-versions.ts';
@@ -58,6 +59,16 @@ function clientObstacles({ oldClients }: SplitSurvey): SplitObstacle[] {
   return [{ kind: 'old_clients', message }];
 }
 
+/** Before the first split, a process that cannot be asked may serve old clients. */
+function surveyObstacles(
+  { partitions, basePartitions }: SplitProgress,
+  { silent }: SplitSurvey,
+): SplitObstacle[] {
+  if (silent.length === 0 || partitions > basePartitions) return [];
+  const message = `${listText(silent)} could not be asked for clients below protocol ${SPLIT_PROTOCOL}: try again`;
+  return [{ kind: 'old_clients', message }];
+}
+
 function diskObstacles({ node, neededBytes, freeBytes }: SplitDiskNeed): SplitObstacle[] {
   if (freeBytes === null || freeBytes >= neededBytes) return [];
   const message = `the disk of ${node} needs about ${formatBytes(neededBytes)} of free space, and has ${formatBytes(freeBytes)}: free some space, or add nodes`;
@@ -78,7 +89,7 @@ function warningsOf(context: Context, { silent }: SplitSurvey): string[] {
 /**
  * Returns the plan for reaching `requested` partitions. 0 means the target of the split in progress, or else the next
  * doubling.
- * @throws RingkeepError INVALID_ARGUMENT
+ * @throws RingkeepError INVALID_ARGUMENT, NOT_READY
  */
 export function planSplit(
   context: Context,
@@ -90,6 +101,10 @@ export function planSplit(
   const { store } = context;
   const progress = splitProgress(context, sizes);
   const { partitions, basePartitions } = progress;
+  // Until a node has reported, its replicas count as not purged, and a finished split would seem to be in progress.
+  const isAwaited = (id: string): boolean => context.nodes.isAlive(id) && context.nodes.get(id) === undefined;
+  if (requested === 0 && progress.state === 'purging' && context.nodes.watchedIds().some(isAwaited))
+    throw new RingkeepError('NOT_READY', 'not all nodes have reported to the new controller yet');
   const target = resolveTarget(progress, requested);
   const placed = placeChildren(context, now, target);
   const nodesOf = (partition: number): readonly string[] =>
@@ -110,7 +125,12 @@ export function planSplit(
     oldClients: survey.oldClients,
     obstacles: isOrdered
       ? []
-      : [...serverObstacles(context, survey), ...clientObstacles(survey), ...nodes.flatMap(diskObstacles)],
+      : [
+          ...serverObstacles(context, survey),
+          ...clientObstacles(survey),
+          ...surveyObstacles(progress, survey),
+          ...nodes.flatMap(diskObstacles),
+        ],
     warnings: warningsOf(context, survey),
   };
 }

@@ -187,6 +187,18 @@ describe('the start of a child', () => {
     expect(cluster.store.record(1).epoch).toBeGreaterThan(7);
   });
 
+  it('inherits the index floor of its parent, so that its own recovery does not reuse versions', () => {
+    const cluster = new ScriptedCluster(['n1'], 1);
+    const { controller } = cluster.start({ indexJumpGap: 10 });
+    cluster.until('a leader', () => cluster.settled());
+    controller.raiseVersions({ above: 5, apply: true });
+    cluster.write(0, 20);
+    cluster.until('the jump', () => cluster.store.record(0).jump?.refillNodes.length === 0);
+    controller.splitTo(2);
+    untilServed(cluster, 2);
+    expect(cluster.store.record(1).jump).toMatchObject({ floor: 15, recoveryEpoch: 0 });
+  });
+
   it('can be recovered if its quorum is lost before it has a record', () => {
     const { cluster } = copied();
     splitUnobserved(cluster);

@@ -44,6 +44,8 @@ export function stepSplits(context: Context, now: number): void {
   );
   const end = target > begun ? begun + 1 : begun;
   if (end === next) return;
+  // A rebuilt record has no target, which is what keeps older routers from opening the topology store.
+  if (store.cluster()?.splitTarget === undefined) context.pending.splitTarget ??= begun;
   if (protocolGate(context) < SPLIT_PROTOCOL) {
     splits.waitingFor = `a node or router uses a protocol below ${SPLIT_PROTOCOL}`;
     return;
