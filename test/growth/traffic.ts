@@ -2,13 +2,15 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
-import type { Slice } from '../../src/common/partition-map.ts';
+import { parentOf, type Slice } from '../../src/common/partition-map.ts';
 import { keyIn } from '../support/unfinished-transactions.ts';
 import { soon } from '../support/wait.ts';
 
 const ACCOUNTS = 40;
-/** The time between two calls of one loop. A pause may be this much longer than the put that has met it. */
-const THINK_MS = 50;
+/** The time between two calls of one loop. Copies slow down if the traffic leaves them no CPU time. */
+const THINK_MS = 400;
+/** That time for the puts into the halves of the next split. A pause may be this much longer than the put that has met it. */
+const PROBE_MS = 40;
 const CATCH_UP_MS = 300_000;
 
 /** A put into one of the final partitions, with its times by `performance.now()`. */
@@ -65,20 +67,33 @@ export class Traffic {
       this.#repeat('transfers', (number) => this.#transfer(number * stride, stride));
     for (let partition = 0; partition < partitions; partition++) {
       const tag = keyIn(partition, 'tag', partitions);
-      this.#repeat('puts', async (number) => {
-        const start = performance.now();
-        await this.#put(`put:{${tag}}${number}`, number);
-        this.#puts.push({ partition, start, end: performance.now() });
-      });
+      this.#repeat(
+        'puts',
+        async (number) => {
+          const start = performance.now();
+          await this.#put(`put:{${tag}}${number}`, number);
+          this.#puts.push({ partition, start, end: performance.now() });
+        },
+        () => (this.#isInNextSplit(partition) ? PROBE_MS : THINK_MS),
+      );
     }
   }
 
-  #repeat(kind: keyof Traffic['counts'], call: (number: number) => Promise<void>): void {
+  #isInNextSplit(partition: number): boolean {
+    const { partitions: child, basePartitions } = this.#db.context.cluster;
+    return partition === child || partition === parentOf(child, basePartitions);
+  }
+
+  #repeat(
+    kind: keyof Traffic['counts'],
+    call: (number: number) => Promise<void>,
+    thinkMs = (): number => THINK_MS,
+  ): void {
     const loop = async (): Promise<void> => {
       for (let number = 0; this.#isOn; number++) {
         await call(number).catch((error: unknown) => this.failures.push(error));
         this.counts[kind]++;
-        await delay(THINK_MS);
+        await delay(thinkMs());
       }
     };
     this.#loops.push(loop());

@@ -12,7 +12,7 @@ export const SPLIT_CUT_OVER_MUTANTS: readonly Mutant[] = [
   {
     name: 'a parent splits before its child has the whole log',
     breaks: [6],
-    edits: [{ in: 'Splitter.flush', call: 'voters.some', to: 'false' }],
+    edits: [{ in: 'Splitter.flush', variable: 'copiedIndex', to: 'Infinity' }],
     test: 'waits until every replica of the child has the whole log',
   },
   {

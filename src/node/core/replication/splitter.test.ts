@@ -86,14 +86,25 @@ describe('the cut-over of a parent', () => {
     const bench = copied();
     const [a, , c] = bench.trio;
     bench.cut.add('c');
-    bench.put('a', { sequence: 2, key: MOVED });
     requestSplit(a);
+    bench.put('a', { sequence: 2, key: MOVED });
     bench.advance(400);
     expect(a.replica.readLastModulus()).toBe(0);
     bench.cut.clear();
     bench.advance(400);
     expect(a.replica.machine.ownership.splits).toEqual([{ modulus: 2, index: copyOn(c).log.lastIndex + 1 }]);
     expect(a.driver.report().split?.voters).toEqual(bench.nodes.map((node) => node.nameOf(1)));
+  });
+
+  it('accepts writes while a replica of the child lags', () => {
+    const bench = copied();
+    bench.cut.add('c');
+    bench.put('a', { sequence: 2, key: MOVED });
+    requestSplit(bench.node('a'));
+    bench.advance(100);
+    const put = bench.put('a', { sequence: 3, key: MOVED });
+    bench.pump();
+    expect(bench.outcome('a', put)).toBe('quorum');
   });
 
   it('stops a new leader with an undecided split, which it neither announces nor feeds to the child', () => {

@@ -48,17 +48,19 @@ export class Splitter {
     leader.replica.markDirty();
   }
 
-  /** Pauses the leader once its locks have ended, and appends `split` once the child has the whole log. */
+  /** Pauses the leader once its locks have ended and the child keeps up, and appends `split` once the child has the whole log. */
   flush(): void {
     if (this.#lastLockIndex === null) return;
     const leader = this.#leader;
     const { host, log, machine, meta } = leader.replica;
     if (machine.decidedIndex < this.#lastLockIndex || machine.transactions.locks.size > 0) return;
     if (leader.child === null || host.protocolGate < SPLIT_PROTOCOL || meta.lost !== undefined) return;
-    if (!leader.isPaused) leader.pause();
     const { partition, replicas: voters } = leader.child;
-    if (machine.decidedIndex < log.lastIndex) return;
-    if (voters.some(({ id }) => leader.progress.get(id)!.match < log.lastIndex)) return;
+    const copiedIndex = Math.min(...voters.map(({ id }) => leader.progress.get(id)!.match));
+    // Writes go on while a copy works off its backlog.
+    if (copiedIndex < this.#lastLockIndex) return;
+    if (!leader.isPaused) leader.pause();
+    if (Math.min(machine.decidedIndex, copiedIndex) < log.lastIndex) return;
     this.#lastLockIndex = null;
     leader.modulus = leader.nextModulus;
     const index = leader.append({ kind: 'split', modulus: leader.modulus, voters });

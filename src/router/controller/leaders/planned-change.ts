@@ -115,11 +115,7 @@ function isPrepareOverdue(
   now: number,
 ): boolean {
   const { options, sickness } = context;
-  if (change.reason === 'split')
-    return (
-      now - change.startedAt >=
-      backoff(options.splitPrepareMs, options.prepareMs, context.splits.attempt!.failures)
-    );
+  if (change.reason === 'split') return now - change.startedAt >= context.splits.attempt!.waitMs;
   const { voters, learners } = state.record!;
   const from = change.leader.node;
   const to = [...voters, ...learners].find(({ id }) => id === change.target)?.node ?? from;

@@ -82,6 +82,17 @@ export function copyingNodes(context: Context, { record }: PartitionState): stri
   return receivers.length === 0 ? [] : [...new Set([record.leader.node, ...receivers])];
 }
 
+/**
+ * Returns whether a move waits for its partition's split, because the new epoch of either would restart the other's
+ * transfer. A drain waits only for the copy, since a split may be held up for long. Restoring redundancy never waits.
+ */
+function yieldsToSplit(context: Context, state: PartitionState, move: VoterMove): boolean {
+  const { from } = move;
+  if (!state.record!.child || from === null || context.nodes.live(from) === null || isInProgress(state, move))
+    return false;
+  return context.store.node(from)?.membership !== 'NODE_LEAVING' || copyingNodes(context, state).length > 0;
+}
+
 /** Returns the reason why a move cannot start or continue now, or an empty string if it can. */
 function obstacleOf(context: Context, state: PartitionState, move: VoterMove, now: number): string {
   const { record } = state;
@@ -91,11 +102,7 @@ function obstacleOf(context: Context, state: PartitionState, move: VoterMove, no
   if (!isMovePossible(context, record, move)) return 'its voters have changed since the move was planned';
   const lost = lostVoter(context, state, move, now);
   if (lost !== null) return `the lost replica on ${lost.node} must be replaced first`;
-  // The move's new epoch would restart the copy. Only restoring redundancy justifies that.
-  const isOptional =
-    move.from !== null && context.nodes.live(move.from) !== null && !isInProgress(state, move);
-  if (isOptional && copyingNodes(context, state).length > 0)
-    return 'its partition is being copied for a split';
+  if (yieldsToSplit(context, state, move)) return 'its partition is being split';
   if (move.to === null) {
     const unhealthy = unhealthyVoter(context, state, move.from);
     if (unhealthy !== null) return `${unhealthy.node} must be healthy before a voter is removed`;

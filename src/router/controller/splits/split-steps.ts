@@ -93,7 +93,14 @@ function stepCutOver(context: Context, child: number, now: number): string {
   if (splits.attempt === null || now - splits.attempt.at >= options.splitRestMs) splits.seriesStartedAt = now;
   if (now - splits.seriesStartedAt > SERIES_MS_MAX)
     return 'long transactions get time to commit between splits';
-  splits.attempt = { child, failures, at: now };
+  // A cluster that was too slow for one cut-over is probably too slow for the next, so the timeout falls gradually.
+  const waitMs = (splits.attempt?.waitMs ?? 0) * (failures > 0 ? 2 : 0.9);
+  splits.attempt = {
+    child,
+    failures,
+    at: now,
+    waitMs: Math.min(Math.max(waitMs, options.splitPrepareMs), options.prepareMs),
+  };
   startChange(context, parent, now, 'split', leader!.replica, null);
   return '';
 }

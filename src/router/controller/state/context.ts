@@ -254,8 +254,13 @@ class SplitState {
   /** Why the next split does not happen now, for operators. Empty if it does, or if none is wanted. */
   waitingFor = '';
   steppedAt = Number.NEGATIVE_INFINITY;
-  /** The latest attempt at a cut-over: its child, its start, and the number of that child's earlier attempts. */
-  attempt: { readonly child: number; readonly at: number; readonly failures: number } | null = null;
+  /** The latest attempt at a cut-over: its child, its start, its timeout, and that child's earlier attempts. */
+  attempt: {
+    readonly child: number;
+    readonly at: number;
+    readonly waitMs: number;
+    readonly failures: number;
+  } | null = null;
   /** The start of the first cut-over since the last rest between two of them. */
   seriesStartedAt = 0;
   /** The origin that the cluster's record gets together with the count. */
