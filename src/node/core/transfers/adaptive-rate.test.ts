@@ -16,12 +16,12 @@ interface Conditions {
 }
 
 /** A node with ticks of 20 ms. */
-function node(rate = RATE) {
+function node(rate = RATE, sentBefore = 0) {
   const adaptive = new AdaptiveRate(RATE_MIN);
   let [now, moved] = [0, 0];
   return (seconds: number, { tookMs, lateMs = 0, part = 1 }: Conditions): number => {
     for (const end = now + seconds * 1_000; now < end; now += 20) {
-      adaptive.tick(now, lateMs, rate, moved);
+      adaptive.tick(now, lateMs, rate, sentBefore, moved);
       moved += (part * adaptive.limit * 20) / 1_000;
       if (tookMs) adaptive.recordLatency(tookMs(part * adaptive.limit));
     }
@@ -42,6 +42,12 @@ it('starts slowly if there are clients, and reaches the full rate after some sec
   expect(run(5, slowAnyway)).toBe(RATE);
   // Nothing to copy: the next one begins slowly.
   expect(run(1, { ...slowAnyway, part: 0 })).toBe(4 * RATE_MIN);
+});
+
+it('speeds up a transfer to a node that has sent more than it has received', () => {
+  const run = node(RATE, 10_000 * MIB);
+  run(3, { tookMs: () => 2, part: 0 });
+  expect(run(8, { tookMs: () => 2 })).toBe(RATE);
 });
 
 it('settles at the rate at which clients start to wait, and returns to the full rate when they leave', () => {
@@ -79,7 +85,7 @@ it('does not mistake clients that get no reply for an absence of clients', () =>
   let now = 0;
   const adaptive = new AdaptiveRate(RATE_MIN, () => now);
   for (let moved = 0; now < 2_000; now += 20) {
-    adaptive.tick(now, 0, RATE, moved);
+    adaptive.tick(now, 0, RATE, moved, 0);
     moved += adaptive.limit / 50;
     expect(adaptive.limit).toBeLessThanOrEqual(4 * RATE_MIN);
   }

@@ -51,7 +51,8 @@ export class AdaptiveRate {
   #rateMax = 0;
   #allowedRate: number;
   #windowStart = 0;
-  #movedBytesAtStart = 0;
+  #sentAtStart = 0;
+  #receivedAtStart = 0;
   #lateSumMs = 0;
   #ticks = 0;
   #latencySumMs = 0;
@@ -83,16 +84,16 @@ export class AdaptiveRate {
 
   /**
    * Records a timer tick that ran `lateMs` late, and adjusts the bandwidth limit once every `WINDOW_MS`.
-   * `rate` is the configured rate for replica moves. `movedBytes` is the total that the node has sent or
-   * received in transfers so far, whichever is larger.
+   * `rate` is the configured rate for replica moves. `sent` and `received` are the bytes that the node has
+   * transferred so far. The busier direction of each window counts.
    */
-  tick(now: number, lateMs: number, rate: number, movedBytes: number): void {
+  tick(now: number, lateMs: number, rate: number, sent: number, received: number): void {
     this.#rateMax = rate;
     this.#lateSumMs += lateMs;
     this.#ticks += 1;
     const elapsed = now - this.#windowStart;
     if (elapsed < WINDOW_MS) return;
-    const usedRate = ((movedBytes - this.#movedBytesAtStart) * 1_000) / elapsed;
+    const usedRate = (Math.max(sent - this.#sentAtStart, received - this.#receivedAtStart) * 1_000) / elapsed;
     // If no request was answered in this measurement window, clients may be waiting longer than ever. Use the
     // age of the oldest open request as their latency.
     const latencyMs = this.#replyCount > 0 ? this.#latencySumMs / this.#replyCount : this.#oldestRequestMs();
@@ -102,7 +103,8 @@ export class AdaptiveRate {
     } else if (now - this.#lastRequestAt >= NO_CLIENTS_MS) this.#allowedRate = Number.POSITIVE_INFINITY;
     else this.#grow(usedRate);
     this.#windowStart = now;
-    this.#movedBytesAtStart = movedBytes;
+    this.#sentAtStart = sent;
+    this.#receivedAtStart = received;
     this.#lateSumMs = 0;
     this.#ticks = 0;
     this.#latencySumMs = 0;

@@ -150,7 +150,7 @@ export class TransferBudget {
   refill(now: number, moveRate: number, lateMs = 0): void {
     const sent = this.sentBytes + this.sentLogBytes;
     const received = this.receivedBytes + this.receivedLogBytes;
-    this.#adaptive.tick(now, lateMs, moveRate, Math.max(sent, received));
+    this.#adaptive.tick(now, lateMs, moveRate, sent, received);
     // Transfers that replace a lost replica may use the full configured rate for moves only if an operator
     // has set that rate. The default was not chosen with such repairs in mind.
     const isCustomRate = moveRate !== MOVE_SETTINGS.bytesPerSecond;
