@@ -1,3 +1,11 @@
+/**
+ * Stores the default acknowledgement levels of the cluster and of individual keyspaces in the cluster record.
+ * An operator's change stays pending until the store confirms it. Leaders learn of it from the next topology
+ * push.
+ * INVARIANT: only defaults that the store has confirmed are published.
+ * The meaning of each level is implemented in src/node/core/replication/write-path.ts, and the lookup of a
+ * write's default in src/node/core/replication/commands.ts.
+ */
 import { ACK_KEYSPACES_MAX, KEYSPACE_BYTES_MAX } from '../../common/limits.ts';
 import { ACK_DEFAULTS, type AckDefaults } from '../../common/topology.ts';
 import type { AckName } from '../../wire/protocol/index.ts';

@@ -83,6 +83,8 @@ it.each<Partial<Request>>([
   { timeLeftMs: 2 ** 32 },
   { attempt: 2 ** 32 },
   { sharedReads: 2 ** 32 },
+  { attempt: 2 ** 16 },
+  { modulus: 2 ** 16 },
 ])('writes no record for a request with %j', (fields) => {
   const out = new ByteBuffer();
   expect([writePlainRequest(out, { ...plainPut(1), ...fields }), out.length]).toEqual([false, 0]);

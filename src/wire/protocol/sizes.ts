@@ -308,7 +308,7 @@ export function sizeOfRouters(routers: Topology['routers'] = []): number {
 
 /** Estimates the encoded bytes of a topology. */
 export function sizeOfTopology(topology: Topology): number {
-  let size = 116 + 3 * (topology.clusterId + (topology.moves?.leaderZone ?? '')).length;
+  let size = 120 + 3 * (topology.clusterId + (topology.moves?.leaderZone ?? '')).length;
   size += sizeOfRouters(topology.routers) + (topology.access ? 24 + 3 * topology.access.policy.length : 0);
   for (const target of topology.archives?.targets ?? []) size += 16 + 3 * target.length;
   for (const { keyspace } of topology.acks?.keyspaces ?? []) size += 16 + 3 * keyspace.length;
@@ -322,6 +322,7 @@ export function sizeOfTopology(topology: Topology): number {
     size += 140 + 3 * record.reservationId.length;
     size += sizeOfReplicas(record.voters) + sizeOfReplicas(record.previousVoters);
     size += sizeOfReplicas(record.learners);
+    if (record.child) size += NESTED + NUMBER + sizeOfReplicas(record.child.replicas);
     if (record.jump) {
       const names = [...record.jump.lostIncarnations, ...record.jump.refillNodes];
       size += names.reduce((sum, name) => sum + text(name), NESTED + 22);
@@ -355,6 +356,7 @@ export function sizeOfNodePart(part: NodePart): number {
   for (const report of part.reports ?? []) {
     size += 164 + 3 * (report.replica.length + report.reservationId.length + report.levelTarget.length);
     size += sizeOfReplicas(report.voters) + sizeOfReplicas(report.previousVoters);
+    if (report.split) size += NESTED + 3 * NUMBER + sizeOfReplicas(report.split.voters);
     for (const learner of report.levelLearners) size += 8 + 3 * learner.length;
   }
   return size;

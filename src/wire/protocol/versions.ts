@@ -43,7 +43,8 @@
  *         messages for an older peer, and over gRPC
  *         Also Request.modulus, Failure.modulus, ServerMessage.partitions, and base_partitions in Welcome and Topology.
  *         They are set only after a split, when servers refuse the streams of earlier versions (server/known-splits.ts)
- *         Also Admin.Split
+ *         Also Admin.Split; and PartitionRecord.child, Prepare.split, ReplicaReport.split and the log entry `split`, which
+ *         are used only once all nodes and the controller speak version 8
  *         Also Admin.ReportReach, which routers send only to a controller of this version
  *         Also Admin.Profile; and Heartbeat.profiling, which earlier versions ignore
  *

@@ -60,6 +60,7 @@ function topology(revision: number, full: boolean, reason = ''): Topology {
     revision,
     partitions: 48,
     protocolGate: 6,
+    basePartitions: 12,
     archives: { targets: ['0123abcd'] },
     replicationFactor: 3,
     acks: { cluster: 'ACK_LEADER', keyspaces: [{ keyspace: 'orders', ack: 'ACK_ALL' }] },
@@ -89,6 +90,7 @@ function topology(revision: number, full: boolean, reason = ''): Topology {
         leader: { replica: 'v1', node: 'n', boot: 1 },
         established: true,
         jump: null,
+        child: { partition: 48, replicas: [{ id: 'c', node: 'n1' }] },
       },
     ],
   };
@@ -114,6 +116,7 @@ function report(partition: number): ReplicaReport {
     levelTarget: '',
     levelLearners: ['x'],
     lacksArchiveLog: true,
+    split: { modulus: 48, epoch: 3, voters: [{ id: 'c', node: 'n1' }], isPurged: true },
     durableEpoch: 5,
   };
 }
@@ -277,10 +280,10 @@ describe('Attach', () => {
       Array.from({ length: 20 }, (_, index) => index + 1),
     );
     expect(seen.push?.send({ topology: topology(5, true) })).toBe(true);
-    expect(seen.push?.send({ prepares: [{ partition: 1, epoch: 2, target: 't' }] })).toBe(true);
+    expect(seen.push?.send({ prepares: [{ partition: 1, epoch: 2, target: 't', split: true }] })).toBe(true);
     await eventually('messages of the controller', () => got.length === 2);
     expect(got[0]?.topology?.revision).toBe(5);
-    expect(got[1]?.prepares).toEqual([{ partition: 1, epoch: 2, target: 't' }]);
+    expect(got[1]?.prepares).toEqual([{ partition: 1, epoch: 2, target: 't', split: true }]);
     attachment.close();
     await eventually('both ends', () => seen.ends === 1 && errors.length === 1);
     expect(seen.push?.send({})).toBe(false);

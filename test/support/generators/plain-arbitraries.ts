@@ -20,7 +20,8 @@ const few = { minLength: 1, maxLength: 4 };
 const head = {
   id: uint64,
   timeLeftMs: uint32,
-  attempt: uint32,
+  attempt: fc.nat(0xffff),
+  modulus: fc.oneof(fc.constant(0), fc.nat(0xffff)),
   userId: uint64,
   timed: fc.boolean(),
   keyspace: fc.constantFrom('', 'shop', 'shoq', 'größe', 'k'.repeat(64)),

@@ -67,6 +67,7 @@ const head = {
   timed: fc.boolean(),
   traceLinks: text,
   tracked: fc.boolean(),
+  modulus: uint32,
 };
 const condition = fc.option(
   fc.record({
