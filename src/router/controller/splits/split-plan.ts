@@ -59,12 +59,10 @@ function clientObstacles({ oldClients }: SplitSurvey): SplitObstacle[] {
   return [{ kind: 'old_clients', message }];
 }
 
-/** Before the first split, a process that cannot be asked may serve old clients. */
-function surveyObstacles(
-  { partitions, basePartitions }: SplitProgress,
-  { silent }: SplitSurvey,
-): SplitObstacle[] {
-  if (silent.length === 0 || partitions > basePartitions) return [];
+/** Before the first split, a running process that cannot be asked may serve old clients. */
+function surveyObstacles({ nodes, partitionMap: map }: Context, survey: SplitSurvey): SplitObstacle[] {
+  const silent = survey.silent.filter((id) => nodes.get(id)?.attached !== false);
+  if (silent.length === 0 || map.partitions > map.basePartitions) return [];
   const message = `${listText(silent)} could not be asked for clients below protocol ${SPLIT_PROTOCOL}: try again`;
   return [{ kind: 'old_clients', message }];
 }
@@ -128,7 +126,7 @@ export function planSplit(
       : [
           ...serverObstacles(context, survey),
           ...clientObstacles(survey),
-          ...surveyObstacles(progress, survey),
+          ...surveyObstacles(context, survey),
           ...nodes.flatMap(diskObstacles),
         ],
     warnings: warningsOf(context, survey),
