@@ -125,6 +125,7 @@ export {
   type SampleResult,
   type SlowOptions,
   type SplitOptions,
+  type SplitSettingsChange,
   type TlsOptions,
   type TransactionFiguresOptions,
   type UnsaltOptions,

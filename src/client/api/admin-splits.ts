@@ -18,6 +18,11 @@ const POLL_MS = 100;
 /** A call that orders or follows a split fails once no controller has answered for this long. */
 const CONTROLLER_TIMEOUT_MS = 60_000;
 
+/** The argument of `admin.configureSplits`. A setting that is absent or undefined keeps its value. */
+export type SplitSettingsChange = {
+  readonly [Name in keyof SplitSettings]?: SplitSettings[Name] | undefined;
+};
+
 /** Options of `admin.planSplit`. */
 export interface PlanSplitOptions {
   /** The number of partitions to reach. Defaults to that of the split in progress, or else to the next doubling. */
@@ -127,12 +132,13 @@ export class SplitOrders {
   }
 
   /** See `ClientAdmin.configureSplits`. */
-  async configure(settings: Partial<SplitSettings>): Promise<SplitStatus> {
+  async configure(settings: SplitSettingsChange): Promise<SplitStatus> {
     checkOptionNames('configureSplits', settings, SETTING_NAMES);
     checkBoolean('automatic', settings.automatic);
     checkInteger('sizeBytes', settings.sizeBytes, SPLIT_SIZE_BYTES.min, SPLIT_SIZE_BYTES.max);
     checkInteger('requestsPerSecond', settings.requestsPerSecond, SPLIT_LOAD.min, SPLIT_LOAD.max);
-    const isChange = Object.values(settings).some((value) => value !== undefined);
-    return (await this.#send({ ...settings, order: isChange ? 'SPLIT_CONFIGURE' : 'SPLIT_STATUS' })).status;
+    const given = Object.entries(settings).filter(([, value]) => value !== undefined);
+    const order = given.length > 0 ? 'SPLIT_CONFIGURE' : 'SPLIT_STATUS';
+    return (await this.#send({ ...Object.fromEntries(given), order })).status;
   }
 }

@@ -4,7 +4,7 @@
  */
 
 import type { HealthReport } from '../../admin/health/index.ts';
-import type { SplitPlan, SplitSettings, SplitStatus } from '../../admin/model/index.ts';
+import type { SplitPlan, SplitStatus } from '../../admin/model/index.ts';
 import {
   type ClusterStatus,
   type HotFigures,
@@ -74,7 +74,12 @@ import {
   Sampler,
   type TransactionFiguresOptions,
 } from './admin-sample.ts';
-import { type PlanSplitOptions, type SplitOptions, SplitOrders } from './admin-splits.ts';
+import {
+  type PlanSplitOptions,
+  type SplitOptions,
+  SplitOrders,
+  type SplitSettingsChange,
+} from './admin-splits.ts';
 
 /**
  * The timeout, in ms, for finding out which nodes hold a salted key's copies, which `salt` reports if it can.
@@ -475,7 +480,7 @@ export class ClientAdmin {
    * const { settings } = await db.admin.configureSplits({ automatic: true, sizeBytes: 8 * 1024 ** 3 });
    * console.log(settings.requestsPerSecond);
    */
-  configureSplits(settings: Partial<SplitSettings>): Promise<SplitStatus> {
+  configureSplits(settings: SplitSettingsChange): Promise<SplitStatus> {
     return this.#run(() => this.#splits.configure(settings));
   }
 

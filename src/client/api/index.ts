@@ -20,7 +20,7 @@ export type {
   SampleResult,
   TransactionFiguresOptions,
 } from './admin-sample.ts';
-export type { PlanSplitOptions, SplitOptions } from './admin-splits.ts';
+export type { PlanSplitOptions, SplitOptions, SplitSettingsChange } from './admin-splits.ts';
 export { connectClient, createClient, RingkeepClient } from './client.ts';
 export type { ConnectOptions } from './connect-options.ts';
 export { type AccessOptions, credentialsOf, followingSources, type TlsOptions } from './credentials.ts';
