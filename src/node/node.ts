@@ -395,7 +395,11 @@ class NodeShell {
           topology: this.#runner.core.topology(),
         }),
         heartbeat: (sequence) => this.#reporter.heartbeat(sequence, this.#replicaStats),
-        acceptWelcome: (welcome) => this.#formatRules.acceptWelcome(welcome),
+        acceptWelcome: (welcome) => {
+          // Until it has received the sizes, a controller plans splits and moves as if the replicas were empty.
+          void this.#replicaStats.sample();
+          return this.#formatRules.acceptWelcome(welcome);
+        },
         onMessage: (message) => this.#onControllerMessage(message),
         onRefused: (error, router) => this.#onRefused(error, router),
       },

@@ -120,7 +120,7 @@ export function stepCopy(context: Context, child: number, goal: PlacementGoal, n
   const parent = parentStateOf(context, child);
   if (parent === undefined) return 'an earlier split comes first';
   const { partition, record } = parent;
-  if (!isSettled(context, parent)) return `partition ${partition} has no steady leader`;
+  if (!isSettled(context, parent)) return `partition ${partition} is changing its leader or its replicas`;
   if (context.nodes.get(record!.leader!.node)?.vitals?.lost.includes(partition))
     return `partition ${partition} has lost keys: see \`ringkeep damage\``;
   const listed = listedCopies(context, child);

@@ -1,0 +1,19 @@
+/** The sizes with which a split is planned. */
+import { randomBytes } from 'node:crypto';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { ReplicaStatsSampler } from '../../src/node/shell/replica-stats.ts';
+import { openCluster } from '../support/cluster.ts';
+import { soon } from '../support/wait.ts';
+
+it('measures the replicas of a restarted node before it serves again', async () => {
+  const cluster = await openCluster({ nodes: 1, partitions: 1 });
+  const db = cluster.connect();
+  for (let at = 0; at < 40; at += 1) await db.put(`key${at}`, randomBytes(50_000));
+  await cluster.node('n1').kill();
+  const sample = vi.spyOn(ReplicaStatsSampler.prototype, 'sample');
+  onTestFinished(() => sample.mockRestore());
+  await cluster.node('n1').restart();
+  await db.put('after', 1);
+  expect(sample).toHaveBeenCalled();
+  await soon(async () => expect((await db.admin.planSplit()).copyBytes).toBeGreaterThan(1_000_000));
+});
