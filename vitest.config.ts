@@ -221,7 +221,10 @@ export default defineConfig({
         },
       },
     ].map(({ test }) => ({
-      test: { ...test, setupFiles: ['test/support/seed.ts', 'test/support/own-config.ts'] },
+      test: {
+        ...test,
+        setupFiles: ['test/support/seed.ts', 'test/support/own-config.ts', 'test/support/thread-pool.ts'],
+      },
       resolve: FROM_SOURCE,
     })),
   },

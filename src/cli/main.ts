@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { Command, CommanderError } from 'commander';
 import { maskSecrets } from '../common/secrets.ts';
+import { startThreadPoolWatchdog } from '../common/thread-pool-watchdog.ts';
 import { rowsFor } from './commands.ts';
 import { dashHint } from './dash-hint.ts';
 import {
@@ -99,6 +100,7 @@ async function run(argv: readonly string[]): Promise<number> {
 /** Runs the command line `argv` (as `process.argv`) and exits the process with its status. */
 export async function main(argv: readonly string[]): Promise<void> {
   exitOnClosedOutput();
+  startThreadPoolWatchdog();
   process.on('unhandledRejection', (error) => {
     process.exit(printError(error, wantsJson(argv)));
   });

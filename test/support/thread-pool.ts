@@ -1,0 +1,4 @@
+/** A setup file of every vitest project. Commands that run in a test's process bypass `main`, which starts the watchdog. */
+import { startThreadPoolWatchdog } from '../../src/common/thread-pool-watchdog.ts';
+
+startThreadPoolWatchdog();
