@@ -1,7 +1,7 @@
 /** Makes the requests with which a backup reads a cluster: pages of rows, log entries, and an exact cut. */
 
 import { createSpec, throwUnexpectedReply } from '../../client/calls/index.ts';
-import { type KeyspaceContext, mapBounded } from '../../client/features/index.ts';
+import { isSplit, type KeyspaceContext, mapBounded } from '../../client/features/index.ts';
 import { sendToViews, takeSnapshot } from '../../client/transactions/index.ts';
 import { fromLatin1, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
@@ -52,11 +52,6 @@ export function clusterTimeOf(ends: readonly LogPage[]): number {
 function tooOldForBackups(partition: number): RingkeepError {
   const text = `the leader of partition ${partition}, or the router, does not support backups; upgrade all of them`;
   return new RingkeepError('VERSION_MISMATCH', text, 'not_applied', { partition });
-}
-
-/** Returns whether a request has failed because its slice was split, so that the caller must go on with the halves. */
-export function isSplitError(error: unknown): boolean {
-  return error instanceof RingkeepError && error.code === 'PARTITION_SPLIT';
 }
 
 /**
@@ -136,7 +131,7 @@ export class ClusterReader {
         return await mapBounded(slicesOf(this.map), readEnd, LOG_REQUESTS_AT_A_TIME);
       } catch (error) {
         // The refusal has raised the client's count.
-        if (!isSplitError(error)) throw error;
+        if (!isSplit(error)) throw error;
       }
     }
   }

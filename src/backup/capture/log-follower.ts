@@ -8,14 +8,14 @@
  * INVARIANT: a child begins where its parent's log was read up to the split, and with the parent's time.
  */
 
-import { mapBounded } from '../../client/features/index.ts';
+import { isSplit, mapBounded } from '../../client/features/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { BACKUP_FILE_BYTES, LOG_AHEAD_MS_MIN, SCAN_BYTES_MAX } from '../../common/limits.ts';
 import { type PartitionMap, parentOf, sliceOf, slicesOf } from '../../common/partition-map.ts';
 import type { LeaderClock } from '../../wire/protocol/index.ts';
 import { type Period, type Segment, splitMarkOf } from '../files/index.ts';
 import { checkSignal, pause } from '../pacing/index.ts';
-import { type ClusterReader, isSplitError, LOG_REQUESTS_AT_A_TIME, type LogPage } from './cluster-reader.ts';
+import { type ClusterReader, LOG_REQUESTS_AT_A_TIME, type LogPage } from './cluster-reader.ts';
 import {
   checkPosition,
   checkSplits,
@@ -249,7 +249,7 @@ export class LogFollower {
 
   #noteFailure(partition: number, round: Round, error: unknown): void {
     if (!(error instanceof RingkeepError) || error instanceof HistoryLostError) throw error;
-    if (isSplitError(error)) {
+    if (isSplit(error)) {
       round.atSplit.add(partition);
       round.hasAnswer = true;
       return;

@@ -4,7 +4,7 @@
  * INVARIANT: an entry that the leader has discarded is no evidence of a rollback.
  */
 
-import { mapBounded } from '../../client/features/index.ts';
+import { isSplit, mapBounded } from '../../client/features/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { BACKUP_FILE_BYTES, LOG_AHEAD_MS_MIN, SCAN_BYTES_MAX } from '../../common/limits.ts';
 import { type PartitionMap, type Slice, slicesOf } from '../../common/partition-map.ts';
@@ -19,7 +19,6 @@ import {
 } from '../files/index.ts';
 import {
   type ClusterReader,
-  isSplitError,
   LOG_REQUESTS_AT_A_TIME,
   type LogPage,
   type RequestOptions,
@@ -138,7 +137,7 @@ export async function checkPosition(
       page = await reader.log({ partition, modulus, after, oneEntry, bytesMax: SCAN_BYTES_MAX }, options);
     } catch (error) {
       if (after < index && error instanceof RingkeepError && error.code === 'TOO_OLD') continue;
-      if (!isSplitError(error)) throw explainReadError(partition, error);
+      if (!isSplit(error)) throw explainReadError(partition, error);
       if (after === index) return;
       throw new HistoryLostError(partition, `it was split at or before entry ${index}`, true);
     }
@@ -162,7 +161,7 @@ export async function checkSplits(
     try {
       await reader.log({ partition: child % modulus, modulus, now: true }, options);
     } catch (error) {
-      if (isSplitError(error)) continue;
+      if (isSplit(error)) continue;
       throw error;
     }
     const advice = reader.map.partitions > child ? '; restart this program and all other clients' : '';

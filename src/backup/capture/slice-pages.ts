@@ -3,12 +3,14 @@
  * during the read, it merges the pages of the partitions that now own its keys.
  * INVARIANT: a row is returned only when every owner has been read beyond its name.
  */
+
+import { isSplit } from '../../client/features/index.ts';
 import { SCAN_BYTES_MAX } from '../../common/limits.ts';
 import { halvesOf, type Slice } from '../../common/partition-map.ts';
 import { type BackupRow, backupRowBytes } from '../../wire/protocol/index.ts';
 import { byName } from '../files/index.ts';
 import type { Throttle } from '../pacing/index.ts';
-import { type ClusterReader, isSplitError, type RequestOptions } from './cluster-reader.ts';
+import type { ClusterReader, RequestOptions } from './cluster-reader.ts';
 
 /** A throttled copy reads at least this many pages a second, so that it causes no bursts. */
 const PAGES_PER_SECOND_MIN = 16;
@@ -66,7 +68,7 @@ export class SlicePages {
     try {
       Object.assign(owner, await this.#reader.page({ ...owner.slice, from, valuesAfter, bytesMax }, options));
     } catch (error) {
-      if (!isSplitError(error)) throw error;
+      if (!isSplit(error)) throw error;
       const [parent, child] = halvesOf(owner.slice);
       owner.slice = parent;
       this.#owners.push({ slice: child, rows: [], next: from });
