@@ -190,6 +190,7 @@ function unsupportedSetting(feature: string): RingkeepError {
 const HELP = `
 Without options, plans the moves, starts them and shows their progress. They continue if this command is
 interrupted. Moves also begin automatically when nodes join, leave or are lost, unless --automatic off is set.
+--abort does not stop the copies of a split: use \`ringkeep split --stop\` for that.
 
 Exit status: 0 when the moves are done, or none were needed; 1 if they were aborted.
 
