@@ -396,7 +396,7 @@ class NodeShell {
         }),
         heartbeat: (sequence) => this.#reporter.heartbeat(sequence, this.#replicaStats),
         acceptWelcome: (welcome) => {
-          // Until it has received the sizes, a controller plans splits and moves as if the replicas were empty.
+          // Until it has received the sizes, a controller plans no split, and plans moves as if the replicas were empty.
           void this.#replicaStats.sample();
           return this.#formatRules.acceptWelcome(welcome);
         },

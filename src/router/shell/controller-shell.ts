@@ -65,7 +65,7 @@ import type {
 import type { StoreState, TopologyStore } from '../store/index.ts';
 import type { AddressChecks } from './address-checks.ts';
 import { NodeStream } from './node-stream.ts';
-import { EMPTY_SURVEY } from './split-survey.ts';
+import { checkSizesKnown, EMPTY_SURVEY } from './split-survey.ts';
 
 /** The constructor options of `ControllerShell`. */
 export interface ControllerShellOptions {
@@ -306,8 +306,10 @@ export class ControllerShell implements ControlHandler {
 
   /** Executes a command about splits, and resolves once any change is stored. Rejects like `setAck`. */
   async split(call: SplitCall, survey: () => Promise<SplitSurvey>): Promise<SplitReply> {
-    const found = call.order === 'SPLIT_PLAN' || call.order === 'SPLIT_START' ? await survey() : EMPTY_SURVEY;
+    const needsPlan = call.order === 'SPLIT_PLAN' || call.order === 'SPLIT_START';
+    const found = needsPlan ? await survey() : EMPTY_SURVEY;
     this.#checkReady();
+    if (needsPlan) checkSizesKnown(this.#controller.topology(), this.#streams);
     if (call.order === 'SPLIT_CONFIGURE') this.#splitsCheckedAt = Number.NEGATIVE_INFINITY;
     const pending = this.#controller.splits.handle(performance.now(), call, this.#sizes, found);
     return { json: JSON.stringify(await this.#replyWhenStored(pending)) };

@@ -55,6 +55,11 @@ export class NodeStream {
     return { incarnation, boot, protocol, register, clusterId, reports, knownTopology };
   }
 
+  /** True if the node had replicas when it attached, and has not reported their sizes yet. */
+  get lacksSizes(): boolean {
+    return this.#opening.reports.length > 0 && this.replicaStats.size === 0;
+  }
+
   /** Returns the latest report of a replica, or undefined if there is none. */
   report(partition: number, replica: string): ReplicaReport | undefined {
     return this.#reports.get(`${partition}/${replica}`);

@@ -1,9 +1,10 @@
 /** Asks the running routers and nodes for what a split has to check first: their old clients and their disks. */
 import { parseStatus, type SplitOldClient, type StatusJson } from '../../admin/model/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import type { NodeRecord, RouterRecord } from '../../common/topology.ts';
+import type { NodeRecord, RouterRecord, Topology } from '../../common/topology.ts';
 import type { StatusReply } from '../../wire/protocol/index.ts';
 import type { NodeDisk, SplitSurvey } from '../controller/index.ts';
+import type { NodeStream } from './node-stream.ts';
 
 /** A busy process gets longer than for a sample, because its old clients would otherwise go unnoticed. */
 const SURVEY_TIMEOUT_MS = 2_000;
@@ -58,4 +59,20 @@ export async function surveyForSplit({
     disks: new Map(alive.flatMap((node, at) => diskOf(node, answers[at]!.reply))),
     silent: answers.filter(({ reply }) => reply === null).map(({ id }) => id),
   };
+}
+
+/**
+ * Checks that no plan would take a partition for empty because its running voters have yet to report their sizes.
+ * @throws RingkeepError NOT_READY
+ */
+export function checkSizesKnown(
+  { nodes, records }: Topology,
+  streams: ReadonlyMap<string, NodeStream>,
+): void {
+  const alive = new Set(nodes.filter((node) => node.alive).map(({ id }) => id));
+  for (const { partition, voters } of records) {
+    const running = voters.filter(({ node }) => alive.has(node));
+    if (running.length > 0 && running.every(({ node }) => streams.get(node)?.lacksSizes ?? true))
+      throw new RingkeepError('NOT_READY', `no node has reported the size of partition ${partition} yet`);
+  }
 }
