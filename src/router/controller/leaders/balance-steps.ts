@@ -46,7 +46,9 @@ export function balanceLeaders(context: Context, now: number): void {
     newestLeaderAt = Math.max(newestLeaderAt, state.recordSince);
     if ([...record.learners, ...(record.child?.replicas ?? [])].some(({ node }) => nodes.live(node) !== null))
       transferring.add(partition);
-    const isMovable = canHandOver(state, now) && !store.isBusy(`partition/${partition}`);
+    // Writers would experience a handover right after a split as one long pause.
+    const hasJustSplit = now - state.cutOverAt < options.balanceAfterMs;
+    const isMovable = !hasJustSplit && canHandOver(state, now) && !store.isBusy(`partition/${partition}`);
     const candidates = isMovable ? balanceCandidates(context, state) : [];
     const load = nodes.loadOf(partition, record.leader.node);
     leaderships.push({ partition, leader, load, candidates: candidates.map(({ node }) => node) });

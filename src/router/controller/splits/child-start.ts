@@ -47,6 +47,8 @@ export function adoptOrigin(context: Context, origin: ChildOrigin, now: number):
   const jump = inheritedJump(context, origin);
   state.unverifiedRecords.push({ ...bootstrapRecord(partition, voters), epoch, led: true, jump });
   state.splitAt = now;
+  state.cutOverAt = now;
+  context.partitions.get(parentOf(partition, context.basePartitions))!.cutOverAt = now;
   recordPromise(state, promiseEpoch);
   if (partition === context.partitions.size - 1) context.splits.newestChild = origin;
 }

@@ -53,6 +53,24 @@ describe('the steps of splits', () => {
     expect(cluster.events.filter(({ level }) => level !== 'info')).toEqual([]);
   });
 
+  it('delay the balancing of both leaders, so that no handover prolongs the pause', () => {
+    const { cluster, controller } = settled(3, [...THREE, 'n4', 'n5', 'n6']);
+    cluster.run(10_000);
+    const splitAt = new Map<unknown, number>();
+    const delays: number[] = [];
+    for (let now = 0, seen = cluster.events.length; now < 100_000; now += 100, seen = cluster.events.length) {
+      if (now % 5_000 === 0) controller.splitTo(4 + now / 5_000);
+      cluster.run(100);
+      for (const { event, partition, reason } of cluster.events.slice(seen)) {
+        if (event === 'split_child_started' || reason === 'split') splitAt.set(partition, now);
+        else if (event === 'planned_change_started' && reason === 'balance')
+          delays.push(now - (splitAt.get(partition) ?? Number.NEGATIVE_INFINITY));
+      }
+    }
+    expect(delays).not.toEqual([]);
+    expect(Math.min(...delays)).toBeGreaterThan(2_500);
+  });
+
   it('rest in a long series of cut-overs, so that a slow transaction can commit', () => {
     const { cluster, controller } = settled(3);
     controller.splitTo(96);

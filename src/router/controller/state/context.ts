@@ -104,6 +104,8 @@ export class PartitionState {
   handoverAt: number | null = null;
   /** When this controller learned of the split that has created the partition. Null once the partition is established. */
   splitAt: number | null = null;
+  /** When this controller last learned of a split of which the partition is the parent or the child. */
+  cutOverAt = Number.NEGATIVE_INFINITY;
   /**
    * The highest epoch that any replica is known to have promised. `refusedReservation` is the last
    * reservation that a replica refused to seal, as "epoch/reservationId".
