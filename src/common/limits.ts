@@ -372,6 +372,11 @@ export const DISK_FULL_HANDOVER_RETRY_MS = 100;
  */
 export const TRANSFER_RESERVE_FACTOR = 2;
 /**
+ * The garbage that may remain in a node's value log after a purge, as a share of its live bytes. At this share, freeing
+ * a byte takes up to seven rewritten ones, and typically three.
+ */
+export const PURGE_GARBAGE_SHARE = 0.15;
+/**
  * Stored values of at least this size, including their row header, are kept in the value log. For smaller ones,
  * the extra work outweighs the gain.
  */

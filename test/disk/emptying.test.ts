@@ -1,7 +1,5 @@
 /** Deletes and expiry empty a real file system that writes have filled, until the nodes accept writes again by themselves. */
 import { randomBytes } from 'node:crypto';
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { expect } from 'vitest';
 import { missingTmpfsDisk, type TmpfsDisk } from '../../lab/chaos/os/mounts.ts';
 import { DISK_FLOOR_BYTES_MIN, DISK_RESERVE_BYTES } from '../../src/common/limits.ts';
@@ -11,29 +9,16 @@ import { eventually } from '../support/wait.ts';
 import {
   type Client,
   freeBytesOf,
+  leaveFree,
   MIB,
   PARTITIONS,
+  putRound,
   startOnDisks,
   watchFreeBytes,
   whenWritable,
 } from './small-disks.ts';
 
 const TEST_MS = 480_000;
-
-/** Puts a mebibyte of incompressible values, and resolves with the codes of the errors. */
-async function putRound(
-  { values }: Client,
-  round: number,
-  valueBytes: number,
-  options = {},
-): Promise<unknown[]> {
-  const puts = Array.from({ length: Math.ceil(MIB / valueBytes) }, (_, at) =>
-    values.put(`data:${round}:${at}`, randomBytes(valueBytes), options),
-  );
-  return (await Promise.allSettled(puts)).flatMap((put) =>
-    put.status === 'rejected' ? [put.reason.code] : [],
-  );
-}
 
 /** Puts values until one is refused. Resolves with the number of bytes that were stored. */
 async function fill(db: Client, valueBytes: number): Promise<number> {
@@ -53,11 +38,6 @@ async function startAlone(): ReturnType<typeof startOnDisks> {
     (say) => freeBytesOf(started.disks[0]!) < 360 * MIB || say('it is incomplete'),
   );
   return started;
-}
-
-/** Fills a disk as another program would, until at most `bytes` are free. */
-function leaveFree(disk: TmpfsDisk, bytes: number): void {
-  writeFileSync(join(disk.path, 'ballast'), Buffer.alloc(Math.max(0, freeBytesOf(disk) - bytes)));
 }
 
 /** Waits until each disk has at least this much free space above its reserve. */

@@ -1,5 +1,7 @@
 /** Clusters on small file systems. Importing this file registers their removal after each test. */
-import { statfsSync } from 'node:fs';
+import { randomBytes } from 'node:crypto';
+import { statfsSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterEach, onTestFinished } from 'vitest';
 import { TmpfsDisk } from '../../lab/chaos/os/mounts.ts';
 import { connect } from '../../src/client/index.ts';
@@ -41,6 +43,26 @@ export function connectTo(url: string) {
 
 /** A client, and its keyspace of bytes. */
 export type Client = ReturnType<typeof connectTo>;
+
+/** Puts a mebibyte of incompressible values, and resolves with the codes of the errors. */
+export async function putRound(
+  { values }: Client,
+  round: number,
+  valueBytes: number,
+  options = {},
+): Promise<unknown[]> {
+  const puts = Array.from({ length: Math.ceil(MIB / valueBytes) }, (_, at) =>
+    values.put(`data:${round}:${at}`, randomBytes(valueBytes), options),
+  );
+  return (await Promise.allSettled(puts)).flatMap((put) =>
+    put.status === 'rejected' ? [put.reason.code] : [],
+  );
+}
+
+/** Fills a disk as another program would, until at most `bytes` are free. */
+export function leaveFree(disk: TmpfsDisk, bytes: number): void {
+  writeFileSync(join(disk.path, 'ballast'), Buffer.alloc(Math.max(0, freeBytesOf(disk) - bytes)));
+}
 
 /** Waits until all partitions accept writes. */
 export async function whenWritable(db: Client): Promise<void> {

@@ -7,6 +7,7 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fromLatin1 } from '../../../common/bytes.ts';
+import { PURGE_GARBAGE_SHARE } from '../../../common/limits.ts';
 import { RowBatch } from '../../../common/row-batch.ts';
 import { flushRoomBytes, type LevelStoreOptions } from '../options.ts';
 import { applyHead, decodePointer, fileRow, type Pointer } from './format.ts';
@@ -23,8 +24,8 @@ import type { ValueLog } from './value-log.ts';
  */
 const SPACE = { start: 1.8, end: 1.76, behind: 1.86 };
 const SPACE_ON_FULL_DISK = { start: 1.1, end: 1.05 };
-/** The ratios while space has been requested. Freeing a byte then takes up to seven rewritten ones, and typically three. */
-const SPACE_ON_REQUEST = { start: 1.15, end: 1.15 };
+/** The ratios while space has been requested. */
+const SPACE_ON_REQUEST = { start: 1 + PURGE_GARBAGE_SHARE, end: 1 + PURGE_GARBAGE_SHARE };
 /**
  * The pause after each MiB of large values while collection is behind. It rises from `min` to `max` as the ratio exceeds
  * `behind` by up to `span`, so that writes settle at the rate that collection achieves.

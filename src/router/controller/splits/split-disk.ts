@@ -1,9 +1,15 @@
 /**
  * Estimates the disk space that splits need. A child begins as a full copy of its parent, and both then delete half of
- * their keys. A node therefore needs room for what it gains in the end, and for the copies that are not purged yet.
+ * their keys. A node therefore needs room for what it gains in the end, for the copies that are not purged yet, for the
+ * garbage that purges leave, and for the copies that pass through its WAL.
  */
 import type { SplitDiskNeed } from '../../../admin/model/index.ts';
-import { DISK_RESERVE_BYTES, TRANSFER_RESERVE_FACTOR } from '../../../common/limits.ts';
+import {
+  DISK_RESERVE_BYTES,
+  PURGE_GARBAGE_SHARE,
+  TRANSFER_RESERVE_FACTOR,
+  WAL_RETENTION_BYTES,
+} from '../../../common/limits.ts';
 
 /** One future split: the parent's size at that time, and the nodes of both sides. */
 export interface PlannedSplit {
@@ -22,6 +28,9 @@ export interface NodeDisk {
 /** Nodes measure their disks at different moments, so their figures for one disk may differ by this much. */
 const SAME_DISK_BYTES = 128 * 1024 * 1024;
 
+/** A short log is copied instead of a snapshot. The receiver's WAL then grows to its retention, and further until a checkpoint. */
+const WAL_GROWTH_BYTES_MAX = 2 * WAL_RETENTION_BYTES;
+
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
 
 function isSameDisk(a: NodeDisk | null, b: NodeDisk | null): boolean {
@@ -33,6 +42,7 @@ function growthOf(
   node: string,
   splits: readonly PlannedSplit[],
   movesPerNode: number,
+  heldBytes: number,
 ): { copyBytes: number; peakBytes: number } {
   const copies: number[] = [];
   let [gain, highestGain] = [0, 0];
@@ -44,20 +54,31 @@ function growthOf(
     highestGain = Math.max(highestGain, gain);
   }
   copies.sort((a, b) => b - a);
-  const unpurged = Math.min(sum(copies), highestGain + sum(copies.slice(0, movesPerNode)));
+  const copyBytes = sum(copies);
+  const garbage = PURGE_GARBAGE_SHARE * (heldBytes + highestGain);
+  const storeGrowth = Math.min(copyBytes, highestGain + sum(copies.slice(0, movesPerNode)) + garbage);
   // A purge rewrites the half that stays before it frees the whole.
-  return { copyBytes: Math.round(sum(copies)), peakBytes: Math.round(unpurged + copies[0]! / 2) };
+  const peakBytes = storeGrowth + copies[0]! / 2 + Math.min(copyBytes, WAL_GROWTH_BYTES_MAX);
+  return { copyBytes: Math.round(copyBytes), peakBytes: Math.round(peakBytes) };
 }
 
-/** Returns the needs of the nodes that receive copies, sorted by id. `diskOf` returns null for an unknown disk. */
+/**
+ * Returns the needs of the nodes that receive copies, sorted by id. `diskOf` returns null for an unknown disk, and
+ * `heldBytesOf` the size of a node's present replicas.
+ */
 export function estimateDiskNeeds(
   splits: readonly PlannedSplit[],
   movesPerNode: number,
   diskOf: (node: string) => NodeDisk | null,
+  heldBytesOf: (node: string) => number,
 ): SplitDiskNeed[] {
   const nodes = [...new Set(splits.flatMap(({ childNodes }) => childNodes))]
     .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
-    .map((node) => ({ node, disk: diskOf(node), ...growthOf(node, splits, movesPerNode) }));
+    .map((node) => ({
+      node,
+      disk: diskOf(node),
+      ...growthOf(node, splits, movesPerNode, heldBytesOf(node)),
+    }));
   return nodes.map(({ node, disk, copyBytes }) => {
     const sharing = nodes.filter((other) => other.node === node || isSameDisk(disk, other.disk));
     const neededBytes =

@@ -112,7 +112,12 @@ export function planSplit(
     parentNodes: nodesOf(parentOf(partitions + at, basePartitions)),
     childNodes: nodesOf(partitions + at),
   }));
-  const nodes = estimateDiskNeeds(splits, store.moveSettings().perNode, (id) => survey.disks.get(id) ?? null);
+  const nodes = estimateDiskNeeds(
+    splits,
+    store.moveSettings().perNode,
+    (id) => survey.disks.get(id) ?? null,
+    (id) => store.partitions().reduce((total, { partition }) => total + sizes.bytesOf(partition, id), 0),
+  );
   const isOrdered = target === progress.target;
   return {
     partitions,
