@@ -17,7 +17,7 @@ const EXHAUSTIVE = [
   'src/node/wal/damage.test.ts',
   'src/router/controller/replicas/{move-plan,move-steps}.test.ts',
   'test/contract/store-damage.test.ts',
-  'test/sim/{sim,rot,copy-turns,election,split-defects}.test.ts',
+  'test/sim/{sim,rot,copy-turns,election,slow-splits}.test.ts',
 ];
 /** Of the others, the ones that take more than about five seconds. `npm run test:integration` runs them. */
 const SLOW = [

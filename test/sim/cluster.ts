@@ -221,6 +221,8 @@ export class Cluster {
   isStoreFlaky = false;
   readonly salter: Salter;
   readonly versions: Versions;
+  /** True if a router may have only a few requests open at a node. */
+  hasShortNodeQueues = false;
   readonly readers = new RangeReaders();
   /** Null in most seeds. */
   cacheClient: CacheClient | null = null;
@@ -498,6 +500,7 @@ export class Cluster {
     }
     // Sometimes so tight that requests are refused.
     const limits = world.chance(0.2) && !isWide ? { requestsMax: 12, nodeRequestsMax: 6 } : {};
+    this.hasShortNodeQueues = inFlightMax < STREAM_IN_FLIGHT_MAX || 'nodeRequestsMax' in limits;
     const sources = { nodes: this.nodes, routers: () => this.routers };
     const deps = { world, sessions, limits, inFlightMax: pickWindow([4, 2_048]), ...sources };
     return this.controllers.map((controller, at) => {

@@ -34,7 +34,7 @@ import {
   weightsOf,
 } from './faults/nemesis.ts';
 import { runCalmPhase } from './sickness/calm-phase.ts';
-import { addLoadAtCutOvers, hasSplits, isPurged, isSplit, orderSplits } from './splits.ts';
+import { addLoadAtCutOvers, hasSplits, isPurged, isSplit, logCopyMs, orderSplits } from './splits.ts';
 import { SimulationFailure, World } from './world.ts';
 
 /** The options of a run, which all have defaults. Times are in virtual ms. */
@@ -82,7 +82,7 @@ const SPLIT_STRETCH = 2;
 const AFTER_SPLITS_MS = 500;
 /** No further fault is aimed at splits once one of them has taken this long. */
 const STALLED_SPLIT_MS = 4_000;
-/** After healing, each of the remaining splits takes at most this long. */
+/** After healing, each of the remaining splits takes at most this long, apart from the rate limit of its copies. */
 const SPLIT_MS = 20_000;
 /** After healing, the elected router must be the only controller within this many leases plus a second. */
 const ELECTION_LEASES = 3;
@@ -245,7 +245,7 @@ export function requireSplits(cluster: Cluster): void {
     const count = ghosts.length;
     runUntil(
       cluster,
-      SPLIT_MS,
+      SPLIT_MS + logCopyMs(cluster),
       `invariant 13: splits go on from ${count} to ${finalPartitions} partitions`,
       () => ghosts.length > count || isSplit(cluster),
     );

@@ -2,6 +2,7 @@
 
 import { RingkeepError } from '../../src/common/errors.ts';
 import { modulusOf } from '../../src/common/partition-map.ts';
+import { CHUNKS_PER_SECOND_MIN } from '../../src/node/core/transfers/budget.ts';
 import { mapOf } from './checks/lineage.ts';
 import { nextBurst, nextOperation } from './clients/workload.ts';
 import type { Cluster } from './cluster.ts';
@@ -49,6 +50,17 @@ export function addLoadAtCutOvers({ world, clients, workload, checks, invariants
         for (const spec of specs) client.run(spec, () => {});
       });
   });
+}
+
+/** Returns how long the rate limit may delay the copies of the longest log. Simulated chunks are small, and so is the lowest rate. */
+export function logCopyMs({ nodes }: Cluster): number {
+  let seconds = 0;
+  for (const { options, replicas } of nodes.flatMap(({ core }) => core ?? []))
+    for (const { replica } of replicas.drivers.values()) {
+      const bytes = nodes.length * replica.log.lastIndex * replica.log.meanBytes;
+      seconds = Math.max(seconds, bytes / (CHUNKS_PER_SECOND_MIN * options.snapshotChunkBytes));
+    }
+  return Math.ceil(1_000 * seconds);
 }
 
 /** Returns whether the cluster has its final number of partitions, and the last one has had a leader. */

@@ -20,7 +20,7 @@ const STALE = { get: { ...LINEARIZABLE_GET, level: 'READ_STALE' }, attempt: 1 } 
 
 /** Starts router r1 in the zone of n1, with a clock that stands still. Nodes in `mute` answer nothing. */
 async function start(options: Partial<ProxyOptions> = {}) {
-  const state = { now: 0, clockReads: 0, mute: new Set<string>() };
+  const state = { now: 0, clockReads: 0, mute: new Set<string>(), mutePuts: false };
   const now = (): number => {
     state.clockReads += 1;
     return state.now;
@@ -28,7 +28,11 @@ async function start(options: Partial<ProxyOptions> = {}) {
   router = await ProxyUnderTest.start({ id: 'r1', zone: 'n1', clock: { ...systemClock, now }, ...options });
   const answer = (request: Request): Reply => (request.get ? found(request) : receiptReply(request));
   const nodes = await Promise.all(
-    NODES.map((id) => router.node(id, (request) => (state.mute.has(id) ? undefined : answer(request)))),
+    NODES.map((id) =>
+      router.node(id, (request) =>
+        state.mute.has(id) || (state.mutePuts && request.put) ? undefined : answer(request),
+      ),
+    ),
   );
   router.apply(LEADERS);
   const connected = (): number => router.proxy.stats().nodes.filter((node) => node.connected).length;
@@ -192,4 +196,12 @@ describe.each([
     for (let n = 0; n < 4; n += 1) test.send(put, 0, LARGE);
     await eventually('all puts at n1', () => test.nodes[0]!.requests().length === 5);
   });
+});
+
+// A limitation of G13 (docs/concepts/guarantees.md). Node n3 leads both partitions.
+it.fails("keeps room in a node's queue while the writes of one partition get no answer", async () => {
+  const { state, send, result } = await start({ limits: { nodeRequestsMax: 8 } });
+  state.mutePuts = true;
+  for (let n = 0; n < 20; n += 1) send(put, 2);
+  expect(await result(send(get, 3))).toBe('ok');
 });

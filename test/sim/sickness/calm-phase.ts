@@ -46,8 +46,18 @@ export function runCalmPhase(cluster: Cluster): void {
   // writes to partitions without a quorum would take. A second client then sends those.
   const isNarrow = cluster.routers[0]!.inFlightMax <= CLIENT_IN_FLIGHT_MAX;
   const others = isNarrow ? new WriteProbes(cluster, WRITERS, '-uncovered') : null;
-  probes.start(WRITE_EVERY_MS, (partition) => !isNarrow || covered.includes(partition));
-  others?.start(WRITE_EVERY_MS, (partition) => !covered.includes(partition));
+  // G13 exempts a healthy node whose queue is full of writes to partitions without a quorum. In some seeds, three fill it.
+  const uncovered = ghosts
+    .map(({ partition }) => partition)
+    .filter((partition) => !covered.includes(partition))
+    .filter(
+      (partition) => !cluster.hasShortNodeQueues || invariants.record(partition)!.leader?.node === victim,
+    );
+  probes.start(
+    WRITE_EVERY_MS,
+    (partition) => covered.includes(partition) || (!isNarrow && uncovered.includes(partition)),
+  );
+  others?.start(WRITE_EVERY_MS, (partition) => uncovered.includes(partition));
   world.run(since + SICK_MS);
   probes.checkOutages(covered, since, ailment.name);
   probes.stop();

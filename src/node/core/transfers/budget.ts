@@ -41,7 +41,7 @@ const CHUNK_FRACTION_MIN = 1 / 16;
  * Minimum rate of replica moves, in chunks of `snapshotChunkBytes` per second, however much clients are
  * delayed.
  */
-const CHUNKS_PER_SECOND_MIN = 2;
+export const CHUNKS_PER_SECOND_MIN = 2;
 
 /**
  * The sender or receiver of a transfer, which asks for bandwidth. Its object identity determines its position
