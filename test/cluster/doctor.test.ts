@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { freePort } from '../../lab/chaos/cluster/process.ts';
+import { freePort } from '../../lab/chaos/cluster/ports.ts';
 import { TEST_FILE_PREFIX } from '../../src/disk/disk.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { PROGRAM, runProgram } from '../support/command.ts';

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { freePort } from '../../lab/chaos/cluster/process.ts';
+import { freePort } from '../../lab/chaos/cluster/ports.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { INDEX_JUMP_GAP } from '../../src/common/limits.ts';
 import { type OperatedCluster, openCluster } from '../support/cluster.ts';

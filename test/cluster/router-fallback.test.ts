@@ -1,6 +1,6 @@
 /** A user's direct client in a secure cluster, whose link to one node loses all bytes for a while. */
 import { expect, it } from 'vitest';
-import { freePort } from '../../lab/chaos/cluster/process.ts';
+import { freePort } from '../../lab/chaos/cluster/ports.ts';
 import { SecureCluster } from '../support/secure-cluster.ts';
 import { openSlowLink } from '../support/slow-link.ts';
 import { soon } from '../support/wait.ts';

@@ -1,6 +1,6 @@
 /** Clients of a cluster with several real routers, all in this process. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { freePort } from '../../lab/chaos/cluster/process.ts';
+import { freePort } from '../../lab/chaos/cluster/ports.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { silentLog } from '../../src/common/log.ts';
 import { type RunningRouter, startRouter } from '../../src/router/index.ts';

@@ -6,7 +6,8 @@
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { findHealthProblem } from '../../lab/chaos/cluster/health.ts';
-import { ClusterProcess, freePort } from '../../lab/chaos/cluster/process.ts';
+import { freePort } from '../../lab/chaos/cluster/ports.ts';
+import { ClusterProcess } from '../../lab/chaos/cluster/process.ts';
 import { parseStatus } from '../../src/admin/model/index.ts';
 import type { DamageReport } from '../../src/common/damage.ts';
 import { createLog } from '../../src/common/log.ts';

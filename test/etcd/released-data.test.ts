@@ -2,7 +2,8 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { ClusterProcess, freePort } from '../../lab/chaos/cluster/process.ts';
+import { freePort } from '../../lab/chaos/cluster/ports.ts';
+import { ClusterProcess } from '../../lab/chaos/cluster/process.ts';
 import { PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
 import { runCommand } from '../support/command.ts';
 import { TestEtcd } from '../support/etcd.ts';

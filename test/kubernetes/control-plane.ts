@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { ConnectionOptions } from 'node:tls';
 import { fileURLToPath } from 'node:url';
-import { freePort } from '../../lab/chaos/cluster/process.ts';
+import { freePort } from '../../lab/chaos/cluster/ports.ts';
 import { runProgram } from '../support/command.ts';
 import { TestEtcd } from '../support/etcd.ts';
 import { requirePackages } from '../support/programs.ts';

@@ -2,7 +2,7 @@
 import { copyFileSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { freePort } from '../../lab/chaos/cluster/process.ts';
+import { freePort } from '../../lab/chaos/cluster/ports.ts';
 import { type CertificateRole, certificateFiles } from '../../src/disk/certificate-files.ts';
 import { TestEtcd } from '../support/etcd.ts';
 import { commandsOf, followPage, ManualReader } from '../support/manual-examples.ts';

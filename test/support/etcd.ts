@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { freePort } from '../../lab/chaos/cluster/process.ts';
+import { freePort } from '../../lab/chaos/cluster/ports.ts';
 import { etcdRestoreProgram } from '../../lab/chaos/os/tools.ts';
 import { requirePackages } from './programs.ts';
 import { soon } from './wait.ts';

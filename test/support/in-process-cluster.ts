@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFailed, onTestFinished } from 'vitest';
-import { freePort } from '../../lab/chaos/cluster/process.ts';
+import { freePort } from '../../lab/chaos/cluster/ports.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { createLog } from '../../src/common/log.ts';
 import type { Topology } from '../../src/common/topology.ts';

@@ -6,7 +6,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3';
-import { freePort } from '../../lab/chaos/cluster/process.ts';
+import { freePort } from '../../lab/chaos/cluster/ports.ts';
 import { requirePackages } from './programs.ts';
 import { eventually } from './wait.ts';
 

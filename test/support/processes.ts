@@ -13,7 +13,8 @@ import type { Topology } from '../../src/common/topology.ts';
 import { eventually } from './wait.ts';
 
 export { HEALTHY_TIMEOUT_MS } from '../../lab/chaos/cluster/eventually.ts';
-export { ClusterProcess, freePort } from '../../lab/chaos/cluster/process.ts';
+export { freePort } from '../../lab/chaos/cluster/ports.ts';
+export { ClusterProcess } from '../../lab/chaos/cluster/process.ts';
 export { type ProcessCluster, partitionsLedBy } from '../../lab/chaos/cluster/process-cluster.ts';
 
 const clusters = new Set<ProcessCluster>();

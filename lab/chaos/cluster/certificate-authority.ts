@@ -20,7 +20,8 @@ import {
 import { initCa, issue, renew } from '#src/tools/certs/index.ts';
 import { type CertificateIdentity, createConnector, parseAddress } from '#src/wire/dial/index.ts';
 import { type Connector, makeHello } from '#src/wire/protocol/index.ts';
-import { HOST, STEP_TIMEOUT_MS } from './process.ts';
+import { HOST } from './ports.ts';
+import { STEP_TIMEOUT_MS } from './process.ts';
 
 /** The name of the test runner's certificate, and of the workloads' user and role. */
 const NAME = 'chaos';

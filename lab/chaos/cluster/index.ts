@@ -11,7 +11,8 @@ export { Flow, type FlowShape, sumDeliveredBytes } from './link-proxy.ts';
 export { allDirections, type Direction, Links } from './links.ts';
 export { readProcess, signalIfSame, waitForProcessState } from './local-process.ts';
 export { openPeerListener } from './peer-listener.ts';
-export { ClusterProcess, freePort, HOST, type Launch, STEP_TIMEOUT_MS } from './process.ts';
+export { freePort, HOST } from './ports.ts';
+export { ClusterProcess, type Launch, STEP_TIMEOUT_MS } from './process.ts';
 export { ProcessCluster, partitionsLedBy, prepareProcesses } from './process-cluster.ts';
 export { ManagedRecovery, restartUntilRunning } from './recovery.ts';
 export type {

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createRandom } from '#src/common/random.ts';
 import { eventually } from './eventually.ts';
 import { Flow, HEALTHY_SHAPE, LinkProxy } from './link-proxy.ts';
-import { freePort } from './process.ts';
+import { freePort } from './ports.ts';
 
 /** A server that answers every byte with itself, behind a proxy. */
 class Echo {

@@ -10,7 +10,7 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
 import type { Links } from './links.ts';
-import { HOST } from './process.ts';
+import { HOST } from './ports.ts';
 import type { Member } from './target.ts';
 
 /** Reading /proc/net/tcp is not atomic and may miss a row, so it is tried this many times. */

@@ -5,13 +5,11 @@
  * runner dies.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { closeSync, openSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import type { Agent } from 'node:https';
 import { createRequire } from 'node:module';
-import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { RingkeepError } from '#src/common/errors.ts';
 import { type HttpResponse, sendHttpRequest } from './http.ts';
@@ -21,13 +19,6 @@ import { type HttpResponse, sendHttpRequest } from './http.ts';
  * directory depth differs between the build and the sources.
  */
 const PROGRAM = join(createRequire(import.meta.url).resolve('ringkeep/package.json'), '../bin/ringkeep.js');
-export const HOST = '127.0.0.1';
-/**
- * The range of listen ports. It lies below the ephemeral ports, so that no outgoing connection takes the port
- * of a killed process before that process restarts.
- */
-const PORT_MIN = 15_000;
-const PORT_MAX = 32_000;
 const LOG_TAIL_LINES = 40;
 const TERMINATE_TIMEOUT_MS = 15_000;
 /** A process that is not ready within this time is killed, because it may be paused or hung. In ms. */
@@ -37,30 +28,6 @@ const START_TIMEOUT_MS = 45_000;
  * prevent the awaited event from ever happening.
  */
 export const STEP_TIMEOUT_MS = 20_000;
-
-/**
- * The most recently allocated ports. They are not reused, because their owners may not be listening yet or
- * may be temporarily down.
- */
-const allocatedPorts = new Set<number>();
-const ALLOCATED_PORTS_MAX = 8_192;
-
-/** Finds a port that no process listens on and that this function has not returned recently. */
-export async function freePort(): Promise<number> {
-  for (;;) {
-    // Avoid Math.random, which tests seed: two runs on one machine would pick the same ports.
-    const port = randomInt(PORT_MIN, PORT_MAX);
-    if (allocatedPorts.has(port)) continue;
-    if (allocatedPorts.add(port).size > ALLOCATED_PORTS_MAX)
-      allocatedPorts.delete(allocatedPorts.values().next().value!);
-    const server = createServer();
-    const free = await new Promise<boolean>((resolve) => {
-      server.once('error', () => resolve(false));
-      server.listen({ port, host: HOST, exclusive: true }, () => server.close(() => resolve(true)));
-    });
-    if (free) return port;
-  }
-}
 
 /** The program, arguments and environment with which a process is about to be started. */
 export interface Launch {

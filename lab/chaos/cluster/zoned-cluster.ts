@@ -17,7 +17,8 @@ import { CertificateAuthority } from './certificate-authority.ts';
 import { EtcdMember, type MemberAddresses, requireEtcd } from './etcd.ts';
 import { allDirections, type Direction, type Endpoint, Links } from './links.ts';
 import { openPeerListener } from './peer-listener.ts';
-import { ClusterProcess, freePort, HOST } from './process.ts';
+import { freePort, HOST } from './ports.ts';
+import { ClusterProcess } from './process.ts';
 import {
   certsFlags,
   HTTP_FLAGS,

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { Links } from '../../../lab/chaos/cluster/links.ts';
-import { freePort } from '../../../lab/chaos/cluster/process.ts';
+import { freePort } from '../../../lab/chaos/cluster/ports.ts';
 import type { Actor } from '../actor.ts';
 import { type Period, type Seen, sawEntry } from '../history.ts';
 import { PLAIN_SPACES, slotsOf } from '../keys.ts';
