@@ -2,9 +2,12 @@
 import { expect, it } from 'vitest';
 import { simulate } from './run.ts';
 
-it.each([319, 901, 1_063])('finishes splits whose copies get a long log at the lowest rate (seed %i)', (seed) => {
-  expect(simulate(seed, { splits: true }).counts.get('split target reached')).toBe(1);
-});
+it.each([319, 901, 1_063])(
+  'finishes splits whose copies get a long log at the lowest rate (seed %i)',
+  (seed) => {
+    expect(simulate(seed, { splits: true }).counts.get('split target reached')).toBe(1);
+  },
+);
 
 it('resumes the writes of a child whose leader also leads partitions without a quorum (seed 693)', () => {
   expect(simulate(693, { splits: true }).counts.get('calm phase with a sick node')).toBe(1);

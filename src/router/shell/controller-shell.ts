@@ -65,7 +65,7 @@ import type {
 import type { StoreState, TopologyStore } from '../store/index.ts';
 import type { AddressChecks } from './address-checks.ts';
 import { NodeStream } from './node-stream.ts';
-import { checkSizesKnown, EMPTY_SURVEY } from './split-survey.ts';
+import { EMPTY_SURVEY, findUnsizedPartition } from './split-survey.ts';
 
 /** The constructor options of `ControllerShell`. */
 export interface ControllerShellOptions {
@@ -309,7 +309,9 @@ export class ControllerShell implements ControlHandler {
     const needsPlan = call.order === 'SPLIT_PLAN' || call.order === 'SPLIT_START';
     const found = needsPlan ? await survey() : EMPTY_SURVEY;
     this.#checkReady();
-    if (needsPlan) checkSizesKnown(this.#controller.topology(), this.#streams);
+    const unsized = needsPlan ? findUnsizedPartition(this.#controller.topology(), this.#streams) : undefined;
+    if (unsized !== undefined)
+      throw new RingkeepError('NOT_READY', `no node has reported the size of partition ${unsized} yet`);
     if (call.order === 'SPLIT_CONFIGURE') this.#splitsCheckedAt = Number.NEGATIVE_INFINITY;
     const pending = this.#controller.splits.handle(performance.now(), call, this.#sizes, found);
     return { json: JSON.stringify(await this.#replyWhenStored(pending)) };
@@ -329,7 +331,8 @@ export class ControllerShell implements ControlHandler {
     splits.sample(now, this.#sizes);
     if (!splits.isDue) return;
     const found = await survey();
-    if (this.#stopped) return;
+    if (this.#stopped || findUnsizedPartition(this.#controller.topology(), this.#streams) !== undefined)
+      return;
     splits.startAutomatically(performance.now(), this.#sizes, found);
     this.#scheduleEffects();
   }

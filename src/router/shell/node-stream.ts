@@ -5,6 +5,7 @@
  * a newer full topology. Those that cannot be sent now are dropped, because the controller core resends them.
  */
 import type { RingkeepError } from '../../common/errors.ts';
+import { SPLIT_PROTOCOL } from '../../common/protocol-versions.ts';
 import type { Topology } from '../../common/topology.ts';
 import type {
   AttachOpening,
@@ -55,9 +56,13 @@ export class NodeStream {
     return { incarnation, boot, protocol, register, clusterId, reports, knownTopology };
   }
 
-  /** True if the node had replicas when it attached, and has not reported their sizes yet. */
+  /** True if the node had replicas when it attached, and has not reported their sizes yet. An old node may never do so. */
   get lacksSizes(): boolean {
-    return this.#opening.reports.length > 0 && this.replicaStats.size === 0;
+    return (
+      this.hello.protocolMax >= SPLIT_PROTOCOL &&
+      this.#opening.reports.length > 0 &&
+      this.replicaStats.size === 0
+    );
   }
 
   /** Returns the latest report of a replica, or undefined if there is none. */

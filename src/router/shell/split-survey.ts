@@ -61,18 +61,14 @@ export async function surveyForSplit({
   };
 }
 
-/**
- * Checks that no plan would take a partition for empty because its running voters have yet to report their sizes.
- * @throws RingkeepError NOT_READY
- */
-export function checkSizesKnown(
+/** Returns a partition that a plan would take for empty, because its running voters have yet to report their sizes. */
+export function findUnsizedPartition(
   { nodes, records }: Topology,
   streams: ReadonlyMap<string, NodeStream>,
-): void {
+): number | undefined {
   const alive = new Set(nodes.filter((node) => node.alive).map(({ id }) => id));
-  for (const { partition, voters } of records) {
+  return records.find(({ voters }) => {
     const running = voters.filter(({ node }) => alive.has(node));
-    if (running.length > 0 && running.every(({ node }) => streams.get(node)?.lacksSizes ?? true))
-      throw new RingkeepError('NOT_READY', `no node has reported the size of partition ${partition} yet`);
-  }
+    return running.length > 0 && running.every(({ node }) => streams.get(node)?.lacksSizes ?? true);
+  })?.partition;
 }
