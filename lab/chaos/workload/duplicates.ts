@@ -70,11 +70,13 @@ class Duplicator {
       if (logTime > 0) this.#logTimes.set(key, logTime);
     };
     const sequence = this.#sequence;
-    for (const address of this.#addresses) {
+    const sessions = this.#addresses.map((address) => this.#session(address));
+    // Only the parent's leader reveals a split, and another node may lead the child.
+    const modulus = Math.max(...sessions.map((session) => session.modulusFor(key)));
+    for (const session of sessions) {
       const part = { sequence, lowWater: sequence, sessionTime: this.#logTimes.get(key) ?? 0, attempt };
       const increment = { delta: 1, ttlMs: 0 };
-      if (this.#session(address).send(key, { operation: 'increment', increment, ...part }, onReply))
-        inFlight += 1;
+      if (session.send(key, { operation: 'increment', increment, modulus, ...part }, onReply)) inFlight += 1;
     }
     const until = performance.now() + RESEND_MS;
     do await delay(POLL_MS);

@@ -94,6 +94,11 @@ export class NodeClient {
     this.#inFlight.delete(reply.id);
   }
 
+  /** Returns the modulus of a request for `key`, given the splits that this node has revealed. */
+  modulusFor(key: string): number {
+    return modulusFor(Buffer.from(key), this.#map);
+  }
+
   /**
    * Sends a request, by default a linearizable read, and calls `onReply` with the reply. Returns whether the
    * request was sent.
@@ -102,7 +107,7 @@ export class NodeClient {
     if (!this.#session.ready) return false;
     const id = this.#nextId++;
     const defaults = { id, timeLeftMs: TIMEOUT_MS, keyspace: this.#keyspace, key: Buffer.from(key) };
-    const request = rawRequest({ ...defaults, modulus: modulusFor(defaults.key, this.#map), ...part });
+    const request = rawRequest({ ...defaults, modulus: this.modulusFor(key), ...part });
     this.#inFlight.set(id, onReply);
     return this.#session.send(request.operation === 'get' ? { get: LINEARIZABLE_GET, ...request } : request);
   }
