@@ -29,16 +29,29 @@ export async function exportedValues(root: string): Promise<string[]> {
   return (await runIn(root, process.execPath, ['--input-type=module', '-e', script])).split('\n');
 }
 
-/** Lists the numbers of arguments that a function accepts, and the words that a union allows. */
-function factsOfType(name: string, type: ts.Type): string[] {
-  const parts = type.isUnion() ? type.types : [type];
-  const arities = parts.flatMap((part) =>
-    part.getCallSignatures().flatMap(({ declaration }) => {
-      const parameters = (declaration?.parameters ?? []) as readonly ts.ParameterDeclaration[];
-      const required = parameters.filter((one) => !one.questionToken && !one.dotDotDotToken).length;
-      return Array.from({ length: parameters.length + 1 }, (_, count) => count).slice(required);
-    }),
+/** Lists the numbers of arguments that a signature accepts. A rest parameter of a tuple type counts as its elements. */
+function aritiesOf(checker: ts.TypeChecker, { declaration }: ts.Signature): number[] {
+  const parameters = (declaration?.parameters ?? []) as readonly ts.ParameterDeclaration[];
+  const areRequired = parameters.flatMap((parameter) => {
+    if (!parameter.dotDotDotToken) return !parameter.questionToken;
+    const declared = checker.getTypeAtLocation(parameter);
+    const type = checker.getBaseConstraintOfType(declared) ?? declared;
+    if (!checker.isTupleType(type)) return false;
+    return (type as ts.TupleTypeReference).target.elementFlags.map(
+      (flags) => flags === ts.ElementFlags.Required,
+    );
+  });
+  return Array.from({ length: areRequired.length + 1 }, (_, count) => count).slice(
+    areRequired.filter(Boolean).length,
   );
+}
+
+/** Lists the numbers of arguments that a function accepts, and the words that a union allows. */
+function factsOfType(checker: ts.TypeChecker, name: string, type: ts.Type): string[] {
+  const parts = type.isUnion() ? type.types : [type];
+  const arities = parts
+    .flatMap((part) => part.getCallSignatures())
+    .flatMap((signature) => aritiesOf(checker, signature));
   return [
     name,
     ...arities.map((count) => `${name} takes ${count} arguments`),
@@ -82,8 +95,8 @@ export function exportedTypes(root: string): string[] {
       .filter(isOwn);
     const required = members.filter(({ flags }) => !(flags & ts.SymbolFlags.Optional)).map((one) => one.name);
     return [
-      ...factsOfType(name, type),
-      ...members.flatMap((one) => factsOfType(`${name}.${one.name}`, checker.getTypeOfSymbol(one))),
+      ...factsOfType(checker, name, type),
+      ...members.flatMap((one) => factsOfType(checker, `${name}.${one.name}`, checker.getTypeOfSymbol(one))),
       ...(name.endsWith('Options') ? [`${name} requires {${required.sort()}}`] : []),
     ];
   };
