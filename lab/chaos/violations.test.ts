@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { partitionOf } from '#src/common/hash.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import type { KeyReport } from '../check/key-check.ts';
+import { SHORT_TIMEOUT_PREFIX } from './stats.ts';
 import {
   findIllegalHistories,
   findMemoryViolations,
@@ -127,6 +128,15 @@ describe('while the router is down', () => {
         text: '2 operations of direct clients on partition 0 got no response while the router was down',
       },
     ]);
+  });
+
+  it('an operation with a deliberately short timeout need not be answered', () => {
+    const failed = {
+      ...asked(0, 11, 0.005),
+      output: { result: 'unknown', code: 'DEADLINE_EXCEEDED' },
+    } as const;
+    expect(findUnservedPartitions(facts([failed]))).toHaveLength(1);
+    expect(findUnservedPartitions(facts([{ ...failed, key: `${SHORT_TIMEOUT_PREFIX}1` }]))).toEqual([]);
   });
 
   it.each([

@@ -9,7 +9,7 @@ import type { HistoryEvent } from '#src/common/history.ts';
 import { ownerOf } from '#src/common/partition-map.ts';
 import { toJson } from '#src/common/text.ts';
 import type { CheckReport } from '../check/index.ts';
-import type { Window } from './stats.ts';
+import { SHORT_TIMEOUT_PREFIX, type Window } from './stats.ts';
 import type { Violation } from './workload/index.ts';
 
 /**
@@ -140,9 +140,11 @@ function findUnservedInWindow(
     // blocked client sends no further request.
     if (!direct.has(client) || until < from || call > to - RESPONSE_US) continue;
     const partition = ownerOf(Buffer.from(key), map);
+    if (output?.result === 'ok' && until <= to) answered.add(partition);
+    // These operations also time out in a healthy cluster, and a partition that a split has added may get no others.
+    if (key.startsWith(SHORT_TIMEOUT_PREFIX)) continue;
     const before = requested.get(partition);
     requested.set(partition, { key: before?.key ?? key, count: (before?.count ?? 0) + 1 });
-    if (output?.result === 'ok' && until <= to) answered.add(partition);
   }
   const changing = leaderChanges.filter(
     ({ at }) => at >= window.from - RESPONSE_US && at <= window.to + HANDOVER_US,
