@@ -34,7 +34,15 @@ import {
   weightsOf,
 } from './faults/nemesis.ts';
 import { runCalmPhase } from './sickness/calm-phase.ts';
-import { addLoadAtCutOvers, hasSplits, isPurged, isSplit, logCopyMs, orderSplits } from './splits.ts';
+import {
+  addLoadAtCutOvers,
+  hasSplits,
+  isPurged,
+  isSplit,
+  logCopyMs,
+  orderSplits,
+  retryDespiteSickness,
+} from './splits.ts';
 import { SimulationFailure, World } from './world.ts';
 
 /** The options of a run, which all have defaults. Times are in virtual ms. */
@@ -243,11 +251,13 @@ export function requireSplits(cluster: Cluster): void {
   upgradeOldNodes(cluster, SPLIT_PROTOCOL, 0);
   while (!isSplit(cluster)) {
     const count = ghosts.length;
-    runUntil(
-      cluster,
-      SPLIT_MS + logCopyMs(cluster),
-      `invariant 13: splits go on from ${count} to ${finalPartitions} partitions`,
-      () => ghosts.length > count || isSplit(cluster),
+    const limitMs = SPLIT_MS + logCopyMs(cluster);
+    const hasAdvanced = (): boolean => ghosts.length > count || isSplit(cluster);
+    world.check(
+      waitUntil(world, limitMs, hasAdvanced) ||
+        retryDespiteSickness(cluster, () => waitUntil(world, limitMs, hasAdvanced)),
+      () =>
+        `invariant 13: splits go on from ${count} to ${finalPartitions} partitions: not within ${limitMs} ms\n${describeCluster(cluster)}`,
     );
   }
   world.count('split target reached');
@@ -385,6 +395,14 @@ function endReaders(cluster: Cluster): void {
 /** Runs the simulation until a condition holds, and fails it if that takes longer than `limitMs`. */
 export function runUntil(cluster: Cluster, limitMs: number, description: string, until: () => boolean): void {
   const world: World = cluster.world;
+  world.check(
+    waitUntil(world, limitMs, until),
+    () => `${description}: not within ${limitMs} ms\n${describeCluster(cluster)}`,
+  );
+}
+
+/** Runs until a condition holds, and returns false if that takes longer than `limitMs`. */
+function waitUntil(world: World, limitMs: number, until: () => boolean): boolean {
   const limit = world.now + limitMs;
   // Checked on a timer, so that it costs nothing per event.
   let reached = false;
@@ -394,7 +412,7 @@ export function runUntil(cluster: Cluster, limitMs: number, description: string,
   };
   poll();
   world.run(limit, () => reached);
-  world.check(reached, () => `${description}: not within ${limitMs} ms\n${describeCluster(cluster)}`);
+  return reached;
 }
 
 /** Whether every partition has a leader that has committed an entry. */

@@ -12,3 +12,7 @@ it.each([319, 901, 1_063])(
 it('resumes the writes of a child whose leader also leads partitions without a quorum (seed 693)', () => {
   expect(simulate(693, { splits: true }).counts.get('calm phase with a sick node')).toBe(1);
 });
+
+it('goes on with a split that waits for a sick node once the rule is turned off (seed 1697)', () => {
+  expect(simulate(1_697, { splits: true }).counts.get('split target reached')).toBe(1);
+});

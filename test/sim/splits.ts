@@ -63,6 +63,18 @@ export function logCopyMs({ nodes }: Cluster): number {
   return Math.ceil(1_000 * seconds);
 }
 
+/**
+ * If a node is avoided as sick, returns the result of `wait` with that rule turned off, and otherwise false. Splits wait for such
+ * a node, and the most sensitive failure detectors keep suspecting healthy ones.
+ */
+export function retryDespiteSickness(cluster: Cluster, wait: () => boolean): boolean {
+  if (!cluster.controller?.topology()?.nodes.some(({ avoided }) => avoided)) return false;
+  cluster.controller.command((core) => core.moves.configure({ ignoreSickNodes: true }));
+  const result = wait();
+  cluster.controller?.command((core) => core.moves.configure({ ignoreSickNodes: false }));
+  return result;
+}
+
 /** Returns whether the cluster has its final number of partitions, and the last one has had a leader. */
 export function isSplit({ ghosts, finalPartitions, invariants }: Cluster): boolean {
   return ghosts.length === finalPartitions && invariants.record(finalPartitions - 1)?.established === true;
