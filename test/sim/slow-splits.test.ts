@@ -1,4 +1,4 @@
-/** Seeds with splits that reach the small limits of the simulation. Repeat one with `npm run sim -- --seed N --splits --steps`. */
+/** Seeds with splits that reach the simulation's small limits, or need an operator. Repeat one with `npm run sim -- --seed N --splits --steps`. */
 import { expect, it } from 'vitest';
 import { simulate } from './run.ts';
 
@@ -15,4 +15,8 @@ it('resumes the writes of a child whose leader also leads partitions without a q
 
 it('goes on with a split that waits for a sick node once the rule is turned off (seed 1697)', () => {
   expect(simulate(1_697, { splits: true }).counts.get('split target reached')).toBe(1);
+});
+
+it('goes on with a split whose order two restores have lost once it is repeated (seed 1992)', () => {
+  expect(simulate(1_992, { splits: true }).counts.get('split target reached')).toBe(1);
 });
