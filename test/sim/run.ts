@@ -246,7 +246,8 @@ function hitRemainingSplits(cluster: Cluster, nemesis: Nemesis): void {
 
 /** The splits that the faults have delayed are finished while the workload continues. */
 export function requireSplits(cluster: Cluster): void {
-  const { world, ghosts, shape, finalPartitions } = cluster;
+  const world: World = cluster.world;
+  const { ghosts, shape, finalPartitions } = cluster;
   if (!shape.splits) return;
   upgradeOldNodes(cluster, SPLIT_PROTOCOL, 0);
   while (!isSplit(cluster)) {
