@@ -41,7 +41,7 @@ import {
   isSplit,
   logCopyMs,
   orderSplits,
-  retryAsOperator,
+  retryDespiteSickness,
 } from './splits.ts';
 import { SimulationFailure, World } from './world.ts';
 
@@ -256,7 +256,7 @@ export function requireSplits(cluster: Cluster): void {
     const hasAdvanced = (): boolean => ghosts.length > count || isSplit(cluster);
     world.check(
       waitUntil(world, limitMs, hasAdvanced) ||
-        retryAsOperator(cluster, () => waitUntil(world, limitMs, hasAdvanced)),
+        retryDespiteSickness(cluster, () => waitUntil(world, limitMs, hasAdvanced)),
       () =>
         `invariant 13: splits go on from ${count} to ${finalPartitions} partitions: not within ${limitMs} ms\n${describeCluster(cluster)}`,
     );

@@ -63,17 +63,11 @@ export function logCopyMs({ nodes }: Cluster): number {
   return Math.ceil(1_000 * seconds);
 }
 
-/** Remedies a cause of a stalled split that the status shows, and returns the result of `wait`. Returns false if it shows none. */
-export function retryAsOperator(cluster: Cluster, wait: () => boolean): boolean {
-  // Two restores in a row can take the order from the controller, although the store has it.
-  let isOrderLost = false;
-  cluster.controller?.command((core) => {
-    const { target } = core.splits.status({ bytesOf: () => 0, copiedOf: () => 0 });
-    isOrderLost = target < cluster.finalPartitions;
-    if (isOrderLost) core.splitTo(cluster.finalPartitions);
-  });
-  if (isOrderLost) return wait();
-  // Splits wait for a sick node, and the most sensitive failure detectors keep suspecting healthy ones.
+/**
+ * If a node is avoided as sick, returns the result of `wait` with that rule turned off, and otherwise false. Splits wait for such
+ * a node, and the most sensitive failure detectors keep suspecting healthy ones.
+ */
+export function retryDespiteSickness(cluster: Cluster, wait: () => boolean): boolean {
   if (!cluster.controller?.topology()?.nodes.some(({ avoided }) => avoided)) return false;
   cluster.controller.command((core) => core.moves.configure({ ignoreSickNodes: true }));
   const result = wait();
