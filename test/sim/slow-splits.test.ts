@@ -17,7 +17,6 @@ it('goes on with a split that waits for a sick node once the rule is turned off 
   expect(simulate(1_697, { splits: true }).counts.get('split target reached')).toBe(1);
 });
 
-// After the second restore, the store has the order to split, but the controller keeps a record without it.
-it.fails('goes on with a split after two restores of etcd in a row (seed 1992)', () => {
-  simulate(1_992, { splits: true });
+it('goes on with a split after two restores of etcd in a row (seed 1992)', () => {
+  expect(simulate(1_992, { splits: true }).counts.get('split target reached')).toBe(1);
 });

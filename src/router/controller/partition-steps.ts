@@ -33,6 +33,8 @@ export function stepPartition(context: Context, state: PartitionState, now: numb
     if (state.verifiedRevision !== record.revision)
       return context.store.read([`partition/${state.partition}`]);
     emit(context, 'error', 'store_has_forgotten', { partition: state.partition, epoch: record.epoch });
+    // The restore that lost this record may have replaced the cluster's record too, without a watch event.
+    context.store.refresh('cluster');
     state.rebuilding = true;
     stepRebuild(context, state, now);
     return;

@@ -134,6 +134,12 @@ export class StoreView {
     this.#readEffects.push({ tag: this.#begin(keys), keys });
   }
 
+  /** Reads a key again, now or as soon as its outstanding request has ended. */
+  refresh(key: StoreKey): void {
+    if (this.#busyKeys.has(key)) this.#notifiedRevisions.set(key, Number.POSITIVE_INFINITY);
+    else this.read([key]);
+  }
+
   /**
    * Handles the result of a write. Returns the confirmed keys, or null if the write did not clearly succeed
    * and the keys are being read back.
