@@ -5,14 +5,16 @@ import { Monitor } from './monitor.ts';
 import { Rounds, type RoundsContext } from './rounds.ts';
 import { Supervisor } from './supervision.ts';
 
-/** Runs one round per step. In every round, a write that was acknowledged at `leader` is lost. */
+/** Runs one round per step. A write that was acknowledged at `leader` is lost before every round, and another during it. */
 async function violationsOf(steps: readonly { planned: boolean; failsOver: boolean }[]): Promise<string[]> {
   const failovers: object[] = [];
   const cluster = { nodes: [], logs: [{ logged: async () => failovers }] };
   const monitor = new Monitor(cluster as never);
   const violations: string[] = [];
   for (const [round, { planned, failsOver }] of steps.entries()) {
+    const lost = [`before round ${round}`];
     const inject = async () => {
+      lost.push(`round ${round}`);
       if (failsOver) failovers.push({});
       return { target: 'n1', cutOff: [], confirmed: Promise.resolve('done'), undo: async () => {} };
     };
@@ -29,7 +31,7 @@ async function violationsOf(steps: readonly { planned: boolean; failsOver: boole
       harness,
       monitor,
       supervisor: new Supervisor(recovery as never, harness),
-      leaderAckWrites: { findLost: async () => [`round ${round}`] },
+      leaderAckWrites: { findLost: async () => lost.splice(0) },
     } as unknown as RoundsContext<never>).run();
   }
   return violations;
@@ -37,6 +39,10 @@ async function violationsOf(steps: readonly { planned: boolean; failsOver: boole
 
 it('excuses a loss in a planned round whose handover became a failover', async () => {
   expect(await violationsOf([{ planned: true, failsOver: true }])).toEqual([]);
+});
+
+it('blames a planned round only for the writes that it has lost itself', async () => {
+  expect(await violationsOf([{ planned: true, failsOver: false }])).toEqual(['G7 round 0']);
 });
 
 it('does not excuse a loss with the failover of an earlier round', async () => {

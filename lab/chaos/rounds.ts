@@ -167,6 +167,12 @@ export class Rounds<C extends ChaosCluster> {
     const { tuning } = this.#options;
     const context = { cluster, random, holdMs, map: this.#monitor.map, kinds, keyspace, tuning };
     const drivers = kinds.map((kind) => this.#options.drivers.find((driver) => driver.kind === kind)!);
+    // A stall of the machine can cause a failover between two rounds, whose losses no planned change is to blame for.
+    if (drivers.every(({ planned }) => planned === true))
+      await this.#supervisor.check({
+        name: 'the check of earlier writes acknowledged at leader',
+        run: async () => void (await this.#leaderAckWrites.findLost(this.#harness)),
+      });
     try {
       const prepared: SupportedFault<C>[] = [];
       for (const driver of drivers) {
