@@ -20,3 +20,7 @@ it('goes on with a split that waits for a sick node once the rule is turned off 
 it('goes on with a split after two restores of etcd in a row (seed 1992)', () => {
   expect(simulate(1_992, { splits: true }).counts.get('split target reached')).toBe(1);
 });
+
+it('lets a view end whose client has closed it without getting the reply (seed 2756)', () => {
+  expect(simulate(2_756, { splits: true }).counts.get('view gone after an unanswered close')).toBe(1);
+});

@@ -38,6 +38,8 @@ interface View extends Slice {
   /** How many views the keeper's store had revoked when this one was requested. */
   readonly revokedBefore: number;
   closed: boolean;
+  /** True if a request to close the view has failed, and so may still have reached the node. */
+  mayBeClosed?: boolean;
 }
 
 /** Returns one of `list`. */
@@ -175,14 +177,15 @@ export class Scanner {
     });
   }
 
-  private onViewGone({ id, owner, core, closed, revokedBefore }: View): void {
+  private onViewGone({ id, owner, core, closed, mayBeClosed, revokedBefore }: View): void {
     const world: World = this.deps.world;
     const hasStopped = owner.core !== core;
     world.check(
-      closed || hasStopped || owner.store.revokedViews > revokedBefore,
+      closed || mayBeClosed === true || hasStopped || owner.store.revokedViews > revokedBefore,
       () => `${id} is gone, although its node has neither stopped nor revoked a view`,
     );
-    world.count(closed ? 'view given up' : hasStopped ? 'view gone with its node' : 'view revoked');
+    if (mayBeClosed) world.count('view gone after an unanswered close');
+    else world.count(closed ? 'view given up' : hasStopped ? 'view gone with its node' : 'view revoked');
     this.pause();
   }
 
@@ -190,6 +193,7 @@ export class Scanner {
     const scan: ScanOperation & Slice = { ...this.drawScan(view), view: view.id, viewUse: 'VIEW_CLOSE' };
     this.client.scan(scan, PAGE_MS, (page) => {
       if (page !== null) view.closed = true;
+      else view.mayBeClosed = true;
       this.readView(view);
     });
   }
