@@ -9,6 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { gunzipSync } from 'node:zlib';
 import { expect } from 'vitest';
 import type { Entry, ReadLevel, RingkeepClient } from '../../src/client/index.ts';
+import { soon } from './wait.ts';
 
 const FOLDER = fileURLToPath(new URL('../golden', import.meta.url));
 const PACKED = '.gz';
@@ -90,20 +91,24 @@ function summarizeEntry(entry: GoldenEntry, found: Entry | undefined): Record<st
   return { keyspace, key, value: abbreviate(found.value), version, expiresAt };
 }
 
+function isExpired(entry: GoldenEntry | Entry | undefined): boolean {
+  return Date.now() >= (entry?.expiresAt ?? Number.POSITIVE_INFINITY);
+}
+
 /** Reads everything that the manifest names, and expects it to be that: values, versions and times. */
 export async function expectGolden(client: RingkeepClient, golden: Golden, read: ReadLevel): Promise<void> {
+  const get = ({ keyspace, key }: GoldenEntry): Promise<Entry | undefined> =>
+    (keyspace === '' ? client : client.keyspace(keyspace)).getEntry(key, { read, timeoutMs: 60_000 });
   const wanted = golden.entries.map((entry) => {
     const { keyspace, key, version, expiresAt = null } = entry;
-    // The longest time to live is ten years.
-    const isExpired = entry.expiresAt !== undefined && Date.now() >= entry.expiresAt;
-    if (entry.absent === true || isExpired) return { keyspace, key, absent: true };
+    if (entry.absent === true || isExpired(entry)) return { keyspace, key, absent: true };
     return { keyspace, key, value: abbreviate(expected(entry)), version, expiresAt };
   });
+  // A value that has expired while the cluster was down stays readable until its new leader has removed it.
+  for (const entry of golden.entries.filter((each) => each.absent || isExpired(each)))
+    await soon(async () => expect(isExpired(await get(entry)), `${entry.key} is overdue`).toBe(false));
   const found = await Promise.all(
-    golden.entries.map(async (entry) => {
-      const space = entry.keyspace === '' ? client : client.keyspace(entry.keyspace);
-      return summarizeEntry(entry, await space.getEntry(entry.key, { read, timeoutMs: 60_000 }));
-    }),
+    golden.entries.map(async (entry) => summarizeEntry(entry, await get(entry))),
   );
   expect(found, `read at ${read}`).toEqual(wanted);
 }
