@@ -43,6 +43,7 @@ export interface MonitorReport {
 
 const POLL_MS = 250;
 const WRITES_LOST_EVENT = 'leader_writes_lost';
+const FAILOVER_EVENT = 'failover_started';
 const UNPLANNED_EVENT = 'planned_change_became_unplanned';
 
 function readResidentBytes(pid: number): number {
@@ -94,7 +95,7 @@ export class Monitor {
     this.#stallDetector = new StallDetector();
     await this.#poll();
     this.#changes.length = 0;
-    this.#unplanned = await this.#countUnplanned();
+    this.#unplanned = await this.#countLogged(UNPLANNED_EVENT);
     this.#timer = setInterval(() => {
       this.#polling = this.#polling.then(() => this.#poll());
     }, POLL_MS);
@@ -120,9 +121,9 @@ export class Monitor {
     }
   }
 
-  async #countUnplanned(): Promise<number> {
-    const lines = (this.#cluster.logs ?? []).map((log) => log.logged(UNPLANNED_EVENT));
-    return (await Promise.all(lines)).flat().length;
+  async #countLogged(...events: unknown[]): Promise<number> {
+    const lines = (this.#cluster.logs ?? []).map((log) => log.logLines());
+    return (await Promise.all(lines)).flat().filter(({ event }) => events.includes(event)).length;
   }
 
   /**
@@ -132,8 +133,13 @@ export class Monitor {
   async unplannedSinceLast(): Promise<boolean | null> {
     if (this.#cluster.logs === null) return null;
     const before = this.#unplanned;
-    this.#unplanned = await this.#countUnplanned();
+    this.#unplanned = await this.#countLogged(UNPLANNED_EVENT);
     return this.#unplanned > before;
+  }
+
+  /** Resolves with the number of failovers in the logs, including those that began as handovers, or with 0 without logs. */
+  countFailovers(): Promise<number> {
+    return this.#countLogged(FAILOVER_EVENT, UNPLANNED_EVENT);
   }
 
   /** Stops polling and stall detection. */

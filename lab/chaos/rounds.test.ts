@@ -6,16 +6,21 @@ import { Rounds, type RoundsContext } from './rounds.ts';
 import { Supervisor } from './supervision.ts';
 
 /** Runs one round per step. A write that was acknowledged at `leader` is lost before every round, and another during it. */
-async function violationsOf(steps: readonly { planned: boolean; failsOver: boolean }[]): Promise<string[]> {
-  const failovers: object[] = [];
-  const cluster = { nodes: [], logs: [{ logged: async () => failovers }] };
+async function violationsOf(
+  steps: readonly { planned: boolean; failsOver: boolean }[],
+  events: string[] = [],
+): Promise<string[]> {
+  const cluster = {
+    nodes: [],
+    logs: [{ logLines: async () => events.map((event) => ({ event })) }],
+  };
   const monitor = new Monitor(cluster as never);
   const violations: string[] = [];
   for (const [round, { planned, failsOver }] of steps.entries()) {
     const lost = [`before round ${round}`];
     const inject = async () => {
       lost.push(`round ${round}`);
-      if (failsOver) failovers.push({});
+      if (failsOver) events.push('planned_change_became_unplanned');
       return { target: 'n1', cutOff: [], confirmed: Promise.resolve('done'), undo: async () => {} };
     };
     const drivers = [{ kind: 'fault', family: 'process', planned, inject }];
@@ -41,8 +46,10 @@ it('excuses a loss in a planned round whose handover became a failover', async (
   expect(await violationsOf([{ planned: true, failsOver: true }])).toEqual([]);
 });
 
-it('blames a planned round only for the writes that it has lost itself', async () => {
-  expect(await violationsOf([{ planned: true, failsOver: false }])).toEqual(['G7 round 0']);
+it('excuses a loss before a planned round only if there was a failover', async () => {
+  const steps = [{ planned: true, failsOver: false }];
+  expect(await violationsOf(steps, ['failover_started'])).toEqual(['G7 round 0']);
+  expect(await violationsOf(steps)).toEqual(['G7 before round 0', 'G7 round 0']);
 });
 
 it('does not excuse a loss with the failover of an earlier round', async () => {
@@ -70,7 +77,7 @@ it('reports a cluster that does not recover from a failed injection in the last 
   const rounds = new Rounds({
     options: { seed: 1, seconds: 600, rounds: 1, mixed: 0, drivers, timing },
     target: { cluster: { nodes: [] }, recovery },
-    monitor: {},
+    monitor: { countFailovers: async () => 0 },
     supervisor: new Supervisor(recovery as never, harness),
   } as unknown as RoundsContext<never>);
   await rounds.run();

@@ -117,6 +117,8 @@ export class Rounds<C extends ChaosCluster> {
    */
   readonly refusedKeys: string[] = [];
   #injected: InjectedFault[] = [];
+  /** The number of failovers that had been logged when the last round began. */
+  #failovers = 0;
 
   constructor({ options, target, harness, monitor, supervisor, leaderAckWrites }: RoundsContext<C>) {
     this.#options = options;
@@ -168,7 +170,9 @@ export class Rounds<C extends ChaosCluster> {
     const context = { cluster, random, holdMs, map: this.#monitor.map, kinds, keyspace, tuning };
     const drivers = kinds.map((kind) => this.#options.drivers.find((driver) => driver.kind === kind)!);
     // A stall of the machine can cause a failover between two rounds, whose losses no planned change is to blame for.
-    if (drivers.every(({ planned }) => planned === true))
+    const failoversBefore = this.#failovers;
+    this.#failovers = await this.#monitor.countFailovers();
+    if (this.#failovers > failoversBefore && drivers.every(({ planned }) => planned === true))
       await this.#supervisor.check({
         name: 'the check of earlier writes acknowledged at leader',
         run: async () => void (await this.#leaderAckWrites.findLost(this.#harness)),
