@@ -119,6 +119,11 @@ export class LiveTables {
     });
   }
 
+  /** Resolves when the operations that have been started so far have ended. It never rejects. */
+  async settled(): Promise<void> {
+    await this.#queue;
+  }
+
   /**
    * Durably records in the CHECKED file that a table or a file of the value log was found damaged. The next
    * start might not find the damage itself, because a compaction may delete the table before then, and because

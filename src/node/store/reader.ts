@@ -53,11 +53,14 @@ export class StoreReader {
       rows: new BlockCache(options.cacheBytes, ROW_CACHE_ADMIT_EVERY),
       indexes: new BlockCache(options.indexCacheBytes),
     };
-    this.tables = new LiveTables(files, inspected, caches, () => {
-      const space = options.diskSpace?.();
-      return space !== undefined && space.freeBytes < space.reserveBytes;
-    });
+    this.tables = new LiveTables(files, inspected, caches, () => this.isSpaceShort);
     this.views = new OpenViews(options, () => this.state());
+  }
+
+  /** True while less than the disk reserve is free. */
+  get isSpaceShort(): boolean {
+    const space = this.#options.diskSpace?.();
+    return space !== undefined && space.freeBytes < space.reserveBytes;
   }
 
   /** Starts following LevelDB's tables and verifying files in the background. */
@@ -218,11 +221,11 @@ export class StoreReader {
 
   /**
    * Returns the delay until the next check for new tables. LevelDB creates tables only during writes and the
-   * compactions that follow, so the delay is longer when the store is idle.
+   * compactions that follow, so the delay is longer when the store is idle, unless it is short of space.
    */
   #refreshPauseMs(): number {
     const state = `${this.recent.sequence} ${this.tables.set.list.end}`;
-    const isIdle = state === this.#lastRefreshState;
+    const isIdle = state === this.#lastRefreshState && !this.isSpaceShort;
     this.#lastRefreshState = state;
     return this.#options.refreshMs * (isIdle ? IDLE_REFRESH_FACTOR : 1);
   }
