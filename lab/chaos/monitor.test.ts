@@ -79,7 +79,6 @@ it('counts the log events of processes, and measures the memory of local ones', 
   const lines: Record<string, unknown>[] = [{ event: 'leader_writes_lost', lost: 2 }];
   const journal: ProcessLog = {
     logLines: async () => lines,
-    logged: async (event) => lines.filter((line) => line.event === event),
   };
   const monitor = new Monitor(new Scripted(true, [journal]));
   await monitor.start();

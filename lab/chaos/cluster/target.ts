@@ -18,8 +18,6 @@ export interface Member {
 /** Gives access to the parsed log of a process. */
 export interface ProcessLog {
   logLines(): Promise<Record<string, unknown>[]>;
-  /** Resolves with the log lines that have the given event name. */
-  logged(event: string): Promise<Record<string, unknown>[]>;
 }
 
 /** The view of a cluster that workloads and statistics need. */
