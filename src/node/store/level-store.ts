@@ -468,7 +468,7 @@ export class LevelStore implements Store {
         () => this.#catchUp(),
       );
     // Replaced tables keep their space until they are verified, which takes many turns of the event loop. Writes make those turns long.
-    if (reader.isSpaceShort) await reader.tables.settled();
+    if (reader.tables.wasSpaceShort) await reader.tables.settled();
     const isDiskFull = !writer.mayWrite(bytes);
     if (!isDiskFull && reader.recent.bytes > UNCHECKED_BUFFERS_MAX * writeBufferBytes) await reader.refresh();
     await reader.values.write(batches, {

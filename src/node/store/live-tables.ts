@@ -51,6 +51,8 @@ export class LiveTables {
    * tables.
    */
   lost: readonly RowRange[];
+  /** True if the disk was short of space when the last refresh began. Reading it costs no system call. */
+  wasSpaceShort = false;
   readonly #files: StoreFiles;
   readonly #caches: TableCaches;
   readonly #isSpaceShort: () => boolean;
@@ -219,8 +221,9 @@ export class LiveTables {
   }
 
   async #refresh(): Promise<void> {
+    this.wasSpaceShort = this.#isSpaceShort();
     // Replaced tables are released only by writing the CHECKED file, so a compaction must not take the space for it.
-    if (this.#isSpaceShort())
+    if (this.wasSpaceShort)
       await this.#files
         .reserveReplacement(2 * this.#saved.length + CHECKED_MARGIN_BYTES)
         .catch(ignoreFullDisk);

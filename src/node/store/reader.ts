@@ -53,14 +53,11 @@ export class StoreReader {
       rows: new BlockCache(options.cacheBytes, ROW_CACHE_ADMIT_EVERY),
       indexes: new BlockCache(options.indexCacheBytes),
     };
-    this.tables = new LiveTables(files, inspected, caches, () => this.isSpaceShort);
+    this.tables = new LiveTables(files, inspected, caches, () => {
+      const space = options.diskSpace?.();
+      return space !== undefined && space.freeBytes < space.reserveBytes;
+    });
     this.views = new OpenViews(options, () => this.state());
-  }
-
-  /** True while less than the disk reserve is free. */
-  get isSpaceShort(): boolean {
-    const space = this.#options.diskSpace?.();
-    return space !== undefined && space.freeBytes < space.reserveBytes;
   }
 
   /** Starts following LevelDB's tables and verifying files in the background. */
@@ -225,7 +222,7 @@ export class StoreReader {
    */
   #refreshPauseMs(): number {
     const state = `${this.recent.sequence} ${this.tables.set.list.end}`;
-    const isIdle = state === this.#lastRefreshState && !this.isSpaceShort;
+    const isIdle = state === this.#lastRefreshState && !this.tables.wasSpaceShort;
     this.#lastRefreshState = state;
     return this.#options.refreshMs * (isIdle ? IDLE_REFRESH_FACTOR : 1);
   }
