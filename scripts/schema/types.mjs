@@ -17,6 +17,8 @@ export const NARROWED = {
   'AwaitedPartition.reason': "'no_quorum' | 'no_leader' | 'no_answer' | 'decisions_lost' | 'slow'",
   'ReplicaReport.state': 'ReplicaState',
   'Security.tls': "'on' | 'both' | 'off'",
+  'LinkReport.direction': "'in' | 'out'",
+  'LinkReport.state': "'copying' | 'following' | 'gap' | 'unknown'",
   'MoveTopologyReply.state': "'possible' | 'moved' | 'there'",
 };
 /** Fields that a sender may leave out, beside the members of oneofs. */
@@ -47,7 +49,9 @@ const OPTIONAL = {
   IncrementOperation: ['unread'],
   BatchOperation: ['run', 'probe'],
   BatchItem: ['condition'],
-  TransactionItem: ['condition'],
+  TransactOperation: ['link'],
+  TransactionItem: ['condition', 'expiresAt'],
+  LogStamp: ['fence', 'oldestLock'],
   TransactionRead: ['isRange', 'to', 'partition', 'modulus'],
   SnapshotOperation: ['view', 'holdMs', 'transaction', 'counter'],
   TransactionRequest: ['part', 'mayWait', 'vote', 'commitIndex', 'allVoters'],

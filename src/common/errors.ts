@@ -37,6 +37,8 @@ export const ERROR_CODES = {
    * reports this error. See docs/reference/client.md#retries.
    */
   DISK_FULL: 'A disk is full. Reads still work, and so do deletes while the disk reserve lasts.',
+  /** Connect again, for example with `connectPrimary`. See docs/operate/standby.md. */
+  READ_ONLY: 'The cluster is a standby, or has stopped being the primary; write to the primary.',
   /** Treat the error as the write's result: its outcome is `applied`, and it has the new `version`. */
   ACK_NOT_REACHED: 'The write is applied, but the acknowledgement level was not reached in time.',
   /**
@@ -46,7 +48,8 @@ export const ERROR_CODES = {
   SESSION_EXPIRED:
     'The deduplication session of this client has expired; a retry cannot be distinguished from a new write.',
   SESSION_TIME: 'The leader reports its log time before it opens a session; clients retry immediately.',
-  WRITE_LOST: 'A write that this session has seen, acknowledged at `leader`, was lost in a failover.',
+  WRITE_LOST:
+    'A write that this session has seen, acknowledged at `leader`, was lost in a failover, or a promoted standby lacks it.',
   CONDITION_UNSUPPORTED:
     'This acknowledgement level does not support writes that depend on the current value.',
   COUNTER_OVERFLOW: 'The counter would leave the signed 64-bit range.',

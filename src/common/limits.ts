@@ -517,6 +517,8 @@ export const INDEX_JUMP_GAP = 2 ** 40;
  * backed-up cluster has issued more tokens after the backup.
  */
 export const RESTORE_VERSION_MARGIN = INDEX_JUMP_GAP / 2;
+/** The versions of a promoted standby are at least this far above those of its former primary. No term issues so many. */
+export const TERM_VERSION_GAP = INDEX_JUMP_GAP / 4;
 /** The highest index from which a log may jump. The dedup table stores twice an index as a safe integer. */
 export const INDEX_JUMP_FROM_MAX = 2 ** 51;
 /** How long the SDK waits for an index jump by default. A survivor may first have to replay and sync its store. */
@@ -597,6 +599,20 @@ export const ARCHIVE_STALLED_MS = 5 * 60_000;
  * one has stalled, which hides whether the others have passed the new replica's snapshot.
  */
 export const ARCHIVE_MOVE_WAIT_MS_MAX = { all: 3_600_000, some: 60_000 } as const;
+/** Standbys of one primary. Each reads all logs. */
+export const STANDBYS_MAX = 4;
+/** Regions that share keyspaces. Every read of a shared key reads one row for each of them. */
+export const REGIONS_MAX = 8;
+/** Characters of a linked cluster's name, and of what a link waits for, that the cluster keeps for display. */
+export const LINK_TEXT_LENGTH_MAX = 1_024;
+/** Bytes of keys and values in one step of a link. There is room for the largest transaction and the position row. */
+export const LINK_STEP_BYTES_MAX = BATCH_BYTES_MAX + 1024 * 1024;
+/** The service of a link reports every second. After this long without a report, the link's lag is taken to grow. */
+export const LINK_SILENT_MS = 5_000;
+/** A link holds writes back for at most this long to keep their order with those of a partition that does not answer. */
+export const LINK_ORDER_WAIT_MS = 5_000;
+/** A switch-over reopens the primary if the standby has not caught up within this time. */
+export const SWITCH_OVER_WAIT_MS = 30_000;
 /** How long a request to a backup target is retried after its first error. It outlasts the restart of a server. */
 export const TARGET_RETRY_MS = 60_000;
 /**

@@ -6,6 +6,9 @@
 /** A managed keyspace has the name of its queue, group or collection after one of these prefixes. */
 export const MANAGED_PREFIXES = { queue: '@queue:', group: '@group:', collection: '@collection:' } as const;
 
+/** Each region writes its rows of all shared keyspaces to the keyspace that has its name after this prefix. */
+export const REGION_PREFIX = '@region:';
+
 /** The keys that a queue's sender reads begin with this prefix. None of them holds the value of a message. */
 export const SENDER_PREFIX = 'meta:';
 /** The keys of dead letters begin with this prefix. */

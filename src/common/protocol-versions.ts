@@ -75,3 +75,5 @@ export const VALUE_LOG_PROTOCOL = 7;
 export const RENEWAL_PROTOCOL = 8;
 /** The first protocol version in which partitions split. After a split, servers refuse the streams of earlier ones. */
 export const SPLIT_PROTOCOL = 8;
+/** The first protocol version with roles and links. A linked cluster cannot go back to an earlier one. */
+export const LINK_PROTOCOL = 8;

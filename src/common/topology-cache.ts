@@ -6,6 +6,7 @@
  * epoch and a higher revision.
  */
 
+import { type ClusterRole, laterRole, NO_ROLE } from './cluster-role.ts';
 import { type PartitionMap, partitionMapOf } from './partition-map.ts';
 import { UNGATED_PROTOCOL } from './protocol-versions.ts';
 import {
@@ -42,6 +43,7 @@ export function mergeChanges(before: Topology | null, change: Topology): Topolog
     ...(before.partitions > change.partitions && partitionMapOf(before)),
     ...(access && { access }),
     ...(archives && { archives }),
+    ...(before.role && { role: laterRole(before.role, change.role) }),
     acks: change.acks ?? before.acks ?? null,
     moves: change.moves ?? before.moves ?? null,
     protocolGate: change.protocolGate || before.protocolGate || 0,
@@ -75,6 +77,8 @@ export class TopologyCache {
   protocolGate = UNGATED_PROTOCOL;
   /** The ids of the backup targets that have a service. */
   archiveTargets: readonly string[] = [];
+  /** The role with the highest revision received so far. */
+  role: ClusterRole = NO_ROLE;
   #keyspaceAcks: ReadonlyMap<string, AckLevel> = new Map();
   readonly #nodes = new Map<string, NodeRecord>();
   readonly #records = new Map<number, PartitionRecord>();
@@ -118,6 +122,7 @@ export class TopologyCache {
     if (topology.full || topology.protocolGate) this.protocolGate = topology.protocolGate || UNGATED_PROTOCOL;
     if (topology.full || topology.archives) this.archiveTargets = topology.archives?.targets ?? [];
     this.access = laterAccess(this.access, topology.access);
+    this.role = laterRole(this.role, topology.role);
     this.revision = Math.max(this.revision, topology.revision);
     for (const node of topology.nodes) applyNodeRecord(this.#nodes, node);
     const updated: PartitionRecord[] = [];
@@ -145,6 +150,7 @@ export class TopologyCache {
       protocolGate: this.protocolGate,
       ...(this.archiveTargets.length > 0 && { archives: { targets: this.archiveTargets } }),
       ...(this.access && { access: this.access }),
+      ...(this.role.revision > 0 && { role: this.role }),
       nodes: [...this.#nodes.values()],
       records: [...this.#records.values()].sort((a, b) => a.partition - b.partition),
     };

@@ -7,6 +7,9 @@
  * These types are also the wire messages of proto/ringkeep.proto (`Topology`, `PartitionRecord`,
  * `NodeRecord`).
  */
+import type { ClusterRole } from './cluster-role.ts';
+
+export type { ClusterRole };
 
 /**
  * Identifies a replica. `id` is never reused: a replica that is recreated, for example after damage or after
@@ -264,7 +267,7 @@ export interface StoredAccess {
   readonly policy: string;
 }
 
-/** The ids of the backup targets that have a service. Nodes keep their logs for the archives of these targets. */
+/** The ids of the backup targets that have a service, and of the linked clusters. Nodes keep their logs for them. */
 export interface ArchiveTargets {
   readonly targets: readonly string[];
 }
@@ -329,6 +332,8 @@ export interface Topology {
   readonly protocolGate?: number;
   /** The backup targets with a service. Absent means unchanged in an incremental update, and none otherwise. */
   readonly archives?: ArchiveTargets | null;
+  /** The cluster's role. Absent if it was never linked. Of two roles, the one with the higher revision applies. */
+  readonly role?: ClusterRole | null;
 }
 
 /** Returns the number of replicas that make a quorum of `voters` voters. */

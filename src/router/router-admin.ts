@@ -111,6 +111,7 @@ export function localStatus(
     routers: sources.routers(),
     ...(shell?.healthStats() ?? { missingRouters: [], handovers: [] }),
     backups: shell?.backups(),
+    links: shell?.links(),
     splits: shell?.splitStatus(),
     backupsExpectedMs: sources.backupsExpectedMs(),
     ...sources.topologySource.etcdMemberStats(),
@@ -209,7 +210,7 @@ export function surveyProcesses(sources: AdminSources): Promise<SplitSurvey> {
 /** Creates the handlers of the calls that change the cluster's record, which only the controller writes. */
 function createSettingHandlers(
   sources: AdminSources,
-): Pick<AdminHandler, 'setAck' | 'moves' | 'split' | 'backups'> {
+): Pick<AdminHandler, 'setAck' | 'moves' | 'split' | 'backups' | 'links'> {
   const { connector, hello } = sources;
   return {
     setAck: (peer, change) =>
@@ -232,6 +233,13 @@ function createSettingHandlers(
         peer,
         (shell) => shell.split(request, () => surveyProcesses(sources)),
         (at) => connector.split(at, hello(), request, COMMAND_TIMEOUT_MS),
+      ),
+    links: (peer, request) =>
+      runOnController(
+        sources,
+        peer,
+        (shell) => shell.updateLinks(request),
+        (at) => connector.links(at, hello(), request, COMMAND_TIMEOUT_MS),
       ),
     backups: (peer, request) =>
       runOnController(

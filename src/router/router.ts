@@ -18,11 +18,12 @@ import { ProcessMeter } from '../admin/process-meter.ts';
 import { formatHotJson, toHotFigures } from '../admin/reports/index.ts';
 import { callCounters } from '../admin/samples/index.ts';
 import { systemClock } from '../common/clock.ts';
+import { isLinked } from '../common/cluster-role.ts';
 import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log } from '../common/log.ts';
 import { exposeLatency } from '../common/metrics.ts';
-import { SPLIT_PROTOCOL } from '../common/protocol-versions.ts';
+import { LINK_PROTOCOL, SPLIT_PROTOCOL } from '../common/protocol-versions.ts';
 import { createRandom } from '../common/random.ts';
 import { onSlowTick } from '../common/slow-tick.ts';
 import { StallMonitor } from '../common/stall-monitor.ts';
@@ -396,6 +397,10 @@ class Router {
     }
     if (received.basePartitions && this.#settings.protocolMax < SPLIT_PROTOCOL) {
       const text = `the cluster's partitions have been split, so it needs protocol ${SPLIT_PROTOCOL}: remove --protocol-max`;
+      return this.#failStop(new RingkeepError('VERSION_MISMATCH', text));
+    }
+    if (isLinked(received.role) && this.#settings.protocolMax < LINK_PROTOCOL) {
+      const text = `the cluster is linked to another, so it needs protocol ${LINK_PROTOCOL}: remove --protocol-max`;
       return this.#failStop(new RingkeepError('VERSION_MISMATCH', text));
     }
     const topology = this.#known.apply(received);

@@ -4,8 +4,10 @@
  * INVARIANT: `status --json` prints the types named `…Summary`, so their fields may be added to but never renamed or
  * removed.
  */
+
 import type { RouterRecord, Topology } from '../../common/topology.ts';
 import type { StatusReply } from '../../wire/protocol/index.ts';
+import type { LinksStatus } from '../health/index.ts';
 import { type BackupStatus, type ClusterFacts, type HealthReport, judgeHealth } from '../health/index.ts';
 import { healthFactsOf } from './health-facts.ts';
 import { describeNodes, type NodeModel } from './nodes.ts';
@@ -36,6 +38,8 @@ export interface ClusterModel extends HealthReport, ControlSummary {
   readonly backups: readonly BackupStatus[] | null;
   /** The progress of splits. Null if there is no controller, or it is too old to split. */
   readonly splits: SplitStatus | null;
+  /** The role and the links to other clusters. Null if there are none, or no controller has reported them. */
+  readonly links: LinksStatus | null;
   /** True if a router has answered that there is no controller. `topology` is then the last one that it knew. */
   readonly lacksController: boolean;
   readonly topology: Topology | null;
@@ -83,6 +87,7 @@ export function buildModel(status: StatusReply, direct: DirectReplies, now: numb
     partitions: describePartitions(status, nodes),
     addressTroubles: facts.nodeAddressTroubles,
     backups: facts.backups ?? null,
+    links: json.links ?? null,
     splits: json.splits ?? null,
     lacksController: lacksController(status),
     topology,

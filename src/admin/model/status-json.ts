@@ -8,7 +8,7 @@ import type { RouterRecord } from '../../common/topology.ts';
 import type { HostReport } from '../../disk/host-report.ts';
 import type { StorageStats } from '../../disk/storage-stats.ts';
 import type { OldClient, Security, StatusReply } from '../../wire/protocol/index.ts';
-import type { AvoidanceStatus, ClusterFacts } from '../health/index.ts';
+import type { AvoidanceStatus, ClusterFacts, LinksStatus } from '../health/index.ts';
 import type { SplitStatus } from './splits.ts';
 
 /** The part of the status that each router reports about itself. */
@@ -67,6 +67,8 @@ export interface RouterJson extends OwnRouterJson, RouterHealthStats {
   readonly routers: readonly RouterRecord[];
   /** The progress of splits. Absent without a controller, and before protocol 8. */
   readonly splits?: SplitStatus | undefined;
+  /** The role and the links. Absent without a controller, and if the cluster is not linked. */
+  readonly links?: LinksStatus | undefined;
 }
 
 /** The status JSON of a node, apart from the counters that are read only as metrics. */

@@ -1,6 +1,7 @@
 /** Presents the model of a cluster as the results of the SDK's `status()` and `partitions()`. */
 
 import type { MovesReply } from '../../wire/protocol/index.ts';
+import type { LinksStatus } from '../health/index.ts';
 import {
   type AvoidanceStatus,
   type BackupStatus,
@@ -113,6 +114,8 @@ export interface ClusterStatus extends HealthReport {
   readonly moves: MoveProgress | null;
   /** The progress of splits, and any recommendation to split. Null if no controller has reported them. */
   readonly splits: SplitStatus | null;
+  /** The role and the links to other clusters. Null if there are none, or no controller has reported them. */
+  readonly links: LinksStatus | null;
   /** The backup targets, the newest backup first. Null if no controller has reported them. */
   readonly backups: readonly BackupStatus[] | null;
 }
@@ -189,6 +192,7 @@ export function toClusterStatus(model: ClusterModel, moves: MovesReply | null): 
     nodes: model.nodes.map(toStatusNode),
     routers: routersOf(model).sort(byId),
     moves: moves && progressOf(moves),
+    links: model.links,
     splits: model.splits,
     backups: model.backups,
   };
@@ -204,6 +208,7 @@ export function unansweredStatus(report: HealthReport): ClusterStatus {
     nodes: [],
     routers: [],
     moves: null,
+    links: null,
     splits: null,
     backups: null,
   };

@@ -34,5 +34,6 @@ export function summarizeStatus(model: ClusterModel): StatusSummary {
     addressTroubles: model.addressTroubles,
     backups: model.backups,
     splits: model.splits,
+    links: model.links,
   };
 }

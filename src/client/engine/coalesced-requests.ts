@@ -176,6 +176,7 @@ const REQUEST_WIDE_ERRORS: ReadonlySet<ErrorCode> = new Set([
   'SESSION_TIME',
   'SESSION_EXPIRED',
   'RATE_LIMITED',
+  'READ_ONLY',
 ]);
 
 /**

@@ -10,7 +10,13 @@ import { STORE_READS_MAX, WAL_READS_MAX } from '../../common/limits.ts';
 import type { PartitionMap } from '../../common/partition-map.ts';
 import { hexId } from '../../common/random.ts';
 import { IDLE_HEARTBEAT_MS } from '../../common/ticks.ts';
-import type { AckLevel, PartitionRecord, Replica as ReplicaName, Topology } from '../../common/topology.ts';
+import type {
+  AckLevel,
+  ClusterRole,
+  PartitionRecord,
+  Replica as ReplicaName,
+  Topology,
+} from '../../common/topology.ts';
 import { mergeChanges, TopologyCache } from '../../common/topology-cache.ts';
 import {
   type PeerBody,
@@ -336,6 +342,7 @@ export class NodeCore implements Host {
       moves ||
       access ||
       archives ||
+      this.role.revision > (cached?.role?.revision ?? 0) ||
       protocolGate !== gateBefore ||
       this.partitionCount > (cached?.partitions ?? this.partitionCount)
     ) {
@@ -670,6 +677,10 @@ export class NodeCore implements Host {
 
   get archiveTargets(): readonly string[] {
     return this.#cache.archiveTargets;
+  }
+
+  get role(): ClusterRole {
+    return this.#cache.role;
   }
 
   get partitionMap(): PartitionMap {

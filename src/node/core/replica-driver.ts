@@ -12,6 +12,7 @@ import { Leadership, type NodeResources, REPORT_INTERVAL_MS } from './leadership
 import { LocalReads, QuorumReads, readCoalescedGets, SharedGets, scan } from './reads/index.ts';
 import {
   Follower,
+  fenceOf,
   isJumpDue,
   type Leader,
   Purge,
@@ -143,7 +144,8 @@ export class ReplicaDriver {
       );
     if (operation === 'watch') {
       const arrivalTime = leader.clock;
-      return readIndex.read(handle, () => watches.add(handle, request, arrivalTime));
+      const fence = fenceOf(this.replica, salting.counters.size);
+      return readIndex.read(handle, () => watches.add(handle, request, arrivalTime, fence));
     }
     if (operation === 'salt') return salting.request(handle, userKey(keyspace, request.key), request.salt!);
     if (operation === 'reserve') return transactions.reserve(handle, request.reserve!);

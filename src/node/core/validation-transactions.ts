@@ -7,13 +7,22 @@ import { bytesEqual, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import {
+  BATCH_OPERATIONS_MAX,
   CLUSTER_SNAPSHOT_HOLD_MS_MAX,
   KEY_BYTES_MAX,
+  LINK_STEP_BYTES_MAX,
   RESERVATION_ID_LENGTH_MAX,
   RESERVATION_MS_MAX,
 } from '../../common/limits.ts';
 import { isModulus, type PartitionMap } from '../../common/partition-map.ts';
-import { checkTransactionSize, type Request, type TransactionRead } from '../../wire/protocol/index.ts';
+import {
+  batchBytes,
+  checkTransactionSize,
+  dependsOnValue,
+  type Request,
+  type TransactionRead,
+  type TransactOperation,
+} from '../../wire/protocol/index.ts';
 import { userKey } from './state/index.ts';
 import {
   checkItem,
@@ -23,6 +32,9 @@ import {
   isNonNegativeInteger,
   isValidDelta,
 } from './validation-fields.ts';
+
+/** The latest time that JavaScript can represent as a date. */
+const EXPIRES_AT_MAX = 8.64e15;
 
 /** Returns true if a request is a kind of read that a transaction can validate later. */
 export function isTrackable({ get, gets, scan, saltIn }: Request): boolean {
@@ -52,17 +64,30 @@ export function checkTransact(
       'CONDITION_UNSUPPORTED',
       'a transaction needs the acknowledgement level quorum or all',
     );
-  const { items, reads, reservation } = transact;
-  const tooLarge = checkTransactionSize(items, reads) ?? checkReads(reads, reservation);
+  const { items, reads, reservation, link } = transact;
+  const tooLarge =
+    (link ? checkLinkStep(transact) : checkTransactionSize(items, reads)) ?? checkReads(reads, reservation);
   if (tooLarge !== null) return tooLarge;
   const names = new Set<string>();
   for (const item of items) {
     if (item.operation === undefined) return invalidArgument('the transaction contains an empty operation');
-    const problem = checkKey(item.key) ?? checkKeyspace(item.keyspace) ?? checkItem(item, valueBytesMax);
+    if (item.expiresAt && !(link && item.expiresAt <= EXPIRES_AT_MAX))
+      return invalidArgument('only the step of a link may set expires_at, which must be a date; use ttl_ms');
+    const bytesMax = link && item === first ? LINK_STEP_BYTES_MAX : valueBytesMax;
+    const problem = checkKey(item.key) ?? checkKeyspace(item.keyspace) ?? checkItem(item, bytesMax);
     if (problem !== null) return problem;
     names.add(toLatin1(userKey(item.keyspace, item.key)));
   }
   return names.size < items.length ? invalidArgument('the transaction contains the same key twice') : null;
+}
+
+/** A step has the position row, and then the effects of whole transactions and batches. */
+function checkLinkStep({ items, reads }: TransactOperation): RingkeepError | null {
+  if (reads.length > 0 || items.slice(1).some(dependsOnValue))
+    return invalidArgument('only the first item of the step of a link may depend on a stored value');
+  if (items.length <= BATCH_OPERATIONS_MAX + 1 && batchBytes(items) <= LINK_STEP_BYTES_MAX) return null;
+  const text = `the step of a link has at most ${BATCH_OPERATIONS_MAX + 1} items and ${LINK_STEP_BYTES_MAX} bytes`;
+  return new RingkeepError('BATCH_TOO_LARGE', text);
 }
 
 function checkReads(reads: readonly TransactionRead[], reservation: string): RingkeepError | null {

@@ -6,6 +6,7 @@
  * held in the past are kept separately, and serve only to detect and repair a store that has lost writes.
  */
 
+import { laterRole } from '../../common/cluster-role.ts';
 import { laterAccess, type PartitionRecord, type Topology } from '../../common/topology.ts';
 import type { ReplicaReport } from '../../wire/protocol/index.ts';
 import { contradicts } from './formation/index.ts';
@@ -80,6 +81,8 @@ export function observeTopology(context: Context, known: Topology | null, now: n
   // Keep the newer access policy, so that restoring the topology store from a backup does not restore revoked
   // permissions.
   context.pending.access = laterAccess(context.pending.access, known.access);
+  // Nor may a former primary take writes again.
+  context.pending.role = laterRole(context.pending.role, known.role);
   if (known.basePartitions) raiseCount(context, known.partitions, now);
   for (const record of known.records) {
     const state = context.partitions.get(record.partition);

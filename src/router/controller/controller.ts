@@ -8,7 +8,7 @@
  * request per record is outstanding. The leader of an epoch never changes.
  */
 
-import type { BackupStatus } from '../../admin/health/index.ts';
+import type { BackupStatus, LinksStatus } from '../../admin/health/index.ts';
 import { assert } from '../../common/errors.ts';
 import type { Random } from '../../common/random.ts';
 import {
@@ -25,6 +25,8 @@ import type {
   BackupsCall,
   BackupsReply,
   Heartbeat,
+  LinksCall,
+  LinksReply,
   RaiseVersionsCall,
   RaiseVersionsReply,
   RecoverCall,
@@ -44,6 +46,7 @@ import {
 } from './adoption.ts';
 import { type Formation, recoverQuorums, stepFormation } from './formation/index.ts';
 import { assessNodes, balanceLeaders, drainLeaders, onSealReply } from './leaders/index.ts';
+import { handleLinks, linksStatus, stepRole } from './links.ts';
 import { stepPartition } from './partition-steps.ts';
 import {
   adoptMovePlan,
@@ -333,6 +336,16 @@ export class Controller {
     return backupStatuses(this.#context, now, wallMs);
   }
 
+  /** Changes the cluster's role, or records a report on a link; see `handleLinks`. The cluster must be formed. */
+  updateLinks(now: number, wallMs: number, call: LinksCall): PendingReply<LinksReply> {
+    return handleLinks(this.#context, call, now, wallMs);
+  }
+
+  /** Describes the cluster's role and links, if it has any. */
+  links(now: number): LinksStatus | undefined {
+    return linksStatus(this.#context, now);
+  }
+
   /**
    * Returns the last known record of a node, or null. If the topology store has lost it, it comes from the topology
    * that another node has cached.
@@ -473,7 +486,9 @@ export class Controller {
       acks: this.#context.store.acks(),
       moves: this.#context.store.moveSettings(),
       protocolGate: protocolGate(this.#context),
-      ...(cluster?.backups && { archives: { targets: archiveTargets(this.#context) } }),
+      ...((cluster?.backups ?? cluster?.role) && { archives: { targets: archiveTargets(this.#context) } }),
+      // Every push has the role, so that no node becomes a leader without knowing it.
+      ...(cluster?.role && { role: cluster.role }),
       ...(cluster?.access && { access: cluster.access }),
     };
   }
@@ -520,6 +535,7 @@ export class Controller {
     if (key === 'cluster') {
       this.#context.dirtyCluster = true;
       if (this.formed) adoptCount(this.#context, now);
+      stepRole(this.#context);
       stepAccess(this.#context);
       stepAcks(this.#context);
       stepConfiguration(this.#context);
@@ -550,6 +566,7 @@ export class Controller {
       return;
     }
     writeNodes(this.#context, now);
+    stepRole(this.#context);
     stepProtocolGate(this.#context);
     stepAccess(this.#context);
     stepAcks(this.#context);

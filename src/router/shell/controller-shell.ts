@@ -11,7 +11,7 @@
  * at a time: the embedded store is locked, and etcd checks the controller's term.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { BackupStatus } from '../../admin/health/index.ts';
+import type { BackupStatus, LinksStatus } from '../../admin/health/index.ts';
 import type { SplitStatus } from '../../admin/model/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { Log, LogFields } from '../../common/log.ts';
@@ -33,6 +33,8 @@ import type {
   BackupsReply,
   ControlHandler,
   ControlPush,
+  LinksCall,
+  LinksReply,
   MovesReply,
   MovesRequest,
   NodeMessage,
@@ -269,8 +271,22 @@ export class ControllerShell implements ControlHandler {
   /** Records a report on a backup target, or forgets targets. Rejects with the same errors as `setAck`. */
   async updateBackups(request: BackupsCall): Promise<BackupsReply> {
     this.#checkReady();
-    const pending = this.#controller.updateBackups(performance.now(), Date.now(), request);
-    // A routine report needs no write, and must not keep the controller from becoming quiescent.
+    return this.#replyToReport(this.#controller.updateBackups(performance.now(), Date.now(), request));
+  }
+
+  /** Changes the cluster's role, or records a report on a link. Rejects with the same errors as `setAck`. */
+  async updateLinks(request: LinksCall): Promise<LinksReply> {
+    this.#checkReady();
+    return this.#replyToReport(this.#controller.updateLinks(performance.now(), Date.now(), request));
+  }
+
+  /** Describes the cluster's role and links, if it has any. */
+  links(): LinksStatus | undefined {
+    return this.#controller.links(performance.now());
+  }
+
+  /** A routine report needs no write, and must not keep the controller from becoming quiescent. */
+  #replyToReport<Reply>(pending: PendingReply<Reply>): Reply | Promise<Reply> {
     return pending.isStored?.() ? pending.reply() : this.#replyWhenStored(pending);
   }
 

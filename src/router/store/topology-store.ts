@@ -8,6 +8,7 @@
  * INVARIANT: a write answered with `ok` is durable. A write answered with `unknown` may have been applied,
  * may still be applied, or may never be, so the caller must read it back.
  */
+import { isLinked } from '../../common/cluster-role.ts';
 import { assert, type RingkeepError } from '../../common/errors.ts';
 import type { StoreChange, StoreEntry, StoreKey } from '../controller/index.ts';
 
@@ -118,10 +119,13 @@ export const STORE_FORMAT_MAX = 2;
 
 /**
  * Returns the format that a store needs for an entry. Format 2 differs only in its number, and applies from the first
- * order to split. It keeps older routers, which would delete the copies and misplace keys, from becoming the controller.
+ * order to split, and while the cluster is linked. It keeps older routers from becoming the controller. They would delete
+ * the copies of a split and misplace keys, or let a standby take writes.
  */
 export function storeFormatFor(entry: StoreEntry | undefined): number {
-  return entry?.key === 'cluster' && (entry.value.splitTarget || entry.value.basePartitions) ? 2 : 1;
+  if (entry?.key !== 'cluster') return 1;
+  const { splitTarget, basePartitions, role } = entry.value;
+  return splitTarget || basePartitions || isLinked(role) ? 2 : 1;
 }
 
 /** Asserts that `changes` are well-formed. Malformed changes are a bug in the caller. */

@@ -62,7 +62,7 @@ export async function auditChange<T>(
 
 function protectAdmin(admin: AdminHandler, context: AuthContext): AdminHandler {
   const { audit } = context;
-  const { backups, giveUp, moveTopology, profile, raiseVersions, recover, settle, split } = admin;
+  const { backups, giveUp, links, moveTopology, profile, raiseVersions, recover, settle, split } = admin;
   const record = <T>(peer: Peer, method: string, change: object, work: Promise<T>) =>
     auditChange(audit, actorOf(peer, `Admin/${method}`), { ...change, hello: undefined }, work);
   return {
@@ -86,6 +86,12 @@ function protectAdmin(admin: AdminHandler, context: AuthContext): AdminHandler {
       backups: (peer, request) => {
         const work = backups(peer, request);
         return request.forget === '' ? work : record(peer, 'Backups', { forget: request.forget }, work);
+      },
+    }),
+    ...(links && {
+      links: (peer, request) => {
+        const work = links(peer, request);
+        return request.role ? record(peer, 'Links', { role: request.role }, work) : work;
       },
     }),
     ...(giveUp && {

@@ -6,6 +6,7 @@
 
 import { managedRights, type Right, type Rights } from '../../access/policy/index.ts';
 import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
+import { STANDBY_KEYSPACE } from '../../common/link-position.ts';
 import { LOAD_LEASE_PREFIX, managedIn } from '../../common/managed-keyspaces.ts';
 import {
   type BatchItem,
@@ -35,7 +36,8 @@ export const REQUEST_RIGHTS: Readonly<Record<Operation, string>> = {
     'an idempotency key needs `write` on one of the keys',
   salt: '`administer` on the key',
   transact:
-    'the rights that each of its items needs in its keyspace, and `read` on each key and range that it has read',
+    'the rights that each of its items needs in its keyspace, and `read` on each key and range that it has read; ' +
+    'for the step of a link, also `administer` on the cluster',
   validate: '`read` on each key and range',
   reserve: '`read` on each key and range to be read, and `write` on each key to be written',
   snapshot:
@@ -183,6 +185,8 @@ export function refusalHint(rights: Rights, request: Request): string {
   if (idempotencyKey?.length && missingRight(rights, { ...request, idempotencyKey: NO_BYTES }) === null)
     return '; an idempotency key is stored, so omit it from a batch that only checks keys';
   if (request.snapshot) return '; it must be granted for all keyspaces, without a prefix';
+  if (request.get && request.keyspace === STANDBY_KEYSPACE)
+    return `; for waitFor, run \`ringkeep role allow ROLE read --keyspace ${STANDBY_KEYSPACE}\` on the primary`;
   if (lacksMarkerRight(rights, request))
     return `; a transaction's idempotency key needs read and write on its key, which starts with ${TRANSACTION_MARKER_PREFIX}`;
   const hint = managedKeyspaceHint((findTransactionRefusal(rights, request) ?? request).keyspace);
@@ -214,7 +218,7 @@ export function missingRight(rights: Rights, request: Request): Right | null {
     // find the coalesced write there, and its client would conclude that the write had no effect.
     if (batch.probe && isReadOnlyBatch(rights, request)) return 'write';
   }
-  if (request.snapshot && !rights.isAdmin) return 'administer';
+  if ((request.snapshot ?? request.transact?.link) && !rights.isAdmin) return 'administer';
   if (request.transact ?? request.validate ?? request.reserve) {
     const refusal = findTransactionRefusal(rights, request);
     if (refusal !== null) return refusal.right;

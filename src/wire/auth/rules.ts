@@ -61,6 +61,7 @@ export const CALLS: Readonly<Record<string, CallRule>> = {
   'Admin/Recover': ADMINISTER,
   'Admin/RaiseVersions': ADMINISTER,
   'Admin/Split': ADMINISTER,
+  'Admin/Links': ADMINISTER,
   'Admin/GiveUp': ADMINISTER,
   'Admin/MoveTopology': ADMINISTER,
   'Admin/Access': { user: 'per command', members: ['router'] },

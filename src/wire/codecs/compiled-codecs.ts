@@ -628,13 +628,15 @@ function writeTransactOperation(writer: ProtoWriter, message: wire.TransactOpera
   for (const item of message.items) { const max = item.keyspace.length * 3 + item.key.length + (item.put?.value.length ?? 0) + 104, mark = writer.begin(1, max); writeTransactionItem(writer, item); writer.end(mark); }
   for (const item of message.reads) { const max = item.keyspace.length * 3 + item.key.length + (item.to?.length ?? 0) + 64, mark = writer.begin(2, max); writeTransactionRead(writer, item); writer.end(mark); }
   writer.text(3, message.reservation);
+  if (message.link) { const max = 12, mark = writer.begin(4, max); writeLinkStep(writer, message.link); writer.end(mark); }
 }
 function readTransactOperation(reader: ProtoReader, outer: number): wire.TransactOperation {
-  const message: Writable<wire.TransactOperation> = { items: [], reads: [], reservation: '' };
+  const message: Writable<wire.TransactOperation> = { items: [], reads: [], reservation: '', link: null };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) { reader.count(1); message.items.push(readTransactionItem(reader, reader.enter())); }
     else if (field === 2) { reader.count(1); message.reads.push(readTransactionRead(reader, reader.enter())); }
     else if (field === 3) message.reservation = reader.text();
+    else if (field === 4) message.link = readLinkStep(reader, reader.enter());
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -759,7 +761,7 @@ function writeChanges(writer: ProtoWriter, message: wire.Changes): void {
   if (message.archive) writer.bytes(4, message.archive);
   if (message.time) writer.uint(5, message.time);
   if (message.clock) { const max = 24, mark = writer.begin(6, max); writeLeaderClock(writer, message.clock); writer.end(mark); }
-  if (message.stamp) { const max = 24, mark = writer.begin(7, max); writeLogStamp(writer, message.stamp); writer.end(mark); }
+  if (message.stamp) { const max = 48, mark = writer.begin(7, max); writeLogStamp(writer, message.stamp); writer.end(mark); }
 }
 function readChanges(reader: ProtoReader, outer: number): wire.Changes {
   const message: Writable<wire.Changes> = { changes: [], index: 0, more: false, archive: EMPTY_BYTES, time: 0, clock: null, stamp: null };
@@ -1320,9 +1322,10 @@ function writeTransactionItem(writer: ProtoWriter, message: wire.TransactionItem
   if (message.increment) { const max = 36, mark = writer.begin(5, max); writeIncrementOperation(writer, message.increment); writer.end(mark); }
   if (message.check) writer.element(6, EMPTY_BYTES);
   writer.text(7, message.keyspace);
+  if (message.expiresAt) writer.uint(8, message.expiresAt);
 }
 function readTransactionItem(reader: ProtoReader, outer: number): wire.TransactionItem {
-  const message: Writable<wire.TransactionItem> = { key: EMPTY_BYTES, condition: null, operation: undefined as never, put: null, delete: null, increment: null, check: null, keyspace: '' };
+  const message: Writable<wire.TransactionItem> = { key: EMPTY_BYTES, condition: null, operation: undefined as never, put: null, delete: null, increment: null, check: null, keyspace: '', expiresAt: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.key = reader.bytes();
     else if (field === 2) message.condition = readCondition(reader, reader.enter());
@@ -1331,6 +1334,7 @@ function readTransactionItem(reader: ProtoReader, outer: number): wire.Transacti
     else if (field === 5) { if (message.operation) message[message.operation] = null; message.increment = readIncrementOperation(reader, reader.enter()); message.operation = 'increment'; }
     else if (field === 6) { if (message.operation) message[message.operation] = null; message.check = readCheckOperation(reader, reader.enter()); message.operation = 'check'; }
     else if (field === 7) message.keyspace = reader.text();
+    else if (field === 8) message.expiresAt = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -1355,6 +1359,18 @@ function readTransactionRead(reader: ProtoReader, outer: number): wire.Transacti
     else if (field === 5) message.to = reader.bytes();
     else if (field === 6) message.partition = reader.uint();
     else if (field === 7) message.modulus = reader.uint();
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
+function writeLinkStep(writer: ProtoWriter, message: wire.LinkStep): void {
+  writer.uint(1, message.roleRevision);
+}
+function readLinkStep(reader: ProtoReader, outer: number): wire.LinkStep {
+  const message: Writable<wire.LinkStep> = { roleRevision: 0 };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.roleRevision = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -1444,12 +1460,16 @@ function readLeaderClock(reader: ProtoReader, outer: number): wire.LeaderClock {
 function writeLogStamp(writer: ProtoWriter, message: wire.LogStamp): void {
   writer.uint(1, message.entryTime);
   writer.uint(2, message.leadership);
+  if (message.fence) writer.uint(3, message.fence);
+  if (message.oldestLock) writer.uint(4, message.oldestLock);
 }
 function readLogStamp(reader: ProtoReader, outer: number): wire.LogStamp {
-  const message: Writable<wire.LogStamp> = { entryTime: 0, leadership: 0 };
+  const message: Writable<wire.LogStamp> = { entryTime: 0, leadership: 0, fence: 0, oldestLock: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.entryTime = reader.uint();
     else if (field === 2) message.leadership = reader.uint();
+    else if (field === 3) message.fence = reader.uint();
+    else if (field === 4) message.oldestLock = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;

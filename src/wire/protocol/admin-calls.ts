@@ -8,6 +8,7 @@ import {
   BACKUP_REPORT_PROTOCOL,
   CONDITION_PROTOCOL,
   EVENTS_PROTOCOL,
+  LINK_PROTOCOL,
   PROFILE_PROTOCOL,
   RECOVERY_PROTOCOL,
   SAMPLE_PROTOCOL,
@@ -133,6 +134,12 @@ export const ADMIN_CALLS = {
     since: SPLIT_PROTOCOL,
     ifUnhandled: 'a node orders no splits: send the request to a router',
   },
+  /** Replaces the cluster's role by compare-and-swap, or records a report on a link. Resolves with the stored role. */
+  links: {
+    defaults: { role: null, report: null },
+    since: LINK_PROTOCOL,
+    ifUnhandled: "a node does not change the cluster's role: send the request to a router",
+  },
   /**
    * Starts a scrub, which compares the replicas of partitions by hashing their data, or polls the scrub whose
    * id is in the request field `run`. Resolves immediately with the scrub's status. Rejects with
@@ -232,6 +239,8 @@ export type RecoverCall = Fields<'recover'>;
 export type RaiseVersionsCall = Fields<'raiseVersions'>;
 /** A command about the splitting of partitions. */
 export type SplitCall = Fields<'split'>;
+/** A request for the cluster's role, which may have a new role or a report on a link. */
+export type LinksCall = Fields<'links'>;
 /** A request to move the topology: the target store, and whether it is a dry run. */
 export type TopologyMove = Fields<'moveTopology'>;
 /**

@@ -209,6 +209,7 @@ export interface PollingCaller
     | 'events'
     | 'transactions'
     | 'backups'
+    | 'links'
     | 'setAck'
     | 'access'
     | 'recover'

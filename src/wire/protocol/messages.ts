@@ -5,7 +5,7 @@
  * is no second model to translate into.
  */
 import type { Outcome } from '../../common/errors.ts';
-import type { Topology, AckDefaults, MoveSettings, RouterRecord, StoredAccess, Membership, Replica } from '../../common/topology.ts';
+import type { Topology, AckDefaults, MoveSettings, RouterRecord, StoredAccess, ClusterRole, Membership, Replica } from '../../common/topology.ts';
 
 export type ReplicaState = 'follower' | 'leader' | 'learner' | 'damaged' | 'removed';
 /** The first message of every stream, sent by the side that opened the stream. */
@@ -174,6 +174,11 @@ export interface TransactOperation {
   items: TransactionItem[];
   reads: TransactionRead[]; // The tracked reads on which the items depend.
   reservation: string; // Id of the transaction's reservation, if it has one (ReserveOperation).
+  link?: LinkStep | null; // Set if a link writes what it has read in another cluster. Since protocol 8.
+}
+/** Marks a transaction as the step of a link (docs/internals/links.md). It needs the right `administer`, passes on a standby, and has higher limits. */
+export interface LinkStep {
+  roleRevision: number; // The step is refused unless the cluster's role has this revision.
 }
 /** One write or check of a transaction. It is a BatchItem with its own keyspace. */
 export interface TransactionItem {
@@ -185,6 +190,7 @@ export interface TransactionItem {
   increment?: IncrementOperation | null;
   check?: CheckOperation | null;
   keyspace: string;
+  expiresAt?: number; // For a put in the step of a link: the expiry in ms since 1970, or 0.
 }
 /** A key, or a range of keys in one partition, that a transaction has read. */
 export interface TransactionRead {
@@ -411,6 +417,8 @@ export interface Changes {
 export interface LogStamp {
   entryTime: number; // The timestamp of the entry at Changes.index, as it is stored.
   leadership: number; // A number that stays the same for as long as the leader does, and then changes.
+  fence?: number; // With WatchOperation.now: the revision of the cluster's role, if no write that the role forbids can follow Changes.index. Otherwise 0.
+  oldestLock?: number; // With WatchOperation.now: the lowest index of a `prepare` entry whose written keys are still locked, or 0.
 }
 /** The clock of a partition's leader when a request arrived. */
 export interface LeaderClock {
@@ -919,6 +927,23 @@ export interface SplitRequest {
 export interface SplitReply {
   json: string; // A SplitReplyJson of src/admin/model/splits.ts.
 }
+export interface LinksRequest {
+  hello: Hello | null;
+  role: ClusterRole | null; // Replaces the role, if its revision is that of the current one.
+  report: LinkReport | null;
+}
+/** What the service of a link tells its source and its target. */
+export interface LinkReport {
+  peerId: string; // The id of the other cluster.
+  direction: 'in' | 'out'; // "out" to the source, and "in" to the target.
+  state: 'copying' | 'following' | 'gap' | 'unknown'; // "copying", "following", "gap" or "unknown".
+  lagMs: number;
+  waitingFor: string;
+  isAdvancing: boolean; // True if the link has written a step in the last seconds.
+}
+export interface LinksReply {
+  role: ClusterRole | null; // The stored role.
+}
 export interface MoveTopologyRequest {
   hello: Hello | null;
   to: string; // The target store: embedded, or etcd://HOST:PORT[,HOST:PORT][/PREFIX]
@@ -1277,6 +1302,7 @@ export interface Rpcs {
   recover: { request: RecoverRequest; response: RecoverReply };
   raiseVersions: { request: RaiseVersionsRequest; response: RaiseVersionsReply };
   split: { request: SplitRequest; response: SplitReply };
+  links: { request: LinksRequest; response: LinksReply };
   giveUp: { request: GiveUpRequest; response: GiveUpReply };
   moveTopology: { request: MoveTopologyRequest; response: MoveTopologyReply };
   access: { request: AccessRequest; response: AccessReply };

@@ -53,9 +53,9 @@ interface TransactionLists {
 }
 
 function sizeOfTransaction({ items = [], reads, writes = [], reservation }: TransactionLists): number {
-  let size = NESTED + 2 * NUMBER + text(reservation);
+  let size = 2 * NESTED + 3 * NUMBER + text(reservation);
   for (const { keyspace, key, put } of items)
-    size += text(keyspace) + bytes(key) + 3 * NESTED + 6 * NUMBER + bytes(put?.value ?? NO_BYTES);
+    size += text(keyspace) + bytes(key) + 3 * NESTED + 7 * NUMBER + bytes(put?.value ?? NO_BYTES);
   for (const list of [reads, writes])
     for (const { keyspace, key, to = NO_BYTES } of list)
       size += text(keyspace) + bytes(key) + bytes(to) + NESTED + 4 * NUMBER;
@@ -192,7 +192,7 @@ function sizeOfRows(rows: Rows): number {
 
 function sizeOfChanges({ changes, archive, clock, stamp }: Changes): number {
   let size = 3 * NUMBER + (archive ? bytes(archive) : 0) + (clock ? NESTED + 2 * NUMBER : 0);
-  if (stamp) size += NESTED + 2 * NUMBER;
+  if (stamp) size += NESTED + 4 * NUMBER;
   for (const change of changes) {
     size +=
       NESTED +
@@ -310,6 +310,7 @@ export function sizeOfRouters(routers: Topology['routers'] = []): number {
 export function sizeOfTopology(topology: Topology): number {
   let size = 120 + 3 * (topology.clusterId + (topology.moves?.leaderZone ?? '')).length;
   size += sizeOfRouters(topology.routers) + (topology.access ? 24 + 3 * topology.access.policy.length : 0);
+  if (topology.role) size += 3 * JSON.stringify(topology.role).length;
   for (const target of topology.archives?.targets ?? []) size += 16 + 3 * target.length;
   for (const { keyspace } of topology.acks?.keyspaces ?? []) size += 16 + 3 * keyspace.length;
   for (const node of topology.nodes) {

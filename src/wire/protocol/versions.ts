@@ -45,6 +45,8 @@
  *         They are set only after a split, when servers refuse the streams of earlier versions (server/known-splits.ts)
  *         Also Admin.Split; and PartitionRecord.child, Prepare.split, ReplicaReport.split and the log entry `split`, which
  *         are used only once all nodes and the controller speak version 8
+ *         Also Admin.Links; and Topology.role, TransactOperation.link and TransactionItem.expires_at, which are used only
+ *         once all nodes and the controller speak version 8
  *         Also Admin.ReportReach, which routers send only to a controller of this version
  *         Also Admin.Profile; and Heartbeat.profiling, which earlier versions ignore
  *
@@ -60,6 +62,7 @@ import {
   BACKUP_PROTOCOL,
   COALESCING_PROTOCOL,
   KEYSPACE_LIST_PROTOCOL,
+  LINK_PROTOCOL,
   PLAIN_PROTOCOL,
   PROTOCOL_MIN,
   RANGE_PROTOCOL,
@@ -117,6 +120,7 @@ export function requiredProtocol(
   >,
 ): number {
   const { scan, watch, saltSet, gets, batch } = request;
+  if (request.transact?.link) return LINK_PROTOCOL;
   if (request.tracked || (request.transact ?? request.validate ?? request.reserve ?? request.snapshot))
     return TRANSACTION_PROTOCOL;
   if (scan?.backup || watch?.archive) return BACKUP_PROTOCOL;

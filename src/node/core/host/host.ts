@@ -4,7 +4,12 @@
  */
 import type { RingkeepError } from '../../../common/errors.ts';
 import type { PartitionMap } from '../../../common/partition-map.ts';
-import type { AckLevel, PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
+import type {
+  AckLevel,
+  ClusterRole,
+  PartitionRecord,
+  Replica as ReplicaName,
+} from '../../../common/topology.ts';
 import type { PeerBody, PeerMessage, Receipt, Reply, SealReply } from '../../../wire/protocol/index.ts';
 import type { WalAppend } from '../../wal/index.ts';
 import type {
@@ -79,8 +84,10 @@ export interface Host {
    * result of an entry, because replicas learn of a change at different times.
    */
   readonly protocolGate: number;
-  /** The ids of the backup targets that have a service, for which the node keeps its log. */
+  /** The ids of the backup targets that have a service, and of the linked clusters, for which the node keeps its log. */
   readonly archiveTargets: readonly string[];
+  /** The cluster's role. Like `protocolGate`, it must not influence the result of an entry. */
+  readonly role: ClusterRole;
   appendWal(record: WalAppend): number;
   readWal(effect: WalReadEffect): void;
   store(effect: StoreEffect): void;

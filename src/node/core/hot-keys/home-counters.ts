@@ -13,6 +13,7 @@
 
 import { toLatin1 } from '../../../common/bytes.ts';
 import { assert, type ErrorCode } from '../../../common/errors.ts';
+import { REGION_PREFIX } from '../../../common/managed-keyspaces.ts';
 import { SALT_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { isInt64, narrowBigInt } from '../../../common/text.ts';
 import type { SaltOperation, Salts } from '../../../wire/protocol/index.ts';
@@ -29,6 +30,7 @@ import {
   makeSetId,
   readCounter,
   type SubCounterSet,
+  splitUserKey,
 } from '../state/index.ts';
 import { CounterRequests } from './counter-requests.ts';
 import { CounterSums } from './counter-sums.ts';
@@ -90,7 +92,7 @@ export class HomeCounters {
     this.#readIndex = readIndex;
     this.#home = home;
     this.requests = new CounterRequests(replica, leader);
-    this.sums = new CounterSums(replica, leader, this.requests, (key, set) => this.#onClosedFound(key, set));
+    this.sums = new CounterSums(replica, leader, this.requests, (key, set) => this.#unsalt(key, set));
   }
 
   /**
@@ -240,9 +242,18 @@ export class HomeCounters {
     return this.#leader.checkProtocolSupport(SALT_PROTOCOL);
   }
 
+  /** A link would miss the increments of sub-counters, because the logs that it reads omit them. */
+  #isCopiedByLink(key: Uint8Array): boolean {
+    return this.#host.role.kind !== 'none' || splitUserKey(key).keyspace.startsWith(REGION_PREFIX);
+  }
+
   // ---------------------------------------------------------------- salting
 
   #beginSalting(key: Uint8Array, { copies, delta, handle }: DesiredCounter): void {
+    if (this.#isCopiedByLink(key)) {
+      const text = 'a counter cannot be salted while a standby or another region copies it';
+      return this.#replica.refuse(handle, 'INVALID_ARGUMENT', text);
+    }
     const partitions = chooseCopyPartitions(key, copies, this.#host);
     const reason = this.#blockingReason(partitions);
     if (reason !== '') return this.#replica.refuse(handle, 'UNAVAILABLE', reason, 250);
@@ -337,10 +348,10 @@ export class HomeCounters {
   }
 
   /**
-   * Resumes unsalting a counter after one of its sub-counters was found closed, which means that an earlier
-   * leader started to unsalt it.
+   * Unsalts a counter without a request: because a link copies it, or because one of its sub-counters was found
+   * closed, which means that an earlier leader started to unsalt it.
    */
-  #onClosedFound(key: Uint8Array, set: SubCounterSet): void {
+  #unsalt(key: Uint8Array, set: SubCounterSet): void {
     const salted = this.#find(key);
     if (salted?.phase !== 'salted' || salted.set.counter.id !== set.counter.id) return;
     if (this.#host.now >= salted.unsaltNotBefore) this.#close(salted, null, null);
@@ -454,6 +465,7 @@ export class HomeCounters {
       }
       this.#read(salted);
       this.#fold(salted);
+      if (this.#leader.serving && this.#isCopiedByLink(salted.key)) this.#unsalt(salted.key, salted.set);
       if (!this.#leader.serving || salted.phase !== 'salted' || this.#host.now < salted.nextPollAt) continue;
       salted.nextPollAt = this.#host.now + POLL_INTERVAL_MS;
       this.sums.poll(salted.key);

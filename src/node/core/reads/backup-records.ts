@@ -53,7 +53,7 @@ function describe(partition: number, { command }: Entry): Pick<BackupEntry, 'kin
   return { kind: 'finish', links: [prepare, { partition: home, index: command.commitIndex, writes: true }] };
 }
 
-/** Encodes an entry for the archive. Returns null if it has neither changed a key in `range` nor committed. */
+/** Encodes an entry for the archive. Returns null unless it has changed a key in `range`, or is part of a commit. */
 export function packArchiveEntry(
   partition: number,
   { entry, effects, isCommitted }: DecidedEntry,
@@ -65,6 +65,7 @@ export function packArchiveEntry(
     .map(({ key, stored, touched }) =>
       toRow(stored === null ? 'delete' : touched ? 'touch' : 'put', key, index, stored),
     );
-  if (rows.length === 0 && !isCommitted) return null;
+  const isFinish = entry.command.kind === 'finish' && effects.length > 0;
+  if (rows.length === 0 && !isCommitted && !isFinish) return null;
   return packBackupEntry({ ...describe(partition, entry), index, timestamp, rows });
 }

@@ -126,8 +126,14 @@ export class Watches {
    * Accepts a watch request, after the leadership has been confirmed as for a linearizable read. Answers it
    * at once, or later when there are changes or its wait time ends. `arrivalTime` is the leader's clock
    * before that confirmation, which says nothing about the writes that were acknowledged while it took place.
+   * `fence` is the result of `fenceOf` at the same moment.
    */
-  add(handle: RequestHandle, { watch, keyspace, modulus = 0 }: Request, arrivalTime: number): void {
+  add(
+    handle: RequestHandle,
+    { watch, keyspace, modulus = 0 }: Request,
+    arrivalTime: number,
+    fence: number,
+  ): void {
     const { after, now, keysOnly, bytesMax, waitMs, archive, oneEntry = false } = watch!;
     const decided = this.#machine.decidedIndex;
     const { archiveTarget, archivedIndex } = watch!;
@@ -141,7 +147,7 @@ export class Watches {
         ...(archive && {
           time: arrivalTime,
           clock: clockAt(arrivalTime, handle),
-          stamp: this.#stamp(decided, 0, arrivalTime),
+          stamp: { ...this.#stamp(decided, 0, arrivalTime), fence, oldestLock: this.#oldestLock() },
         }),
       };
       return this.#host.reply(handle, { result: 'changes', changes });
@@ -322,6 +328,14 @@ export class Watches {
     const { mark } = this.#machine;
     this.#firstStampAt ||= arrivalTime;
     return { entryTime: index === mark.index ? mark.logTime : scannedTime, leadership: this.#firstStampAt };
+  }
+
+  /** Returns the lowest vote of the parts that may still write, or 0 if there are none. */
+  #oldestLock(): number {
+    let oldest = 0;
+    for (const { index, footprint } of this.#machine.transactions.locks.values())
+      if (footprint.writes.length > 0 && (oldest === 0 || index < oldest)) oldest = index;
+    return oldest;
   }
 
   #remove(watcher: Watcher): void {

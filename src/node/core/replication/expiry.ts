@@ -17,9 +17,11 @@
  * timestamp.
  * INVARIANT: every row before `#cursor` is listed in an entry of this leader, is counted in the machine's
  * `newExpiries`, or is left to the purge because a split has moved its key.
+ * INVARIANT: a read-only cluster removes nothing, because the primary may have renewed a value.
  */
 
 import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
+import { isReadOnly } from '../../../common/cluster-role.ts';
 import { LOG_AHEAD_TICK_MS } from '../../../common/limits.ts';
 import { IDLE_HEARTBEAT_MS } from '../../../common/ticks.ts';
 import type { PageRange } from '../../store/index.ts';
@@ -127,12 +129,17 @@ export class Expiry {
     this.#machine = replica.machine;
     this.#replica = replica;
     this.#leader = leader;
-    leader.mayHaveExpiryRows = () => Number.isFinite(this.#dueAt);
+    leader.mayHaveExpiryRows = () => Number.isFinite(this.#earliestExpiry);
   }
 
   /** No value expires before this log time. It is 0 until a new leader has read the expiry table. */
-  get #dueAt(): number {
+  get #earliestExpiry(): number {
     return Math.min(this.#cursor.expiresAt, this.#machine.newExpiries.earliest);
+  }
+
+  /** No value is removed before this log time. */
+  get #dueAt(): number {
+    return isReadOnly(this.#host.role) ? Number.POSITIVE_INFINITY : this.#earliestExpiry;
   }
 
   /**
@@ -256,9 +263,10 @@ export class Expiry {
     // keys.
     if (this.#leader.isPaused) return;
     const { clock, gates } = this.#leader;
-    // A key may not be removable after all: the wall clock may have gone back since the read, a salted key
+    // A key may not be removable after all: the clock or the role may have changed since the read, a salted key
     // must wait until its copies on other nodes are dropped, and a locked key until it is unlocked.
-    const mayRemove = ({ key, expiresAt }: DueKey): boolean => expiresAt <= clock && gates.mayExpire(key);
+    const mayRemove = ({ key, expiresAt }: DueKey): boolean =>
+      expiresAt <= clock && !isReadOnly(this.#host.role) && gates.mayExpire(key);
     const due: DueKey[] = [];
     for (const row of [...newest, ...oldest]) {
       if (!this.#leader.owns(row.key)) continue;

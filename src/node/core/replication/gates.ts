@@ -4,7 +4,7 @@
  */
 
 import { assert } from '../../../common/errors.ts';
-import type { PlainItems, Receipt, Salts } from '../../../wire/protocol/index.ts';
+import type { LinkStep, PlainItems, Receipt, Salts } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
 import type { Ack, Command, RequestId, WriteResult } from '../state/index.ts';
 
@@ -23,6 +23,8 @@ export interface Proposal {
   readonly isCoalesced?: boolean;
   /** Present for the commit of a transaction. */
   readonly commitGate?: CommitGate;
+  /** Present if that transaction is the step of a link. */
+  readonly link?: LinkStep | null | undefined;
 }
 
 /** The result of a write that has been decided and was not refused. */

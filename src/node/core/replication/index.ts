@@ -16,6 +16,7 @@ export { Purge } from './purge.ts';
 export { ReadIndex } from './read-index.ts';
 export { chooseTarget, isDirect, type Requester, relayRequest, relayTargetOfReply } from './relay.ts';
 export { type LeaderRole, Replica, type ReplicaInit } from './replica.ts';
+export { fenceOf } from './role-rules.ts';
 export { isJumpDue, SoleVoterJump } from './sole-voter-jump.ts';
 export { Splitter } from './splitter.ts';
 export { WalRelease } from './wal-release.ts';

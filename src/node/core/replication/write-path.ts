@@ -12,6 +12,7 @@
  * sent only for a blind write that is locally durable, and only if a quorum has responded within the lease.
  */
 
+import { isReadOnly } from '../../../common/cluster-role.ts';
 import { assert, type ErrorCode, type ErrorDetails, type Outcome } from '../../../common/errors.ts';
 import {
   LEADER_ACK_LEASE_MS,
@@ -43,6 +44,7 @@ import type { CommitGate, DecidedWrite, Proposal } from './gates.ts';
 import type { Leader } from './leader.ts';
 import { hashOfId, hashOfPlainId, PlainWaiters } from './plain-waiters.ts';
 import type { Replica } from './replica.ts';
+import { findRoleRefusal } from './role-rules.ts';
 import { SessionArchiver } from './session-archiver.ts';
 import { UndecidedRequests } from './undecided-requests.ts';
 
@@ -241,6 +243,9 @@ export class WritePath {
         'the state of this session was lost because of data damage',
       );
     }
+    // This follows the search for a duplicate, so that the retry of an applied write still gets its receipt.
+    const refusal = findRoleRefusal(this.#host.role, proposal.link);
+    if (refusal !== null) return this.#refuse(handle, ...refusal);
     const { lost } = this.#replica.meta;
     if (lost !== undefined && dependsOnLostKey(lost, command))
       return this.#host.fail(handle, lostKeyError(this.#replica.partition));
@@ -342,7 +347,7 @@ export class WritePath {
   #isUnhindered(): boolean {
     const leader = this.#leader;
     if (leader.isPaused || !leader.gates.passPlainWrites || !leader.hasQuorumContact()) return false;
-    if (this.throttle !== null || this.#throttled.length > 0) return false;
+    if (this.throttle !== null || this.#throttled.length > 0 || isReadOnly(this.#host.role)) return false;
     if (this.#host.overloaded || !this.#host.clock.isSettled() || !hasAmpleSpace(leader)) return false;
     return this.#replica.meta.lost === undefined && this.#archiver.passesKnownClients(this.#undecidedCount());
   }

@@ -167,7 +167,7 @@ export class Coordinator {
     if (!matchesLog(this.#context, map))
       return replica.refuse(handle, 'NOT_LEADER', 'the leader is changing');
     const others = splitByPartition(request.transact!, map);
-    const own = toPart(others.get(replica.partition)!, leader.clock);
+    const own = toPart(others.get(replica.partition)!, leader.clock, replica.logTime.aheadMs());
     others.delete(replica.partition);
     const id = transactionId(replica.partition, leader.epoch, ++this.#lastNumber);
     const command = createCommit(id, own.items, map);
@@ -183,6 +183,7 @@ export class Coordinator {
       ack: resolveAck(request, command, host),
       resultlessIncrementKey: null,
       commitGate,
+      link: request.transact!.link,
     };
     const deadline = Math.min(host.now + PART_WAIT_MS, handle.deadline - REPLY_MARGIN_MS);
     const attempt: CommitAttempt = {

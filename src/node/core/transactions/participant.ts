@@ -90,7 +90,8 @@ export class Participant {
     const isInProgress = held !== undefined || this.#preparing.has(id);
     if (!part) return;
     this.#preparing.set(id, incoming);
-    if (!isInProgress) this.#prepare(id, toPart(part, leader.clock), host.now + PART_WAIT_MS);
+    if (!isInProgress)
+      this.#prepare(id, toPart(part, leader.clock, replica.logTime.aheadMs()), host.now + PART_WAIT_MS);
   }
 
   #prepare(id: string, part: Part, waitUntil: number): void {

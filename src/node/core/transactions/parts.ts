@@ -102,8 +102,12 @@ export function toFootprint(
 }
 
 /** Converts one partition's operations. Times to live count from the log time `timestamp`. */
-export function toPart(operation: TransactOperation, timestamp: number): Part {
-  const items = operation.items.map((item) => buildKeyCommand(item, item.keyspace, timestamp));
+export function toPart(operation: TransactOperation, timestamp: number, logAheadMs = 0): Part {
+  const items = operation.items.map((item): KeyCommand => {
+    const command = buildKeyCommand(item, item.keyspace, timestamp);
+    if (!item.expiresAt || command.kind !== 'put') return command;
+    return { ...command, expiresAt: item.expiresAt + Math.round(logAheadMs) };
+  });
   const reads = toReadSet(operation.reads);
   const writes: string[] = [];
   const checked: string[] = [];

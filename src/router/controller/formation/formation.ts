@@ -10,6 +10,7 @@
  * INVARIANT: an existing cluster is recovered only into an empty store, never into one with the records of a
  * partly formed new cluster.
  */
+import { laterRole, NO_ROLE } from '../../../common/cluster-role.ts';
 import { UNGATED_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { ACK_DEFAULTS, laterAccess, type StoredAccess } from '../../../common/topology.ts';
 import { countHosts, placePartitions } from '../replicas/index.ts';
@@ -86,6 +87,7 @@ function restoreCluster(context: Context, nodes: readonly NodeState[]): Formatio
   }
   const { clusterId, partitions, replicationFactor, acks = null, moves = null } = newest;
   const access = topologies.reduce<StoredAccess | null>((later, one) => laterAccess(later, one.access), null);
+  const role = topologies.reduce((later, one) => laterRole(later, one.role), NO_ROLE);
   if (!context.store.isBusy('cluster')) {
     emit(context, 'warn', 'cluster_record_rebuilt', { clusterId, partitions, replicationFactor });
     context.store.writeCluster({
@@ -97,6 +99,7 @@ function restoreCluster(context: Context, nodes: readonly NodeState[]): Formatio
       moves,
       protocolGate: Math.min(newest.protocolGate || UNGATED_PROTOCOL, supportedProtocol(context)),
       ...(access && { access }),
+      ...(role.revision > 0 && { role }),
     });
   }
   return { mode: 'forming', waitingFor: 'the cluster record' };

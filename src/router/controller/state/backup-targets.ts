@@ -8,6 +8,7 @@
  */
 
 import type { BackupService, BackupStatus } from '../../../admin/health/index.ts';
+import { followersOf, NO_ROLE } from '../../../common/cluster-role.ts';
 import {
   ARCHIVE_LAG_WARNING_MS,
   ARCHIVE_MOVE_WAIT_MS_MAX,
@@ -49,11 +50,12 @@ function currentRecords(context: Context): BackupRecord[] {
     .sort((a, b) => b.lastBackupAt - a.lastBackupAt || (a.target < b.target ? -1 : 1));
 }
 
-/** Returns the ids of the stored targets that have a service, in a stable order. */
+/** Returns the ids of the stored targets that have a service, and of the clusters that follow this one, in a stable order. */
 export function archiveTargets(context: Context): string[] {
   return storedRecords(context)
     .filter(hasService)
     .map(({ target }) => target)
+    .concat(followersOf(context.store.cluster()?.role ?? NO_ROLE))
     .sort();
 }
 

@@ -5,6 +5,7 @@
  */
 
 import { backoff } from '../../../common/backoff.ts';
+import { type ClusterRole, NO_ROLE } from '../../../common/cluster-role.ts';
 import type { WithoutReservedFields } from '../../../common/log-fields.ts';
 import type { PartitionMap } from '../../../common/partition-map.ts';
 import type { Random } from '../../../common/random.ts';
@@ -16,7 +17,7 @@ import type {
   Replica,
   StoredAccess,
 } from '../../../common/topology.ts';
-import type { AckName, SealReply, StuckVoter } from '../../../wire/protocol/index.ts';
+import type { AckName, LinkReport, SealReply, StuckVoter } from '../../../wire/protocol/index.ts';
 import { Sickness } from '../sickness/index.ts';
 import { type ControllerEvent, Outbox } from './effects.ts';
 import { NodeRegistry } from './nodes.ts';
@@ -197,6 +198,8 @@ class PendingCommands {
    * after it has been stored, because the store gets only some of the reports.
    */
   readonly backups = new Map<string, BackupRecord | null>();
+  /** The latest role that was offered to this controller, or that a node or router has cached. */
+  role: ClusterRole = NO_ROLE;
   configuration: MoveConfiguration = {};
   /** The count of partitions that splits are to reach. */
   splitTarget: number | null = null;
@@ -286,8 +289,10 @@ export class Context {
   stableSince = 0;
   /** When this controller loaded the topology store. */
   loadedAt = 0;
-  /** When each backup service last reported progress to this controller, by the id of its target. */
+  /** When each backup service or link last reported progress to this controller, by the id of its target. */
   readonly archiveProgressAt = new Map<string, number>();
+  /** The last report on each link, and its time. A new link has the time of its creation, and no report. */
+  readonly linkReports = new Map<string, { readonly at: number; readonly report: LinkReport | null }>();
   /** When the balancer last checked the request load of the leaders. */
   loadCheckedAt = Number.NEGATIVE_INFINITY;
   /**

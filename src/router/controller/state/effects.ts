@@ -33,6 +33,7 @@ export type CasOutcome = 'ok' | 'conflict' | 'unknown';
 /** The names of all events of the controller. The metrics start a counter at 0 for each of them. */
 export const CONTROLLER_EVENTS = [
   'ack_defaults_set',
+  'cluster_role_set',
   'backup_target_added',
   'backup_target_forgotten',
   'cluster_formed',

@@ -6,10 +6,12 @@
  * cannot diverge when they learn of a new gate at different times.
  * INVARIANT: the gate sent to the nodes is at most the stored gate, this controller's own version, and the
  * version of every known node.
- * INVARIANT: after a split, the gate never falls below SPLIT_PROTOCOL. This takes precedence, and older processes stop.
+ * INVARIANT: after a split, the gate never falls below SPLIT_PROTOCOL, nor below LINK_PROTOCOL while the cluster is
+ * linked. This takes precedence, and older processes stop.
  * INVARIANT: a node whose protocol version is below the gate is not attached.
  */
-import { SPLIT_PROTOCOL, UNGATED_PROTOCOL } from '../../../common/protocol-versions.ts';
+import { isLinked } from '../../../common/cluster-role.ts';
+import { LINK_PROTOCOL, SPLIT_PROTOCOL, UNGATED_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { type Context, emit } from './context.ts';
 import { isGone } from './store-entries.ts';
 
@@ -27,6 +29,7 @@ export function supportedProtocol(context: Context): number {
 }
 
 function lowestGate({ store }: Context): number {
+  if (isLinked(store.cluster()?.role)) return LINK_PROTOCOL;
   return store.cluster()?.basePartitions ? SPLIT_PROTOCOL : UNGATED_PROTOCOL;
 }
 
@@ -72,9 +75,12 @@ export function refuseBelowGate(context: Context, id: string, protocol: number):
   const gate = protocolGate(context);
   if (gate <= Math.max(protocol, UNGATED_PROTOCOL)) return false;
   const wanted = Math.max(protocol, UNGATED_PROTOCOL);
+  const cause = context.store.cluster()?.basePartitions
+    ? 'the partitions have been split'
+    : 'the cluster is linked to another';
   const advice =
     wanted < lowestGate(context)
-      ? 'and remove any --protocol-max, because the partitions have been split'
+      ? `and remove any --protocol-max, because ${cause}`
       : `or first restart all routers with --protocol-max ${wanted}`;
   const message =
     `node ${id} speaks protocol ${protocol}, but the cluster's logs use protocol ${gate}: ` +

@@ -6,6 +6,7 @@
 import type { SplitSettings } from '../../../admin/model/index.ts';
 import type {
   AckDefaults,
+  ClusterRole,
   MoveSettings,
   NodeRecord,
   PartitionRecord,
@@ -59,6 +60,8 @@ export interface ClusterRecord {
   readonly knownRouters?: readonly KnownRouter[];
   /** The backup targets (see backup-targets.ts). Controllers of earlier versions keep the field unchanged. */
   readonly backups?: readonly BackupRecord[];
+  /** The role among linked clusters (see ../links.ts). Absent if the cluster was never linked. */
+  readonly role?: ClusterRole;
 }
 
 /** What a replica that has decided a `split` entry has reported about the child. */

@@ -1,0 +1,79 @@
+/**
+ * Defines a cluster's role among linked clusters (docs/internals/links.md). The role is part of the cluster's record,
+ * and travels with the topology. These types are also the wire messages `ClusterRole` and `LinkedCluster`.
+ * INVARIANT: every change of a role raises its revision, and none lowers its term.
+ */
+
+/** The kinds of roles. Only the first two take the writes of clients. */
+export const ROLE_KINDS = [
+  'none',
+  'primary',
+  // A primary during a switch-over that can still be cancelled.
+  'switching',
+  // A former primary. It may have writes that its successor lacks.
+  'deposed',
+  'standby',
+  'promoting',
+] as const;
+
+/** What a cluster is in relation to its standbys or its primary. */
+export type RoleKind = (typeof ROLE_KINDS)[number];
+
+/** Another cluster. `name` is a region's name, or the context or URL by which an operator has named the cluster. */
+export interface LinkedCluster {
+  readonly clusterId: string;
+  readonly name: string;
+}
+
+/** The role of a cluster, and the clusters for which its nodes keep their logs. */
+export interface ClusterRole {
+  /** At least the time of the change, so that it also exceeds revisions that a restored topology store has lost. */
+  readonly revision: number;
+  readonly kind: RoleKind;
+  /** Rises with every promotion. Of two clusters that take writes, the one with the higher term is the primary. */
+  readonly term: number;
+  /** The cluster that takes the writes instead, or is about to. Null if this one takes them. */
+  readonly primary: LinkedCluster | null;
+  readonly standbys: readonly LinkedCluster[];
+  /** The other regions that share keyspaces with this cluster. */
+  readonly regions: readonly LinkedCluster[];
+}
+
+/** The role of a cluster that was never linked. */
+export const NO_ROLE: ClusterRole = {
+  revision: 0,
+  kind: 'none',
+  term: 0,
+  primary: null,
+  standbys: [],
+  regions: [],
+};
+
+/** Returns whether a cluster refuses the writes of clients. */
+export function isReadOnly({ kind }: Pick<ClusterRole, 'kind'>): boolean {
+  return kind !== 'none' && kind !== 'primary';
+}
+
+/** Returns whether a cluster takes part in any link, and so cannot be downgraded. */
+export function isLinked(role: ClusterRole | null | undefined): boolean {
+  return Boolean(role && (role.kind !== 'none' || role.regions.length > 0));
+}
+
+/** Returns the role with the higher revision. */
+export function laterRole(one?: ClusterRole | null, other?: ClusterRole | null): ClusterRole {
+  return ((other?.revision ?? 0) > (one?.revision ?? 0) ? other : one) ?? NO_ROLE;
+}
+
+/** Returns the ids of the clusters that follow the logs of a cluster with this role. */
+export function followersOf({ standbys, regions }: ClusterRole): string[] {
+  return [...standbys, ...regions].map(({ clusterId }) => clusterId);
+}
+
+/** Returns the message of the error READ_ONLY. */
+export function describeReadOnly({ kind, primary }: ClusterRole): string {
+  if (kind === 'promoting') return 'this standby is being promoted, and takes writes once that is complete';
+  const state = kind === 'standby' ? 'is a standby' : 'is no longer the primary';
+  return kind === 'switching'
+    ? `this cluster is switching over to ${primary?.name}; connect to the primary again in a few seconds`
+    : `this cluster ${state}; write to the primary, ${primary?.name}`;
+}

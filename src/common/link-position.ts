@@ -1,0 +1,82 @@
+/**
+ * Defines the position row, in which a link records how much of its source the target has (docs/internals/links.md).
+ * The row is JSON, and a stored format. Lists are indexed by the source's partitions unless they say otherwise.
+ */
+import { asBuffer } from './bytes.ts';
+import { RingkeepError } from './errors.ts';
+import { isCount, isListOf, parseFields } from './json-shape.ts';
+
+const POSITION_FORMAT = 1;
+
+/** A standby keeps its own state in this keyspace, which no link copies. */
+export const STANDBY_KEYSPACE = '@standby';
+/** The key of a standby's position row. */
+export const POSITION_KEY = 'position';
+
+/** The rest of a pass over all rows of a cluster. */
+export interface Pass {
+  /** The cluster's number of partitions when the pass began. */
+  readonly partitions: number;
+  /** The unfinished partitions, each with the cursor of its next page in base64. */
+  readonly cursors: readonly (readonly [partition: number, cursor: string])[];
+}
+
+/** The progress of a copy, during which the target is not consistent. */
+export interface Copy {
+  /** A transaction that has committed up to these indexes may have parts before the copy's start. */
+  readonly tornUntil: readonly number[];
+  /** The pass that reads the source. */
+  readonly pages: Pass;
+  /** The pass that deletes the target's rows whose versions are at most `leftoversUntil`, by the target's partition. */
+  readonly sweep: Pass;
+  readonly leftoversUntil: readonly number[];
+  /** The ends of the source's logs after the last page. Null until then. */
+  readonly ends: readonly number[] | null;
+}
+
+/** How much of its source a target has. */
+export interface LinkPosition {
+  /** The id of the source. */
+  readonly source: string;
+  /** The target has the effects of all entries up to these indexes. */
+  readonly indexes: readonly number[];
+  /** The last entries that were read, by which a rollback of the source is noticed. */
+  readonly marks: readonly (readonly [index: number, entryTime: number])[];
+  /** The target has all writes that were acknowledged before this time, by the source's clock, unless it is copying. */
+  readonly time: number;
+  readonly copy?: Copy | undefined;
+  /** Why the source's logs cannot be followed any further. */
+  readonly gap?: string | undefined;
+  /** Set once the target has been promoted to this term. `start` is where its own logs then ended. */
+  readonly promotion?: { readonly term: number; readonly start: LinkPosition | null } | undefined;
+  /** Set while a former primary undoes its lost writes, which end at these indexes of its own logs, and are saved. */
+  readonly rejoin?: { readonly term: number; readonly ends: readonly number[] } | undefined;
+}
+
+/** Returns whether a position includes the entries up to `indexes`. */
+export function hasPassed(position: Pick<LinkPosition, 'indexes'>, indexes: readonly number[]): boolean {
+  return indexes.every((index, partition) => (position.indexes[partition] ?? -1) >= index);
+}
+
+/** Encodes a position row. */
+export function encodePosition(position: LinkPosition): Buffer {
+  return Buffer.from(JSON.stringify({ format: POSITION_FORMAT, ...position }));
+}
+
+/** Decodes a position row. @throws RingkeepError FORMAT_TOO_NEW, or DAMAGED if a program has overwritten the row */
+export function decodePosition(value: Uint8Array): LinkPosition {
+  const { format, ...fields } = parseFields(asBuffer(value).toString()) ?? {};
+  if (isCount(format) && format > POSITION_FORMAT)
+    throw new RingkeepError(
+      'FORMAT_TOO_NEW',
+      'a newer version has written the position of the link; upgrade',
+    );
+  const { source, indexes, marks, time } = fields;
+  const isValid =
+    typeof source === 'string' &&
+    isListOf(indexes, isCount) &&
+    isListOf(marks, Array.isArray) &&
+    isCount(time);
+  if (!isValid) throw new RingkeepError('DAMAGED', 'the position row of the link is malformed');
+  return fields as unknown as LinkPosition;
+}

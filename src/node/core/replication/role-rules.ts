@@ -1,0 +1,29 @@
+/**
+ * Applies the cluster's role on a leader: which writes it refuses, and what it tells a link about that
+ * (docs/internals/links.md).
+ * INVARIANT: the step of a link is appended only under the revision of the role for which it was made.
+ */
+import { type ClusterRole, describeReadOnly, isReadOnly } from '../../../common/cluster-role.ts';
+import type { ErrorCode } from '../../../common/errors.ts';
+import type { LinkStep } from '../../../wire/protocol/index.ts';
+import type { Replica } from './replica.ts';
+
+/** Returns why a role refuses a client's write or the `step` of a link, or null if it does not. */
+export function findRoleRefusal(
+  role: ClusterRole,
+  step: LinkStep | null | undefined,
+): readonly [ErrorCode, string] | null {
+  if (!step) return isReadOnly(role) ? ['READ_ONLY', describeReadOnly(role)] : null;
+  if (step.roleRevision > role.revision)
+    return ['NOT_READY', "the leader has not learned the cluster's role yet"];
+  return step.roleRevision < role.revision ? ['READ_ONLY', "the cluster's role has changed"] : null;
+}
+
+/**
+ * Returns the revision of the role if the leader has finished all that the role forbids, and otherwise 0. Call it before a
+ * quorum confirms the leader, because only a successor that is chosen after that moment is sure to know the role too.
+ */
+export function fenceOf({ host: { role }, log, machine }: Replica, saltedCounters: number): number {
+  const hasOpenWrites = isReadOnly(role) && machine.decidedIndex < log.lastIndex;
+  return hasOpenWrites || (role.kind !== 'none' && saltedCounters > 0) ? 0 : role.revision;
+}

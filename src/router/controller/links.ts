@@ -1,0 +1,134 @@
+/**
+ * Stores the cluster's role in the cluster record, and keeps the reports of link services in memory. Commands compute
+ * the next role (src/link), and the controller only orders their changes.
+ * INVARIANT: of two roles that are derived from the same revision, at most one is stored.
+ */
+import { LINK_STATES, type LinkStatus, type LinksStatus } from '../../admin/health/index.ts';
+import {
+  type ClusterRole,
+  followersOf,
+  isLinked,
+  isReadOnly,
+  type LinkedCluster,
+  laterRole,
+  NO_ROLE,
+  ROLE_KINDS,
+} from '../../common/cluster-role.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { isCount } from '../../common/json-shape.ts';
+import { LINK_SILENT_MS, LINK_TEXT_LENGTH_MAX, REGIONS_MAX, STANDBYS_MAX } from '../../common/limits.ts';
+import { LINK_PROTOCOL } from '../../common/protocol-versions.ts';
+import type { LinkReport, LinksCall, LinksReply } from '../../wire/protocol/index.ts';
+import type { PendingReply } from './replicas/index.ts';
+import { type Context, emit, protocolGate, refuse } from './state/index.ts';
+
+type LinkName = Pick<LinkStatus, 'kind' | 'direction' | 'peer' | 'peerId'>;
+
+const keyOf = ({ direction, peerId }: Pick<LinkName, 'direction' | 'peerId'>): string =>
+  `${direction} ${peerId}`;
+
+function storedRole({ store }: Context): ClusterRole {
+  return store.cluster()?.role ?? NO_ROLE;
+}
+
+function linksOf(role: ClusterRole): LinkName[] {
+  const named =
+    (kind: LinkName['kind'], direction: LinkName['direction']) =>
+    ({ name, clusterId }: LinkedCluster): LinkName => ({ kind, direction, peer: name, peerId: clusterId });
+  if (role.kind === 'standby') return [named('standby', 'in')(role.primary!)];
+  return [
+    ...role.standbys.map(named('standby', 'out')),
+    ...role.regions.map(named('region', 'in')),
+    ...role.regions.map(named('region', 'out')),
+  ];
+}
+
+function checkRole(context: Context, next: ClusterRole, current: ClusterRole): void {
+  const { kind, term, primary, standbys, regions } = next;
+  if (protocolGate(context) < LINK_PROTOCOL) {
+    const text = `links need protocol ${LINK_PROTOCOL} on all nodes and routers; finish the upgrade first`;
+    throw new RingkeepError('VERSION_MISMATCH', text);
+  }
+  if (!ROLE_KINDS.includes(kind) || isReadOnly(next) !== Boolean(primary))
+    refuse('the role is unknown, or does not name a primary exactly if it is read-only');
+  if (!isCount(term) || term < current.term) refuse(`the term cannot fall below ${current.term}`);
+  if (standbys.length > STANDBYS_MAX)
+    refuse(`a cluster has at most ${STANDBYS_MAX} standbys; remove one with \`ringkeep standby remove\``);
+  if (regions.length >= REGIONS_MAX) refuse(`at most ${REGIONS_MAX} regions can share keyspaces`);
+  const texts = [...standbys, ...regions, ...(primary ? [primary] : [])].flatMap(({ clusterId, name }) => [
+    clusterId,
+    name,
+  ]);
+  if (texts.some(({ length }) => length === 0 || length > LINK_TEXT_LENGTH_MAX))
+    refuse(`the id and the name of a linked cluster have 1 to ${LINK_TEXT_LENGTH_MAX} characters`);
+  if (new Set(followersOf(next)).size < standbys.length + regions.length)
+    refuse('a cluster cannot be linked twice, or be both a standby and a region');
+}
+
+/** Accepts a role whose `revision` is that of the current one. Ignores any other. */
+function offerRole(context: Context, offered: ClusterRole, now: number, wallMs: number): void {
+  const { pending, linkReports } = context;
+  const current = laterRole(storedRole(context), pending.role);
+  if (offered.revision !== current.revision) return;
+  checkRole(context, offered, current);
+  pending.role = { ...offered, revision: Math.max(current.revision + 1, wallMs) };
+  const [before, after] = [linksOf(current).map(keyOf), linksOf(offered).map(keyOf)];
+  for (const key of before) if (!after.includes(key)) linkReports.delete(key);
+  for (const key of after) if (!before.includes(key)) linkReports.set(key, { at: now, report: null });
+  emit(context, 'info', 'cluster_role_set', { kind: offered.kind, roleTerm: offered.term });
+}
+
+/** Records a report. One on a link that the role lacks is ignored, because services learn of changes late. */
+function recordReport(context: Context, report: LinkReport, now: number): void {
+  const { state, waitingFor, direction, peerId } = report;
+  if (!LINK_STATES.includes(state) || waitingFor.length > LINK_TEXT_LENGTH_MAX)
+    refuse(
+      `a report on a link needs a known state, and a text of at most ${LINK_TEXT_LENGTH_MAX} characters`,
+    );
+  if (!linksOf(storedRole(context)).map(keyOf).includes(keyOf(report))) return;
+  context.linkReports.set(keyOf(report), { at: now, report });
+  if (direction === 'out' && report.isAdvancing) context.archiveProgressAt.set(peerId, now);
+}
+
+/** Writes the pending role to the cluster record if that has an older one, and no request for the record is pending. */
+export function stepRole(context: Context): void {
+  const { store, pending } = context;
+  const cluster = store.cluster();
+  if (cluster === null || store.isBusy('cluster')) return;
+  if (pending.role.revision > storedRole(context).revision)
+    store.writeCluster({ ...cluster, role: pending.role });
+}
+
+/**
+ * Handles `Admin.Links`. The reply has the latest role, once that is stored.
+ * @throws RingkeepError INVALID_ARGUMENT, or VERSION_MISMATCH during an upgrade
+ */
+export function handleLinks(
+  context: Context,
+  { role, report }: LinksCall,
+  now: number,
+  wallMs: number,
+): PendingReply<LinksReply> {
+  if (report) recordReport(context, report, now);
+  if (role) offerRole(context, role, now, wallMs);
+  stepRole(context);
+  return {
+    isStored: () => storedRole(context).revision >= context.pending.role.revision,
+    reply: () => ({ role: storedRole(context) }),
+  };
+}
+
+/** Describes the role and the links. Returns undefined if the cluster has none. */
+export function linksStatus(context: Context, now: number): LinksStatus | undefined {
+  const role = storedRole(context);
+  if (!isLinked(role)) return undefined;
+  const links = linksOf(role).map((link): LinkStatus => {
+    const { at = context.loadedAt, report = null } = context.linkReports.get(keyOf(link)) ?? {};
+    const { state = 'unknown', lagMs = 0, waitingFor = '' } = report ?? {};
+    const silentMs = Math.round(now - at);
+    const hasLag = state === 'following' || state === 'gap';
+    const addedMs = silentMs > LINK_SILENT_MS ? silentMs : 0;
+    return { ...link, state, lagMs: hasLag ? lagMs + addedMs : null, silentMs, waitingFor };
+  });
+  return { role: role.kind, term: role.term, primary: role.primary?.name ?? null, links };
+}
