@@ -15,13 +15,15 @@ const DIRECTIONS = {
     client: ['admin', 'wire', 'access', 'common'],
     keyv: ['client', 'common'],
     level: ['client', 'common'],
-    testing: ['client', 'router', 'node', 'admin', 'wire', 'access', 'disk', 'common'],
+    testing: ['link', 'client', 'router', 'node', 'admin', 'wire', 'access', 'disk', 'common'],
     telemetry: ['client', 'common'],
     gateway: ['client', 'admin', 'wire', 'access', 'disk', 'common'],
     backup: ['client', 'admin', 'wire', 'access', 'disk', 'common'],
+    link: ['backup', 'client', 'admin', 'wire', 'access', 'common'],
     tools: ['backup', 'gateway', 'client', 'router', 'node', 'admin', 'wire', 'access', 'disk', 'common'],
     cli: [
       'tools',
+      'link',
       'backup',
       'gateway',
       'telemetry',
@@ -52,6 +54,11 @@ const DIRECTIONS = {
     restorable: ['files'],
     restore: ['capture', 'files', 'pacing', 'restorable'],
     changes: ['files', 'restorable', 'restore'],
+  },
+
+  'src/link': {
+    stream: [],
+    standby: ['stream'],
   },
 
   'src/gateway': {
@@ -95,6 +102,7 @@ const DIRECTIONS = {
     access: ['shared'],
     certs: ['access', 'shared'],
     deploy: ['shared'],
+    links: ['admin', 'shared'],
     top: ['shared'],
     up: ['admin', 'shared'],
     upgrade: ['admin', 'shared'],
@@ -188,7 +196,8 @@ export const PURE = [
   '^src/tools/doctor/(findings|[a-z]+-checks)\\.ts$',
   '^src/client/engine/(retry-policy|circuits|dedup|cluster-view|routes)\\.ts$',
   '^src/client/features/cache-state\\.ts$',
-  '^src/common/(arrays|backoff|buckets|byte-buffer|bytes|certificate-warnings|cluster-event|crc32c|damage|errors|fifo|format|group-by|hash|history|json-shape|limits|managed-keyspaces|native-hash|packed-entries|partition-map|protocol-versions|random|replica-choice|replica-id|row-batch|text|text-table|ticks|topology|topology-cache|trace-parent|units|user-shares)\\.ts$',
+  '^src/common/(arrays|backoff|buckets|byte-buffer|bytes|certificate-warnings|cluster-event|cluster-role|crc32c|damage|errors|fifo|format|group-by|hash|history|json-shape|limits|link-position|managed-keyspaces|native-hash|packed-entries|partition-map|protocol-versions|random|replica-choice|replica-id|row-batch|text|text-table|ticks|topology|topology-cache|trace-parent|units|user-shares)\\.ts$',
+  '^src/link/stream/sequencer\\.ts$',
   '^src/common/latency/',
   '^src/admin/(health|model|reports|samples)/',
   '^src/access/policy/',

@@ -85,7 +85,8 @@ const { output } = await build({
     Object.entries(ENTRIES).map(([name, folder]) => [name, join(DIST, folder, 'index.js')]),
   ),
   platform: 'node',
-  external: [/^@node-rs\//, '@grpc/proto-loader', '@opentelemetry/api'],
+  // Test clusters import the log readers of src/backup, and never open a target.
+  external: ['#aws-sdk', /^@node-rs\//, '@grpc/proto-loader', '@opentelemetry/api'],
   plugins: [standIns, bundleable],
   checks: { pluginTimings: false },
   transform: {

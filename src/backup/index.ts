@@ -2,7 +2,20 @@
  * Backs a cluster up and restores it, as a client of that cluster (docs/internals/backup.md). Start reading at
  * capture/create.ts for a backup, and at restore/state.ts for a restore.
  */
-export { type BackupProgress, ClusterReader, createBackup } from './capture/index.ts';
+export {
+  type BackupProgress,
+  ClusterReader,
+  checkPosition,
+  checkSplits,
+  createBackup,
+  explainReadError,
+  HistoryLostError,
+  LOG_REQUESTS_AT_A_TIME,
+  LogFollower,
+  type LogPage,
+  type LogPosition,
+  type RequestOptions,
+} from './capture/index.ts';
 export * from './changes/index.ts';
 export {
   ancestorIn,
@@ -22,6 +35,7 @@ export {
   targetGoneError,
   UnreadableFileError,
 } from './files/index.ts';
+export { checkSignal, pause } from './pacing/index.ts';
 export { prune } from './prune.ts';
 export { Inspection } from './restorable/index.ts';
 export * from './restore/index.ts';

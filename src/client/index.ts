@@ -39,6 +39,9 @@ export type {
   HealthProblem,
   HealthReport,
   HealthState,
+  LinkState,
+  LinkStatus,
+  LinksStatus,
   ProblemKind,
   ProblemSeverity,
 } from '../admin/health/index.ts';
@@ -92,6 +95,7 @@ export {
   ratesBetween,
 } from '../admin/samples/index.ts';
 export type { ClusterEvent, ClusterEventKind } from '../common/cluster-event.ts';
+export type { RoleKind } from '../common/cluster-role.ts';
 export {
   ERROR_CODES,
   type ErrorCode,
@@ -107,6 +111,7 @@ export {
   type AccessOptions,
   type ClientAdmin,
   type ConnectOptions,
+  connectPrimary,
   type EventsOptions,
   type HealthOptions,
   type HotOptions,
@@ -216,6 +221,7 @@ export {
   type ScannedKey,
   type ScanOptions,
   type UpdateResult,
+  type WaitOptions,
   Watch,
   type WatchOptions,
 } from './features/index.ts';

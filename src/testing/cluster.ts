@@ -10,9 +10,10 @@ import { join } from 'node:path';
 import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promises';
 import { ACKS, checkOptionNames, encodeKey } from '../client/calls/index.ts';
 import { type ConnectOptions, connect, type Key, type RingkeepClient } from '../client/index.ts';
+import { isReadOnly } from '../common/cluster-role.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { REQUEST_TIMEOUT_MS_MAX, TTL_MS_MAX } from '../common/limits.ts';
-import { createLog, silentLog } from '../common/log.ts';
+import { createLog, type Log, silentLog } from '../common/log.ts';
 import { createRandom, type Random } from '../common/random.ts';
 import type { Leader } from '../node/core/index.ts';
 import { type RunningRouter, startRouter } from '../router/index.ts';
@@ -39,7 +40,7 @@ const CONTROLLER = { settleMs: 200 };
  */
 const BUSY_POLL_MS = 20;
 const POLL_MS = 2;
-const WAIT_TIMEOUT_MS = 30_000;
+export const WAIT_TIMEOUT_MS = 30_000;
 /**
  * How long `advance` and `clear` wait for clients' pending writes. Writes that take longer are assumed to be
  * blocked by a fault, or to be part of an endless stream.
@@ -53,6 +54,7 @@ export class LocalCluster implements TestCluster {
   url = '';
   httpAddress: string | null = null;
   readonly seed: number;
+  readonly log: Log;
   readonly #settings: Settings;
   readonly #random: Random;
   readonly #directory: string | null;
@@ -60,6 +62,7 @@ export class LocalCluster implements TestCluster {
   readonly #leakDetector: LeakDetector;
   readonly #nodes = new Map<string, LocalNode>();
   readonly #clients: RingkeepClient[] = [];
+  readonly #beforeClose: (() => Promise<void>)[] = [];
   readonly #clock = new TestClock();
   readonly #network = new Network();
   readonly #lostReplies = new LostReplies();
@@ -81,6 +84,7 @@ export class LocalCluster implements TestCluster {
     this.#random = createRandom(seed);
     this.#directory = storage === 'disk' ? mkdtempSync(join(tmpdir(), 'ringkeep-testing-')) : null;
     const log = level === 'silent' ? silentLog : createLog({ process: 'test', level });
+    this.log = log;
     this.#common = metrics ? { log, httpListen: ANY_PORT } : { log };
     const describe = () =>
       [`  ${this.url}, started`, ...(origin.stack ?? '').split('\n').slice(1, 3)].join('\n');
@@ -177,7 +181,9 @@ export class LocalCluster implements TestCluster {
       await this.#waitUntil(async () => {
         const pending = this.#monitor.unsettledReason();
         const due = await Promise.all(
-          this.#monitor.servingPartitions().map((serving) => hasExpiredValues(serving, time)),
+          this.#monitor
+            .servingPartitions()
+            .map((serving) => !this.#isReadOnly && hasExpiredValues(serving, time)),
         );
         return due.includes(true) ? 'expired values have not been removed yet' : pending;
       });
@@ -187,6 +193,7 @@ export class LocalCluster implements TestCluster {
 
   clear(): Promise<void> {
     return this.#enqueue(async () => {
+      if (this.#isReadOnly) throwInvalid('a standby cannot be cleared; clear its primary');
       this.#lostReplies.pendingLosses = [];
       this.#network.heal();
       for (const node of this.#nodes.values()) await node.clearFaults();
@@ -200,6 +207,12 @@ export class LocalCluster implements TestCluster {
     });
   }
 
+  /** Makes `close` stop a link first. */
+  beforeClose(stop: () => Promise<void>): void {
+    this.#assertUsable();
+    this.#beforeClose.push(stop);
+  }
+
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -207,6 +220,12 @@ export class LocalCluster implements TestCluster {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  get #isReadOnly(): boolean {
+    return this.#monitor
+      .servingPartitions()
+      .some(({ leadership }) => isReadOnly(leadership.replica.host.role));
   }
 
   async #startRouter(): Promise<void> {
@@ -357,6 +376,7 @@ export class LocalCluster implements TestCluster {
   async #close(): Promise<void> {
     this.#leakDetector.markClosed();
     for (const client of this.#clients) client.destroy();
+    for (const stop of this.#beforeClose) await stop().catch((error) => this.#recordFailure('a link', error));
     await this.#commandQueue;
     this.#clock.close();
     await Promise.all([

@@ -7,7 +7,10 @@
 /// <reference types="node" preserve="true" />
 import type { ClusterOptions, TestCluster } from './api.ts';
 import { LocalCluster } from './cluster.ts';
+import type { TestStandbyLink } from './link-api.ts';
+import { checkCluster } from './link-services.ts';
 import { checkOptions } from './options.ts';
+import { StandbyLink } from './standby-link.ts';
 
 /**
  * Starts a router and its nodes in this process, on free loopback ports. Resolves when every partition
@@ -33,5 +36,28 @@ export async function startCluster(options: ClusterOptions = {}): Promise<TestCl
   return cluster;
 }
 
+/**
+ * Makes an empty test cluster the standby of another one, and runs their service in this process. Resolves when the standby
+ * has all data. Rejects with RingkeepError INVALID_ARGUMENT if it is not empty.
+ *
+ * @example
+ * import { linkStandby, startCluster } from 'ringkeep/testing';
+ *
+ * const [eu, us] = [await startCluster(), await startCluster()];
+ * try {
+ *   const link = await linkStandby(eu, us);
+ *   await link.cut();
+ *   await eu.connect().put('a', 1);
+ *   await link.promote();
+ *   console.log(await link.rejoin()); // the put
+ * } finally {
+ *   await Promise.all([eu.close(), us.close()]);
+ * }
+ */
+export async function linkStandby(primary: TestCluster, standby: TestCluster): Promise<TestStandbyLink> {
+  return StandbyLink.start(checkCluster(primary), checkCluster(standby));
+}
+
 export { RingkeepError } from '../common/errors.ts';
 export type { ClusterOptions, LossOptions, TestCluster, TestNode } from './api.ts';
+export type { TestLostWrite, TestStandbyLink } from './link-api.ts';

@@ -60,9 +60,12 @@ function tooOldForBackups(partition: number): RingkeepError {
  */
 export class ClusterReader {
   readonly #context: KeyspaceContext;
+  readonly #keyspace: string | undefined;
 
-  constructor(context: KeyspaceContext) {
+  /** With `keyspace`, log entries have only the rows of that keyspace. */
+  constructor(context: KeyspaceContext, keyspace?: string) {
     this.#context = context;
+    this.#keyspace = keyspace;
   }
 
   /** The partitions that the client knows of by now. */
@@ -103,11 +106,16 @@ export class ClusterReader {
     const spec = createSpec(
       'watch',
       (reply: Reply, operation) => reply.changes ?? throwUnexpectedReply(reply, operation),
-      '',
+      this.#keyspace ?? '',
       NO_BYTES,
       performance.now() + timeoutMs,
     );
-    const everything = { from: NO_BYTES, to: NO_BYTES, allKeyspaces: true, keysOnly: false };
+    const everything = {
+      from: NO_BYTES,
+      to: NO_BYTES,
+      allKeyspaces: this.#keyspace === undefined,
+      keysOnly: false,
+    };
     spec.watch = { after: 0, now: false, bytesMax: 0, waitMs: 0, archive: true, ...everything, ...watch };
     spec.modulus = modulus;
     if (signal !== undefined) spec.signal = signal;

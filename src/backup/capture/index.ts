@@ -1,4 +1,18 @@
 /** Reads a cluster into a target: backups, and the archive of changes. */
 export { Archiver, type ArchiverOptions } from './archiver.ts';
-export { ClusterReader, clusterTimeOf, LOG_REQUESTS_AT_A_TIME } from './cluster-reader.ts';
+export {
+  ClusterReader,
+  clusterTimeOf,
+  LOG_REQUESTS_AT_A_TIME,
+  type LogPage,
+  type RequestOptions,
+} from './cluster-reader.ts';
 export { type BackupProgress, type CreateOptions, createBackup } from './create.ts';
+export { LogFollower } from './log-follower.ts';
+export {
+  checkPosition,
+  checkSplits,
+  explainReadError,
+  HistoryLostError,
+  type LogPosition,
+} from './log-position.ts';

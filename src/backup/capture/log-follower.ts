@@ -51,6 +51,16 @@ interface Progress {
   /** The time of that clock minus `performance.now()`. Null if the last read did not report it, or there was none. */
   offsetMs: number | null;
   entries: Uint8Array[];
+  /** True unless the last poll has read the log to its end, or has been refused. */
+  hasMore: boolean;
+}
+
+/** A caller that keeps the entries of its segments in queues, and stores them later. */
+export interface LogConsumer {
+  /** Returns whether a partition must not be read for now. */
+  isFull(partition: number): boolean;
+  /** Returns the index after which the nodes must keep a partition's log. */
+  storedIndex(partition: number): number;
 }
 
 /** A page with the times of its request and its arrival, by `performance.now()`. */
@@ -77,6 +87,7 @@ export class LogFollower {
   readonly #reader: ClusterReader;
   readonly #progress: Progress[];
   readonly #archiveTarget: string;
+  readonly #consumer: LogConsumer | undefined;
   /** The partitions that the current round has not yet read to their end. */
   #waiting: number[] = [];
   /** True if a partition has had more than one page of entries in the current or the last poll. */
@@ -102,13 +113,14 @@ export class LogFollower {
 
   /**
    * `start` describes the logs at `positions`, as a segment that ends there would. With `archiveTarget`, the nodes keep their
-   * logs from the end of the last segment on, so the caller must store each segment before it polls again.
+   * logs from the end of the last segment on, so a caller without a `consumer` must store each segment before it polls again.
    */
   constructor(
     reader: ClusterReader,
     positions: readonly LogPosition[],
     start: Pick<Segment, 'until' | 'logAheadMs'>,
     archiveTarget = '',
+    consumer?: LogConsumer,
   ) {
     const { until, logAheadMs = {} } = start;
     this.#reader = reader;
@@ -117,6 +129,7 @@ export class LogFollower {
       position,
       time: until,
       entries: [],
+      hasMore: true,
       offsetMs: null,
       readAt: Number.NEGATIVE_INFINITY,
       leadership: null,
@@ -124,6 +137,7 @@ export class LogFollower {
     }));
     this.#takenUntil = until;
     this.#archiveTarget = archiveTarget;
+    this.#consumer = consumer;
   }
 
   /** Returns a follower that begins at the ends of the logs, which have just been read. */
@@ -173,8 +187,13 @@ export class LogFollower {
     return offsets.length > 0 ? performance.now() + Math.max(...offsets) : null;
   }
 
+  /** How far each partition has been read. */
+  get progress(): readonly Readonly<Pick<Progress, 'position' | 'time' | 'hasMore' | 'readAt'>>[] {
+    return this.#progress;
+  }
+
   /** The partitions that are being followed. The cluster may have more by now. */
-  get #map(): PartitionMap {
+  get map(): PartitionMap {
     return { ...this.#reader.map, partitions: this.#progress.length };
   }
 
@@ -206,7 +225,10 @@ export class LogFollower {
     this.#polledAt = performance.now();
     let nextAt = this.#polledAt;
     // Under heavy writes some partition is always behind. The others must still be read again.
-    this.#waiting = [...new Set([...this.#waiting, ...this.#progress.keys()])];
+    this.#waiting = [...new Set([...this.#waiting, ...this.#progress.keys()])].filter(
+      (partition) => !this.#consumer?.isFull(partition),
+    );
+    for (const progress of this.#progress) progress.hasMore = true;
     this.problem = null;
     const round: Round = { held: [], failed: new Set(), atSplit: new Set(), hasAnswer: false };
     const work = async (): Promise<void> => {
@@ -236,10 +258,11 @@ export class LogFollower {
   /** Begins to follow the next children, as far as their parents have been read up to the split. */
   #followSplits({ atSplit, failed }: Round): void {
     for (;;) {
-      const { basePartitions, partitions: child } = this.#map;
+      const { basePartitions, partitions: child } = this.map;
       const parent = parentOf(child, basePartitions);
       if (!atSplit.delete(parent) || failed.has(parent)) return;
       const progress = this.#progress[parent]!;
+      progress.hasMore = true;
       this.#progress.push({ ...progress, after: progress.position.index, entries: [], leadership: null });
       this.#children++;
       this.#waiting.push(parent, child);
@@ -249,6 +272,7 @@ export class LogFollower {
 
   #noteFailure(partition: number, round: Round, error: unknown): void {
     if (!(error instanceof RingkeepError) || error instanceof HistoryLostError) throw error;
+    this.#progress[partition]!.hasMore = false;
     if (isSplit(error)) {
       round.atSplit.add(partition);
       round.hasAnswer = true;
@@ -265,11 +289,11 @@ export class LogFollower {
     const requestedAt = performance.now();
     const page = await this.#reader.log(
       {
-        ...sliceOf(partition, this.#map),
+        ...sliceOf(partition, this.map),
         after: position.index,
         bytesMax,
         archiveTarget: this.#archiveTarget,
-        archivedIndex: after,
+        archivedIndex: this.#consumer?.storedIndex(partition) ?? after,
       },
       { signal, timeoutMs: READ_TIMEOUT_MS },
     );
@@ -288,7 +312,7 @@ export class LogFollower {
   async #checkLastSplit(round: Round, signal: AbortSignal): Promise<void> {
     const newest = this.#progress.length - 1;
     if (!round.failed.has(newest)) return;
-    await checkSplits(this.#reader, this.#map, { signal, timeoutMs: READ_TIMEOUT_MS }).catch((error) =>
+    await checkSplits(this.#reader, this.map, { signal, timeoutMs: READ_TIMEOUT_MS }).catch((error) =>
       this.#noteFailure(newest, round, error),
     );
   }
@@ -296,7 +320,7 @@ export class LogFollower {
   async #checkForRollback(round: Round, signal: AbortSignal): Promise<void> {
     const options = { signal, timeoutMs: READ_TIMEOUT_MS };
     await mapBounded(
-      slicesOf(this.#map).filter(({ partition }) => !round.failed.has(partition)),
+      slicesOf(this.map).filter(({ partition }) => !round.failed.has(partition)),
       (slice) =>
         checkPosition(this.#reader, slice, this.#progress[slice.partition]!.position, options).catch(
           (error) => this.#noteFailure(slice.partition, round, error),
@@ -319,6 +343,7 @@ export class LogFollower {
     progress.offsetMs = clock && clock.time - arrivedAt;
     this.#hasOldServer ||= clock === null;
     progress.time = Math.max(progress.time, time);
+    progress.hasMore = more;
     this.#isBehind ||= more;
     if (more) this.#waiting.push(partition);
   }
@@ -351,7 +376,7 @@ export class LogFollower {
     this.#hasOldServer = false;
     const entryTimes = this.#progress.map(({ position }) => position.entryTime);
     const stamps = entryTimes.some((time) => time > 0) ? { entryTimes } : {};
-    const splits = { ...splitMarkOf(this.#map), ...(this.#children > 0 && { children: this.#children }) };
+    const splits = { ...splitMarkOf(this.map), ...(this.#children > 0 && { children: this.#children }) };
     this.#children = 0;
     return { previous: null, until: this.#takenUntil, parts, ...leads, ...stamps, ...splits };
   }

@@ -17,6 +17,7 @@ import {
   EXIT,
   escapeText,
   formatHelp,
+  interruptibly,
   omitUndefined,
   printResult,
   type SetStatus,
@@ -24,7 +25,7 @@ import {
 } from '../shared/index.ts';
 import { type CaptureFlags, capturing, UNENCRYPTED_USERS, withAdvice, withCapture } from './capturing.ts';
 import { formatKeys, summarizeBackup, withProgress } from './format.ts';
-import { interruptibly, note } from './options.ts';
+import { note } from './options.ts';
 
 interface CreateFlags extends CaptureFlags {
   readonly full: boolean;

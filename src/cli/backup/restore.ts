@@ -32,6 +32,7 @@ import {
   EXIT,
   escapeJsonControls,
   formatHelp,
+  interruptibly,
   invalidArgument,
   type Progress,
   parseTime,
@@ -46,7 +47,7 @@ import {
 import { beforeRecovery } from './before-recovery.ts';
 import { formatKeys, formatMoment, summarizeDamage, withProgress } from './format.ts';
 import { describeOccupied, describePlan, describeSource, summarizeLoss } from './format-restore.ts';
-import { interruptibly, note, rateOption, readingBackups, type TargetFlags, withTarget } from './options.ts';
+import { note, rateOption, readingBackups, type TargetFlags, withTarget } from './options.ts';
 import { resolvePartitions } from './restore-partitions.ts';
 import { damageRefusal, shortfallWarnings } from './restore-shortfall.ts';
 import { managedKeyspaceWarnings } from './restore-warnings.ts';

@@ -20,11 +20,12 @@ import {
   escapeText,
   formatHelp,
   ignoreClosedOutput,
+  interruptibly,
   omitUndefined,
   printResult,
 } from '../shared/index.ts';
 import { type CaptureFlags, capturing, UNENCRYPTED_USERS, withCapture } from './capturing.ts';
-import { displayLocation, interruptibly, parseKeep } from './options.ts';
+import { displayLocation, parseKeep } from './options.ts';
 
 interface RunFlags extends CaptureFlags {
   readonly every: number;

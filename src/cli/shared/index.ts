@@ -11,6 +11,7 @@ export * from './connection.ts';
 export * from './effects.ts';
 export { refuseEmptySelectors, withFlagForEmpty } from './empty-selectors.ts';
 export * from './endpoint.ts';
+export { interruptibly } from './interruption.ts';
 export * from './options.ts';
 export {
   confirm,

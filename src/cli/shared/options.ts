@@ -164,11 +164,16 @@ export function withUrl(command: Command): Command {
 }
 
 /** Adds the options that select a cluster and credentials, plus the timeouts and `--json`. */
-export function withCluster(command: Command, timeoutMs: number = REQUEST_TIMEOUT_MS): Command {
+export function withCluster(command: Command, timeoutMs?: number): Command {
+  return withTimeouts(withUrl(command), timeoutMs);
+}
+
+/** Adds `--timeout`, `--connect-timeout` and `--json`. */
+export function withTimeouts(command: Command, timeoutMs: number = REQUEST_TIMEOUT_MS): Command {
   const text = 'timeout of one request, including retries';
   const connectText = `timeout for reaching the cluster (default: ${CONNECT_TIMEOUT_MS})`;
   return withJson(
-    withUrl(command)
+    command
       .option('--timeout <ms>', text, durationIn('ms', integerParser(1, REQUEST_TIMEOUT_MS_MAX)), timeoutMs)
       .option(
         '--connect-timeout <ms>',

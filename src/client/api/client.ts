@@ -8,6 +8,7 @@ import { CLIENT_ID_BYTES, QUEUE_NAME_BYTES_MAX } from '../../common/limits.ts';
 import { MANAGED_PREFIXES } from '../../common/managed-keyspaces.ts';
 import { type PartitionMap, partitionMapOf } from '../../common/partition-map.ts';
 import { createConnector, grpcConnector } from '../../wire/dial/index.ts';
+import type { Connector } from '../../wire/protocol/index.ts';
 import {
   allowManyListeners,
   checkAck,
@@ -44,7 +45,9 @@ import {
   resolveCacheOptions,
   Scheduler,
   scanPages,
+  type WaitOptions,
   WatchSlots,
+  waitForSession,
 } from '../features/index.ts';
 import { ConsumerGroup } from '../groups/index.ts';
 import type { QueueOptions } from '../messages/index.ts';
@@ -296,6 +299,24 @@ export class RingkeepClient extends DefaultKeyspace {
   }
 
   /**
+   * On a client of a standby, waits until it has all that a session has written and read on the primary
+   * (docs/operate/standby.md). Linearizable reads here then show those writes, and a promotion keeps them.
+   *
+   * Rejects with RingkeepError DEADLINE_EXCEEDED, with WRITE_LOST if this cluster was promoted without them, or with
+   * INVALID_ARGUMENT if it is no standby, or if the session has a write at the level `leader` or is from an earlier primary.
+   *
+   * @example
+   * async function placeOrder(standby: typeof db): Promise<void> {
+   *   const session = db.session();
+   *   await db.put('order:7', { tea: 2 }, { session });
+   *   await standby.waitFor(session.token);
+   * }
+   */
+  waitFor(token: string, options: WaitOptions = {}): Promise<void> {
+    return this.context.calls.run(() => waitForSession(this.context, token, options));
+  }
+
+  /**
    * Reads the pages of one partition in key order. Each page is linearizable, but together they do not form a
    * snapshot.
    *
@@ -424,6 +445,11 @@ export class RingkeepClient extends DefaultKeyspace {
   }
 }
 
+/** @internal Returns the connector that has the credentials of `options`. */
+export function connectorOf({ credentials }: ResolvedOptions): Connector {
+  return credentials === null ? grpcConnector : createConnector(credentials);
+}
+
 /**
  * Creates a client that connects over gRPC.
  * @throws RingkeepError INVALID_ARGUMENT for bad options
@@ -433,7 +459,7 @@ export function connectClient(
   options?: Partial<ConnectOptions>,
 ): RingkeepClient {
   const resolved = resolveOptions(target, options);
-  const connector = resolved.credentials === null ? grpcConnector : createConnector(resolved.credentials);
+  const connector = connectorOf(resolved);
   return new RingkeepClient(resolved, connector, connector);
 }
 

@@ -12,7 +12,8 @@ export {
   type SlowOptions,
   type UnsaltOptions,
 } from './admin.ts';
-export type { BackupReport } from './admin-backups.ts';
+export { type BackupReport, displayText } from './admin-backups.ts';
+export { isControllerChange } from './admin-endpoints.ts';
 export type { PartitionRecovery, RecoverOptions, RecoveryPlan, RecoverySurvivor } from './admin-recovery.ts';
 export type {
   EventsOptions,
@@ -23,6 +24,7 @@ export type {
 export type { PlanSplitOptions, SplitOptions, SplitSettingsChange } from './admin-splits.ts';
 export { connectClient, createClient, RingkeepClient } from './client.ts';
 export type { ConnectOptions } from './connect-options.ts';
+export { connectPrimary } from './connect-primary.ts';
 export { type AccessOptions, credentialsOf, followingSources, type TlsOptions } from './credentials.ts';
 export { Keyspace, type KeyspaceOptions } from './keyspace.ts';
 export { type Figures, type Frame, Monitor, processesWithRates } from './monitor.ts';

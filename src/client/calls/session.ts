@@ -108,6 +108,19 @@ export class Session {
     return encodeToken([TOKEN_VERSION, this.#rows(), tagOf(clusterId)]);
   }
 
+  /**
+   * @internal Returns the highest log index that the session has observed, by partition.
+   * @throws RingkeepError INVALID_ARGUMENT if a failover may have given the index of one of its writes to another entry
+   */
+  committedIndexes(): Map<number, number> {
+    const rows = this.#rows();
+    if (rows.some(([, , early, overflowed]) => early.length > 0 || overflowed))
+      throw invalid(
+        "the session has a write at the level `leader` that may not be committed; write with ack: 'quorum'",
+      );
+    return new Map(rows.flatMap(([partition, index]) => (index > 0 ? [[partition, index]] : [])));
+  }
+
   #rows(): TokenRow[] {
     return [...this.#progressByPartition].map(([partition, { index, early, overflowed }]): TokenRow => {
       return [

@@ -48,6 +48,7 @@ export { type Queueing, ScheduledCall } from './scheduled-call.ts';
 export { Scheduler } from './scheduler.ts';
 export { openCursor, sealCursor } from './sealed-cursor.ts';
 export { askOwner, baseSlicesIn, halvesIn, isSplit, overlaps, slicesIn, unlessSplit } from './slices.ts';
+export { type WaitOptions, waitForSession } from './standby-wait.ts';
 export * from './stored-values.ts';
 export { type Compute, computeValue, runUpdate, storedValue, type UpdateResult } from './update.ts';
 export { type Change, type ChangeValue, toChange, Watch, type WatchOptions } from './watch.ts';

@@ -4,7 +4,7 @@
  */
 export type { Attempt } from './attempt.ts';
 export type { CallIdentity } from './marker.ts';
-export { TransactionRequests } from './requests.ts';
+export { commitSpec, TransactionRequests } from './requests.ts';
 export { type RunSettings, runAttempts, runToCommit, type TransactionOptions } from './run.ts';
 export { Snapshot, SnapshotKeyspace } from './snapshot.ts';
 export { type SnapshotOptions, sendToViews, takeSnapshot } from './take-snapshot.ts';

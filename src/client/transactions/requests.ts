@@ -47,7 +47,8 @@ function transactionSpec(
   return spec;
 }
 
-function commitSpec(
+/** Returns the request that commits a transaction. */
+export function commitSpec(
   context: KeyspaceContext,
   transact: TransactOperation,
   ack: AckName,

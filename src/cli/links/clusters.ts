@@ -1,0 +1,79 @@
+/** Connects the commands of links to the clusters that their arguments name, and runs their services. */
+import { type Command, Option } from 'commander';
+import { connect } from '../../client/index.ts';
+import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
+import { createLog, LOG_LEVELS, type Log, type LogLevel } from '../../common/log.ts';
+import { Member } from '../../link/index.ts';
+import {
+  type ClusterEndpoint,
+  type ClusterOptions,
+  ignoreClosedOutput,
+  interruptibly,
+  omitUndefined,
+  printResult,
+  resolveCluster,
+  URL_DEFAULT,
+  withCredentials,
+  withTimeouts,
+} from '../shared/index.ts';
+
+/** The flags of a command whose arguments name clusters. Credentials apply to all of them. */
+export type LinkFlags = Omit<ClusterOptions, 'url' | 'urlFrom' | 'context'>;
+
+/** The flags of a service. */
+export interface ServiceFlags extends LinkFlags {
+  readonly logLevel?: LogLevel;
+}
+
+/** Adds the options of `LinkFlags`. */
+export function withLinkFlags(command: Command): Command {
+  return withTimeouts(withCredentials(command));
+}
+
+/** Returns the option `--log-level` of a service. */
+export function logLevelOption(): Option {
+  return new Option('--log-level <level>', 'what is logged to stderr')
+    .choices(LOG_LEVELS)
+    .env('RINGKEEP_LOG');
+}
+
+/** Resolves a URL, or the name of a context. @throws RingkeepError INVALID_ARGUMENT */
+export function endpointOf(cluster: string, flags: LinkFlags): ClusterEndpoint {
+  return cluster.includes(':')
+    ? resolveCluster({ ...flags, url: cluster, urlFrom: 'cli', context: undefined })
+    : resolveCluster({ ...flags, url: URL_DEFAULT, urlFrom: 'default', context: cluster });
+}
+
+/** Returns a cluster that connects at its first use. Its default name contains no credentials. */
+export function memberAt(
+  { url, context, access }: ClusterEndpoint,
+  flags: LinkFlags,
+  name = context ?? url,
+): Member {
+  const { timeout: requestTimeoutMs, connectTimeout: connectTimeoutMs = CONNECT_TIMEOUT_MS } = flags;
+  return new Member(name, () => connect(url, { requestTimeoutMs, connectTimeoutMs, ...access }));
+}
+
+/** Runs `use` with a signal that Ctrl-C aborts, and then disconnects from the clusters. */
+export function using<T>(members: readonly Member[], use: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  return interruptibly(use).finally(() => {
+    for (const { client } of members) client.destroy();
+  });
+}
+
+/** Prints `text`, and runs a service until Ctrl-C. */
+export function serve(
+  name: string,
+  members: readonly Member[],
+  flags: ServiceFlags,
+  text: string,
+  run: (log: Log, signal: AbortSignal) => Promise<void>,
+): Promise<void> {
+  const destination = { write: (line: string) => process.stderr.write(line) };
+  const log = createLog({ process: name, ...omitUndefined({ level: flags.logLevel }), destination });
+  ignoreClosedOutput();
+  return using(members, async (signal) => {
+    await printResult(flags, { event: 'ready', pid: process.pid }, `${text}; stop with Ctrl-C`);
+    await run(log, signal);
+  });
+}

@@ -1,0 +1,184 @@
+/** Carries out the subcommands of `ringkeep standby`, and words their results. */
+import { formatElapsed, plural } from '../../common/format.ts';
+import {
+  addStandby,
+  type Member,
+  type PairStatus,
+  promote,
+  readPairStatus,
+  rejoin,
+  removeStandby,
+  runStandbyService,
+  switchOver,
+} from '../../link/index.ts';
+import { saveLostWrites } from '../../tools/import-export/lost-file.ts';
+import {
+  confirm,
+  EXIT,
+  escapeText,
+  formatTable,
+  invalidArgument,
+  isInteractive,
+  printNote,
+  printResult,
+  readConfig,
+  requireWritable,
+  reserveExitOne,
+  shellQuote,
+} from '../shared/index.ts';
+import { endpointOf, type LinkFlags, memberAt, type ServiceFlags, serve, using } from './clusters.ts';
+
+interface OfFlags extends LinkFlags {
+  readonly of: string;
+}
+
+function pairOf(one: string, other: string, flags: LinkFlags): [Member, Member] {
+  return [memberAt(endpointOf(one, flags), flags), memberAt(endpointOf(other, flags), flags)];
+}
+
+const isoTime = (time: number | null): string | null => (time === null ? null : new Date(time).toISOString());
+
+/** Implements `standby add`. */
+export async function add(name: string, flags: OfFlags & { readonly copyAgain: boolean }): Promise<void> {
+  const [primary, standby] = pairOf(flags.of, name, flags);
+  const isCopying = await using([primary, standby], (signal) =>
+    addStandby(primary, standby, { copyAgain: flags.copyAgain, signal }),
+  );
+  const text = isCopying
+    ? `${standby.name} is a read-only standby of ${primary.name}. The service copies the data, and then follows:\n  ringkeep standby run ${primary.name} ${standby.name}`
+    : `${standby.name} is already a standby of ${primary.name}.`;
+  await printResult(
+    flags,
+    { primary: primary.name, standby: standby.name, term: primary.role.term, isCopying },
+    text,
+  );
+}
+
+/** Implements `standby run`. */
+export function run(
+  one: string,
+  other: string,
+  flags: ServiceFlags & { readonly copyAgain: boolean },
+): Promise<void> {
+  const pair = pairOf(one, other, flags);
+  return serve('standby', pair, flags, `linking ${pair[0].name} and ${pair[1].name}`, (log, signal) =>
+    runStandbyService(pair, { copyAgain: flags.copyAgain, log, signal }),
+  );
+}
+
+function formatStatus({ clusters, standby, state, lagMs, completeBefore, waitingFor }: PairStatus): string {
+  const rows = clusters.map(({ name, role, term }) => [name, role ?? 'no answer', `${term ?? '-'}`]);
+  const lines = [
+    standby === null ? 'State: no link' : `State: ${state}`,
+    lagMs !== null &&
+      `Lag: ${formatElapsed(lagMs)}; ${standby} has all writes before ${isoTime(completeBefore)}`,
+    waitingFor !== '' && `Waiting for: ${escapeText(waitingFor)}`,
+  ];
+  return `${formatTable([['CLUSTER', 'ROLE', 'TERM'], ...rows]).trimEnd()}\n\n${lines.filter(Boolean).join('\n')}`;
+}
+
+/** Implements `standby status`, and resolves with its exit status. */
+export async function status(one: string, other: string, flags: LinkFlags): Promise<number> {
+  reserveExitOne();
+  const pair = pairOf(one, other, flags);
+  const found = await using(pair, (signal) => readPairStatus(pair, signal));
+  await printResult(flags, { ...found, completeBefore: isoTime(found.completeBefore) }, formatStatus(found));
+  if (found.clusters.every(({ error }) => error !== null)) return EXIT.UNANSWERED;
+  return found.state === 'following' && found.waitingFor === '' ? EXIT.OK : EXIT.FAILED;
+}
+
+/** Implements `standby switch-over`. */
+export async function switchRoles(from: string, to: string, flags: LinkFlags): Promise<void> {
+  const [former, primary] = pairOf(from, to, flags);
+  const result = await using([former, primary], (signal) => switchOver(former, primary, { signal }));
+  const text =
+    `${primary.name} is the primary in term ${result.term}, and ${former.name} is its standby. ` +
+    `Writes stopped for ${formatElapsed(result.pausedMs)}, and none was lost.\nPrograms must connect to ${primary.name} now.`;
+  await printResult(flags, { primary: primary.name, standby: former.name, ...result }, text);
+}
+
+/** Implements `standby promote`. */
+export async function promoteStandby(
+  name: string,
+  flags: LinkFlags & { readonly force: boolean },
+): Promise<void> {
+  const member = memberAt(endpointOf(name, flags), flags);
+  const result = await using([member], (signal) => promote(member, { force: flags.force, signal }));
+  const completeBefore = isoTime(result.completeBefore);
+  const former = escapeText(member.role.standbys[0]?.name ?? '');
+  const lines = [
+    `${member.name} is the primary in term ${result.term}${completeBefore ? `, and has all writes before ${completeBefore}` : ''}.`,
+    completeBefore &&
+      former &&
+      `Keep programs away from ${former}: it takes writes until the service reaches it. When it is back, run\n` +
+        `  ringkeep standby rejoin ${shellQuote(former)} --of ${member.name} --lost lost.jsonl`,
+  ];
+  await printResult(
+    flags,
+    { primary: member.name, ...result, completeBefore },
+    lines.filter(Boolean).join('\n'),
+  );
+  if (!result.areVersionsHigher && !flags.json)
+    printNote(
+      'warning: versions and fencing tokens may be lower than those of the former primary; see docs/reference/standby.md',
+    );
+}
+
+/** Implements `standby rejoin`. */
+export async function rejoinPrimary(
+  name: string,
+  flags: OfFlags & { readonly lost: string; readonly yes: boolean },
+): Promise<void> {
+  requireWritable(flags.lost);
+  const [former, primary] = pairOf(name, flags.of, flags);
+  const found = { count: 0, reason: '' };
+  const giveUp = async (reason: string): Promise<void> => {
+    found.reason = reason;
+    const text = `the lost writes cannot be listed, because ${reason}`;
+    const question = `Warning: ${text}. Replace all data of ${former.name} with that of ${primary.name}?`;
+    if (flags.yes || (isInteractive() && !flags.json && (await confirm(question)))) return;
+    throw invalidArgument(
+      `${text}; export what you need from ${former.name}, and then add --yes to replace all its data`,
+    );
+  };
+  const { lostWrites, copiesEverything } = await using([former, primary], (signal) =>
+    rejoin(former, primary, {
+      save: async (writes) => {
+        found.count = await saveLostWrites(flags.lost, writes);
+      },
+      giveUp,
+      signal,
+    }),
+  );
+  const file = shellQuote(flags.lost);
+  const lines = {
+    saved:
+      found.count === 0
+        ? 'No write was lost.'
+        : `Saved ${plural(found.count, 'lost write')} in ${file}. Review them first: \`ringkeep import ${file}\` overwrites newer values.`,
+    earlier: 'An earlier run has dealt with any lost writes.',
+    unknown: `The lost writes cannot be listed, because ${found.reason}.`,
+  };
+  const isSaved = lostWrites === 'saved';
+  await printResult(
+    flags,
+    {
+      primary: primary.name,
+      standby: former.name,
+      lostWrites: isSaved ? found.count : null,
+      file: isSaved ? flags.lost : null,
+      copiesEverything,
+    },
+    `${former.name} is a standby of ${primary.name}${copiesEverything ? ', and the service copies all data' : ''}.\n${lines[lostWrites]}`,
+  );
+}
+
+/** Implements `standby remove`. The standby need not answer, and need not have a context any more. */
+export async function remove(name: string, flags: OfFlags): Promise<void> {
+  const primary = memberAt(endpointOf(flags.of, flags), flags);
+  const endpoint = name.includes(':') || readConfig().contexts.has(name) ? endpointOf(name, flags) : null;
+  const names = endpoint === null ? [name] : [endpoint.context ?? endpoint.url, endpoint.url];
+  const removed = await using([primary], () => removeStandby(primary, names));
+  const text = `${primary.name} no longer keeps its logs for ${escapeText(removed.name)}. Stop their service.`;
+  await printResult(flags, { primary: primary.name, removed: removed.name }, text);
+}

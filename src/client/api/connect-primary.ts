@@ -1,0 +1,95 @@
+/**
+ * Finds the primary among linked clusters. It reads their roles from the topology, which every user may watch.
+ * INVARIANT: a cluster is not chosen if another one that answers has a higher term, even a read-only one.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { isRefusedLogin } from '../../admin/survey/index.ts';
+import { type ClusterRole, isReadOnly, NO_ROLE } from '../../common/cluster-role.ts';
+import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import type { Topology } from '../../common/topology.ts';
+import { makeHello, type Subscription } from '../../wire/protocol/index.ts';
+import { invalid } from '../calls/index.ts';
+import { connectorOf, RingkeepClient } from './client.ts';
+import { type ConnectOptions, type ResolvedOptions, resolveOptions } from './connect-options.ts';
+
+const RETRY_MS = 100;
+
+interface Answer {
+  readonly options: ResolvedOptions;
+  readonly clusterId: string;
+  readonly role: ClusterRole;
+}
+
+/** Resolves with the first answer of a cluster's endpoints, or with the most telling of their errors. */
+async function ask(options: ResolvedOptions): Promise<Answer | RingkeepError> {
+  const { endpoints, connectTimeoutMs } = options;
+  const connector = connectorOf(options);
+  const watches: Subscription[] = [];
+  const watch = (address: string): Promise<Topology> =>
+    new Promise((onTopology, reject) => {
+      const onEnd = (error: RingkeepError | null): void =>
+        reject(error ?? new RingkeepError('UNAVAILABLE', 'the connection has ended'));
+      const hello = makeHello({ role: 'client' });
+      watches.push(connector.watchTopology(address, hello, { onTopology, onEnd }, { connectTimeoutMs }));
+    });
+  try {
+    const { clusterId, role } = await Promise.any(endpoints.map(watch));
+    return { options, clusterId, role: role ?? NO_ROLE };
+  } catch (error) {
+    const errors: RingkeepError[] = (error as AggregateError).errors;
+    return errors.find(isRefusedLogin) ?? errors[0]!;
+  } finally {
+    for (const each of watches) each.close();
+  }
+}
+
+function choose(answers: readonly Answer[]): Answer | undefined {
+  const term = Math.max(...answers.map(({ role }) => role.term));
+  const [chosen, ...others] = answers.filter(({ role }) => role.term === term && !isReadOnly(role));
+  const rival = others.find(({ clusterId }) => clusterId !== chosen!.clusterId);
+  if (rival === undefined) return chosen;
+  throw invalid(
+    `the clusters at ${chosen!.options.endpoints} and ${rival.options.endpoints} both take writes in term ${term}, so neither is the standby of the other`,
+  );
+}
+
+function describe(result: Answer | RingkeepError): string {
+  if (result instanceof RingkeepError) return messageWithoutCode(result);
+  return `role ${result.role.kind} in term ${result.role.term}`;
+}
+
+/**
+ * Connects to the primary among a cluster and its standbys: the one that takes writes and has the highest term
+ * (docs/operate/standby.md). It waits up to `connectTimeoutMs` for a cluster that does not answer, and up to `requestTimeoutMs`
+ * for a change of roles to end. The client stays with that cluster, so call this again after READ_ONLY or a lasting UNAVAILABLE.
+ *
+ * Rejects with RingkeepError INVALID_ARGUMENT or, if it finds no primary, with READ_ONLY, UNAVAILABLE or UNAUTHENTICATED.
+ *
+ * @param targets for each cluster, what `connect` takes as its target
+ * @example
+ * const db = await connectPrimary(['ringkeep://127.0.0.1:7400']);
+ * await db.put('order:7', { tea: 2 });
+ * await db.close();
+ */
+export async function connectPrimary(
+  targets: readonly (string | ConnectOptions)[],
+  options?: Partial<ConnectOptions>,
+): Promise<RingkeepClient> {
+  if (!Array.isArray(targets) || targets.length === 0)
+    throw invalid('connectPrimary takes an array with the URL of each cluster');
+  const clusters = targets.map((target) => resolveOptions(target, options));
+  for (const deadline = performance.now() + clusters[0]!.requestTimeoutMs; ; await delay(RETRY_MS)) {
+    const results = await Promise.all(clusters.map(ask));
+    const errors = results.filter((result) => result instanceof RingkeepError);
+    const chosen = choose(results.filter((result): result is Answer => !(result instanceof RingkeepError)));
+    if (chosen !== undefined) {
+      const connector = connectorOf(chosen.options);
+      return new RingkeepClient(chosen.options, connector, connector);
+    }
+    const refusal = errors.find(isRefusedLogin);
+    if (refusal === undefined && performance.now() < deadline) continue;
+    const states = results.map((result, at) => `${clusters[at]!.endpoints}: ${describe(result)}`);
+    const code = refusal?.code ?? (errors.length > 0 ? 'UNAVAILABLE' : 'READ_ONLY');
+    throw new RingkeepError(code, `no primary was found (${states.join('; ')})`);
+  }
+}

@@ -1,0 +1,74 @@
+/**
+ * Waits until a standby has the writes of a session of its primary, by polling the standby's position row.
+ * A token does not name its cluster. But the log indexes of different terms lie far apart, so one of another term is recognized.
+ */
+import { RingkeepError } from '../../common/errors.ts';
+import { TERM_VERSION_GAP } from '../../common/limits.ts';
+import {
+  decodePosition,
+  type LinkPosition,
+  POSITION_KEY,
+  STANDBY_KEYSPACE,
+} from '../../common/link-position.ts';
+import {
+  type CallOptions,
+  checkOptionNames,
+  checkSignal,
+  invalid,
+  Session,
+  timeoutOf,
+} from '../calls/index.ts';
+import { CallDeadline } from './call-deadline.ts';
+import type { KeyspaceContext } from './context.ts';
+import { getStored } from './stored-values.ts';
+
+const POLL_MS = 25;
+const WAIT_NAMES: ReadonlySet<string> = new Set(['timeoutMs', 'signal']);
+
+/** Options of `waitFor`. */
+export type WaitOptions = Pick<CallOptions, 'timeoutMs' | 'signal'>;
+
+/** Returns whether a position includes a session's log indexes. Throws if it never will. */
+function includes(position: LinkPosition, wanted: ReadonlyMap<number, number>): boolean {
+  const { indexes, copy, rejoin, promotion } = position;
+  let hasAll = copy === undefined && rejoin === undefined;
+  for (const [partition, index] of wanted) {
+    const reached = indexes[partition];
+    if (reached !== undefined && Math.abs(index - reached) > TERM_VERSION_GAP)
+      throw invalid(
+        "the session has used another cluster than this standby's current primary; begin a new session after a change of roles, and call waitFor on a client of the standby",
+      );
+    hasAll &&= index <= (reached ?? 0);
+  }
+  if (!hasAll && promotion !== undefined)
+    throw new RingkeepError(
+      'WRITE_LOST',
+      'this standby was promoted before all writes of the session had arrived',
+    );
+  return hasAll;
+}
+
+/** Implements `RingkeepClient.waitFor`. */
+export async function waitForSession(
+  context: KeyspaceContext,
+  token: string,
+  options: WaitOptions,
+): Promise<void> {
+  checkOptionNames('waitFor', options, WAIT_NAMES);
+  checkSignal(options.signal);
+  if (typeof token !== 'string')
+    throw invalid('waitFor takes the token of a session, as in waitFor(session.token)');
+  const wanted = Session.from(token).committedIndexes();
+  const deadline = new CallDeadline(options, timeoutOf(context, options));
+  const standby = { ...context, name: STANDBY_KEYSPACE };
+  for (;;) {
+    const { found, value } = await getStored(standby, POSITION_KEY, deadline.nextOptions);
+    if (!found) throw invalid('this cluster is not a standby; call waitFor on a client of the standby');
+    if (includes(decodePosition(value), wanted)) return;
+    if (!(await deadline.pause(POLL_MS)))
+      throw new RingkeepError(
+        'DEADLINE_EXCEEDED',
+        'the writes of the session have not reached the standby yet; see `ringkeep standby status`',
+      );
+  }
+}

@@ -1,0 +1,3 @@
+/** Links clusters, as a client of each (docs/internals/links.md). Start reading at stream/link.ts. */
+export * from './standby/index.ts';
+export { describeError, indexesOf, Member, Target } from './stream/index.ts';

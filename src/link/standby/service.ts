@@ -1,0 +1,152 @@
+/**
+ * Runs the link between two clusters in the direction that their roles say. It also fences a primary that was replaced,
+ * reopens one whose switch-over was abandoned, and keeps the standby's versions, users and settings up to date.
+ * INVARIANT: the service keeps no state of its own, and several may run for one pair.
+ */
+import { pause } from '../../backup/index.ts';
+import { SWITCH_OVER_WAIT_MS } from '../../common/limits.ts';
+import type { LinkPosition } from '../../common/link-position.ts';
+import type { Log } from '../../common/log.ts';
+import { describeError, LinkTask, type Member, Target } from '../stream/index.ts';
+import { checkDistinct, defersTo, isFollowing, lists, reopen } from './roles.ts';
+import { copySettings } from './settings.ts';
+import { adviseOnRoles, bothWays, findDirection } from './status.ts';
+import { raiseVersions } from './versions.ts';
+
+const TICK_MS = 500;
+const SETTINGS_INTERVAL_MS = 2_000;
+/** A switch-over that has not been decided after this time has lost its command. */
+const ABANDONED_MS = SWITCH_OVER_WAIT_MS + 10_000;
+
+/** How the service runs. */
+export interface StandbyServiceOptions {
+  /** Begins a new copy after every gap, during which the standby cannot be promoted. */
+  readonly copyAgain?: boolean;
+  readonly abandonedMs?: number;
+  readonly log: Log;
+  readonly signal: AbortSignal;
+}
+
+class StandbyService {
+  readonly #pair: readonly [Member, Member];
+  readonly #options: StandbyServiceOptions;
+  #task: LinkTask | null = null;
+  /** The error of the last request for a role, or null if both clusters have answered. */
+  #unanswered: string | null = null;
+  /** What the versions and the settings wait for. */
+  readonly #notes = { versions: '', settings: '' };
+  #settingsCopiedAt = Number.NEGATIVE_INFINITY;
+  /** The revision of a role `switching`, and when it was first seen by `performance.now()`. */
+  #switching = { revision: 0, since: 0 };
+  #loggedAdvice = '';
+
+  constructor(pair: readonly [Member, Member], options: StandbyServiceOptions) {
+    this.#pair = pair;
+    this.#options = options;
+  }
+
+  async run(): Promise<void> {
+    const { signal } = this.#options;
+    try {
+      for (; !signal.aborted; await pause(TICK_MS, signal)) await this.#tick();
+    } finally {
+      await this.#task?.stop();
+    }
+  }
+
+  async #tick(): Promise<void> {
+    const errors = await Promise.all(
+      this.#pair.map((member) => member.pollRole().then(() => null, describeError)),
+    );
+    if (this.#options.signal.aborted) return;
+    checkDistinct(...this.#pair);
+    this.#unanswered = errors.find((error) => error !== null) ?? null;
+    for (const [member, other] of bothWays(this.#pair))
+      await this.#correctRole(member, other).catch((error: unknown) =>
+        this.#options.log.warn('role_not_changed', { cluster: member.name, reason: describeError(error) }),
+      );
+    await this.#chooseDirection();
+    if (this.#task === null) return this.#reportIdle();
+    if (this.#unanswered === null && !this.#task.isSpare) await this.#maintain(this.#task);
+    this.#task.report(this.#unanswered ?? (this.#notes.versions || this.#notes.settings));
+  }
+
+  async #correctRole(member: Member, other: Member): Promise<void> {
+    const { log, abandonedMs = ABANDONED_MS } = this.#options;
+    const { kind, term, revision } = member.role;
+    const isOvertaken = other.role.kind === 'primary' && other.role.term > term;
+    if (/^(primary|switching)$/.test(kind) && isOvertaken && lists(member, other) && lists(other, member)) {
+      await member.changeRole({ kind: 'deposed', primary: other.entry });
+      log.warn('primary_fenced', { cluster: member.name, primary: other.name });
+    } else if (kind === 'standby' && isOvertaken && defersTo(member, other)) {
+      await member.changeRole({ term: other.role.term });
+    } else if (kind === 'switching') {
+      if (this.#switching.revision !== revision) this.#switching = { revision, since: performance.now() };
+      if (performance.now() - this.#switching.since < abandonedMs) return;
+      await reopen(member);
+      log.warn('switch_over_abandoned', { cluster: member.name });
+    }
+  }
+
+  /** Starts, stops or reverses the link. */
+  async #chooseDirection(): Promise<void> {
+    const [source, standby] = findDirection(this.#pair) ?? [];
+    const isWanted = source && standby && (source.role.revision === 0 || lists(source, standby));
+    const { target } = this.#task ?? {};
+    if (isWanted && target?.member === standby && target.roleRevision === standby.role.revision) return;
+    await this.#task?.stop();
+    this.#task = null;
+    if (!isWanted) return;
+    const findObstacle = (position: LinkPosition | null): string | null => {
+      if (source.id === '') return this.#unanswered ?? `an answer from ${source.name}`;
+      if (isFollowing(position, source.id)) return null;
+      return `the copy has not begun; run \`ringkeep standby add ${standby.name} --of ${source.name}\``;
+    };
+    const { log, copyAgain = false } = this.#options;
+    this.#task = new LinkTask({
+      source,
+      target: new Target(standby),
+      copiesAgain: copyAgain,
+      findObstacle,
+      log,
+    });
+    this.#loggedAdvice = '';
+  }
+
+  async #maintain({ source, target: { member: standby, position } }: LinkTask): Promise<void> {
+    if (!isFollowing(position, source.id) || source.role.kind !== 'primary') return;
+    this.#notes.versions = (await raiseVersions(standby, position.indexes).catch(describeError)) ?? '';
+    if (performance.now() - this.#settingsCopiedAt < SETTINGS_INTERVAL_MS) return;
+    this.#settingsCopiedAt = performance.now();
+    this.#notes.settings = await copySettings(source, standby).then(
+      () => '',
+      (error: unknown) => `the copy of users and settings: ${describeError(error)}`,
+    );
+  }
+
+  #reportIdle(): void {
+    const waitingFor = this.#unanswered ?? adviseOnRoles(this.#pair) ?? '';
+    const advice = waitingFor.replace(/\d+/g, '');
+    if (advice !== this.#loggedAdvice) this.#options.log.warn('link_state', { state: 'unknown', waitingFor });
+    this.#loggedAdvice = advice;
+    for (const [member, other] of bothWays(this.#pair)) {
+      const direction = member.role.kind === 'standby' ? 'in' : 'out';
+      void member.report({
+        peerId: other.id,
+        direction,
+        state: 'unknown',
+        lagMs: 0,
+        waitingFor,
+        isAdvancing: false,
+      });
+    }
+  }
+}
+
+/** Runs the service until its signal aborts. Rejects with RingkeepError INVALID_ARGUMENT if both names lead to one cluster. */
+export function runStandbyService(
+  pair: readonly [Member, Member],
+  options: StandbyServiceOptions,
+): Promise<void> {
+  return new StandbyService(pair, options).run();
+}

@@ -1,0 +1,8 @@
+/** Copies the writes of one cluster to another. Start reading at link.ts. */
+export { beginCopy, copyUntil, describeCopy, usedKeyspaces } from './copy.ts';
+export { compareValueLimits, describeError, LinkTask, stateOf } from './link-task.ts';
+export { checkMarks, LogSource, positionAt } from './log-source.ts';
+export { indexesOf, Member } from './member.ts';
+export { isCopied, type Row, readRow } from './rows.ts';
+export { READS_AT_A_TIME, Steps } from './steps.ts';
+export { type Scope, STANDBY_SCOPE, Target } from './target.ts';

@@ -1,0 +1,193 @@
+/** Represents one of the clusters that a link joins: its connection, its role, and the ends of its logs. */
+import { ClusterReader, checkSignal, type LogPage, pause, type RequestOptions } from '../../backup/index.ts';
+import { displayText, isControllerChange } from '../../client/api/index.ts';
+import type { KeyspaceContext } from '../../client/features/index.ts';
+import type { RingkeepClient } from '../../client/index.ts';
+import {
+  type ClusterRole,
+  followersOf,
+  type LinkedCluster,
+  laterRole,
+  NO_ROLE,
+} from '../../common/cluster-role.ts';
+import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
+import type { LinkReport, LinksCall } from '../../wire/protocol/index.ts';
+
+const RETRY_MS = 20;
+const CONTROLLER_RETRY_MS = 200;
+
+/** Returns the indexes of the ends of logs. */
+export function indexesOf(ends: readonly LogPage[]): number[] {
+  return ends.map(({ index }) => index);
+}
+
+/** Returns whether a part that was prepared up to `index` may still write after this end of its log. */
+export function hasLockUpTo({ stamp }: LogPage, index: number): boolean {
+  const { oldestLock = 0 } = stamp ?? {};
+  return oldestLock > 0 && oldestLock <= index;
+}
+
+function meaningOf(role: ClusterRole): string {
+  return JSON.stringify([role.kind, role.term, role.primary?.clusterId, followersOf(role)]);
+}
+
+/** A cluster. All methods reject with RingkeepError. */
+export class Member {
+  /** The name by which the operator knows the cluster. */
+  readonly name: string;
+  client: RingkeepClient;
+  /** The latest role that the cluster has reported. */
+  role: ClusterRole = NO_ROLE;
+  readonly #connect: () => RingkeepClient;
+
+  constructor(name: string, connect: () => RingkeepClient) {
+    this.name = name;
+    this.#connect = connect;
+    this.client = connect();
+  }
+
+  get context(): KeyspaceContext {
+    return this.client.context;
+  }
+
+  /** Empty until the cluster has answered. */
+  get id(): string {
+    return this.context.cluster.clusterId;
+  }
+
+  /** How the roles of other clusters name this one. */
+  get entry(): LinkedCluster {
+    return { clusterId: this.id, name: displayText(this.name) };
+  }
+
+  /** Returns the limits of one request. */
+  limits(signal: AbortSignal): RequestOptions {
+    return { signal, timeoutMs: this.context.requestTimeoutMs };
+  }
+
+  /** Returns an error that names this cluster. */
+  blame(error: unknown): unknown {
+    if (!(error instanceof RingkeepError)) return error;
+    const text = `${this.name}: ${messageWithoutCode(error)}`;
+    return new RingkeepError(error.code, text, error.outcome, { cause: error });
+  }
+
+  async #call(request: LinksCall, timeoutMs: number): Promise<void> {
+    try {
+      if (this.id === '') await this.client.ready({ timeoutMs });
+      const { role } = await this.client.admin.callRouter(
+        'links',
+        (transport, at, hello, ms) => transport.links(at, hello, request, ms),
+        { timeoutMs },
+      );
+      this.role = laterRole(this.role, role);
+    } catch (error) {
+      throw this.blame(error);
+    }
+  }
+
+  /** Reads the role. It waits for a new controller until the timeout of a request. */
+  async readRole(): Promise<ClusterRole> {
+    const { requestTimeoutMs } = this.context;
+    for (
+      const deadline = performance.now() + requestTimeoutMs;
+      ;
+      await pause(CONTROLLER_RETRY_MS, undefined)
+    ) {
+      try {
+        await this.#call({}, requestTimeoutMs);
+        return this.role;
+      } catch (error) {
+        if (!isControllerChange(error) || performance.now() >= deadline) throw error;
+      }
+    }
+  }
+
+  /** Reads the role once, for a service. If another cluster has taken over the address, the next call asks that one. */
+  async pollRole(): Promise<void> {
+    try {
+      await this.#call({}, CONNECT_TIMEOUT_MS);
+    } catch (error) {
+      if (error instanceof RingkeepError && error.code === 'WRONG_CLUSTER') {
+        this.client.destroy();
+        this.client = this.#connect();
+        this.role = NO_ROLE;
+      }
+      throw error;
+    }
+  }
+
+  /** Changes the role. Rejects with CONFLICT if somebody has made a different change since it was last read. */
+  async changeRole(change: Partial<Omit<ClusterRole, 'revision'>>): Promise<void> {
+    const role = { ...this.role, ...change };
+    await this.#call({ role }, this.context.requestTimeoutMs);
+    if (this.role.revision > role.revision && meaningOf(this.role) === meaningOf(role)) return;
+    const text = `the role of ${this.name} has changed meanwhile, and is now ${this.role.kind}; repeat the command`;
+    throw new RingkeepError('CONFLICT', text, 'unknown');
+  }
+
+  /** Tells the cluster the state of a link. A lost report is not repeated, because the next one follows soon. */
+  async report(report: LinkReport): Promise<void> {
+    const request = { report: { ...report, waitingFor: displayText(report.waitingFor) } };
+    await this.client.admin
+      .callRouter('links', (transport, at, hello, ms) => transport.links(at, hello, request, ms), {
+        timeoutMs: CONNECT_TIMEOUT_MS,
+      })
+      .catch(() => undefined);
+  }
+
+  /** Resolves with the end of each partition's log. */
+  logEnds(signal: AbortSignal): Promise<LogPage[]> {
+    return new ClusterReader(this.context)
+      .logEnds(this.limits(signal))
+      .catch((error: unknown) => Promise.reject(this.blame(error)));
+  }
+
+  /** Reads the ends until each partition has been `ready` at least once. `goal` says for what it waits. */
+  async #endsWhen(
+    goal: string,
+    isReady: (end: LogPage, partition: number) => boolean,
+    signal: AbortSignal,
+  ): Promise<LogPage[]> {
+    const ready = new Set<number>();
+    for (
+      const deadline = performance.now() + this.context.requestTimeoutMs;
+      ;
+      await pause(RETRY_MS, signal)
+    ) {
+      checkSignal(signal);
+      const ends = await this.logEnds(signal);
+      for (const [partition, end] of ends.entries()) if (isReady(end, partition)) ready.add(partition);
+      const waiting = ends.findIndex((_, partition) => !ready.has(partition));
+      if (waiting < 0) return ends;
+      if (performance.now() >= deadline)
+        throw new RingkeepError(
+          'DEADLINE_EXCEEDED',
+          `${this.name}: partition ${waiting} has not yet ${goal}`,
+        );
+    }
+  }
+
+  /** Resolves with the ends once all leaders obey the role that was last read, or a later one. */
+  awaitRole(signal: AbortSignal): Promise<LogPage[]> {
+    const { revision } = this.role;
+    const goal = "learned the cluster's role, unsalted its counters or decided its last writes";
+    return this.#endsWhen(goal, ({ stamp }) => (stamp?.fence ?? 0) >= revision, signal);
+  }
+
+  /** Resolves with ends that have all parts of the transactions which committed before the call. */
+  async settledEnds(signal: AbortSignal): Promise<LogPage[]> {
+    const first = await this.logEnds(signal);
+    const isSettled = (end: LogPage, partition: number): boolean =>
+      !hasLockUpTo(end, first[partition]?.index ?? 0);
+    const goal = 'finished its transactions; see `ringkeep transactions`';
+    return first.every(isSettled) ? first : this.#endsWhen(goal, isSettled, signal);
+  }
+
+  /** Resolves with the ends of a read-only cluster, after which no write under an earlier role can follow. */
+  async fencedEnds(signal: AbortSignal): Promise<LogPage[]> {
+    await this.awaitRole(signal);
+    return this.settledEnds(signal);
+  }
+}

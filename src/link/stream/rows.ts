@@ -1,0 +1,39 @@
+/** Converts between the names of log rows and the keyspaces and keys of requests, and reads single rows. */
+import { splitName } from '../../backup/index.ts';
+import type { ScanRow } from '../../client/calls/index.ts';
+import { getStored, type KeyspaceContext } from '../../client/features/index.ts';
+import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
+import { STANDBY_KEYSPACE } from '../../common/link-position.ts';
+import { type BackupRow, keyspaceStart } from '../../wire/protocol/index.ts';
+
+const STANDBY_PREFIX = toLatin1(keyspaceStart(STANDBY_KEYSPACE));
+
+/** A put, a delete or a touch. */
+export type Row = Pick<BackupRow, 'kind' | 'name' | 'codec' | 'value' | 'expiresAt'>;
+
+/** Returns whether links copy a row. A cluster's own state as a standby stays where it is. */
+export function isCopied({ name }: Pick<Row, 'name'>): boolean {
+  return !name.startsWith(STANDBY_PREFIX);
+}
+
+/** Returns the name of a key's rows. */
+export function rowName(keyspace: string, key: Uint8Array): string {
+  return toLatin1(keyspaceStart(keyspace)) + toLatin1(key);
+}
+
+/** Returns the put of a scanned row. */
+export function putOf({ keyspace, key, codec, value, expiresAt = 0 }: ScanRow): Row {
+  return { kind: 'put', name: rowName(keyspace, key), codec, value, expiresAt };
+}
+
+/** Returns the deletion of a key. */
+export function deleteOf(name: string): Row {
+  return { kind: 'delete', name, codec: 0, value: NO_BYTES, expiresAt: 0 };
+}
+
+/** Resolves with the put or the deletion that gives a key its current state. The read waits for locks. */
+export async function readRow(context: KeyspaceContext, name: string, signal: AbortSignal): Promise<Row> {
+  const { keyspace, key } = splitName(name);
+  const { found, codec, value, expiresAt } = await getStored({ ...context, name: keyspace }, key, { signal });
+  return found ? { kind: 'put', name, codec, value, expiresAt } : deleteOf(name);
+}

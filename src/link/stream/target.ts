@@ -1,0 +1,119 @@
+/**
+ * Reads the position row of a link, and writes steps: transactions that replace this row together with copied rows.
+ * INVARIANT: a step requires the version of the position row and the revision of the target's role. So each entry takes effect
+ * once, however many services run, and none after a promotion.
+ */
+import { checkSignal, pause, splitName } from '../../backup/index.ts';
+import { CODEC_TAGS } from '../../client/calls/index.ts';
+import { getStored } from '../../client/features/index.ts';
+import { commitSpec } from '../../client/transactions/index.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import {
+  decodePosition,
+  encodePosition,
+  type LinkPosition,
+  POSITION_KEY,
+  STANDBY_KEYSPACE,
+} from '../../common/link-position.ts';
+import { conflictError, type TransactionItem } from '../../wire/protocol/index.ts';
+import type { Member } from './member.ts';
+import type { Row } from './rows.ts';
+
+/** A step conflicts with readers that have waited for its predecessor, and with the steps of another service. */
+const CONFLICT_PAUSE_MS_MAX = 20;
+
+/** What a link copies, and where it keeps its position. */
+export interface Scope {
+  /** Undefined for all keyspaces. */
+  readonly keyspace: string | undefined;
+  readonly positionKeyspace: string;
+  readonly positionKey: string;
+}
+
+/** The scope of the link to a standby. */
+export const STANDBY_SCOPE: Scope = {
+  keyspace: undefined,
+  positionKeyspace: STANDBY_KEYSPACE,
+  positionKey: POSITION_KEY,
+};
+
+/** The error of a step whose position row somebody else has written. */
+export class PositionMovedError extends RingkeepError {
+  constructor(target: string) {
+    super('CONFLICT', `another service or command is writing to ${target}`);
+  }
+}
+
+function itemOf({ kind, name, codec, value, expiresAt }: Row): TransactionItem {
+  const { keyspace, key } = splitName(name);
+  return kind === 'delete'
+    ? { keyspace, key, operation: 'delete', delete: {} }
+    : { keyspace, key, operation: 'put', put: { codec, value, ttlMs: 0 }, expiresAt };
+}
+
+/** The target of a link, under the role that it had when this object was created. */
+export class Target {
+  readonly member: Member;
+  readonly scope: Scope;
+  readonly roleRevision: number;
+  /** The position that was last read or written, or null if there is none. */
+  position: LinkPosition | null = null;
+  /** The version of that row, or 0. */
+  version = 0;
+
+  constructor(member: Member, scope: Scope = STANDBY_SCOPE) {
+    this.member = member;
+    this.scope = scope;
+    this.roleRevision = member.role.revision;
+  }
+
+  /** Reads the position. */
+  async read(signal: AbortSignal): Promise<LinkPosition | null> {
+    const { positionKeyspace: name, positionKey } = this.scope;
+    try {
+      const { found, value, version } = await getStored({ ...this.member.context, name }, positionKey, {
+        signal,
+      });
+      this.position = found ? decodePosition(value) : null;
+      this.version = found ? version : 0;
+      return this.position;
+    } catch (error) {
+      throw this.member.blame(error);
+    }
+  }
+
+  /**
+   * Writes a step with puts and deletions of distinct keys. After any error, call `read` before the next step.
+   * @throws PositionMovedError, or RingkeepError READ_ONLY if the role has changed
+   */
+  async write(position: LinkPosition, rows: Iterable<Row>, signal: AbortSignal): Promise<void> {
+    const { member, scope, version, roleRevision } = this;
+    const { context } = member;
+    const items: TransactionItem[] = [
+      {
+        keyspace: scope.positionKeyspace,
+        key: Buffer.from(scope.positionKey),
+        operation: 'put',
+        put: { codec: CODEC_TAGS.json, value: encodePosition(position), ttlMs: 0 },
+        condition: { kind: version === 0 ? 'CONDITION_ABSENT' : 'CONDITION_VERSION', version },
+      },
+      ...Array.from(rows, itemOf),
+    ];
+    const step = { items, reads: [], reservation: '', link: { roleRevision } };
+    for (const deadline = performance.now() + context.requestTimeoutMs; ; ) {
+      checkSignal(signal);
+      const receipt = await context.runner
+        .submit(commitSpec(context, step, 'ACK_QUORUM', { signal }))
+        .catch((error: unknown) => Promise.reject(member.blame(error)));
+      const { conflict } = receipt.transaction!;
+      if (receipt.conditionFailed) throw new PositionMovedError(member.name);
+      if (!conflict) {
+        this.position = position;
+        this.version = receipt.version;
+        return;
+      }
+      if (performance.now() >= deadline) throw member.blame(conflictError(conflict));
+      await pause(Math.random() * CONFLICT_PAUSE_MS_MAX, signal);
+    }
+  }
+}

@@ -1,0 +1,36 @@
+/** Declares the public types of links between test clusters. Like api.ts, it must not refer to internal types. */
+import type { TestCluster } from './api.ts';
+
+/** A write that a promotion has lost. */
+export interface TestLostWrite {
+  /** The empty string stands for the default keyspace. */
+  readonly keyspace: string;
+  /** The key as UTF-8 text. */
+  readonly key: string;
+  /** The decoded value, or undefined for a deletion. */
+  readonly value: unknown;
+}
+
+/** A primary, its standby, and the service that links them. Closing either cluster also closes the link. */
+export interface TestStandbyLink extends AsyncDisposable {
+  /** The cluster that was promoted last, or at first the one that was given as the primary. */
+  readonly primary: TestCluster;
+  /** The other cluster. */
+  readonly standby: TestCluster;
+  /** Cuts the link until `heal`. Clients still reach both clusters. */
+  cut(): Promise<void>;
+  /** Gives the link a round trip of `ms` milliseconds, until `heal`. */
+  slow(ms: number): Promise<void>;
+  /** Ends `cut` and `slow`. Unless a `rejoin` is due, it then waits as `settle` does. */
+  heal(): Promise<void>;
+  /** Waits until the standby has all writes that the primary has committed, and is ready to be promoted. */
+  settle(): Promise<void>;
+  /** Exchanges the roles without losing a write, as `ringkeep standby switch-over` does. */
+  switchOver(): Promise<void>;
+  /** Promotes the standby, as `ringkeep standby promote` does. While the link is cut, both clusters then take writes. */
+  promote(): Promise<void>;
+  /** Heals the link, and makes the former primary the standby after `promote`. Resolves with its lost writes in their order. */
+  rejoin(): Promise<TestLostWrite[]>;
+  /** Stops the service. The clusters keep their roles. It is safe to call more than once. */
+  close(): Promise<void>;
+}
