@@ -11,6 +11,7 @@ import { CONSUMER_MUTANTS } from './consumers.ts';
 import { CONTROLLER_MUTANTS } from './controller.ts';
 import { ELECTION_MUTANTS } from './election.ts';
 import { EXPIRY_MUTANTS } from './expiry.ts';
+import { LINK_MUTANTS } from './links.ts';
 import type { Mutant } from './mutant.ts';
 import { PLAIN_ENTRY_MUTANTS } from './plain-entries.ts';
 import { PLAIN_WRITE_MUTANTS } from './plain-writes.ts';
@@ -58,6 +59,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SPLIT_SIMULATION_MUTANTS,
   ...BACKUP_MUTANTS,
   ...SPLIT_BACKUP_MUTANTS,
+  ...LINK_MUTANTS,
   ...SICKNESS_MUTANTS,
   ...ROUTER_BYTE_MUTANTS,
 ];

@@ -7,7 +7,7 @@ export { CertificateRenewer } from './certificate-renewer.ts';
 export { EtcdMember, type MemberAddresses, makeLeader, waitForLeader } from './etcd.ts';
 export { eventually } from './eventually.ts';
 export { ExternalCluster, ExternalMember } from './external-cluster.ts';
-export { Flow, type FlowShape, sumDeliveredBytes } from './link-proxy.ts';
+export { Flow, type FlowShape, LinkProxy, sumDeliveredBytes } from './link-proxy.ts';
 export { allDirections, type Direction, Links } from './links.ts';
 export { readProcess, signalIfSame, waitForProcessState } from './local-process.ts';
 export { openPeerListener } from './peer-listener.ts';

@@ -1,0 +1,135 @@
+/** `npm run bench:standby`: measures the rate that a standby follows, and a change of roles. bench/README.md describes the method. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { Command } from 'commander';
+import { durationIn, integerParser, sizeParser } from '#src/cli/shared/index.ts';
+import { monotonicMs } from '../load/monotonic.ts';
+import { decimal, subsetParser } from '../options.ts';
+import { spreadOf } from '../report/spread.ts';
+import {
+  type Measurement,
+  runCases,
+  runStudy,
+  type SectionContext,
+  type Size,
+  type Testbed,
+} from '../study/index.ts';
+import { type Linked, ROUND_TRIP_MS, withStandby } from './linked.ts';
+
+const PART_NAMES = ['rates', 'roles'] as const;
+/** With this many keys, a step rarely saves work by merging writes of one key. */
+const SIZE: Size = { records: 100_000, valueBytes: 100, partitions: 12, nodes: 3, inFlight: 1_024 };
+const LARGE_VALUE_BYTES = 2_048;
+/** The offered loads, as percentages of the rate of the primary alone. */
+const PERCENTAGES = [25, 33, 50];
+const SAMPLE_MS = 100;
+
+interface Flags {
+  readonly only: readonly (typeof PART_NAMES)[number][];
+  readonly megabytes: number;
+  readonly rounds: number;
+  readonly seconds: number;
+  readonly warmup: number;
+}
+
+function withTestbed(
+  size: Size,
+  flags: Flags,
+  context: SectionContext,
+  use: (testbed: Testbed) => Promise<unknown>,
+): Promise<unknown> {
+  const options = { seconds: flags.seconds, warmUpSeconds: flags.warmup, processes: 1 };
+  return runCases([size], { ...context, options }, async (testbed) => {
+    await testbed.load(size);
+    return use(testbed);
+  });
+}
+
+async function measureLag(testbed: Testbed, linked: Linked, rate: number): Promise<Measurement> {
+  const lags: number[] = [];
+  await linked.settle();
+  const { throughput } = await testbed.run(SIZE, 1, { rate }, async ({ measureFrom, endAt }) => {
+    await delay(Math.max(0, measureFrom - monotonicMs()));
+    do {
+      lags.push(await linked.lagSeconds());
+      await delay(SAMPLE_MS);
+    } while (monotonicMs() < endAt);
+  });
+  const { median, max } = spreadOf(lags);
+  return { values: { rate, throughput, median, max } };
+}
+
+function measureRates(flags: Flags, context: SectionContext): Promise<unknown> {
+  return withTestbed(SIZE, flags, context, async (testbed) => {
+    const rates: number[] = [];
+    while (rates.length < flags.rounds) rates.push((await testbed.run(SIZE, 1)).throughput);
+    const alone = Math.round(spreadOf(rates).median);
+    const cases = PERCENTAGES.map((percent) => ({
+      name: `${percent} %`,
+      rate: Math.round((alone * percent) / 100),
+    }));
+    const metrics = [
+      { key: 'rate', label: 'offered puts/s' },
+      { key: 'throughput', label: 'puts/s' },
+      { key: 'median', label: 'median lag, s' },
+      { key: 'max', label: 'largest lag, s' },
+    ];
+    return withStandby(testbed.cluster.url, SIZE, context, (linked) =>
+      context.runSection({
+        name: 'rates',
+        description: `shares of the ${alone} puts/s of the primary alone, over a round trip of ${ROUND_TRIP_MS} ms`,
+        tables: [{ title: 'load', metrics }],
+        cases,
+        warmUp: cases.slice(0, 1),
+        rounds: flags.rounds,
+        measure: ({ rate }) => measureLag(testbed, linked, rate),
+      }),
+    );
+  });
+}
+
+function measureRoles(flags: Flags, context: SectionContext): Promise<unknown> {
+  const records = Math.ceil((flags.megabytes * 1e6) / LARGE_VALUE_BYTES);
+  const size = { ...SIZE, records, valueBytes: LARGE_VALUE_BYTES };
+  const metrics = [
+    { key: 'copy', label: 'first copy, s' },
+    { key: 'pause', label: 'writes stopped, s' },
+    { key: 'rebuild', label: 'followers rebuilt, s' },
+  ];
+  return withTestbed(size, flags, context, (testbed) =>
+    context.runSection({
+      name: 'roles',
+      description: `a new standby and a switch-over, over a round trip of ${ROUND_TRIP_MS} ms`,
+      tables: [{ title: 'data', metrics }],
+      cases: [{ name: `${flags.megabytes} MB` }],
+      rounds: 1,
+      measure: () =>
+        withStandby(testbed.cluster.url, size, context, async (linked) => ({
+          values: {
+            copy: await linked.settle(),
+            pause: await linked.switchOver(),
+            rebuild: await linked.settle(),
+          },
+        })),
+    }),
+  );
+}
+
+const command = new Command()
+  .description('measure the lag of a standby, and a switch-over')
+  .option('--only <parts>', 'parts to measure, separated by commas', subsetParser(PART_NAMES), [
+    ...PART_NAMES,
+  ])
+  .option('--megabytes <n>', 'roles: the size of all values, in MB', sizeParser(1, 1e6, 'mb'), 2_000)
+  .option('--rounds <n>', 'rates: windows of each load', integerParser(1, 100), 3)
+  .option('--seconds <n>', 'rates: duration of each window', durationIn('s', decimal(600)), 20)
+  .option('--warmup <s>', 'rates: seconds of warm-up before each window', durationIn('s', decimal(60)), 2);
+
+await runStudy<Flags>({
+  name: 'standby',
+  title: 'A standby',
+  command,
+  quick: { megabytes: 2, rounds: 1, seconds: 1, warmup: 0.2 },
+  async run(flags, context) {
+    for (const name of flags.only) await (name === 'rates' ? measureRates : measureRoles)(flags, context);
+  },
+});

@@ -1,0 +1,70 @@
+/** Deliberate bugs of links between clusters (docs/internals/links.md). A standby is consistent by the rules of G11. */
+import type { Edit } from './edits.ts';
+import type { Mutant } from './mutant.ts';
+
+function mutant(name: string, edit: Edit, test: string): Mutant {
+  return { name, breaks: ['G11'], edits: [edit], test };
+}
+
+/** A part of list.ts. */
+export const LINK_MUTANTS: readonly Mutant[] = [
+  mutant(
+    'a link passes the parts of a transaction on singly',
+    { in: 'Sequencer.isPlain', returns: 'true' },
+    'joins a commit with its finishes',
+  ),
+  mutant(
+    'a link does not wait for the votes of a commit',
+    { in: 'Sequencer.earliest', call: 'links.every', to: 'true' },
+    'joins a commit with its finishes',
+  ),
+  mutant(
+    'a link waits for a wrong clock for ever',
+    { in: 'Sequencer.endPoll', returns: 'undefined' },
+    'delays the entries of a clock that is an hour ahead',
+  ),
+  mutant(
+    'a step does not require the position row',
+    { in: 'Target.write', property: 'condition', to: 'null' },
+    'refuses the step of a service that another one has overtaken',
+  ),
+  mutant(
+    'a step passes after a promotion',
+    { in: 'findRoleRefusal', first: 'if (step) return null;' },
+    'raises fencing tokens, and lets no late step through',
+  ),
+  {
+    name: 'a standby expires values',
+    breaks: ['G11'],
+    edits: [
+      { in: 'Expiry.dueAt', call: 'isReadOnly', to: 'false' },
+      { in: 'Expiry.propose', call: 'isReadOnly', to: 'false' },
+    ],
+    test: 'keeps a value whose time to live has passed there',
+  },
+  mutant(
+    'a copy ends with its last page',
+    { in: 'describeCopy', call: 'hasPassed', to: 'true' },
+    'lets no late page restore an overwritten value',
+  ),
+  mutant(
+    'a copy leaves the keys that were deleted during a gap',
+    { in: 'beginCopy', variable: 'leftoversUntil', to: '[]' },
+    'keeps its data after a gap until it is told to copy again',
+  ),
+  mutant(
+    'a switch-over does not wait for the fence',
+    { in: 'fenceOf', returns: 'Number.MAX_SAFE_INTEGER' },
+    'keeps the write of a leader that learns its role late',
+  ),
+  mutant(
+    'rejoining leaves the keys of lost writes as they are',
+    { in: 'undoLostWrites', variable: 'names', to: '[]' },
+    'hands back and undoes the lost writes',
+  ),
+  mutant(
+    'the log of one keyspace omits empty finish entries',
+    { in: 'packArchiveEntry', variable: 'isFinish', to: 'false' },
+    'have the finish of a part that writes only other keyspaces',
+  ),
+];
