@@ -8,6 +8,13 @@
  * An export of all keyspaces has format 3, whose rows begin with the further field `keyspace`. It has its own
  * format number so that earlier builds refuse it instead of merging the keyspaces.
  *
+ * The lost writes of `standby rejoin` have format 4. It is format 3 without `version` and `rows`, and with deletions:
+ *
+ *   {"keyspace":S,"key":K,"deleted":true,"$ringkeep":{"format":4,"crc":N}}
+ *
+ * People filter these rows with tools such as jq, which round numbers and rewrite JSON. JSON values and counters
+ * therefore have `bytes` too, and the checksum covers the meaning of `value` instead of its text.
+ *
  * Each row is a single line. `codec` is the codec tag from client/calls/codec.ts. `bytes` holds the stored
  * value if the JSON in `value` does not reproduce it exactly, and always for msgpack, which can encode a
  * value in several ways. Only the last row has `rows`, the total row count; a separate trailer line would
@@ -18,17 +25,23 @@
 
 import { CODEC_TAGS, checkKeyspaceName, decodeValue, encodeValue } from '../../client/calls/index.ts';
 import type { ScanRow } from '../../client/index.ts';
-import { asBuffer } from '../../common/bytes.ts';
+import { asBuffer, NO_BYTES } from '../../common/bytes.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import { type Fields, isCount } from '../../common/json-shape.ts';
 import { fieldSource, isJson, parseExact } from '../../common/json-source.ts';
 import { CODEC_COUNTER, keyJson, textOf, toJson } from '../../common/text.ts';
 import { invalidArgument } from '../shared/index.ts';
+import { fingerprintOf } from './json-fingerprint.ts';
 
 /** The name of the field that distinguishes a row of an export from a user's own record. */
 export const EXPORT_MARKER = '$ringkeep';
 const ONE_KEYSPACE_FORMAT = 2;
 const ALL_KEYSPACES_FORMAT = 3;
+const LOST_FORMAT = 4;
+/** The fields of a row that deletes its key. */
+const DELETION = { value: NO_BYTES, codec: 0, expiresAt: 0, lost: 'delete' } as const;
+/** Takes the place of the value's text in the checksum of a deletion. */
+const DELETION_SOURCE = 'deleted';
 
 /** A key with its stored value, codec and expiry time. */
 export interface Row extends Pick<ScanRow, 'key' | 'value' | 'codec' | 'expiresAt'> {
@@ -36,6 +49,15 @@ export interface Row extends Pick<ScanRow, 'key' | 'value' | 'codec' | 'expiresA
   readonly keyspace?: string;
   /** The export's total row count. Set only on its last row. */
   readonly rows?: number;
+  /** The kind of a lost write. Absent in all other rows. A deletion has an empty value. */
+  readonly lost?: 'put' | 'delete';
+}
+
+/** A write that the promotion of a standby has lost. */
+export interface LostRow extends Pick<Row, 'key' | 'codec' | 'expiresAt'> {
+  readonly keyspace: string;
+  /** Null for a deletion. */
+  readonly value: Uint8Array | null;
 }
 
 function hasLineEnd(text: string): boolean {
@@ -117,6 +139,24 @@ export function rowLine(row: Row & { readonly version: number }, withKeyspace = 
   return `${head}"key":${keyJson(row.key)},"value":${source},"version":${row.version},"${EXPORT_MARKER}":${mark}}`;
 }
 
+/** Formats a lost write as one line of format 4, without a newline. */
+export function lostLine({ keyspace, key, value, codec, expiresAt }: LostRow): string {
+  const lineWith = (field: string, mark: object): string =>
+    `{"keyspace":${JSON.stringify(keyspace)},"key":${keyJson(key)},${field},` +
+    `"${EXPORT_MARKER}":${JSON.stringify({ format: LOST_FORMAT, ...mark })}}`;
+  if (value === null)
+    return lineWith('"deleted":true', { crc: crcOf({ key, ...DELETION }, DELETION_SOURCE, keyspace) });
+  const row = { key, value, codec, expiresAt };
+  const { source, isExact } = formatRowValue(row);
+  const hasBytes = !isExact || codec === CODEC_TAGS.json || codec === CODEC_COUNTER;
+  return lineWith(`"value":${source}`, {
+    codec,
+    ...(expiresAt !== 0 && { expiresAt }),
+    ...(hasBytes && { bytes: asBuffer(value).toString('base64') }),
+    crc: crcOf(row, hasBytes ? fingerprintOf(JSON.parse(source)) : '', keyspace),
+  });
+}
+
 function refuse(reason: string): never {
   throw invalidArgument(reason);
 }
@@ -129,8 +169,11 @@ function bytesOf(value: unknown): Uint8Array | null {
   return bytes.toString('base64') === text ? bytes : null;
 }
 
-function keyOf({ key, value }: Fields): Uint8Array {
-  if (value === undefined) refuse('the row has no field "value"');
+function valueSource({ value }: Fields, line: string): string {
+  return value === undefined ? refuse('the row has no field "value"') : fieldSource(line, 'value');
+}
+
+function keyOf({ key }: Fields): Uint8Array {
   if (typeof key === 'string') return encodeValue('string', key);
   return bytesOf(key) ?? refuse('field "key" of the row is neither text nor bytes');
 }
@@ -152,6 +195,21 @@ function encodeRowValue(codec: number, value: unknown, source: string): Uint8Arr
   return bytesOf(value) ?? refuse('the bytes of the row are not {"$base64":"..."}');
 }
 
+function verifyCrc(row: Row, source: string, crc: unknown): void {
+  if (crc !== undefined && crc !== crcOf(row, source, row.keyspace))
+    refuse(
+      'the row fails its checksum; if you have edited it, remove "crc", and for a new value "bytes" too',
+    );
+}
+
+function parseDeletion(fields: Fields, crc: unknown): Row {
+  if (fields.deleted !== true || 'value' in fields)
+    refuse('the row must have either a field "value" or "deleted":true');
+  const row = { keyspace: keyspaceOf(fields), key: keyOf(fields), ...DELETION };
+  verifyCrc(row, DELETION_SOURCE, crc);
+  return row;
+}
+
 /**
  * Parses an exported row that has the `$ringkeep` marker. `fields` is the parsed JSON of `line`.
  * @throws RingkeepError INVALID_ARGUMENT
@@ -166,23 +224,24 @@ export function parseMarkedRow(fields: Fields, line: string): Row {
     rows,
     ...others
   } = (fields[EXPORT_MARKER] ?? {}) as Fields;
-  if (isCount(format) && format > ALL_KEYSPACES_FORMAT)
+  if (isCount(format) && format > LOST_FORMAT)
     refuse(`the row has format ${format}, which needs a later Ringkeep`);
-  const isKnown = format === ONE_KEYSPACE_FORMAT || format === ALL_KEYSPACES_FORMAT;
+  const isLost = format === LOST_FORMAT;
+  if (isLost && 'deleted' in fields && Object.keys(others).length === 0) return parseDeletion(fields, crc);
+  const isKnown = isLost || format === ONE_KEYSPACE_FORMAT || format === ALL_KEYSPACES_FORMAT;
   if (!isKnown || !isCount(codec) || !isCount(expiresAt) || Object.keys(others).length > 0)
     refuse(`field "${EXPORT_MARKER}" does not have the format that export writes`);
+  const source = valueSource(fields, line);
   const key = keyOf(fields);
-  const source = fieldSource(line, 'value');
   const value =
     bytes === undefined
       ? encodeRowValue(codec, fields.value, source)
       : (bytesOf({ $base64: bytes }) ?? refuse('"bytes" is not base64'));
-  const keyspace = format === ALL_KEYSPACES_FORMAT ? keyspaceOf(fields) : undefined;
+  const keyspace = format === ONE_KEYSPACE_FORMAT ? undefined : keyspaceOf(fields);
   const row = { key, value, codec, expiresAt, ...(keyspace !== undefined && { keyspace }) };
-  if (crc !== undefined && crc !== crcOf(row, bytes === undefined ? '' : source, keyspace))
-    refuse(
-      'the row fails its checksum; if you have edited it, remove "crc", and for a new value "bytes" too',
-    );
+  if (bytes === undefined) verifyCrc(row, '', crc);
+  else verifyCrc(row, isLost ? fingerprintOf(fields.value) : source, crc);
+  if (isLost) return { ...row, lost: 'put' };
   return isCount(rows) ? { ...row, rows } : row;
 }
 
@@ -195,8 +254,8 @@ export function parseMarkedRow(fields: Fields, line: string): Row {
 export function parseLegacyRow(fields: Fields, line: string, defaultCodec: number): Row {
   if (Object.keys(fields).some((name) => !['key', 'value', 'version'].includes(name)))
     refuse('the line has other fields than key, value and version, so it is not an exported row');
+  const source = valueSource(fields, line);
   const key = keyOf(fields);
-  const source = fieldSource(line, 'value');
   const structure = source.includes('{"$base64":"') ? CODEC_TAGS.msgpack : defaultCodec;
   const codec = bytesOf(fields.value) === null ? structure : CODEC_TAGS.bytes;
   return { key, value: encodeRowValue(codec, fields.value, source), codec, expiresAt: 0 };
