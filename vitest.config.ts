@@ -142,6 +142,7 @@ export default defineConfig({
         'netns',
         'soak',
         'growth',
+        'regions',
         'monitoring',
       ].map((name) => ({
         test: {

@@ -63,6 +63,7 @@ export const SUITES: readonly Suite[] = [
   { name: 'crash', command: vitest('--project e2e test/crash/') },
   { name: 'soak', command: vitest('--project soak') },
   { name: 'growth', command: vitest('--project growth') },
+  { name: 'regions', command: vitest('--project regions') },
   {
     name: 'disk',
     command: () => 'scripts/test-rooted.sh disk',
