@@ -8,6 +8,7 @@ import { Login, StartFailure } from './pages/login.tsx';
 import { OverviewPage } from './pages/overview/page.tsx';
 import { PlaygroundPage } from './pages/playground/page.tsx';
 import { QueuesPage } from './pages/queues/page.tsx';
+import { ReadOnlyNotice } from './pages/read-only-notice.tsx';
 import { followCluster, healthOf, live } from './state/live.ts';
 import { isAdministrator, seesQueues } from './state/rights.ts';
 import { linkTo, route } from './state/route.ts';
@@ -133,6 +134,7 @@ function Shell({ active }: { active: ActiveSession }) {
       <Sidebar active={active} current={page} />
       <main ref={main}>
         <ConnectionNotice />
+        {isAdministrator(active.grants) && <ReadOnlyNotice />}
         <PageContent key={page?.name} page={page} active={active} />
         <Toasts />
       </main>

@@ -45,6 +45,8 @@ export type ClusterEventKind =
   | 'partitions_split'
   /** Another router became the controller. */
   | 'controller_changed'
+  /** The cluster's role among linked clusters, its term or its primary changed. */
+  | 'role_changed'
   /** A router started. */
   | 'router_joined'
   /** A router stopped or lost its connection. */
@@ -73,6 +75,7 @@ export const EVENT_SEVERITIES: Readonly<Record<ClusterEventKind, ProblemSeverity
   split_started: 'notice',
   partitions_split: 'notice',
   controller_changed: 'warning',
+  role_changed: 'notice',
   router_joined: 'notice',
   router_left: 'warning',
   partitions_recovered: 'warning',

@@ -77,3 +77,16 @@ export function describeReadOnly({ kind, primary }: ClusterRole): string {
     ? `this cluster is switching over to ${primary?.name}; connect to the primary again in a few seconds`
     : `this cluster ${state}; write to the primary, ${primary?.name}`;
 }
+
+/** Completes the sentence "The cluster is". `primary` is the name of the cluster that takes the writes instead. */
+export function describeRoleState(kind: RoleKind, term: number, primary: string | null): string {
+  if (kind === 'none') return 'neither a primary nor a standby';
+  const state = {
+    primary: 'the primary',
+    switching: `read-only and switching over to ${primary}`,
+    deposed: `read-only and replaced as the primary by ${primary}`,
+    standby: `a read-only standby of ${primary}`,
+    promoting: 'read-only and being promoted',
+  }[kind];
+  return `${state}, in term ${term}`;
+}

@@ -45,3 +45,10 @@ export function formatElapsed(ms: number): string {
 export function formatLatency(ms: number, decimals: number): string {
   return ms.toFixed(ms >= 100 ? 0 : decimals);
 }
+
+/** Quotes a word, if necessary, so that it can be pasted into bash, zsh or fish. */
+export function shellQuote(word: string): string {
+  if (/^[\w@+:,./-][\w@%+=:,./-]*$/.test(word)) return word;
+  // Escape backslashes outside the single quotes too, because fish interprets them inside single quotes.
+  return `'${word.replace(/['\\]/g, "'\\$&'")}'`;
+}

@@ -613,6 +613,10 @@ export const LINK_SILENT_MS = 5_000;
 export const LINK_ORDER_WAIT_MS = 5_000;
 /** A switch-over reopens the primary if the standby has not caught up within this time. */
 export const SWITCH_OVER_WAIT_MS = 30_000;
+/** A link that is further behind than this, or whose service is silent for longer, makes the cluster degraded. */
+export const LINK_LAG_WARNING_MS = 60_000;
+/** A change of roles counts as stuck after this long. By then, a switch-over has ended or was cancelled. */
+export const ROLE_CHANGE_WARNING_MS = 60_000;
 /** How long a request to a backup target is retried after its first error. It outlasts the restart of a server. */
 export const TARGET_RETRY_MS = 60_000;
 /**

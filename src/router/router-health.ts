@@ -11,10 +11,14 @@ import {
   HEALTH_STATES,
   type HealthReport,
   judgeHealth,
+  LINK_STATES,
+  type LinkStatus,
+  type LinksStatus,
   PROBLEM_KINDS,
   partitionsWith,
 } from '../admin/health/index.ts';
 import { healthFactsOf } from '../admin/model/index.ts';
+import { ROLE_KINDS } from '../common/cluster-role.ts';
 import { ARCHIVE_LAG_WARNING_MS } from '../common/limits.ts';
 import { byLabel, expose, type MetricSeries, type Registry } from '../common/metrics.ts';
 import { type AdminSources, localStatus } from './router-admin.ts';
@@ -80,6 +84,67 @@ function exposeBackups(registry: Registry, sources: AdminSources): void {
   );
 }
 
+/** Registers the metrics about the role and the links. A cluster that is not linked has none of their series. */
+function exposeLinks(registry: Registry, sources: AdminSources): void {
+  const define = (
+    name: string,
+    help: string,
+    labels: string[],
+    read: (status: LinksStatus) => MetricSeries[],
+  ): void => {
+    const collect = (): MetricSeries[] => {
+      const status = sources.shell()?.links();
+      return status ? read(status) : [];
+    };
+    expose(registry, `ringkeep_router_${name}`, help, collect, labels);
+  };
+  const perLink = (
+    name: string,
+    help: string,
+    labels: string[],
+    read: (link: LinkStatus) => MetricSeries[],
+  ): void =>
+    // A cluster that replaces a lost one may have the same name, so the id is a label too.
+    define(name, help, ['kind', 'direction', 'peer', 'peer_id', ...labels], ({ links }) =>
+      links.flatMap((link) => {
+        const { kind, direction, peer, peerId } = link;
+        return read(link).map(
+          ([more, value]): MetricSeries => [{ kind, direction, peer, peer_id: peerId, ...more }, value],
+        );
+      }),
+    );
+  define(
+    'cluster_role',
+    `1 for the role of a linked cluster, 0 for the others: ${ROLE_KINDS.join(', ')}.`,
+    ['role'],
+    ({ role }) => byLabel('role', [[role, 1]], ROLE_KINDS),
+  );
+  define(
+    'cluster_role_term',
+    'The term of a linked cluster, which rises with every promotion.',
+    ['unused'],
+    ({ term }) => [[{}, term]],
+  );
+  perLink(
+    'link_state',
+    `1 for the last reported state of a link between clusters, 0 for the others: ${LINK_STATES.join(', ')}.`,
+    ['state'],
+    ({ state }) => byLabel('state', [[state, 1]], LINK_STATES),
+  );
+  perLink(
+    'link_lag_seconds',
+    'How far the target of a link is behind. Absent while the state is copying or unknown.',
+    [],
+    ({ lagMs }) => (lagMs === null ? [] : [[{}, lagMs / 1_000]]),
+  );
+  perLink(
+    'link_silent_seconds',
+    'How long the service of a link has not reported to this controller.',
+    [],
+    ({ silentMs }) => [[{}, silentMs / 1_000]],
+  );
+}
+
 /** Counts the absent processes. Notices, such as that of a node which was drained and stopped, do not count. */
 function countProcessesDown(
   { problems }: HealthReport,
@@ -100,6 +165,7 @@ function countProcessesDown(
 /** Registers the health metrics. */
 export function exposeHealth(registry: Registry, sources: AdminSources): void {
   exposeBackups(registry, sources);
+  exposeLinks(registry, sources);
   // Judge once per scrape. All metrics of a scrape are collected synchronously.
   let report: HealthReport | null = null;
   const define = (

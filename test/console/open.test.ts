@@ -1,8 +1,19 @@
 /** Every page of an open cluster during a failover. CI runs this file. */
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.ts';
+import { promote } from '../../src/link/index.ts';
+import { memberOf, Pair, signal, temporaryCluster } from '../support/linked-pair.ts';
 import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
-import { card, expectNoMarkup, expectText, goTo, MARKUP, openConsole, useChromium } from './browser.ts';
+import {
+  card,
+  expectAccessible,
+  expectNoMarkup,
+  expectText,
+  goTo,
+  MARKUP,
+  openConsole,
+  useChromium,
+} from './browser.ts';
 import { tourWhileNodeIsKilled } from './tour.ts';
 
 useChromium();
@@ -33,4 +44,29 @@ it('lists the backup targets, and marks one whose archive is behind', async () =
   await goTo(page, 'Cluster');
   await expectText(card(page, 'Backups'), /s3:[\s\S]*late\s+10.* ago[\s\S]*behind\s+\/mnt\/nightly\s+manual/);
   await expectNoMarkup(page);
+});
+
+it('marks a standby as read-only on every page, and shows its link, until it is promoted', async () => {
+  const [primary, up] = await Promise.all([temporaryCluster(), startUp(['--ephemeral'])]);
+  const stopService = await new Pair(primary.url, up.ready.url).follow();
+  const page = await openConsole(up.link);
+  const notice = page.locator('.notice', { hasText: 'This cluster is read-only.' });
+  await expectText(notice, /It is a standby\. Write to the primary, eu\./);
+  await goTo(page, 'Cluster');
+  await expectText(card(page, 'Links'), /Role: standby, in term 1[\s\S]*from eu\s+all data\s+following/);
+  await expectAccessible(page);
+
+  await stopService();
+  const standby = memberOf('us', up.ready.url);
+  const role = await standby.readRole();
+  await standby.changeRole({ primary: { ...role.primary!, name: MARKUP } });
+  await page.reload();
+  await expectText(card(page, 'Links'), /no service/);
+  await expectText(notice, MARKUP);
+  await expectNoMarkup(page);
+
+  await goTo(page, 'Keys');
+  await notice.waitFor();
+  await promote(standby, { force: false, signal });
+  await notice.waitFor({ state: 'detached' });
 });

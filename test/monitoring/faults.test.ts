@@ -5,6 +5,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { prepareZonedCluster } from '../../lab/chaos/cluster/zoned-cluster.ts';
 import { missingTmpfsDisk, TmpfsDisk } from '../../lab/chaos/os/index.ts';
 import { type ConnectOptions, connect, type RingkeepClient } from '../../src/client/index.ts';
+import { Member } from '../../src/link/index.ts';
 import { issue, LOOPBACK_HOSTS } from '../../src/tools/certs/index.ts';
 import { openGateway } from '../support/gateway.ts';
 import { DASHBOARD, DASHBOARD_QUERIES } from '../support/monitoring-files.ts';
@@ -104,6 +105,21 @@ describe('Prometheus with the shipped rules', { timeout: 1_800_000 }, () => {
     });
     await prometheus.waitForAlerts('ArchiveLagging', 'BackupLate');
     await db.admin.forgetBackup('/backups');
+    await prometheus.waitForAlerts();
+
+    const primary = new Member('eu', () => db);
+    await primary.readRole();
+    await primary.changeRole({ kind: 'primary', term: 1, standbys: [{ clusterId: 'lost', name: 'us' }] });
+    const gap = {
+      peerId: 'lost',
+      direction: 'out',
+      state: 'gap',
+      lagMs: 1,
+      waitingFor: '',
+      isAdvancing: false,
+    } as const;
+    await during(() => [primary.report(gap)], prometheus.waitForAlerts('LinkGap'));
+    await primary.changeRole({ kind: 'none', standbys: [] });
     await prometheus.waitForAlerts();
 
     const renewN1 = (days: number) =>

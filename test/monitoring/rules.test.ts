@@ -62,8 +62,10 @@ describe('the availability objective', () => {
   it("ignores callers' mistakes, redirects and watches", () => {
     const many = series(0, [HOUR, 60_000]);
     const ignored = [
-      ...['INVALID_ARGUMENT', 'RATE_LIMITED', 'CANCELLED', 'SESSION_TIME'].map((code) => routed(code)),
-      ...['NOT_LEADER', 'UNAVAILABLE', 'NOT_A_COUNTER'].map(atNode),
+      ...['INVALID_ARGUMENT', 'RATE_LIMITED', 'CANCELLED', 'SESSION_TIME', 'READ_ONLY'].map((code) =>
+        routed(code),
+      ),
+      ...['NOT_LEADER', 'UNAVAILABLE', 'NOT_A_COUNTER', 'READ_ONLY'].map(atNode),
       routed('UNAVAILABLE', 'watch'),
     ];
     const input = Object.fromEntries([...ignored, atNode('receipt')].map((selector) => [selector, many]));
@@ -278,6 +280,66 @@ describe('the backup alerts', () => {
   it('report new damage for six hours, and not again for the same files', () => {
     const files = { 'ringkeep_router_backup_damaged_files{target="ab"}': '0x59 2x599 3x59' };
     expectAlert('BackupDamaged', files, { '50m': [], '70m': ['a'], '6h': ['a'], '8h': [], '690m': ['a'] });
+  });
+});
+
+describe('the alerts on links', () => {
+  const LINK = 'kind="standby",direction="out",peer="us",peer_id="1"';
+  const LAG = `ringkeep_router_link_lag_seconds{${LINK}}`;
+  const SILENCE = `ringkeep_router_link_silent_seconds{${LINK}}`;
+  const state = (name: string): string => `ringkeep_router_link_state{${LINK},state="${name}"}`;
+  const role = (name: string): string => `ringkeep_router_cluster_role{role="${name}"}`;
+
+  it('report a link that stays behind, but not a burst', () => {
+    const input = {
+      [LAG]: '1x9 65 125 185 1x9 65+60x9 1x5',
+      [SILENCE]: '0x40',
+      [state('following')]: '1x40',
+    };
+    expectAlert('LinkLagging', input, { '12m': [], '26m': [], '30m': ['a'], '35m': [] });
+    expectQueries(input, [panelQuery('Link lag', 'a', '12m', 185), panelQuery('Link states', 'a', '12m', 1)]);
+  });
+
+  it.each([
+    ['following', 'LinkLagging'],
+    ['unknown', 'LinkBlocked'],
+  ])('report a silent service in the state %s, without %s', (name, other) => {
+    const input = { [LAG]: '0+60x10 0x3', [SILENCE]: '0+60x10 0x3', [state(name)]: '1x14' };
+    expectAlert('LinkNotRunning', input, { '5m': [], '9m': ['a'], '12m': [] });
+    expectAlert(other, input, { '9m': [] });
+  });
+
+  it('report a link that cannot start, and a copy that does not end', () => {
+    const input = {
+      [SILENCE]: '0x420',
+      [state('unknown')]: '1x9 0x410',
+      [state('copying')]: '0x9 1x390 0x19',
+    };
+    expectAlert('LinkBlocked', input, { '3m': [], '8m': ['a'], '11m': [] });
+    expectAlert('LinkCopySlow', input, { '6h': [], '390m': ['a'], '7h': [] });
+  });
+
+  it('name the link that has a gap, and do not also report its lag', () => {
+    const input = { [LAG]: '99x9', [SILENCE]: '0x9', [state('gap')]: '1x9', [state('following')]: '0x9' };
+    const alert = {
+      exp_labels: { cluster: 'a', kind: 'standby', direction: 'out', peer: 'us', severity: 'critical' },
+      exp_annotations: {
+        summary: 'The standby link of cluster a to us has a gap, and copies no more writes.',
+        runbook_url: 'docs/RUNBOOKS.md#ringkeeplinkgap',
+      },
+    };
+    expectQueries(input, [], [{ alertname: 'RingkeepLinkGap', eval_time: '2m', exp_alerts: [alert] }]);
+    expectAlert('LinkLagging', input, { '9m': [] });
+  });
+
+  it.each([
+    ['RoleChangeStuck', 'switching'],
+    ['RoleChangeStuck', 'promoting'],
+    ['ClusterDeposed', 'deposed'],
+  ])('fire %s if the role %s outlasts a switch-over', (name, kind) => {
+    const input = { [role(kind)]: '0 1 0 1x7 0x3', 'ringkeep_router_cluster_role_term{node="r1"}': '3x14' };
+    expectAlert(name, input, { '1m': [], '2m': [], '9m': ['a'], '12m': [] });
+    expectQueries(input, [panelQuery('Role and term', 'a', '9m', 3)]);
   });
 });
 

@@ -48,6 +48,7 @@ const EVENT_LABELS: Readonly<Record<ClusterEvent['kind'], string>> = {
   split_started: 'split started',
   partitions_split: 'partitions split',
   controller_changed: 'new controller',
+  role_changed: 'new role',
   router_joined: '# joined',
   router_left: '# left',
   partitions_recovered: 'partitions recovered',

@@ -4,6 +4,7 @@
  */
 import type { CertificateWarnings } from '../../common/certificate-warnings.ts';
 import type { Avoidance, PartitionRecord } from '../../common/topology.ts';
+import type { LinksStatus } from './link-facts.ts';
 
 /** What a node measures about itself. See `NodeVitals` in proto/ringkeep.proto for the fields. */
 export interface NodeVitalFacts {
@@ -187,4 +188,8 @@ export interface ClusterFacts {
   readonly backups?: readonly BackupStatus[] | undefined;
   /** For how many ms a router with `--expect-backups` has been running. Absent without that option. */
   readonly backupsExpectedMs?: number | undefined;
+  /** The role and the links. Absent if there is no controller, or the cluster is not linked. */
+  readonly links?: LinksStatus | undefined;
+  /** When the role has last changed, in ms since the Unix epoch. Absent if the cluster was never linked. */
+  readonly roleChangedAt?: number | undefined;
 }

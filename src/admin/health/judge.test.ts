@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type Token, UP_LOGIN_NOTE } from '../../access/policy/index.ts';
 import type { PartitionRecord } from '../../common/topology.ts';
 import type { BackupService, ClusterFacts, NodeFacts, NodeVitalFacts } from './facts.ts';
-import { expiringTokens, judgeHealth, judgeUnanswered } from './index.ts';
+import { expiringTokens, judgeHealth, judgeUnanswered, type LinkStatus, type LinksStatus } from './index.ts';
 
 const [HOUR_MS, DAY_MS, GIB] = [3_600_000, 86_400_000, 1024 ** 3];
 const NOW = 1_000 * DAY_MS;
@@ -466,4 +466,67 @@ describe('backups', () => {
 it('reports voters that share a host, but not nodes that only share a host', () => {
   expect(outline({}, { n2: { hostId: 'n1' } })).toEqual(['healthy', 'replicas_share_host 0,1,2']);
   expect(outline({}, { n4: { hostId: 'n1' } })).toEqual(['healthy']);
+});
+
+describe('links', () => {
+  const LINK: LinkStatus = {
+    kind: 'standby',
+    direction: 'out',
+    peer: 'us',
+    peerId: 'id',
+    state: 'following',
+    lagMs: 200,
+    silentMs: 0,
+    waitingFor: '',
+  };
+  const UNKNOWN = { state: 'unknown', lagMs: null } as const;
+  const linked = (
+    link: Partial<LinkStatus>,
+    role: Partial<LinksStatus> = {},
+    roleAgeMs = HOUR_MS,
+  ): Partial<ClusterFacts> => ({
+    links: { role: 'primary', term: 1, primary: null, links: [{ ...LINK, ...link }], ...role },
+    roleChangedAt: NOW - roleAgeMs,
+  });
+
+  it('finds a primary and its read-only standby healthy', () => {
+    expect(outline(linked({ lagMs: 60_000 }))).toEqual(['healthy']);
+    expect(outline(linked({ direction: 'in' }, { role: 'standby', primary: 'eu' }))).toEqual(['healthy']);
+  });
+
+  it.each<[Partial<LinkStatus>, string, string]>([
+    [UNKNOWN, 'healthy', 'link_not_running'],
+    [{ ...UNKNOWN, silentMs: 61_000 }, 'degraded', 'link_not_running'],
+    [{ silentMs: 9_000, lagMs: 9_200 }, 'healthy', 'link_not_running'],
+    [{ silentMs: 9_000, lagMs: HOUR_MS }, 'degraded', 'link_not_running'],
+    [{ ...UNKNOWN, waitingFor: 'us is deposed' }, 'degraded', 'link_blocked'],
+    [{ lagMs: 60_001 }, 'degraded', 'link_lagging'],
+    [{ state: 'copying', lagMs: null }, 'healthy', 'link_copying'],
+    [{ state: 'copying', lagMs: null, silentMs: HOUR_MS }, 'degraded', 'link_not_running'],
+    [{ state: 'gap', lagMs: HOUR_MS, silentMs: HOUR_MS }, 'degraded', 'link_gap'],
+  ])('judges %j as %s with %s', (link, health, problem) => {
+    for (const kind of ['standby', 'region'] as const)
+      expect(outline(linked({ ...link, kind }))).toEqual([health, `${problem} out:id`]);
+  });
+
+  it.each([
+    ['switching', 'unavailable', 'role_changing'],
+    ['promoting', 'unavailable', 'role_changing'],
+    ['deposed', 'degraded', 'role_deposed'],
+    ['primary', 'degraded', 'link_blocked out:id'],
+  ] as const)('gives a switch-over a minute in the role %s', (role, health, problem) => {
+    const idle = { ...UNKNOWN, waitingFor: 'the roles' };
+    expect(outline(linked(idle, { role }, 59_000))).toEqual(['healthy', problem]);
+    expect(outline(linked(idle, { role }, 61_000))).toEqual([health, problem]);
+  });
+
+  it.each([
+    ['standby', 'out', "standby add 'a; b' --of THIS_CLUSTER --copy-again"],
+    ['standby', 'in', "standby add THIS_CLUSTER --of 'a; b' --copy-again"],
+    ['region', 'in', "region remove 'a; b'"],
+    ['region', 'out', 'region remove THIS_REGION'],
+  ] as const)('names the command for a gap in a %s link (%s)', (kind, direction, command) => {
+    const { problems } = judge(linked({ kind, direction, peer: 'a; b', state: 'gap' }));
+    expect(problems[0]!.action).toContain(`\`ringkeep ${command}\``);
+  });
 });

@@ -6,6 +6,7 @@
 import { backupProblems } from './backup-checks.ts';
 import { controlProblems, formationProblem } from './control-checks.ts';
 import type { ClusterFacts } from './facts.ts';
+import { linkProblems } from './link-checks.ts';
 import { nodeProblems } from './node-checks.ts';
 import { partitionProblems } from './partition-checks.ts';
 import { type HealthReport, reportOf } from './problems.ts';
@@ -19,6 +20,7 @@ export function judgeHealth(facts: ClusterFacts): HealthReport {
     ...controlProblems(facts),
     ...securityProblems(facts),
     ...backupProblems(facts),
+    ...linkProblems(facts),
   ]);
 }
 

@@ -132,7 +132,33 @@ export type ProblemKind =
    * Warning. The clock of a backup service differs from the cluster's by more than 10 s
    * (`CLOCK_DIFFERENCE_ERROR_MS`).
    */
-  | 'backup_clock_wrong';
+  | 'backup_clock_wrong'
+  /**
+   * Critical. A switch-over or a promotion is unfinished, so the cluster takes no writes. It is a notice for the first
+   * 60 s (`ROLE_CHANGE_WARNING_MS`).
+   */
+  | 'role_changing'
+  /**
+   * Warning. Another cluster has become the primary, and this one has not rejoined it. It is a notice for the first
+   * 60 s (`ROLE_CHANGE_WARNING_MS`).
+   */
+  | 'role_deposed'
+  /** Warning. A link has stopped, because its source was rolled back or no longer has the log that it needs. */
+  | 'link_gap'
+  /**
+   * Warning. The service of a link is silent, or has never started. It is a notice until the silence or the lag exceeds
+   * 60 s (`LINK_LAG_WARNING_MS`).
+   */
+  | 'link_not_running'
+  /**
+   * Warning. A service runs, but cannot start its link, as when a former primary has not rejoined. It is a notice for
+   * 60 s (`ROLE_CHANGE_WARNING_MS`) after a change of roles.
+   */
+  | 'link_blocked'
+  /** Warning. A link is more than 60 s (`LINK_LAG_WARNING_MS`) behind. */
+  | 'link_lagging'
+  /** Notice. A link is copying the existing data, so its target is incomplete. */
+  | 'link_copying';
 
 /** The position of each kind among problems of the same severity. The type makes the table complete. */
 const KIND_ORDER: Readonly<Record<ProblemKind, number>> = {
@@ -174,6 +200,13 @@ const KIND_ORDER: Readonly<Record<ProblemKind, number>> = {
   backup_damaged: 35,
   backup_clock_wrong: 36,
   replicas_share_host: 37,
+  role_changing: 38,
+  role_deposed: 39,
+  link_gap: 40,
+  link_not_running: 41,
+  link_blocked: 42,
+  link_lagging: 43,
+  link_copying: 44,
 };
 
 /** All kinds of problems. They are also the label values of the metric `ringkeep_router_problems`. */
@@ -189,7 +222,10 @@ export interface HealthProblem {
   readonly message: string;
   /** What the operator should do, in plain text. */
   readonly action: string;
-  /** The id of the node, router, token or backup target, or the address of the etcd member, that has the problem. */
+  /**
+   * The id of the node, router, token or backup target, or the address of the etcd member, that has the problem. For a
+   * link, `in:` or `out:` and the id of the other cluster.
+   */
   readonly subject?: string;
   /** The affected partitions, in ascending order. */
   readonly partitions?: readonly number[];

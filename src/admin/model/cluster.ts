@@ -7,8 +7,13 @@
 
 import type { RouterRecord, Topology } from '../../common/topology.ts';
 import type { StatusReply } from '../../wire/protocol/index.ts';
-import type { LinksStatus } from '../health/index.ts';
-import { type BackupStatus, type ClusterFacts, type HealthReport, judgeHealth } from '../health/index.ts';
+import {
+  type BackupStatus,
+  type ClusterFacts,
+  type HealthReport,
+  judgeHealth,
+  type LinksStatus,
+} from '../health/index.ts';
 import { healthFactsOf } from './health-facts.ts';
 import { describeNodes, type NodeModel } from './nodes.ts';
 import { describePartitions, type PartitionSummary } from './partitions.ts';

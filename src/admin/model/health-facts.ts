@@ -181,5 +181,7 @@ export function healthFactsOf(status: StatusReply, direct: DirectStatuses, now: 
     expiringTokens: json.expiringTokens ?? [],
     backups: json.backups,
     backupsExpectedMs: json.backupsExpectedMs,
+    links: json.links,
+    roleChangedAt: status.topology?.role?.revision,
   };
 }

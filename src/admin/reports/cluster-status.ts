@@ -1,12 +1,12 @@
 /** Presents the model of a cluster as the results of the SDK's `status()` and `partitions()`. */
 
 import type { MovesReply } from '../../wire/protocol/index.ts';
-import type { LinksStatus } from '../health/index.ts';
 import {
   type AvoidanceStatus,
   type BackupStatus,
   checkPartitions,
   type HealthReport,
+  type LinksStatus,
 } from '../health/index.ts';
 import type { ClusterModel, NodeModel, SplitStatus } from '../model/index.ts';
 import {

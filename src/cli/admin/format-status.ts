@@ -7,6 +7,7 @@ import type { StorageStats } from '../../disk/storage-stats.ts';
 import { formatTable } from '../shared/index.ts';
 import { backupsText } from './format-backups.ts';
 import { healthText } from './format-health.ts';
+import { linksText } from './format-links.ts';
 import { isMultiRouterSetup, routerTable, storeText } from './format-routers.ts';
 import { highlightExposed, securityLines } from './format-security.ts';
 import { splitStatusText } from './format-splits.ts';
@@ -111,6 +112,7 @@ export function statusText(status: StatusSummary, withPartitions: boolean): stri
   const parts = [
     healthText(status),
     [summaryLine(status), ...(isMultiRouter ? [storeText(status)] : []), protocolText(status)].join('\n'),
+    linksText(status.links),
     splitStatusText(status.splits),
     security.join('\n'),
     backupsText(status.backups),

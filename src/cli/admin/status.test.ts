@@ -164,6 +164,7 @@ describe('showStatus', () => {
       protocolGate: null,
       backups: null,
       splits: null,
+      links: null,
     };
     expect(empty).toEqual({
       ...nothing,

@@ -7,13 +7,16 @@ import { isAbsolute } from 'node:path';
 import type { BackupStatus } from '../../admin/health/index.ts';
 import { targetGoneError } from '../../backup/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
+import { followersOf, NO_ROLE } from '../../common/cluster-role.ts';
 import { RingkeepError } from '../../common/errors.ts';
 
 function readKnownTargets({ admin }: RingkeepClient): Promise<readonly BackupStatus[]> {
   return admin.callRouter('backups', async (transport, endpoint, hello, timeoutMs) => {
     const { topology, json } = await transport.adminStatus(endpoint, hello, { recordsTag: '' }, timeoutMs);
     const { backups } = JSON.parse(json || '{}') as { backups?: BackupStatus[] | null };
-    if (!backups && topology?.archives?.targets.length)
+    // The nodes also keep their logs for linked clusters, which are not backup targets.
+    const linked = followersOf(topology?.role ?? NO_ROLE);
+    if (!backups && topology?.archives?.targets.some((id) => !linked.includes(id)))
       throw new RingkeepError('NOT_READY', 'the cluster cannot list its backup targets without a controller');
     return backups ?? [];
   });

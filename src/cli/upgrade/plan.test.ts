@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeSelfReport, RouterSummary } from '../../admin/model/index.ts';
+import { NO_ROLE } from '../../common/cluster-role.ts';
 import type { Avoidance, NodeRecord, PartitionRecord, Topology } from '../../common/topology.ts';
 import type { ReplicaReport } from '../../wire/protocol/index.ts';
 import type { ClusterSurvey } from './blockers.ts';
@@ -406,5 +407,15 @@ describe('warnings', () => {
 
   it('do not allow both of two voters to stop', () => {
     expect(checkStop(down('n2')(cluster(['n1 n2'])), 'n1', TARGET).mayStop).toBe(false);
+  });
+});
+
+it('upgrades a linked cluster, but not to a protocol without links', () => {
+  const role = { ...NO_ROLE, regions: [{ clusterId: 'id', name: 'us' }] };
+  const linked = inTopology(() => ({ role }))(cluster());
+  expect(planUpgrade(linked, { ...TARGET, protocol: 8 }).state).toBe('ready');
+  expect(planUpgrade(linked, { ...TARGET, protocol: 7 })).toMatchObject({
+    next: null,
+    waits: [{ kind: 'build', text: expect.stringContaining('cannot go back below protocol 8') }],
   });
 });

@@ -7,7 +7,9 @@
  * INVARIANT: Nodes are upgraded first, zone by zone, so that they support any new features that an upgraded
  * router uses. The controller is upgraded last.
  */
+import { isLinked } from '../../common/cluster-role.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import { LINK_PROTOCOL } from '../../common/protocol-versions.ts';
 import { usesEtcd } from '../../common/topology.ts';
 import {
   type Blocker,
@@ -121,6 +123,15 @@ function buildBlockers(steps: readonly Step[], target: UpgradeTarget): Blocker[]
   return [{ kind: 'build', text }];
 }
 
+/** Blocks a target that knows no roles while the cluster is linked. Its processes could not rejoin the cluster. */
+function linkBlockers({ topology }: ClusterSurvey, target: UpgradeTarget): Blocker[] {
+  if (!isLinked(topology?.role) || target.protocol >= LINK_PROTOCOL) return [];
+  const text =
+    `the cluster is linked to another, so it cannot go back below protocol ${LINK_PROTOCOL}: ` +
+    'remove its links first, with `ringkeep standby remove` or `ringkeep region remove`';
+  return [{ kind: 'build', text }];
+}
+
 function stepWarnings(survey: ClusterSurvey, step: Step, target: UpgradeTarget): readonly string[] {
   const { kind, id, state, protocol } = step;
   if (state === 'pending') return decideStop(survey, step, target).warnings;
@@ -160,7 +171,11 @@ function blockersBefore(
 ): Blocker[] {
   const control = controlBlockers(survey);
   if (control.length > 0) return control;
-  const clusterBlockers = [...buildBlockers(all, target), ...healthBlockers(survey)];
+  const clusterBlockers = [
+    ...buildBlockers(all, target),
+    ...linkBlockers(survey, target),
+    ...healthBlockers(survey),
+  ];
   const stepBlockers = step === undefined ? [] : decideStop(survey, step, target).waits;
   // If the cluster as a whole and the next process to restart have blocking conditions of the same kind,
   // report only the cluster's, which are more informative.

@@ -1,7 +1,8 @@
 /** Describes the responses about a cluster's health, members, partitions and events. */
 
-import { HEALTH_STATES } from '../../admin/health/index.ts';
+import { HEALTH_STATES, LINK_STATES } from '../../admin/health/index.ts';
 import { type ClusterEventKind, EVENT_SEVERITIES } from '../../common/cluster-event.ts';
+import { ROLE_KINDS } from '../../common/cluster-role.ts';
 import { AVOIDANCE_REASONS, type Avoidance } from '../../common/topology.ts';
 import {
   choice,
@@ -35,7 +36,7 @@ export const PROBLEMS = list(
       action: text('What the operator should do.'),
     },
     {
-      subject: text('The node, router, token, backup target or etcd member that has the problem.'),
+      subject: text('The node, router, token, backup target, link or etcd member that has the problem.'),
       partitions: list('The affected partitions.', INTEGER),
       dueAt: number('When the disk will be full, or the certificate or token expires, in ms since 1970.'),
     },
@@ -138,6 +139,26 @@ const BACKUP_VERIFICATION = object('BackupVerification', {
   ),
 });
 
+const CLUSTER_LINK = object('ClusterLink', {
+  kind: choice('`standby` copies all keyspaces, and `region` the shared ones.', ['standby', 'region']),
+  direction: choice('`out` if this cluster is the source, and `in` if it is the target.', ['in', 'out']),
+  peer: text('The name of the other cluster.'),
+  peerId: text('The id of the other cluster.'),
+  state: choice("What the link's service has last reported.", LINK_STATES),
+  lagMs: orNull(number('How far the target is behind. Null while the state is `copying` or `unknown`.')),
+  silentMs: number('The time since the last report, or since the controller has known the link.'),
+  waitingFor: text('What the link waits for, or its last error. Empty if there is neither.'),
+});
+
+const CLUSTER_LINKS = object('ClusterLinks', {
+  role: choice("The cluster's role. Only `primary` and `none` take writes.", ROLE_KINDS),
+  term: integer('Increases with each promotion.'),
+  primary: orNull(
+    text('The name of the cluster that takes the writes instead. Null if this one takes them.'),
+  ),
+  links: list('The links to standbys, from the primary, and to and from regions.', CLUSTER_LINK),
+});
+
 const BACKUP_TARGET = object(
   'BackupTarget',
   {
@@ -216,6 +237,7 @@ export const STATUS = object('Status', {
   ),
   moves: orNull(MOVES),
   splits: orNull(SPLITS),
+  links: orNull(CLUSTER_LINKS),
   backups: orNull(
     list('The backup targets, the newest backup first. Null without a controller.', BACKUP_TARGET),
   ),
@@ -269,6 +291,7 @@ export type StatusRouter = StatusResponse['routers'][number];
 export type Moves = Infer<typeof MOVES>;
 export type ReplicaMove = Moves['unfinished'][number];
 export type Splits = Infer<typeof SPLITS>;
+export type ClusterLink = Infer<typeof CLUSTER_LINK>;
 export type BackupTarget = Infer<typeof BACKUP_TARGET>;
 export type PartitionsResponse = Infer<typeof PARTITIONS>;
 export type Partition = PartitionsResponse['partitions'][number];

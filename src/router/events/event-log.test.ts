@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { nodeRecord, partitionRecord, topologyOf } from '../../../test/support/doubles/client-network.ts';
+import { type ClusterRole, NO_ROLE } from '../../common/cluster-role.ts';
 import { EVENTS_KEPT } from '../../common/limits.ts';
 import {
   type NodeRecord,
@@ -188,5 +189,22 @@ it('says why a node is avoided, that its leaderships moved for that reason, and 
   expect(news()).toEqual([
     'node_avoided: Node n1 is sick and avoided: an fsync hangs.',
     'node_trusted: Node n1 is trusted again.',
+  ]);
+});
+
+it('reports each change of the role once, and ignores older roles and further standbys', () => {
+  const { log, news } = setUp();
+  const eu = { clusterId: 'id', name: 'eu' };
+  const roles: Partial<ClusterRole>[] = [
+    { revision: 1, kind: 'standby', term: 1, primary: eu },
+    { revision: 3, kind: 'primary', term: 2 },
+    { revision: 2, kind: 'promoting', term: 1, primary: eu },
+    { revision: 4, kind: 'primary', term: 2, standbys: [eu] },
+  ];
+  for (const role of roles)
+    log.observe({ ...topologyOf([], [], false), role: { ...NO_ROLE, ...role } }, 1_000_001);
+  expect(news()).toEqual([
+    'role_changed: The cluster is now a read-only standby of eu, in term 1.',
+    'role_changed: The cluster is now the primary, in term 2.',
   ]);
 });

@@ -4,6 +4,7 @@
  * INVARIANT: the work is proportional to the size of the change, except when a node fails.
  */
 import type { ClusterEventKind } from '../../common/cluster-event.ts';
+import { type ClusterRole, describeRoleState, laterRole, NO_ROLE } from '../../common/cluster-role.ts';
 import { plural } from '../../common/format.ts';
 import {
   applyNodeRecord,
@@ -108,6 +109,14 @@ function avoidanceIncidents(before: NodeRecord | undefined, { id, alive, avoided
     : [{ kind: 'node_trusted', subject: id, message: `Node ${id} is trusted again.` }];
 }
 
+/** Returns the event for a new role. A change in the lists of standbys and regions alone is no event. */
+function roleIncidents(before: ClusterRole, { kind, term, primary }: ClusterRole): Incident[] {
+  if (kind === before.kind && term === before.term && primary?.clusterId === before.primary?.clusterId)
+    return [];
+  const message = `The cluster is now ${describeRoleState(kind, term, primary?.name ?? null)}.`;
+  return [{ kind: 'role_changed', subject: '', message }];
+}
+
 /** Follows the topology that one router receives. */
 export class TopologyDiff {
   readonly #self: string;
@@ -122,6 +131,7 @@ export class TopologyDiff {
   #partitions = 0;
   #routers: readonly string[] = [];
   #controller = '';
+  #role = NO_ROLE;
   #hasTopology = false;
 
   /** `self` is the id of this router. */
@@ -135,13 +145,16 @@ export class TopologyDiff {
   }
 
   /** Takes the next full or incremental topology. The first one is only the state to compare with. */
-  observe({ partitions, nodes, records, routers = [] }: Topology): Findings {
+  observe({ partitions, nodes, records, routers = [], role }: Topology): Findings {
     const findings = emptyFindings();
     this.#partitions ||= partitions;
     while (this.#partitions < partitions) this.#newChildren.add(this.#partitions++);
     for (const node of nodes) this.#observeNode(node, findings);
     for (const record of records) this.#observeRecord(record, findings);
     if (routers.length > 0) this.#observeRouters(routers, findings);
+    const formerRole = this.#role;
+    this.#role = laterRole(formerRole, role);
+    findings.incidents.push(...roleIncidents(formerRole, this.#role));
     if (this.#hasTopology) return findings;
     this.#hasTopology = true;
     const message = `${routerName(this.#self)} started. It knows no earlier events.`;

@@ -9,10 +9,12 @@ import {
   type BackupStatus,
   type HealthProblem,
   judgeUnanswered,
+  linkSubject,
+  linkText,
   type ProblemKind,
 } from '../../admin/health/index.ts';
 import type { ClusterModel, NodeSummary, PartitionSummary } from '../../admin/model/index.ts';
-import { durationText, formatBytes, plural } from '../../common/format.ts';
+import { durationText, formatBytes, formatElapsed, plural } from '../../common/format.ts';
 import { BACKUP_AGE_WARNING_MS } from '../../common/limits.ts';
 import { quorumSize } from '../../common/topology.ts';
 import { type Check, type Finding, findingsFor } from './findings.ts';
@@ -21,7 +23,7 @@ import { type Failure, judgeProcesses, type ProcessFacts, tlsAction } from './pr
 /** All observations about a cluster that has answered. Most are fields of its model. */
 export interface ClusterObservations
   extends Pick<ClusterModel, 'clusterId' | 'problems' | 'store' | 'backups'>,
-    Partial<Pick<ClusterModel, 'splits'>> {
+    Partial<Pick<ClusterModel, 'splits' | 'links'>> {
   /** The wall-clock time, in ms since the Unix epoch. */
   readonly now: number;
   readonly nodes: readonly Pick<
@@ -59,6 +61,13 @@ const CHECKS: Partial<Record<ProblemKind, Check>> = {
   backup_unverified: 'backup',
   backup_damaged: 'backup',
   backup_clock_wrong: 'backup',
+  role_changing: 'link',
+  role_deposed: 'link',
+  link_gap: 'link',
+  link_not_running: 'link',
+  link_blocked: 'link',
+  link_lagging: 'link',
+  link_copying: 'link',
 };
 
 /** The smallest etcd cluster that survives the loss of a member. */
@@ -217,6 +226,18 @@ function judgeBackups({ backups }: ClusterObservations): Finding[] {
     .map((backup) => judgeTarget(backup, isCovered));
 }
 
+/** The health verdict covers the links that do not follow, and the other roles. */
+function judgeLinks({ links }: ClusterObservations): Finding[] {
+  if (!links || !['none', 'primary', 'standby'].includes(links.role)) return [];
+  return links.links
+    .filter(({ state }) => state === 'following')
+    .map((link) =>
+      findingsFor('link', linkSubject(link)).ok(
+        `The ${linkText(link)} is ${formatElapsed(link.lagMs!)} behind.`,
+      ),
+    );
+}
+
 /** Returns the findings about a cluster that has answered. */
 export function judgeCluster(observed: ClusterObservations): Finding[] {
   // The check of the addresses says why a router does not answer.
@@ -229,6 +250,7 @@ export function judgeCluster(observed: ClusterObservations): Finding[] {
     ...judgeZones(observed),
     ...judgePartitions(observed),
     ...judgeBackups(observed),
+    ...judgeLinks(observed),
     ...judgeFreeSpace(observed),
     ...judgeProcesses(observed.processes),
   ];

@@ -14,6 +14,7 @@ export type Check =
   | 'zones'
   | 'partitions'
   | 'backup'
+  | 'link'
   | 'free_space'
   | 'fsync'
   | 'file_system'
@@ -32,7 +33,7 @@ export type FindingStatus = (typeof STATUSES)[number];
 export interface Finding {
   readonly check: Check;
   readonly status: FindingStatus;
-  /** The process, directory, address or backup target. Null for the whole cluster or machine. */
+  /** The process, directory, address, backup target or link. Null for the whole cluster or machine. */
   readonly subject: string | null;
   /** What was found. It may quote other processes, so escape it for display. */
   readonly message: string;

@@ -1,12 +1,5 @@
 /** Formats small parts of output and error messages. */
-export { plural } from '../../common/format.ts';
-
-/** Quotes a word, if necessary, so that it can be pasted into bash, zsh or fish. */
-export function shellQuote(word: string): string {
-  if (/^[\w@+:,./-][\w@%+=:,./-]*$/.test(word)) return word;
-  // Escape backslashes outside the single quotes too, because fish interprets them inside single quotes.
-  return `'${word.replace(/['\\]/g, "'\\$&'")}'`;
-}
+export { plural, shellQuote } from '../../common/format.ts';
 
 /**
  * Escapes DEL and the C1 control characters, which `JSON.stringify` leaves as they are although a terminal may

@@ -1,4 +1,4 @@
-/** The page Cluster: nodes by zone, routers, replica moves, splits, backups and partitions. */
+/** The page Cluster: nodes by zone, routers, replica moves, links, splits, backups and partitions. */
 
 import type { StatusResponse } from '../../api/types.ts';
 import { live } from '../../state/live.ts';
@@ -7,6 +7,7 @@ import { useStore } from '../../state/store.ts';
 import { asSentence, formatCount } from '../../text/format.ts';
 import { Notice, PageHeader, Pending } from '../../ui/panels.tsx';
 import { BackupsCard } from './backups.tsx';
+import { LinksCard } from './links.tsx';
 import { MovesCard } from './moves.tsx';
 import { PartitionsCard } from './partitions.tsx';
 import { NodesCard, RoutersCard } from './processes.tsx';
@@ -43,6 +44,7 @@ export function ClusterPage() {
             <RoutersCard routers={status.routers} figures={figures?.routers ?? []} />
             <MovesCard moves={status.moves} />
           </div>
+          <LinksCard status={status} />
           <SplitsCard splits={status.splits} />
           <BackupsCard status={status} />
           <PartitionsCard nodes={status.nodes} />

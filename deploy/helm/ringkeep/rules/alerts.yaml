@@ -329,3 +329,82 @@ groups:
         annotations:
           summary: "The clock of a backup service differs from that of cluster {{ $labels.cluster }} by more than 10 seconds."
           runbook_url: docs/RUNBOOKS.md#ringkeepbackupclockwrong
+
+  # These alerts concern only linked clusters: primaries, standbys, and regions that share keyspaces.
+  - name: ringkeep-links
+    rules:
+      # A link whose service runs is more than a minute behind.
+      - alert: RingkeepLinkLagging
+        expr: |
+          max by (cluster, kind, direction, peer) (
+            ringkeep_router_link_lag_seconds > 60
+            and ignoring (state) ringkeep_router_link_state{state="following"} == 1
+            and ringkeep_router_link_silent_seconds <= 60
+          )
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.kind }} link of cluster {{ $labels.cluster }} {{ if eq $labels.direction `in` }}from{{ else }}to{{ end }} {{ $labels.peer }} is more than a minute behind."
+          runbook_url: docs/RUNBOOKS.md#ringkeeplinklagging
+
+      # The service of a link has been silent for over a minute, or has never started.
+      - alert: RingkeepLinkNotRunning
+        expr: max by (cluster, kind, direction, peer) (ringkeep_router_link_silent_seconds) > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "No service reports on the {{ $labels.kind }} link of cluster {{ $labels.cluster }} {{ if eq $labels.direction `in` }}from{{ else }}to{{ end }} {{ $labels.peer }}."
+          runbook_url: docs/RUNBOOKS.md#ringkeeplinknotrunning
+
+      # A service runs, but cannot start its link, as when a former primary has not rejoined.
+      - alert: RingkeepLinkBlocked
+        expr: |
+          max by (cluster, kind, direction, peer) (
+            ringkeep_router_link_state{state="unknown"} == 1
+            and ignoring (state) ringkeep_router_link_silent_seconds <= 60
+          )
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.kind }} link of cluster {{ $labels.cluster }} {{ if eq $labels.direction `in` }}from{{ else }}to{{ end }} {{ $labels.peer }} cannot start."
+          runbook_url: docs/RUNBOOKS.md#ringkeeplinkblocked
+
+      # A link has stopped, because its source was rolled back or no longer has the log that it needs.
+      - alert: RingkeepLinkGap
+        expr: max by (cluster, kind, direction, peer) (ringkeep_router_link_state{state="gap"}) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The {{ $labels.kind }} link of cluster {{ $labels.cluster }} {{ if eq $labels.direction `in` }}from{{ else }}to{{ end }} {{ $labels.peer }} has a gap, and copies no more writes."
+          runbook_url: docs/RUNBOOKS.md#ringkeeplinkgap
+
+      # A link has been copying the existing data for hours, so its target is still incomplete.
+      - alert: RingkeepLinkCopySlow
+        expr: |
+          max by (cluster, kind, direction, peer) (
+            ringkeep_router_link_state{state="copying"} == 1
+            and ignoring (state) ringkeep_router_link_silent_seconds <= 60
+          )
+        for: 6h
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.kind }} link of cluster {{ $labels.cluster }} {{ if eq $labels.direction `in` }}from{{ else }}to{{ end }} {{ $labels.peer }} has been copying for 6 hours."
+          runbook_url: docs/RUNBOOKS.md#ringkeeplinkcopyslow
+
+      # A switch-over or a promotion is unfinished, so the cluster takes no writes.
+      - alert: RingkeepRoleChangeStuck
+        expr: max by (cluster) (ringkeep_router_cluster_role{role=~"switching|promoting"}) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} takes no writes, because a change of its role is unfinished."
+          runbook_url: docs/RUNBOOKS.md#ringkeeprolechangestuck
+
+      # A former primary has not rejoined its successor.
+      - alert: RingkeepClusterDeposed
+        expr: max by (cluster) (ringkeep_router_cluster_role{role="deposed"}) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} is no longer the primary, and has not become a standby."
+          runbook_url: docs/RUNBOOKS.md#ringkeepclusterdeposed
