@@ -5,15 +5,16 @@
 import { CODEC_TAGS } from '../../client/calls/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { CODEC_COUNTER, keyJson } from '../../common/text.ts';
-import { formatRowValue, type Row } from '../../tools/import-export/export-row.ts';
+import { deleteIfExpired, formatRowValue, type Row } from '../../tools/import-export/export-row.ts';
 import type { Input } from '../../tools/import-export/input.ts';
+import type { RunFlags } from '../../tools/import-export/run.ts';
 import { SecondHeaderError } from '../../tools/import-export/table.ts';
 import {
   KeyspaceMismatchError,
   missingKeyspaceError,
   retarget,
-  type TargetFlags,
 } from '../../tools/import-export/target-keyspace.ts';
+import { whyWithheld } from '../../tools/import-export/withheld-rows.ts';
 import { EXIT, escapeJsonControls, print, printJson, printNote } from '../shared/index.ts';
 
 const RECORDS = 10;
@@ -24,9 +25,12 @@ function rowText(line: number, row: Row, json: boolean): string {
   const codec = CODECS.find(([, tag]) => tag === row.codec)?.[0] ?? `tag ${row.codec}`;
   const keyspace = JSON.stringify(row.keyspace);
   const until = row.expiresAt === 0 ? '' : `\tuntil ${new Date(row.expiresAt).toJSON()}`;
-  if (!json) return `${keyspace ? `${keyspace}\t` : ''}${key}\t${codec}\t${value}${until}`;
+  const isDeletion = row.lost === 'delete';
+  const content = isDeletion ? 'deleted' : `${codec}\t${value}${until}`;
+  if (!json) return `${keyspace ? `${keyspace}\t` : ''}${key}\t${content}`;
   const expiry = row.expiresAt === 0 ? '' : `,"expiresAt":${row.expiresAt}`;
   const head = `"line":${line}${keyspace ? `,"keyspace":${keyspace}` : ''}`;
+  if (isDeletion) return `{${head},"key":${key},"deleted":true}`;
   return `{${head},"key":${key},"codec":"${codec}","value":${value}${expiry}}`;
 }
 
@@ -34,7 +38,7 @@ function rowText(line: number, row: Row, json: boolean): string {
  * Prints the input's first records. Resolves with the exit status, which is 1 if any of them would be
  * rejected.
  */
-export async function dryRun(input: Input, flags: TargetFlags & { readonly json: boolean }): Promise<number> {
+export async function dryRun(input: Input, flags: RunFlags & { readonly json: boolean }): Promise<number> {
   const { json } = flags;
   let [good, bad, excluded] = [0, 0, 0];
   for await (const line of input.lines) {
@@ -44,7 +48,9 @@ export async function dryRun(input: Input, flags: TargetFlags & { readonly json:
       if (read !== null && row === null) excluded++;
       if (row === null) continue;
       good++;
-      await print(escapeJsonControls(rowText(line.number, row, json)));
+      const warning = whyWithheld(row, flags);
+      if (warning !== null) flags.warn(warning);
+      else await print(escapeJsonControls(rowText(line.number, deleteIfExpired(row, Date.now()), json)));
     } catch (error) {
       const isFatal = error instanceof SecondHeaderError || error instanceof KeyspaceMismatchError;
       if (isFatal || !(error instanceof RingkeepError)) throw error;

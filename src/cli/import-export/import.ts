@@ -5,6 +5,7 @@
 
 import { existsSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { writeSpec } from '../../client/calls/index.ts';
 import { BulkLoader } from '../../client/features/index.ts';
 import type { Ack } from '../../client/index.ts';
 import { isJson } from '../../common/json-source.ts';
@@ -60,12 +61,17 @@ Examples:
   ringkeep import copy.tsv --key id --columns id,name --escapes
   ringkeep import backup.jsonl --keyspace users      # output of export --with-keys
   ringkeep import backup.jsonl                       # output of export --all-keyspaces
+  ringkeep import lost.jsonl --context us            # output of standby rejoin
 `;
 
 /** Returns a function that writes each row to its own keyspace, or to that of `keys` if it names none. */
 function createWriter({ context }: KeyOperations, { ack }: ImportFlags): ImporterOptions['put'] {
   const loaders = new Map<string, BulkLoader>();
-  return ({ keyspace: name = context.name, key, value, codec }, ttlMs, onDone) => {
+  const remove = async (name: string, key: Uint8Array): Promise<void> => {
+    await context.runner.submit(writeSpec({ ...context, name }, 'delete', key, { ack }));
+  };
+  return ({ keyspace: name = context.name, key, value, codec, lost }, ttlMs, onDone) => {
+    if (lost === 'delete') return void remove(name, key).then(onDone, onDone);
     if (!loaders.has(name)) {
       // A loader that is dropped here still finishes its pending writes.
       if (loaders.size === LOADERS_MAX) loaders.clear();

@@ -28,6 +28,9 @@ import {
 } from '../shared/index.ts';
 import { endpointOf, type LinkFlags, memberAt, type ServiceFlags, serve, using } from './clusters.ts';
 
+/** A switch-over that takes longer than this says that it is waiting. */
+const SILENCE_MS = 3_000;
+
 interface OfFlags extends LinkFlags {
   readonly of: string;
 }
@@ -45,7 +48,7 @@ export async function add(name: string, flags: OfFlags & { readonly copyAgain: b
     addStandby(primary, standby, { copyAgain: flags.copyAgain, signal }),
   );
   const text = isCopying
-    ? `${standby.name} is a read-only standby of ${primary.name}. The service copies the data, and then follows:\n  ringkeep standby run ${primary.name} ${standby.name}`
+    ? `${standby.name} is a read-only standby of ${primary.name}. The service copies the data, and then follows:\n  ringkeep standby run ${shellQuote(primary.name)} ${shellQuote(standby.name)}`
     : `${standby.name} is already a standby of ${primary.name}.`;
   await printResult(
     flags,
@@ -68,8 +71,9 @@ export function run(
 
 function formatStatus({ clusters, standby, state, lagMs, completeBefore, waitingFor }: PairStatus): string {
   const rows = clusters.map(({ name, role, term }) => [name, role ?? 'no answer', `${term ?? '-'}`]);
+  const isUnlinked = standby === null && clusters.every(({ error }) => error === null);
   const lines = [
-    standby === null ? 'State: no link' : `State: ${state}`,
+    `State: ${isUnlinked ? 'no link' : state}`,
     lagMs !== null &&
       `Lag: ${formatElapsed(lagMs)}; ${standby} has all writes before ${isoTime(completeBefore)}`,
     waitingFor !== '' && `Waiting for: ${escapeText(waitingFor)}`,
@@ -90,7 +94,11 @@ export async function status(one: string, other: string, flags: LinkFlags): Prom
 /** Implements `standby switch-over`. */
 export async function switchRoles(from: string, to: string, flags: LinkFlags): Promise<void> {
   const [former, primary] = pairOf(from, to, flags);
-  const result = await using([former, primary], (signal) => switchOver(former, primary, { signal }));
+  const result = await using([former, primary], (signal) => {
+    const note = `still waiting for ${primary.name} to take over; \`ringkeep standby status\` shows why`;
+    const timer = flags.json ? undefined : setTimeout(() => printNote(note), SILENCE_MS);
+    return switchOver(former, primary, { signal }).finally(() => clearTimeout(timer));
+  });
   const text =
     `${primary.name} is the primary in term ${result.term}, and ${former.name} is its standby. ` +
     `Writes stopped for ${formatElapsed(result.pausedMs)}, and none was lost.\nPrograms must connect to ${primary.name} now.`;
@@ -111,7 +119,7 @@ export async function promoteStandby(
     completeBefore &&
       former &&
       `Keep programs away from ${former}: it takes writes until the service reaches it. When it is back, run\n` +
-        `  ringkeep standby rejoin ${shellQuote(former)} --of ${member.name} --lost lost.jsonl`,
+        `  ringkeep standby rejoin ${shellQuote(former)} --of ${shellQuote(member.name)} --lost lost.jsonl`,
   ];
   await printResult(
     flags,
@@ -151,12 +159,15 @@ export async function rejoinPrimary(
     }),
   );
   const file = shellQuote(flags.lost);
+  const target = `${flags.of.includes(':') ? '--url' : '--context'} ${shellQuote(primary.name)}`;
   const lines = {
     saved:
       found.count === 0
         ? 'No write was lost.'
-        : `Saved ${plural(found.count, 'lost write')} in ${file}. Review them first: \`ringkeep import ${file}\` overwrites newer values.`,
-    earlier: 'An earlier run has dealt with any lost writes.',
+        : `Saved ${plural(found.count, 'lost write')} in ${file}. Review the file before you import it, which overwrites newer values:\n` +
+          `  ringkeep import ${file} ${target}`,
+    earlier:
+      'No file was written. If an earlier rejoin has saved lost writes, they are in the file that it named.',
     unknown: `The lost writes cannot be listed, because ${found.reason}.`,
   };
   const isSaved = lostWrites === 'saved';
@@ -179,6 +190,6 @@ export async function remove(name: string, flags: OfFlags): Promise<void> {
   const endpoint = name.includes(':') || readConfig().contexts.has(name) ? endpointOf(name, flags) : null;
   const names = endpoint === null ? [name] : [endpoint.context ?? endpoint.url, endpoint.url];
   const removed = await using([primary], () => removeStandby(primary, names));
-  const text = `${primary.name} no longer keeps its logs for ${escapeText(removed.name)}. Stop their service.`;
+  const text = `${primary.name} no longer keeps its logs for ${escapeText(removed.name)}. Stop \`ringkeep standby run\` for this pair.`;
   await printResult(flags, { primary: primary.name, removed: removed.name }, text);
 }

@@ -1,6 +1,15 @@
 /** Defines `ringkeep standby` and its subcommands. */
 import type { Command } from 'commander';
-import { declareCommand, type Effects, formatHelp, READS, type SetStatus } from '../shared/index.ts';
+import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import {
+  declareCommand,
+  type Effects,
+  EXIT,
+  formatHelp,
+  printNote,
+  READS,
+  type SetStatus,
+} from '../shared/index.ts';
 import { type LinkFlags, logLevelOption, withLinkFlags } from './clusters.ts';
 import { add, promoteStandby, rejoinPrimary, remove, run, status, switchRoles } from './standby-actions.ts';
 
@@ -19,13 +28,28 @@ function withPair(command: Command): Command {
   return command.argument('<cluster>', 'the primary or the standby').argument('<other>', 'the other one');
 }
 
+/** Wraps an action, so that Ctrl-C ends it with the status of an interruption and with advice. */
+function repeatable<A extends unknown[]>(
+  action: (...args: A) => Promise<void>,
+  setStatus: SetStatus,
+): (this: Command, ...args: A) => Promise<void> {
+  return function (...args) {
+    return action(...args).catch((error: unknown) => {
+      if (!(error instanceof RingkeepError) || error.code !== 'CANCELLED') throw error;
+      const message = `interrupted (${messageWithoutCode(error)}); \`ringkeep standby status\` shows the roles, and it is safe to repeat the command`;
+      printNote(this.opts().json ? JSON.stringify({ event: 'interrupted', message }) : message);
+      setStatus(EXIT.INTERRUPTED);
+    });
+  };
+}
+
 function addRoutineCommands(standby: Command, setStatus: SetStatus): void {
   const addHelp = 'The primary keeps its logs for the standby from now on, so start the service next.';
   declare(standby, 'add', 'make an empty cluster the standby of another', 'us --of eu', addHelp)
     .argument('<standby>', 'the empty cluster')
     .requiredOption('--of <primary>', 'the cluster to copy')
     .option('--copy-again', 'begin a new copy into an existing standby, as is needed after a gap', false)
-    .action(add);
+    .action(repeatable(add, setStatus));
 
   const runHelp = 'It follows in the direction that the roles say. A second service stands by.';
   withPair(declare(standby, 'run', 'copy all writes to the standby continuously', 'eu us', runHelp))
@@ -40,20 +64,20 @@ function addRoutineCommands(standby: Command, setStatus: SetStatus): void {
   );
 }
 
-function addRoleCommands(standby: Command): void {
+function addRoleCommands(standby: Command, setStatus: SetStatus): void {
   const switchHelp =
     'The service must run. Writes stop for a moment, and programs must then connect to the new primary.';
   declare(standby, 'switch-over', 'exchange the roles without losing a write', 'eu us', switchHelp)
     .argument('<primary>', 'the current primary')
     .argument('<standby>', 'the cluster that takes over')
-    .action(switchRoles);
+    .action(repeatable(switchRoles, setStatus));
 
   const promoteHelp =
     'The latest writes of the primary may be lost. If it still answers, use switch-over instead.';
   declare(standby, 'promote', 'make a standby the primary after the primary was lost', 'us', promoteHelp)
     .argument('<standby>', 'the cluster that takes over')
     .option('--force', 'also promote a standby that is still copying, or a former primary', false)
-    .action(promoteStandby);
+    .action(repeatable(promoteStandby, setStatus));
 
   const rejoinHelp =
     'The writes that the promotion has lost are saved to a file, and then undone in this cluster.';
@@ -62,7 +86,7 @@ function addRoleCommands(standby: Command): void {
     .requiredOption('--of <primary>', 'the cluster that was promoted')
     .requiredOption('--lost <file>', 'a new file for the lost writes, which `ringkeep import` reads')
     .option('--yes', 'replace all data without asking if the lost writes cannot be listed', false)
-    .action(rejoinPrimary);
+    .action(repeatable(rejoinPrimary, setStatus));
 
   const removeHelp =
     'The standby need not answer. It keeps its data, and stays read-only until it is promoted.';
@@ -79,6 +103,6 @@ export function addStandbyCommand(program: Command, setStatus: SetStatus): void 
     .description('keep a consistent copy in a second region, and fail over to it')
     .addHelpText('after', formatHelp(EXAMPLES, NAMES_HELP));
   addRoutineCommands(standby, setStatus);
-  addRoleCommands(standby);
+  addRoleCommands(standby, setStatus);
   for (const command of standby.commands) withLinkFlags(command);
 }

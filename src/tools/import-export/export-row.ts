@@ -60,6 +60,11 @@ export interface LostRow extends Pick<Row, 'key' | 'codec' | 'expiresAt'> {
   readonly value: Uint8Array | null;
 }
 
+/** Converts a lost put that has expired to a deletion. Leaving it out would keep the value that it replaced. */
+export function deleteIfExpired(row: Row, now: number): Row {
+  return row.lost === 'put' && row.expiresAt !== 0 && row.expiresAt <= now ? { ...row, ...DELETION } : row;
+}
+
 function hasLineEnd(text: string): boolean {
   return text.includes('\n') || text.includes('\r');
 }

@@ -12,7 +12,7 @@ import { type ErrorCode, messageWithoutCode, RingkeepError } from '../../common/
 import { TTL_MS_MAX } from '../../common/limits.ts';
 import { invalidArgument } from '../shared/index.ts';
 import { type BadLine, DonePrefix, type ImportProgress } from './checkpoint.ts';
-import type { Row } from './export-row.ts';
+import { deleteIfExpired, type Row } from './export-row.ts';
 import type { Line, Position } from './line-splitter.ts';
 import { OverwriteCounter } from './overwrites.ts';
 import { SecondHeaderError } from './table.ts';
@@ -37,8 +37,8 @@ export interface ImporterOptions {
    */
   readonly done: ImportProgress;
   /**
-   * Writes one record and later calls `onDone`, with a RingkeepError if the write failed. It uses a callback
-   * because a promise per record would cost a third of the import's time.
+   * Writes one record or deletion, and later calls `onDone`, with a RingkeepError if the write failed. It uses a
+   * callback because a promise per record would cost a third of the import's time.
    */
   readonly put: (row: Row, ttlMs: number | null, onDone: (error?: unknown) => void) => void;
   /**
@@ -64,6 +64,8 @@ export interface ImportCounts {
    * there were none.
    */
   readonly expired?: number;
+  /** The number of imported records that deleted their key. Absent if there were none. */
+  readonly deleted?: number;
 }
 
 /** The maximum number of lines that the importer reads ahead of the oldest unfinished line. */
@@ -93,6 +95,7 @@ export class Importer {
   #imported = 0;
   #blank = 0;
   #expired = 0;
+  #deleted = 0;
   #bad: number;
   #failure: unknown = null;
   #stopped = false;
@@ -118,8 +121,13 @@ export class Importer {
   }
 
   get counts(): ImportCounts {
-    const counts = { imported: this.#imported, blank: this.#blank, bad: this.#bad };
-    return this.#expired === 0 ? counts : { ...counts, expired: this.#expired };
+    return {
+      imported: this.#imported,
+      blank: this.#blank,
+      bad: this.#bad,
+      ...(this.#expired > 0 && { expired: this.#expired }),
+      ...(this.#deleted > 0 && { deleted: this.#deleted }),
+    };
   }
 
   /** Stops reading lines. After the writes in flight have finished, `run` rejects with `error`. */
@@ -184,9 +192,11 @@ export class Importer {
     return !isFull && !this.#inFlightKeys.has(key);
   }
 
-  #write(line: Line, key: string, row: Row): void {
+  #write(line: Line, key: string, read: Row): void {
+    const now = read.expiresAt === 0 ? 0 : Date.now();
+    const row = deleteIfExpired(read, now);
     const done = this.#prefix.add(line);
-    const ttlMs = row.expiresAt === 0 ? null : Math.min(row.expiresAt - Date.now(), TTL_MS_MAX);
+    const ttlMs = row.expiresAt === 0 ? null : Math.min(row.expiresAt - now, TTL_MS_MAX);
     if (ttlMs !== null && ttlMs <= 0) {
       this.#expired++;
       return done();
@@ -201,6 +211,7 @@ export class Importer {
       if (error !== undefined) this.#reject(line, error, done);
       else {
         this.#imported++;
+        if (row.lost === 'delete') this.#deleted++;
         this.overwrites.add(key);
         done();
       }

@@ -28,6 +28,10 @@ function mergeWarning({ kind, name }: Managed): string {
   );
 }
 
+function lostWarning({ kind, name }: Managed): string {
+  return `warning: this applies lost writes to ${describeManaged(kind, [name])}, which may have changed since. ${MIXED_KEYS_EFFECTS[kind]}`;
+}
+
 /** Resolves with the keyspaces that have keys. Never rejects: the import does not depend on the list. */
 async function listOccupied(context: KeyspaceContext, warn: RunFlags['warn']): Promise<ReadonlySet<string>> {
   try {
@@ -50,7 +54,8 @@ export function withMergeWarnings(put: Put, context: KeyspaceContext, { key, war
     occupied ??= listOccupied(context, warn);
     occupied
       .then((names) => {
-        if (key !== undefined) warn(recordsWarning(managed));
+        if (row.lost !== undefined) warn(lostWarning(managed));
+        else if (key !== undefined) warn(recordsWarning(managed));
         else if (names.has(keyspace)) warn(mergeWarning(managed));
         checked.add(keyspace);
         put(row, ttlMs, onDone);

@@ -4,6 +4,7 @@
  * kept or updated.
  */
 import { BAD_LINES_KEPT, type BadLine, type Checkpoint, type ImportProgress } from './checkpoint.ts';
+import type { Row } from './export-row.ts';
 import { type ImportCounts, Importer, type ImporterOptions } from './importer.ts';
 import type { Input } from './input.ts';
 import { RejectedLines } from './rejected-lines.ts';
@@ -14,6 +15,7 @@ import {
   retarget,
   type TargetFlags,
 } from './target-keyspace.ts';
+import { whyWithheld } from './withheld-rows.ts';
 
 /** The options of `ringkeep import` that affect an import run. */
 export interface RunFlags extends TargetFlags {
@@ -48,6 +50,8 @@ export interface ImportSummary extends ImportCounts {
    * IMPORT_KEYS_TRACKED_MAX keys.
    */
   readonly overwrittenIsLowerBound?: true;
+  /** The number of lost writes of locks, queues and consumer groups that were left out. Absent if 0. */
+  readonly withheld?: number;
   readonly lines: number;
   readonly bytes: number;
   /** The input line after which the import resumed from its checkpoint. 0 if it started at the beginning. */
@@ -93,6 +97,10 @@ export class ImportRun {
   #exportedRows: number | undefined;
   /** The number of rows that `--from-keyspace` has excluded. The importer counts them as blank lines. */
   #excluded = 0;
+  /** The number of lost writes that were left out. The importer counts them as blank lines too. */
+  #withheld = 0;
+  /** True if the input has lost writes. They have no total row count, because users remove lines from them. */
+  #hasLostWrites = false;
 
   constructor(put: ImporterOptions['put'], start: ImportStart, flags: RunFlags, reporter: ImportReporter) {
     const { input, done, checkpoint } = start;
@@ -103,14 +111,7 @@ export class ImportRun {
     this.#checkpoint = checkpoint;
     this.#rejected = new RejectedLines(input, flags.rejected, done.bad > 0);
     this.#importer = new Importer({
-      rowOf: (line) => {
-        const row = input.rowOf(line);
-        if (row?.rows !== undefined) this.#exportedRows = (this.#exportedRows ?? 0) + row.rows;
-        if (row === null) return null;
-        const target = retarget(row, flags);
-        if (target === null) this.#excluded++;
-        return target;
-      },
+      rowOf: (line) => this.#select(input.rowOf(line)),
       concurrency: flags.concurrency,
       errorsMax: flags.maxErrors,
       done,
@@ -118,6 +119,20 @@ export class ImportRun {
       onBadLine: (line, rejectedBytes) => this.#onBadLine(line, rejectedBytes),
       onStopping: () => input.close(),
     });
+  }
+
+  /** Returns the row to write for a row of the input, or null if there is none. */
+  #select(row: Row | null): Row | null {
+    if (row === null) return null;
+    if (row.rows !== undefined) this.#exportedRows = (this.#exportedRows ?? 0) + row.rows;
+    if (row.lost !== undefined) this.#hasLostWrites = true;
+    const target = retarget(row, this.#flags);
+    if (target === null) this.#excluded++;
+    const warning = target && whyWithheld(target, this.#flags);
+    if (warning === null) return target;
+    this.#withheld++;
+    this.#flags.warn(warning);
+    return null;
   }
 
   /** Runs the import. Rejects with the error that stopped the import. */
@@ -152,7 +167,8 @@ export class ImportRun {
     }
     if (failure !== null) throw failure;
     if (!complete) return 'interrupted';
-    if (this.#flags.key === undefined && !this.#flags.oldExport) this.#warnIfIncomplete();
+    if (this.#flags.key === undefined && !this.#flags.oldExport && !this.#hasLostWrites)
+      this.#warnIfIncomplete();
     this.#requireSourceKeyspace();
     return this.#importer.counts.bad > 0 ? 'partial' : 'complete';
   }
@@ -161,7 +177,7 @@ export class ImportRun {
   #requireSourceKeyspace(): void {
     const { imported, expired = 0 } = this.#importer.counts;
     const { input, done } = this.#start;
-    if (this.#excluded === 0 || imported + expired > 0 || done.end > 0) return;
+    if (this.#excluded === 0 || imported + expired + this.#withheld > 0 || done.end > 0) return;
     throw missingKeyspaceError(input.name, this.#flags);
   }
 
@@ -173,7 +189,8 @@ export class ImportRun {
     const { imported, expired = 0, bad } = this.#importer.counts;
     const { input, done } = this.#start;
     const rowsSeen = imported + expired + bad + this.#excluded;
-    if (this.#exportedRows === undefined)
+    if (rowsSeen === 0 && done.end === 0) this.#flags.warn(`${input.name} is empty, so nothing was imported`);
+    else if (this.#exportedRows === undefined)
       this.#flags.warn(
         `${input.name} lacks the last row of its export: it is empty, cut off, or a part of one`,
       );
@@ -220,7 +237,8 @@ export class ImportRun {
     const rejected = this.#rejected?.path;
     const summary: ImportSummary = {
       ...counts,
-      blank: counts.blank - this.#excluded,
+      blank: counts.blank - this.#excluded - this.#withheld,
+      ...(this.#withheld > 0 ? { withheld: this.#withheld } : {}),
       ...(overwrites.count > 0 ? { overwritten: overwrites.count } : {}),
       ...(overwrites.isExact && this.#start.done.end === 0 ? {} : { overwrittenIsLowerBound: true }),
       lines: position.number,

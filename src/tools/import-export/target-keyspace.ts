@@ -35,8 +35,9 @@ export function missingKeyspaceError(inputName: string, { fromKeyspace }: Target
 export function retarget(row: Row, { toKeyspace, fromKeyspace }: TargetFlags): Row | null {
   if (fromKeyspace === undefined) {
     if (row.keyspace === undefined || toKeyspace === undefined) return row;
+    const content = row.lost === undefined ? 'is an export' : 'has the lost writes';
     throw new KeyspaceMismatchError(
-      'the input is an export of all keyspaces, which --keyspace would merge; omit --keyspace to restore ' +
+      `the input ${content} of all keyspaces, which --keyspace would merge; omit --keyspace to restore ` +
         "them all, or choose one with --from-keyspace NAME ('' is the default keyspace)",
     );
   }
