@@ -188,6 +188,7 @@ need node 'install Node.js for all users'
 need ringkeep 'install the package with npm install -g'
 ringkeep_version=$(ringkeep --version) || fail 'ringkeep does not start'
 case $ringkeep_version in 0.[012].*)
+  ! has "$services" link || fail "ringkeep $ringkeep_version is too old for the role link: upgrade all hosts first"
   ! grep -rqE -e '--(host-id|trust-proxy|keep-alive|drain) ' units ||
     fail "ringkeep $ringkeep_version is too old for the settings nodes and gateway: upgrade all hosts first" ;;
 esac
@@ -263,6 +264,10 @@ for file in $files; do
   esac
 done
 has "$files" backup/old-target.sh || rm -f $etc/backup/old-target.sh
+if has "$roles" link; then
+  # The credentials for a former peer may still be valid there.
+  find $etc/link -type f -name 'peer-*' | while read -r file; do has "$files" "link/${file##*/}" || rm -f "$file"; done
+fi
 # The settings follow the scripts, so that an earlier setup script that is being retried cannot record the new digest.
 put 644 root settings.sh $etc/settings.sh
 if has "$services" backup && [ -n "$backup_directory" ]; then own_directory "$backup_directory" ringkeep-backup; fi

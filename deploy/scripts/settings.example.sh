@@ -27,9 +27,9 @@ router_id=db1-router
 etcd_id=db1-etcd
 # A node has this file in its data directory once its cluster has formed.
 node_topology_name=TOPOLOGY
-all_roles='node router gateway etcd backup'
+all_roles='node router gateway etcd backup link'
 roles='node etcd'
-all_services='etcd etcd-setup node router user-setup gateway backup'
+all_services='etcd etcd-setup node router user-setup gateway backup link'
 services='etcd etcd-setup node'
 # A line for each service: its name, its program, a digest of all that it reads only when it starts, the URL that
 # tells whether it is ready, and the addresses on which it listens.

@@ -4,15 +4,17 @@
  * is therefore reported as unknown if the library accepts any value for it.
  */
 import { readdirSync, readFileSync } from 'node:fs';
+import { Deployment } from 'kubernetes-models/apps/v1/Deployment';
 import { StatefulSet } from 'kubernetes-models/apps/v1/StatefulSet';
 import { NetworkPolicy } from 'kubernetes-models/networking.k8s.io/v1/NetworkPolicy';
 import { PodDisruptionBudget } from 'kubernetes-models/policy/v1/PodDisruptionBudget';
+import { ConfigMap } from 'kubernetes-models/v1/ConfigMap';
 import { Namespace } from 'kubernetes-models/v1/Namespace';
 import { Service } from 'kubernetes-models/v1/Service';
 import { parseAllDocuments } from 'yaml';
 
 const FOLDER = new URL('../../deploy/kubernetes/', import.meta.url);
-const MODELS = { Namespace, NetworkPolicy, PodDisruptionBudget, Service, StatefulSet };
+const MODELS = { ConfigMap, Deployment, Namespace, NetworkPolicy, PodDisruptionBudget, Service, StatefulSet };
 /** Of no type that a schema allows. */
 const MISFIT = Symbol('misfit');
 

@@ -11,8 +11,8 @@ clusterDomain: cluster.local
 partitions: 24
 replicationFactor: 3
 
-# These three apply to every pod, including those of Jobs. Under node, router, etcd, gateway, backup, restore and upgrade, a value
-# of the same name replaces them unless it is empty.
+# These three apply to every pod, including those of Jobs. Under node, router, etcd, gateway, backup, link, restore and upgrade, a
+# value of the same name replaces them unless it is empty.
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
@@ -40,6 +40,13 @@ node:
     limits: { memory: 2Gi }
 
 router:
+  # The Service "external", through which the link service of another cluster reaches the routers.
+  external:
+    # The networks that may connect, such as 10.8.0.0/16. If there are none, the Service is not created.
+    from: []
+    # LoadBalancer or NodePort.
+    type: LoadBalancer
+    annotations: {}
   extraArgs: []
   resources:
     requests: { cpu: 500m, memory: 512Mi }
@@ -89,6 +96,25 @@ backup:
   extraArgs: []
   resources:
     requests: { cpu: 100m, memory: 256Mi }
+    limits: { memory: 1Gi }
+
+# The service that links this cluster to others. See docs/operate/link-service.md.
+link:
+  enabled: false
+  # "standby" runs `ringkeep standby run` with one peer, and "region" runs `ringkeep region run` with up to seven.
+  kind: standby
+  # Required: the name of this cluster among its peers, such as us.
+  name: ""
+  # The other clusters, by name:
+  #   eu:
+  #     url: ringkeeps://eu.example.com:7400
+  #     secret: eu-link                     # has ca.crt, and an administrator's tls.crt and tls.key
+  #     login: certificate                  # with "token", the secret has ca.crt and token
+  #     servername: ringkeep.ringkeep.svc   # if the routers' certificates do not name the host of the URL
+  peers: {}
+  extraArgs: []
+  resources:
+    requests: { cpu: 500m, memory: 256Mi }
     limits: { memory: 1Gi }
 
 # Restores the backups of a lost cluster into a new installation, once. See docs/operate/total-loss.md.

@@ -12,7 +12,7 @@ import { certificateFiles } from '../../disk/certificate-files.ts';
 import { type Description, hostsWith } from '../../tools/deploy/description.ts';
 import { placementId } from '../../tools/deploy/history.ts';
 import { firstDescription, type InitSettings } from '../../tools/deploy/init.ts';
-import { clusterUrl, usesS3 } from '../../tools/deploy/names.ts';
+import { CONTEXTS_FILE, clusterUrl, LINK_USER, SETTINGS, usesS3 } from '../../tools/deploy/names.ts';
 import { type HostChange, type Rendered, type RenderOptions, render } from '../../tools/deploy/render.ts';
 import { OLD_TARGET_SCRIPT } from '../../tools/deploy/restore-files.ts';
 import {
@@ -115,6 +115,23 @@ function restoreSteps({ description }: Rendered): string[] {
   ];
 }
 
+/** Returns the steps that follow the installation of the link service. */
+function linkSteps({ description: { link }, changes }: Rendered, context: string): string[] {
+  const host = changes.find(({ start }) => start.includes('ringkeep-link'));
+  if (link === null || host === undefined) return [];
+  const userSteps = [
+    '',
+    'Then add the user of the link service, unless the cluster has it:',
+    `  ringkeep user add ${LINK_USER} --no-password --role admin ${context}`,
+  ];
+  if (link.kind === 'region') return userSteps;
+  return [
+    ...userSteps,
+    `If ${link.name} is to become the standby, run this as root on ${host.name}:`,
+    `  RINGKEEP_CONFIG=${SETTINGS}/link/${CONTEXTS_FILE} ringkeep standby add ${link.name} --of ${link.peers[0]!.name}`,
+  ];
+}
+
 function nextSteps(root: string, rendered: Rendered): string {
   const { description, isNew, changes } = rendered;
   const path = (...parts: string[]) => shown(join(root, ...parts));
@@ -142,6 +159,7 @@ function nextSteps(root: string, rendered: Rendered): string {
     ...(changes.length === 0 ? ["No host's folder has changed since the last render."] : installation),
     ...restoreSteps(rendered),
     ...(isNew ? firstSteps : []),
+    ...linkSteps(rendered, context),
     ...retirementSteps(rendered, context),
   ].join('\n');
 }
@@ -161,6 +179,9 @@ async function renderAndReport(flags: Flags & RenderOptions): Promise<void> {
       'the cluster has no backups: add "backup:" to the description, and give a host the role backup',
     Boolean(backup?.restoreFrom) &&
       'no backups are taken while the description has restoreFrom: after the restore, remove it, render and push',
+    description.link === null &&
+      retired.some(({ role }) => role === 'link') &&
+      'removing the link service does not unlink the clusters: they keep their roles, and their logs for each other',
     isNew &&
       usesS3(description) &&
       `put the credentials for S3 into ${shown(join(root, 'private', 'backup.env'))}, and render again`,

@@ -1,6 +1,8 @@
 /** Connects the commands of links to the clusters that their arguments name, and runs their services. */
+import { statSync } from 'node:fs';
 import { type Command, Option } from 'commander';
-import { connect } from '../../client/index.ts';
+import { isTransientPath } from '../../access/credentials/index.ts';
+import { type AccessOptions, connect } from '../../client/index.ts';
 import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
 import { createLog, LOG_LEVELS, type Log, type LogLevel } from '../../common/log.ts';
 import { Member } from '../../link/index.ts';
@@ -11,6 +13,8 @@ import {
   interruptibly,
   omitUndefined,
   printResult,
+  readConfig,
+  readSecret,
   resolveCluster,
   URL_DEFAULT,
   withCredentials,
@@ -44,14 +48,29 @@ export function endpointOf(cluster: string, flags: LinkFlags): ClusterEndpoint {
     : resolveCluster({ ...flags, url: URL_DEFAULT, urlFrom: 'default', context: cluster });
 }
 
+/** Returns the endpoint's credentials. If its token came from a regular file, each login reads that file again. */
+function followingTokenFile({ context, access }: ClusterEndpoint, flags: LinkFlags): AccessOptions {
+  if (access.token === undefined) return access;
+  const file = flags.tokenFile ?? (context && readConfig().contexts.get(context)?.tokenFile);
+  if (!file || isTransientPath(file) || !statSync(file, { throwIfNoEntry: false })?.isFile()) return access;
+  const token = (): string => readSecret('token', file);
+  // A token from the URL or from a login takes precedence over the context's file.
+  return token() === access.token ? { ...access, token } : access;
+}
+
 /** Returns a cluster that connects at its first use. Its default name contains no credentials. */
 export function memberAt(
-  { url, context, access }: ClusterEndpoint,
+  endpoint: ClusterEndpoint,
   flags: LinkFlags,
-  name = context ?? url,
+  name = endpoint.context ?? endpoint.url,
 ): Member {
   const { timeout: requestTimeoutMs, connectTimeout: connectTimeoutMs = CONNECT_TIMEOUT_MS } = flags;
-  return new Member(name, () => connect(url, { requestTimeoutMs, connectTimeoutMs, ...access }));
+  const access = followingTokenFile(endpoint, flags);
+  // The addresses that routers advertise belong to their own network. From another region they may lead nowhere, or to
+  // the local cluster. Roles are read only at the addresses of the URL anyway.
+  return new Member(name, () =>
+    connect(endpoint.url, { requestTimeoutMs, connectTimeoutMs, discover: false, ...access }),
+  );
 }
 
 /** Runs `use` with a signal that Ctrl-C aborts, and then disconnects from the clusters. */

@@ -2,7 +2,7 @@
 import { GATEWAY_PORT } from '../../common/limits.ts';
 
 /** What a host can run. */
-export const ROLES = ['node', 'router', 'gateway', 'etcd', 'backup'] as const;
+export const ROLES = ['node', 'router', 'gateway', 'etcd', 'backup', 'link'] as const;
 export type Role = (typeof ROLES)[number];
 
 /** The default of each port. All hosts use the same ports. Further nodes of a host use those after the node's. */
@@ -36,6 +36,26 @@ export interface Host {
   readonly line: number;
 }
 
+/** Another cluster that the link service connects to. */
+export interface Peer {
+  readonly name: string;
+  /** Its URL, without credentials. */
+  readonly url: string;
+  /** The name in its routers' certificates. Null if they name the hosts of the URL. */
+  readonly servername: string | null;
+  /** The paths of its CA's certificate and of an administrator's credentials, relative to the description. */
+  readonly files: Readonly<Partial<Record<'ca' | 'cert' | 'key' | 'tokenFile', string>>>;
+  readonly line: number;
+}
+
+/** The settings of the link service, which is `ringkeep standby run` or `ringkeep region run`. */
+export interface Link {
+  readonly kind: 'standby' | 'region';
+  /** The name of this cluster among its peers. */
+  readonly name: string;
+  readonly peers: readonly Peer[];
+}
+
 /** A valid description. */
 export interface Description {
   readonly name: string;
@@ -56,6 +76,7 @@ export interface Description {
     /** The target of a lost cluster. While it is set, the backup service does not run. */
     readonly restoreFrom: string | null;
   } | null;
+  readonly link: Link | null;
   readonly hosts: readonly Host[];
   /** The lines of the settings that a later change may be refused for. */
   readonly lines: Readonly<Record<'partitions' | 'hosts' | 'backup' | 'target', number>>;

@@ -9,7 +9,7 @@ import { PROMETHEUS_USER } from './names.ts';
 
 const MARK = '`ringkeep deploy render`';
 const GITIGNORE = `# Made by ${MARK}. This folder contains private keys.\n*\n`;
-const SECRET_FILE = /\.(key|env|json)$/;
+const SECRET_FILE = /\.(key|token|env|json)$/;
 /** What file managers and file systems add to a folder. */
 const CLUTTER = /^(\.DS_Store|\._.*|Thumbs\.db|desktop\.ini|lost\+found)$/;
 

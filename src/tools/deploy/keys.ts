@@ -14,7 +14,7 @@ import { ETCD_MEMBER_NAME, initCa, issue, renew, writeRevocationList } from '../
 import { invalidArgument, nullIfMissing, PRIVATE_MODE } from '../shared/index.ts';
 import type { Description, Role } from './description.ts';
 import type { Placement } from './history.ts';
-import { BACKUP_USER, idOf, PROMETHEUS_USER, usesS3 } from './names.ts';
+import { BACKUP_USER, idOf, LINK_USER, PROMETHEUS_USER, usesS3 } from './names.ts';
 
 /** The folder of the cluster's CA, or that of etcd's. */
 type Authority = 'certs' | 'etcd-certs';
@@ -41,6 +41,7 @@ const S3_SETTINGS = `# The backup service's environment. Fill it in, and render 
 
 function holdersOf({ host, role, number }: Placement): Holder[] {
   if (role === 'backup') return [{ authority: 'certs', role: 'user', name: BACKUP_USER }];
+  if (role === 'link') return [{ authority: 'certs', role: 'user', name: LINK_USER }];
   const authorities: Authority[] =
     role === 'router' ? ['certs', 'etcd-certs'] : [role === 'etcd' ? 'etcd-certs' : 'certs'];
   return authorities.map((authority) => ({ authority, role, name: idOf(host, role, number) }));

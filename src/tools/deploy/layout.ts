@@ -1,5 +1,7 @@
 /** Checks that the hosts, roles and ports of a description fit together. */
+import { parseClusterUrl } from '../../wire/dial/index.ts';
 import { type Description, type Host, hostsWith, PORT_MAX, ZONES_NEEDED } from './description.ts';
+import { idOf } from './names.ts';
 import { canonicalAddress } from './value-rules.ts';
 import type { YamlReader } from './yaml-reader.ts';
 
@@ -21,6 +23,33 @@ function checkNodePorts(
       `the nodes of ${name} need the ports ${first} to ${last}, but ${reason}: change ports.${key}`,
     );
   }
+}
+
+/** Reports a link service without exactly one host, and peers that are this cluster. */
+function checkLink(reader: YamlReader, description: Description): void {
+  const { link, hosts, aliases, ports, lines } = description;
+  const [first, second] = hostsWith(description, 'link');
+  if (first === undefined) {
+    if (link !== null) reader.report(lines.hosts, 'no host runs the link service: give one the role link');
+    return;
+  }
+  if (second !== undefined) reader.report(second.line, `${first.name} already has the role link: keep one`);
+  if (link === null)
+    reader.report(first.line, 'the role link needs another cluster: add "link:" with "kind:" and "peers:"');
+  const id = idOf(first.name, 'link');
+  if (hosts.some(({ name }) => name === id))
+    reader.report(
+      first.line,
+      `the link service would have the id of the host ${id}: give the role to another host`,
+    );
+  const own = [...hosts.map(({ address }) => address), ...aliases].map(canonicalAddress);
+  for (const { name, url, line } of link?.peers ?? [])
+    if (
+      parseClusterUrl(url).some(
+        ({ host, port }) => port === ports.router && own.includes(canonicalAddress(host)),
+      )
+    )
+      reader.report(line, `the url of ${name} leads to this cluster: write the addresses of the other one`);
 }
 
 /** Reports what would keep the cluster from starting, or from surviving the loss of a zone. */
@@ -58,6 +87,7 @@ export function checkLayout(reader: YamlReader, description: Description): void 
       crowded.line,
       `zone ${crowded.zone} has most of the etcd members: move one to another zone`,
     );
+  checkLink(reader, description);
   const [first, second] = hostsWith(description, 'backup');
   if (second !== undefined)
     reader.report(second.line, `${first!.name} already has the role backup: keep one`);

@@ -16,6 +16,10 @@ export const ETCD_PREFIX = '/ringkeep';
 export const PROMETHEUS_USER = 'prometheus';
 /** The administrator as which the backup service reads the cluster. */
 export const BACKUP_USER = 'backup';
+/** The administrator as which the link service uses this cluster. */
+export const LINK_USER = 'link';
+/** The file in the folder of the role link that has a context for this cluster and for each peer. */
+export const CONTEXTS_FILE = 'contexts.json';
 
 /**
  * Returns the id of the process that has a role on a host. It is also the process's name in etcd. Only the further

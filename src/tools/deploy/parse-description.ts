@@ -3,6 +3,7 @@ import { DEPLOY_NODES_PER_HOST_MAX, PARTITIONS_MAX } from '../../common/limits.t
 import { type Description, type Host, PORT_MAX, PORTS, ROLES, type Role } from './description.ts';
 import { checkLayout } from './layout.ts';
 import { isWithin } from './names.ts';
+import { readLink } from './parse-link.ts';
 import {
   ADDRESS,
   between,
@@ -98,16 +99,18 @@ export function parseDescription(text: string): Description | Mistake[] {
   if (reader.mistakes.length > 0) return reader.mistakes;
   const top = reader.entries(
     { key: 'the description', line: 1, node: reader.root },
-    ['name', 'partitions', 'aliases', 'ports', 'gateway', 'backup', 'hosts'],
+    ['name', 'partitions', 'aliases', 'ports', 'gateway', 'backup', 'link', 'hosts'],
     ['name', 'partitions', 'hosts'],
   );
+  const name = reader.text(top.get('name'), LABEL);
   const description: Description = {
-    name: reader.text(top.get('name'), LABEL),
+    name,
     partitions: Number(reader.text(top.get('partitions'), between(1, PARTITIONS_MAX))),
     aliases: reader.list(top.get('aliases'), ADDRESS).map(plainAddress),
     ports: readPorts(reader, top.get('ports')),
     gateway: readGateway(reader, top.get('gateway')),
     backup: readBackup(reader, top.get('backup')),
+    link: readLink(reader, top.get('link'), name),
     hosts: [...reader.entries(top.get('hosts')).values()].map((field) => readHost(reader, field)),
     lines: {
       partitions: top.get('partitions')?.line ?? 1,

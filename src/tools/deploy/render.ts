@@ -13,6 +13,7 @@ import { findHazards } from './hazards.ts';
 import { advance, impossibleChanges, type Placement, prematureNodes, without } from './history.ts';
 import { digestOf, hostFolder } from './host-folder.ts';
 import { Keys } from './keys.ts';
+import { readLinkFiles } from './link-files.ts';
 import { monitoringFiles } from './monitoring.ts';
 import { clusterUrl } from './names.ts';
 import { parseDescription } from './parse-description.ts';
@@ -124,6 +125,8 @@ export async function render({ file, renew, newCluster }: RenderOptions): Promis
     throw invalidArgument(
       `${keyFile} is missing, and a new key cannot read ${description.backup.restoreFrom}: put the lost cluster's key there`,
     );
+  const linkFiles = readLinkFiles(description, root);
+  if (Array.isArray(linkFiles)) throw refusal(file, linkFiles);
   prepareFolders(root, newCluster);
 
   const history = advance(earlier?.history, description);
@@ -140,7 +143,7 @@ export async function render({ file, renew, newCluster }: RenderOptions): Promis
 
   const hosts = history.order.map((name): HostState => {
     const host = description.hosts.find((one) => one.name === name)!;
-    const { files, digests } = hostFolder({ description, history, keys, host });
+    const { files, digests } = hostFolder({ description, history, keys, host, linkFiles });
     writeHostFolder(join(root, 'hosts', name), files);
     return { name, digest: digestOf(...Object.entries(files).flat()), units: digests };
   });

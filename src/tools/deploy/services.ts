@@ -8,7 +8,16 @@ import { ETCD_MEMBER_NAME } from '../certs/index.ts';
 import { type Description, type Host, hostsWith, type Role } from './description.ts';
 import type { History } from './history.ts';
 import type { Keys } from './keys.ts';
-import { addressOf, BACKUP_USER, DATA, ETCD_PREFIX, idOf, listenAddressOf, SETTINGS } from './names.ts';
+import {
+  addressOf,
+  BACKUP_USER,
+  CONTEXTS_FILE,
+  DATA,
+  ETCD_PREFIX,
+  idOf,
+  listenAddressOf,
+  SETTINGS,
+} from './names.ts';
 import { readScript, type Variables } from './scripts.ts';
 
 /** All services, in the order in which they are started. The unit of each is `ringkeep-NAME.service`. */
@@ -20,6 +29,7 @@ export const SERVICE_NAMES = [
   'user-setup',
   'gateway',
   'backup',
+  'link',
 ] as const;
 
 /**
@@ -65,6 +75,8 @@ export interface Site {
   readonly history: History;
   readonly keys: Keys;
   readonly host: Host;
+  /** The link service's contexts and its credentials for other clusters, by file name. */
+  readonly linkFiles: Readonly<Record<string, string>>;
 }
 
 function etcdService({ description, history, keys, host }: Site): Service {
@@ -250,6 +262,25 @@ function backupService({ description, keys, host }: Site): Service {
   };
 }
 
+function linkService({ description, keys, host, linkFiles }: Site): Service {
+  const { kind, name, peers } = description.link!;
+  const clusters =
+    kind === 'standby'
+      ? [`${name} ${peers[0]!.name}`]
+      : [`--name ${name} --context ${name}`, ...peers.map((peer) => `--peer ${peer.name}=${peer.name}`)];
+  return {
+    name: 'link',
+    role: 'link',
+    title: `Ringkeep ${kind} service`,
+    command: [`/usr/bin/env ringkeep ${kind} run`, ...clusters],
+    files: { ...keys.filesFor(host.name, 'link'), ...linkFiles },
+    readAtStart: [CONTEXTS_FILE],
+    program: 'ringkeep',
+    ports: [],
+    settings: [`Environment=RINGKEEP_CONFIG=${SETTINGS}/link/${CONTEXTS_FILE}`],
+  };
+}
+
 /** Returns the services of a host, in the order of `SERVICE_NAMES`. */
 export function servicesOf(site: Site): Service[] {
   const { description, history, host } = site;
@@ -263,8 +294,9 @@ export function servicesOf(site: Site): Service[] {
       history.founders.hosts.includes(host.name) &&
       setupService('user-setup', 'router', "Setup of Ringkeep's service users"),
     has('gateway') && gatewayService(site),
-    // The service would back up a cluster that is empty or half restored.
+    // These services would copy a cluster that is empty or half restored.
     has('backup') && description.backup!.restoreFrom === null && backupService(site),
+    has('link') && !description.backup?.restoreFrom && linkService(site),
   ];
   return services.filter((service) => service !== false);
 }
