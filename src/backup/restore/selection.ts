@@ -1,8 +1,13 @@
 /** Selects the keys that a restore takes from a backup, and gives them their names in the cluster. */
 
 import { fromLatin1, toLatin1 } from '../../common/bytes.ts';
+import { STANDBY_KEYSPACE } from '../../common/link-position.ts';
 import { ownerOf, type PartitionMap } from '../../common/partition-map.ts';
+import { keyspaceStart } from '../../wire/protocol/index.ts';
 import { ancestorIn } from '../files/index.ts';
+
+/** A standby's position describes the logs of one cluster at one moment, so it is restored only if it is named. */
+const STANDBY_PREFIX = toLatin1(keyspaceStart(STANDBY_KEYSPACE));
 
 /** The part of a backup to restore. Without any field, it is everything. */
 export interface SelectionOptions {
@@ -73,6 +78,7 @@ export class Selection {
   /** Returns whether a row of such an image is selected. */
   has(name: string): boolean {
     if (!name.startsWith(this.#namePrefix)) return false;
+    if (this.destination === null && name.startsWith(STANDBY_PREFIX)) return false;
     const { partitions, map } = this.options;
     return (
       partitions === undefined || map === undefined || partitions.includes(ownerOf(splitName(name).key, map))

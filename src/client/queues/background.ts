@@ -25,13 +25,18 @@ export function isFatal(error: unknown): boolean {
   return !(error instanceof RingkeepError) || FATAL_CODES.has(error.code) || isPermanentDataLoss(error);
 }
 
+/** Returns whether an error shows that the cluster serves reads, but takes no new values at present. */
+export function refusesWrites(error: unknown): boolean {
+  return error instanceof RingkeepError && (error.code === 'DISK_FULL' || error.code === 'READ_ONLY');
+}
+
 /** Returns whether an error shows that the cluster cannot serve a call at present, whatever its arguments are. */
 export function isOutage(error: unknown): boolean {
   if (!(error instanceof RingkeepError) || isFatal(error)) return false;
   const { code, outcome } = error;
   // The caller's own function can cause these two: by taking too long, or by aborting its signal.
   if (code === 'DEADLINE_EXCEEDED' || code === 'CANCELLED') return outcome === 'unknown';
-  return code === 'DISK_FULL' || retryClass(code) !== 'never';
+  return refusesWrites(error) || retryClass(code) !== 'never';
 }
 
 /** Resolves after `ms` of real time, or as soon as `signal` is aborted. */

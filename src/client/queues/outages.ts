@@ -31,6 +31,7 @@ const OUTAGE_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'DISK_FULL',
   'NO_QUORUM',
   'NOT_READY',
+  'READ_ONLY',
   'SHUTTING_DOWN',
   'UNAVAILABLE',
 ]);

@@ -1,10 +1,10 @@
 /** Counts the messages of a queue by their state. */
 
-import { RingkeepError } from '../../common/errors.ts';
 import { DEAD_PREFIX } from '../../common/managed-keyspaces.ts';
 import { decodeOrBytes } from '../calls/index.ts';
 import { countRows, type KeyspaceContext, scanStored } from '../features/index.ts';
 import { keysOf, NEXT_PREFIX, shardClocksOf, unpackRow } from '../messages/index.ts';
+import { refusesWrites } from './background.ts';
 
 /**
  * The numbers of a queue's messages. They are not counted at one moment, so a message that changes its state meanwhile
@@ -38,8 +38,8 @@ async function countActive(context: KeyspaceContext, prefix: string, now: number
 async function countShard(context: KeyspaceContext, shard: number): Promise<Omit<QueueStats, 'dead'>> {
   const clocks = shardClocksOf(context);
   await clocks.refresh(context, shard).catch((error: unknown) => {
-    // Operators need the counts most when a disk is full. This machine's time is good enough for that.
-    if (!(error instanceof RingkeepError && error.code === 'DISK_FULL')) throw error;
+    // Reading the time takes a write. On a standby or with a full disk, this machine's time is good enough.
+    if (!refusesWrites(error)) throw error;
   });
   const keys = keysOf(shard);
   const now = clocks.of(shard).latest();
