@@ -86,7 +86,8 @@ function movesOf(moves: MoveSettings | null | undefined): Required<MoveSettings>
   };
 }
 
-function readCluster({ admin }: RingkeepClient): Promise<{ topology: Topology; isSecure: boolean }> {
+/** Reads a cluster's topology, and whether it is secure. It needs the `administer` right. Rejects with RingkeepError. */
+export function readCluster({ admin }: RingkeepClient): Promise<{ topology: Topology; isSecure: boolean }> {
   return admin.callRouter('settings', async (transport, endpoint, hello, timeoutMs) => {
     const { topology, json } = await transport.adminStatus(endpoint, hello, { recordsTag: '' }, timeoutMs);
     if (!topology?.clusterId) throw new RingkeepError('NOT_READY', 'the cluster is not formed yet');
@@ -95,7 +96,8 @@ function readCluster({ admin }: RingkeepClient): Promise<{ topology: Topology; i
   });
 }
 
-async function requestAccess<Name extends PolicyRequestName>(
+/** Sends a query or a change of the access policy to a router. Rejects with RingkeepError. */
+export async function requestAccess<Name extends PolicyRequestName>(
   { admin }: RingkeepClient,
   request: PolicyRequest<Name> & { order: Name },
 ): Promise<PolicyResponse<Name>> {
@@ -106,6 +108,12 @@ async function requestAccess<Name extends PolicyRequestName>(
     CHANGE_OPTIONS,
   );
   return JSON.parse(answer);
+}
+
+/** Reads the access policy without the record of a standby's copy, which means nothing in another cluster. */
+async function readPolicy(client: RingkeepClient): Promise<Policy> {
+  const { copied: _, ...policy } = (await requestAccess(client, { order: 'exportPolicy' })).policy;
+  return policy;
 }
 
 /**
@@ -120,7 +128,7 @@ export async function readSettings(client: RingkeepClient): Promise<ClusterSetti
     replicationFactor: topology.replicationFactor,
     acks: { cluster, keyspaces: keyspaces.map(({ keyspace, ack }) => ({ keyspace, ack })) },
     moves: movesOf(topology.moves),
-    access: isSecure ? (await requestAccess(client, { order: 'exportPolicy' })).policy : null,
+    access: isSecure ? await readPolicy(client) : null,
   };
 }
 

@@ -213,6 +213,7 @@ it('accepts from a user who is not an administrator only the commands of the tab
     logout: {},
     revokeCertificate: { fingerprint: '0'.repeat(32), holder: '', note: '', force: false },
     unrevokeCertificate: { fingerprint: '0'.repeat(32) },
+    revision: {},
     exportPolicy: {},
     replacePolicy: { policy: { users: [], roles: [], tokens: [], providers: [], rates: [] }, basedOn: 0 },
   });

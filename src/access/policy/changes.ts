@@ -40,7 +40,7 @@ export type PolicyChange =
   | PolicyRequest<
       Exclude<
         PolicyRequestName,
-        'show' | 'whoami' | 'can' | 'exportPolicy' | 'login' | 'logout' | 'createToken'
+        'show' | 'whoami' | 'can' | 'revision' | 'exportPolicy' | 'login' | 'logout' | 'createToken'
       >
     >
   | { readonly order: 'addToken'; readonly token: Token };
@@ -212,7 +212,11 @@ function apply(policy: Policy, change: PolicyChange, now: number): Policy {
       return withRevocations(policy, without(policy.revocations!, revocation));
     }
     case 'replacePolicy':
-      return withRevocations(change.policy, joinRevocations(policy, change.policy.revocations));
+      // A policy from a backup has no record of a copy, so the cluster's record stays.
+      return withRevocations(
+        { ...policy, ...change.policy },
+        joinRevocations(policy, change.policy.revocations),
+      );
   }
 }
 

@@ -138,6 +138,15 @@ export interface Revocation {
   readonly revokedAt: number;
 }
 
+/** What a standby has last copied from its primary (src/link/standby/standby-policy.ts). It grants nothing. */
+export interface CopyRecord {
+  /** The id of the primary, and the revision of its policy. */
+  readonly source: string;
+  readonly revision: number;
+  /** Digests of the users, passwords, tokens, providers and groups that both clusters have had. */
+  readonly items: readonly string[];
+}
+
 export interface Policy {
   readonly users: readonly User[];
   /** The custom roles. The built-in `admin` role is not included. */
@@ -147,6 +156,8 @@ export interface Policy {
   readonly rates: readonly Rate[];
   /** Absent if there are none, so that such a policy is stored as in earlier releases. */
   readonly revocations?: readonly Revocation[];
+  /** Absent if the cluster has never been a standby. Backups omit it. */
+  readonly copied?: CopyRecord;
 }
 
 /** Returns the revocation of the key with this fingerprint, if there is one. */

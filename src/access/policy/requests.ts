@@ -48,8 +48,10 @@ interface RequestFields {
   /** `force` also revokes the key of a running node or standby router. */
   revokeCertificate: Omit<Revocation, 'revokedAt'> & { force: boolean };
   unrevokeCertificate: { fingerprint: string };
+  revision: object;
   exportPolicy: object;
-  replacePolicy: { policy: Policy; basedOn: number };
+  /** With `roleRevision`, the cluster's role among linked clusters must still have that revision. */
+  replacePolicy: { policy: Policy; basedOn: number; roleRevision?: number };
 }
 
 export type PolicyRequestName = keyof RequestFields;
@@ -68,6 +70,8 @@ export interface PolicySummary extends Pick<Policy, 'roles' | 'providers' | 'rat
 export interface ExportedPolicy {
   readonly revision: number;
   readonly policy: Policy;
+  /** The id of the token with which the caller has authenticated, if it is one of the policy's. */
+  readonly tokenId?: string;
 }
 
 /** The identity of an authenticated caller. */
@@ -101,7 +105,9 @@ export type PolicyResponse<Name extends PolicyRequestName> = Name extends 'show'
       ? Explanation
       : Name extends 'exportPolicy'
         ? ExportedPolicy
-        : ChangeResult;
+        : Name extends 'revision'
+          ? Pick<ExportedPolicy, 'revision'>
+          : ChangeResult;
 
 /**
  * The JWT signature algorithms that identity providers may use. All are asymmetric, so a verifier never holds
@@ -249,10 +255,12 @@ const FIELD_RULES: { readonly [N in PolicyRequestName]: Record<keyof RequestFiel
   },
   revokeCertificate: { ...REVOCATION, force: BOOLEAN },
   unrevokeCertificate: { fingerprint: REVOCATION.fingerprint },
+  revision: {},
   exportPolicy: {},
   replacePolicy: {
     policy: ['a valid access policy', (value) => findPolicyDefect(value) === null],
     basedOn: TIME,
+    roleRevision: optional(TIME),
   },
 };
 
@@ -269,7 +277,7 @@ function hasFields(value: unknown, rules: FieldRules): boolean {
 
 const { role: _, ...GRANT_FIELDS } = GRANT;
 /** The fields of the items in each of a policy's lists. Hashes must have the cost and length that this build uses. */
-const ITEM_RULES: Readonly<Record<keyof Policy, FieldRules>> = {
+const ITEM_RULES: Readonly<Record<Exclude<keyof Policy, 'copied'>, FieldRules>> = {
   users: {
     name: USER,
     roles: ['names of roles', (value) => isListOf(value, NAME[1])],
@@ -292,14 +300,24 @@ const ITEM_RULES: Readonly<Record<keyof Policy, FieldRules>> = {
   rates: FIELD_RULES.setRate,
   revocations: { ...REVOCATION, revokedAt: TIME },
 };
+const COPY_RECORD: FieldRules = {
+  source: text(1, 255),
+  revision: TIME,
+  items: ['digests', (value) => isListOf(value, text(1, 64)[1])],
+};
 
 /**
  * Says what is wrong with the form of a whole policy from an untrusted source. Returns null if it is well-formed.
  * changes.ts checks that the parts of a policy fit together.
  */
 export function findPolicyDefect(value: unknown): string | null {
-  if (!isFields(value) || Object.keys(value).some((list) => !Object.hasOwn(ITEM_RULES, list)))
+  if (
+    !isFields(value) ||
+    Object.keys(value).some((list) => list !== 'copied' && !Object.hasOwn(ITEM_RULES, list))
+  )
     return `it must have exactly the lists ${Object.keys(ITEM_RULES).join(', ')}`;
+  if (!(value.copied === undefined || hasFields(value.copied, COPY_RECORD)))
+    return 'its record of a copy is malformed';
   for (const [list, rules] of Object.entries(ITEM_RULES)) {
     const items = value[list];
     if (list === 'revocations' && items === undefined) continue;

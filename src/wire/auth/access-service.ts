@@ -101,6 +101,7 @@ export class AccessService {
     const isAdmin = this.#authorize(peer, command);
     if (command.order === 'show' || command.order === 'whoami' || command.order === 'can')
       return JSON.stringify(this.#query(peer, command));
+    if (command.order === 'revision') return JSON.stringify({ revision: this.#guard.currentPolicy.revision });
     if (command.order === 'exportPolicy') return JSON.stringify(this.#export(peer));
     if (!isAdmin) this.#checkRate(peer.caller!.name);
     await this.#checkRevocations(peer, command);
@@ -202,7 +203,8 @@ export class AccessService {
     if (!this.#exported.callers.has(caller))
       this.#guard.audit.recordChange(actor, { order: 'exportPolicy', revision }, 'applied');
     this.#exported.callers.add(caller);
-    return { revision, policy };
+    const tokenId = isUser(peer.caller) ? peer.caller.tokenId : undefined;
+    return { revision, policy, ...(tokenId && { tokenId }) };
   }
 
   #query({ caller }: Peer, command: AccessQuery): object {
@@ -234,7 +236,7 @@ export class AccessService {
    */
   async #prepare(
     { caller }: Peer,
-    command: Exclude<PolicyRequest, AccessQuery | PolicyRequest<'exportPolicy'>>,
+    command: Exclude<PolicyRequest, AccessQuery | PolicyRequest<'revision' | 'exportPolicy'>>,
   ): Promise<[PolicyChange, ChangeResult['token']?]> {
     switch (command.order) {
       case 'addUser':

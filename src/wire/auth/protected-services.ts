@@ -2,6 +2,8 @@
  * Wraps a server's services with authorization and auditing. Each user's stream passes through an
  * `AuthorizedStream`, and changes to membership or settings and CPU profiles are written to the audit log.
  */
+import { isDeepStrictEqual } from 'node:util';
+import { parsePolicyRequest } from '../../access/policy/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import type { AdminHandler, Caller, Peer, Services } from '../protocol/index.ts';
 import type { Actor, AuditLog } from './audit.ts';
@@ -43,16 +45,17 @@ export function recordDenial(audit: AuditLog, actor: Actor, text: string): Ringk
   return error;
 }
 
-/** Waits for `work`, and records the change with its outcome in the audit log. */
+/** Waits for `work`, and records the change with its outcome in the audit log. `outcomeOf` judges a reply. */
 export async function auditChange<T>(
   audit: AuditLog,
   actor: Actor,
   change: object,
   work: Promise<T>,
+  outcomeOf: (result: T) => RingkeepError['outcome'] | 'applied' = () => 'applied',
 ): Promise<T> {
   try {
     const result = await work;
-    audit.recordChange(actor, change, 'applied');
+    audit.recordChange(actor, change, outcomeOf(result));
     return result;
   } catch (error) {
     audit.recordChange(actor, change, error instanceof RingkeepError ? error.outcome : 'unknown');
@@ -62,7 +65,8 @@ export async function auditChange<T>(
 
 function protectAdmin(admin: AdminHandler, context: AuthContext): AdminHandler {
   const { audit } = context;
-  const { backups, giveUp, links, moveTopology, profile, raiseVersions, recover, settle, split } = admin;
+  const { access, backups, giveUp, links, moveTopology, profile, raiseVersions, recover, settle, split } =
+    admin;
   const record = <T>(peer: Peer, method: string, change: object, work: Promise<T>) =>
     auditChange(audit, actorOf(peer, `Admin/${method}`), { ...change, hello: undefined }, work);
   return {
@@ -91,9 +95,32 @@ function protectAdmin(admin: AdminHandler, context: AuthContext): AdminHandler {
     ...(links && {
       links: (peer, request) => {
         const work = links(peer, request);
-        return request.role ? record(peer, 'Links', { role: request.role }, work) : work;
+        const { role } = request;
+        if (!role) return work;
+        // A reply with another role means that the offer was ignored, or has already been replaced.
+        return auditChange(audit, actorOf(peer, 'Admin/Links'), { role }, work, (reply) =>
+          isDeepStrictEqual({ ...reply.role, revision: role.revision }, { ...role }) ? 'applied' : 'unknown',
+        );
       },
     }),
+    ...(access &&
+      links && {
+        access: async (peer, json) => {
+          const command = parsePolicyRequest(json);
+          const expected = command.order === 'replacePolicy' ? command.roleRevision : undefined;
+          // The controller is asked, because this router may not have learned of a promotion yet.
+          if (
+            expected !== undefined &&
+            (await links(peer, { hello: null, role: null, report: null })).role?.revision !== expected
+          )
+            throw new RingkeepError(
+              'CONFLICT',
+              "the cluster's role has changed, so its access policy was not replaced",
+              'not_applied',
+            );
+          return access(peer, json);
+        },
+      }),
     ...(giveUp && {
       giveUp: (peer, partitions) => record(peer, 'GiveUp', { partitions }, giveUp(peer, partitions)),
     }),
