@@ -54,6 +54,7 @@ it('marks a standby as read-only on every page, and shows its link, until it is 
   await expectText(notice, /It is a standby\. Write to the primary, eu\./);
   await goTo(page, 'Cluster');
   await expectText(card(page, 'Links'), /Role: standby, in term 1[\s\S]*from eu\s+all data\s+following/);
+  await expectText(card(page, 'Partitions'), 'read-only');
   await expectAccessible(page);
 
   await stopService();

@@ -5,11 +5,11 @@ import { Icon } from './icon.tsx';
 import { Empty, Scroller, type Tone } from './panels.tsx';
 
 export const HEALTH_LOOKS = {
-  healthy: { tone: 'good', title: 'Healthy', meaning: 'All keys can be read and written.' },
+  healthy: { tone: 'good', title: 'Healthy', meaning: 'All keys are available.' },
   degraded: {
     tone: 'warning',
     title: 'Degraded',
-    meaning: 'All keys can be read and written, but redundancy is lost or a failure is near.',
+    meaning: 'All keys are available, but redundancy is lost or a failure is near.',
   },
   unavailable: { tone: 'bad', title: 'Unavailable', meaning: 'At least some keys cannot be written.' },
   offline: { tone: 'bad', title: 'Not connected', meaning: 'The health of the cluster is unknown.' },

@@ -47,7 +47,7 @@ export function ClusterPage() {
           <LinksCard status={status} />
           <SplitsCard splits={status.splits} />
           <BackupsCard status={status} />
-          <PartitionsCard nodes={status.nodes} />
+          <PartitionsCard nodes={status.nodes} isReadOnly={Boolean(status.links?.primary)} />
         </>
       )}
     </>

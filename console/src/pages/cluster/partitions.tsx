@@ -28,7 +28,11 @@ function Replicas({ partition, down }: { partition: Partition; down: ReadonlySet
   );
 }
 
-function columnsOf(nodes: readonly StatusNode[], down: ReadonlySet<string>): Column<Partition>[] {
+function columnsOf(
+  nodes: readonly StatusNode[],
+  down: ReadonlySet<string>,
+  isReadOnly: boolean,
+): Column<Partition>[] {
   return [
     { title: 'Partition', cell: ({ partition }) => partition },
     {
@@ -39,7 +43,11 @@ function columnsOf(nodes: readonly StatusNode[], down: ReadonlySet<string>): Col
     {
       title: 'State',
       cell: ({ problem }) =>
-        problem === '' ? <span class="muted">takes writes</span> : <p class="reason bad-text">{problem}</p>,
+        problem === '' ? (
+          <span class="muted">{isReadOnly ? 'read-only' : 'takes writes'}</span>
+        ) : (
+          <p class="reason bad-text">{problem}</p>
+        ),
     },
     {
       title: 'Lag',
@@ -69,7 +77,7 @@ function Cells({ partitions, nodes }: { partitions: readonly Partition[]; nodes:
 }
 
 /** The card of partitions. */
-export function PartitionsCard({ nodes }: { nodes: readonly StatusNode[] }) {
+export function PartitionsCard({ nodes, isReadOnly }: { nodes: readonly StatusNode[]; isReadOnly: boolean }) {
   const { data, error } = partitionsPoll.use(useStore(live).events.at(-1));
   const [filter, setFilter] = useState('all');
   const down = new Set(nodes.filter(({ state }) => state === 'down').map(({ id }) => id));
@@ -103,7 +111,7 @@ export function PartitionsCard({ nodes }: { nodes: readonly StatusNode[] }) {
         <Table
           key={filter}
           noun="partitions"
-          columns={columnsOf(nodes, down)}
+          columns={columnsOf(nodes, down, isReadOnly)}
           rows={rows}
           idOf={({ partition }) => partition}
           pageSize={16}
