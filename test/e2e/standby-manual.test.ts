@@ -25,6 +25,7 @@ class Region {
   static async start(reader: ManualReader, name: string, nodes: number, partitions: number): Promise<Region> {
     const region = new Region();
     region.#up = await startUp([
+      '--no-gateway',
       '--data',
       join(reader.home, name),
       '--nodes',
@@ -49,7 +50,7 @@ class Region {
   }
 
   async restart(): Promise<void> {
-    this.#up = launchUp(['--data', this.#up.ready.data, '--port', new URL(this.url).port]);
+    this.#up = launchUp(['--no-gateway', '--data', this.#up.ready.data, '--port', new URL(this.url).port]);
     await this.#up.whenReady();
   }
 }

@@ -37,7 +37,7 @@ function repeatable<A extends unknown[]>(
     return action(...args).catch((error: unknown) => {
       if (!(error instanceof RingkeepError) || error.code !== 'CANCELLED') throw error;
       const message = `interrupted (${messageWithoutCode(error)}); \`ringkeep standby status\` shows the roles, and it is safe to repeat the command`;
-      printNote(this.opts().json ? JSON.stringify({ event: 'interrupted', message }) : message);
+      if (!this.opts().json) printNote(message);
       setStatus(EXIT.INTERRUPTED);
     });
   };

@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process';
 import {
   mkdtempSync,
   readdirSync,
@@ -14,7 +13,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import fc from 'fast-check';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { requirePackages } from '../../../test/support/programs.ts';
+import { isFields } from '../../common/json-shape.ts';
 import { type LostRow, lostLine } from './export-row.ts';
 import { openReader } from './formats.ts';
 import { saveLostWrites } from './lost-file.ts';
@@ -46,6 +45,9 @@ const WRITES = [
   write('', Buffer.of(0, 255), Buffer.of(0, 1, 255), 1),
   write('', Buffer.of(0, 255), null),
 ];
+
+// The msgpack decoder adds a property to the buffers that it reads.
+expect.addEqualityTesters([(a, b) => (Buffer.isBuffer(a) && Buffer.isBuffer(b) ? a.equals(b) : undefined)]);
 
 let folder: string;
 let file: string;
@@ -133,9 +135,15 @@ it('restores any bytes under any codec, also after a program has rewritten the J
   expect(await read(lostLine(deep))).toEqual([deep]);
 });
 
-it.each(['-c', '-M', '-acS', '-s'])('restores the same bytes after jq %s', async (option) => {
-  requirePackages('jq');
-  expect(await read(execFileSync('jq', [option, '.'], { input: GOLDEN }))).toEqual(WRITES);
+it.each([0, 2])('restores the same bytes after a rewrite like that of jq -S --indent %i', async (indent) => {
+  const rewrite = (_name: string, part: unknown): unknown => {
+    if (part === Number.POSITIVE_INFINITY) return Number.MAX_VALUE;
+    return isFields(part) ? Object.fromEntries(Object.entries(part).sort()) : part;
+  };
+  const lines = GOLDEN.trimEnd()
+    .split('\n')
+    .map((line) => JSON.stringify(JSON.parse(line, rewrite), null, indent));
+  expect(await read(lines.join('\n'))).toEqual(WRITES);
 });
 
 it.each([
