@@ -47,6 +47,8 @@ export interface LinkPosition {
   readonly copy?: Copy | undefined;
   /** Why the source's logs cannot be followed any further. */
   readonly gap?: string | undefined;
+  /** True if the cause of the gap may have cost the source writes that the target has. */
+  readonly isRolledBack?: boolean | undefined;
   /** Set once the target has been promoted to this term. `start` is where its own logs then ended. */
   readonly promotion?: { readonly term: number; readonly start: LinkPosition | null } | undefined;
   /** Set while a former primary undoes its lost writes, which end at these indexes of its own logs, and are saved. */

@@ -1,10 +1,12 @@
 /** Tests what a standby holds while it copies and follows. standby-roles.test.ts has the changes of roles. */
+
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { OperationSpec } from '../../src/client/calls/index.ts';
+import { RingkeepError } from '../../src/common/errors.ts';
 import { BATCH_OPERATIONS_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../src/common/limits.ts';
-import { type Member, promote, removeStandby, Target } from '../../src/link/index.ts';
+import { addStandby, type Member, promote, removeStandby, Target } from '../../src/link/index.ts';
 import { LogSource, positionAt } from '../../src/link/stream/index.ts';
 import { Sequencer } from '../../src/link/stream/sequencer.ts';
 import { Participant } from '../../src/node/core/transactions/participant.ts';
@@ -176,6 +178,29 @@ describe('a following standby', () => {
     expect(await us.get('views')).toBe(60);
   });
 
+  it('ignores what a program writes to the keyspace of the position', async () => {
+    const { pair, eu } = await startPair();
+    await pair.follow();
+    await eu.transaction((tx) => tx.keyspace('@standby').put('position', 1));
+    await eu.put('after', 1);
+    await pair.expectSame();
+  });
+
+  it('goes on after another cluster has answered at the address of the primary', async () => {
+    const { pair, eu } = await startPair();
+    const members = pair.connect();
+    await pair.add();
+    pair.serve({}, members);
+    await pair.caughtUp();
+    const { client } = members[0];
+    vi.spyOn(client.admin, 'callRouter').mockRejectedValue(
+      new RingkeepError('WRONG_CLUSTER', 'another cluster'),
+    );
+    await soon(() => expect(members[0].client).not.toBe(client));
+    await eu.put('after', 1);
+    await pair.expectSame();
+  });
+
   it('writes about one step a second while the primary is idle', async () => {
     const { pair } = await startPair();
     await pair.follow();
@@ -185,7 +210,7 @@ describe('a following standby', () => {
     const { time } = (await target.read(signal))!;
     const [{ version }, startedAt] = [target, performance.now()];
     await soon(async () => expect((await target.read(signal))!.time).toBeGreaterThan(time + 3_000));
-    expect(target.version - version).toBeLessThanOrEqual((performance.now() - startedAt) / 1_000 + 3);
+    expect(target.version! - version!).toBeLessThanOrEqual((performance.now() - startedAt) / 1_000 + 3);
   });
 
   it('refuses the step of a service that another one has overtaken', async () => {
@@ -277,6 +302,19 @@ describe('a copy', () => {
     expect(seen[0]).toEqual(['new', 'new']);
   });
 
+  it('can be ordered while the service writes a step between any two requests', async () => {
+    const { pair, eu, us } = await startPair();
+    await pair.follow();
+    const [primary, standby] = pair.connect();
+    afterReplies(
+      standby,
+      ({ kind }) => kind === 'get' && eu.increment('count').then(() => us.waitFor(eu.defaultSession.token)),
+    );
+    expect(await addStandby(primary, standby, { copyAgain: true, signal })).toBe(true);
+    expect((await pair.status()).state).toBe('copying');
+    await pair.expectSame();
+  });
+
   it('continues from its cursors after every step, and across a split', async () => {
     const { pair, eu } = await startPair({ partitions: 1 });
     for (const at of numbers(40)) await eu.put(`key${at}`, 'x'.repeat(100_000));
@@ -319,15 +357,14 @@ describe('a standby that falls behind', () => {
     await loseLog(primary);
     const stop = pair.serve();
     await soon(async () => expect((await eu.admin.status()).links?.links).toMatchObject([{ state: 'gap' }]));
-    await stop();
-    pair.serve();
     expect(await pair.add()).toBe(false);
     expect(await pair.status()).toMatchObject({
       state: 'gap',
       waitingFor: expect.stringContaining('--copy-again'),
     });
     expect(await contentsOf(us)).toEqual(before);
-    await pair.add(true);
+    await stop();
+    pair.serve({ copyAgain: true });
     await pair.expectSame();
   });
 
@@ -352,11 +389,13 @@ describe('a standby that falls behind', () => {
     const eu = primary.client('r1');
     for (const partition of numbers(4))
       for (const at of numbers(10)) await eu.put(keyIn(partition, 'new'), at);
-    const stopAgain = pair.serve();
-    await soon(async () => expect((await pair.position()).gap).toMatch(/eu was rolled back/));
-    expect(await pair.us.client.count()).toBe(1);
-    await stopAgain();
     pair.serve({ copyAgain: true });
+    await soon(async () => expect((await pair.position()).gap).toMatch(/eu was rolled back/));
+    await soon(async () => expect((await eu.admin.status()).links?.links).toMatchObject([{ state: 'gap' }]));
+    expect((await pair.status()).waitingFor).toContain('promote or export us');
+    await expect(pair.us.client.waitFor(eu.defaultSession.token)).rejects.toMatchObject({ code: 'TOO_OLD' });
+    expect(await pair.us.client.count()).toBe(1);
+    await pair.add(true);
     await pair.expectSame();
   });
 });

@@ -210,6 +210,18 @@ describe('a switch-over', () => {
     await expect(pair.eu.changeRole({ kind: 'deposed' })).rejects.toMatchObject({ code: 'CONFLICT' });
   });
 
+  it('is not taken for unfinished when the successor has become the standby of a third cluster', async () => {
+    const { pair, clusters } = await startPair();
+    await pair.follow();
+    await promote(pair.us, { signal });
+    await soon(async () => expect((await pair.eu.readRole()).kind).toBe('deposed'));
+    const next = new Pair(clusters[1].url, (await temporaryCluster()).url);
+    await next.follow();
+    await switchOver(next.eu, next.us, { signal });
+    await expect(switchOver(pair.eu, pair.us, { signal })).rejects.toThrow(/name the primary first/);
+    expect((await pair.status()).waitingFor).toContain('standby rejoin');
+  });
+
   it('can be repeated after an interruption at each later step', async () => {
     const { pair, eu, us } = await startPair();
     await pair.follow();
@@ -329,6 +341,9 @@ describe('connectPrimary', () => {
     expect(await db.get('where')).toBeUndefined();
     expect(await link.rejoin()).toEqual([{ keyspace: '', key: 'where', value: 'eu' }]);
     await us.close();
+    await expect(connectPrimary([(await temporaryCluster()).url, us.url], options)).rejects.toThrow(
+      /role none in term 0/,
+    );
     await expect(connectPrimary([eu.url, us.url], options)).rejects.toThrow(
       /UNAVAILABLE.*role standby in term 2/,
     );

@@ -11,7 +11,7 @@
 import { isSplit, mapBounded } from '../../client/features/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { BACKUP_FILE_BYTES, LOG_AHEAD_MS_MIN, SCAN_BYTES_MAX } from '../../common/limits.ts';
-import { type PartitionMap, parentOf, sliceOf, slicesOf } from '../../common/partition-map.ts';
+import { type PartitionMap, parentOf, type Slice, sliceOf, slicesOf } from '../../common/partition-map.ts';
 import type { LeaderClock } from '../../wire/protocol/index.ts';
 import { type Period, type Segment, splitMarkOf } from '../files/index.ts';
 import { checkSignal, pause } from '../pacing/index.ts';
@@ -61,6 +61,8 @@ export interface LogConsumer {
   isFull(partition: number): boolean;
   /** Returns the index after which the nodes must keep a partition's log. */
   storedIndex(partition: number): number;
+  /** Returns the furthest entry that the consumer has used, which a rollback must not have changed. It may lie after a split. */
+  lastRead(partition: number): { readonly slice: Slice; readonly position: LogPosition };
 }
 
 /** A page with the times of its request and its arrival, by `performance.now()`. */
@@ -321,10 +323,14 @@ export class LogFollower {
     const options = { signal, timeoutMs: READ_TIMEOUT_MS };
     await mapBounded(
       slicesOf(this.map).filter(({ partition }) => !round.failed.has(partition)),
-      (slice) =>
-        checkPosition(this.#reader, slice, this.#progress[slice.partition]!.position, options).catch(
-          (error) => this.#noteFailure(slice.partition, round, error),
-        ),
+      (own) => {
+        const { partition } = own;
+        const { slice = own, position = this.#progress[partition]!.position } =
+          this.#consumer?.lastRead(partition) ?? {};
+        return checkPosition(this.#reader, slice, position, options).catch((error) =>
+          this.#noteFailure(partition, round, error),
+        );
+      },
       LOG_REQUESTS_AT_A_TIME,
     );
   }

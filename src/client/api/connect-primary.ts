@@ -82,7 +82,8 @@ export async function connectPrimary(
     const results = await Promise.all(clusters.map(ask));
     const errors = results.filter((result) => result instanceof RingkeepError);
     const chosen = choose(results.filter((result): result is Answer => !(result instanceof RingkeepError)));
-    if (chosen !== undefined) {
+    // A cluster that was never linked may be the empty replacement of a lost one.
+    if (chosen !== undefined && (chosen.role.term > 0 || errors.length === 0)) {
       const connector = connectorOf(chosen.options);
       return new RingkeepClient(chosen.options, connector, connector);
     }

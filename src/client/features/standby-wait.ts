@@ -31,6 +31,8 @@ export type WaitOptions = Pick<CallOptions, 'timeoutMs' | 'signal'>;
 /** Returns whether a position includes a session's log indexes. Throws if it never will. */
 function includes(position: LinkPosition, wanted: ReadonlyMap<number, number>): boolean {
   const { indexes, copy, rejoin, promotion } = position;
+  // The primary then issues the same indexes again.
+  if (position.isRolledBack) throw new RingkeepError('TOO_OLD', `the link has stopped: ${position.gap}`);
   let hasAll = copy === undefined && rejoin === undefined;
   for (const [partition, index] of wanted) {
     const reached = indexes[partition];

@@ -5,6 +5,7 @@ import {
   beginCopy,
   compareValueLimits,
   type Member,
+  orderCopy,
   STANDBY_SCOPE,
   Target,
   usedKeyspaces,
@@ -23,7 +24,8 @@ import { checkSecurity } from './settings.ts';
 /** Throws INVALID_ARGUMENT unless `standby` can take over from `primary`, and the other way round. */
 export async function checkPair(primary: Member, standby: Member): Promise<void> {
   if (isReadOnly(primary.role)) throw invalid(`${describeRole(primary)}; --of must name the primary`);
-  const difference = compareValueLimits(primary, standby) ?? compareValueLimits(standby, primary);
+  const difference =
+    (await compareValueLimits(primary, standby)) ?? (await compareValueLimits(standby, primary));
   if (difference !== null) throw invalid(difference);
   await checkSecurity(primary, standby);
 }
@@ -74,8 +76,11 @@ export async function addStandby(
   if (isNew) await link(primary, standby, signal);
   else {
     await register(primary, standby);
-    const position = await new Target(standby).read(signal);
-    if (isFollowing(position, primary.id) && !copyAgain) return false;
+    const target = new Target(standby);
+    if (isFollowing(await target.read(signal), primary.id)) {
+      if (copyAgain) await orderCopy(target, signal);
+      return copyAgain;
+    }
     if (!copyAgain) await checkEmpty(standby, signal);
   }
   await beginCopy(primary, new Target(standby), signal);

@@ -27,6 +27,11 @@ export function lists(member: Member, other: Member): boolean {
   return member.role.standbys.some(({ clusterId }) => clusterId === other.id);
 }
 
+/** Returns whether `successor` is the standby of `former`, or is being promoted in its place. */
+export function isSuccessor(successor: Member, former: Member): boolean {
+  return /^(standby|promoting)$/.test(successor.role.kind) && defersTo(successor, former);
+}
+
 /** Returns whether a position is one from which a standby follows the cluster with this id. */
 export function isFollowing(position: LinkPosition | null, source: string): position is LinkPosition {
   return position?.source === source && position.promotion === undefined && position.rejoin === undefined;

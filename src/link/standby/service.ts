@@ -7,7 +7,7 @@ import { pause } from '../../backup/index.ts';
 import { SWITCH_OVER_WAIT_MS } from '../../common/limits.ts';
 import type { LinkPosition } from '../../common/link-position.ts';
 import type { Log } from '../../common/log.ts';
-import { describeError, LinkTask, type Member, Target } from '../stream/index.ts';
+import { compareValueLimits, describeError, LinkTask, type Member, Target } from '../stream/index.ts';
 import { checkDistinct, defersTo, isFollowing, lists, reopen } from './roles.ts';
 import { copySettings } from './settings.ts';
 import { adviseOnRoles, bothWays, findDirection } from './status.ts';
@@ -20,7 +20,7 @@ const ABANDONED_MS = SWITCH_OVER_WAIT_MS + 10_000;
 
 /** How the service runs. */
 export interface StandbyServiceOptions {
-  /** Begins a new copy after every gap, during which the standby cannot be promoted. */
+  /** Begins a new copy after a gap, during which the standby cannot be promoted. */
   readonly copyAgain?: boolean;
   readonly abandonedMs?: number;
   readonly log: Log;
@@ -33,8 +33,8 @@ class StandbyService {
   #task: LinkTask | null = null;
   /** The error of the last request for a role, or null if both clusters have answered. */
   #unanswered: string | null = null;
-  /** What the versions and the settings wait for. */
-  readonly #notes = { versions: '', settings: '' };
+  /** What the upkeep of the standby has found. */
+  readonly #notes = { limits: '', versions: '', settings: '' };
   #settingsCopiedAt = Number.NEGATIVE_INFINITY;
   /** The revision of a role `switching`, and when it was first seen by `performance.now()`. */
   #switching = { revision: 0, since: 0 };
@@ -68,7 +68,9 @@ class StandbyService {
     await this.#chooseDirection();
     if (this.#task === null) return this.#reportIdle();
     if (this.#unanswered === null && !this.#task.isSpare) await this.#maintain(this.#task);
-    this.#task.report(this.#unanswered ?? (this.#notes.versions || this.#notes.settings));
+    this.#task.report(
+      this.#unanswered ?? (this.#notes.limits || this.#notes.versions || this.#notes.settings),
+    );
   }
 
   async #correctRole(member: Member, other: Member): Promise<void> {
@@ -92,8 +94,7 @@ class StandbyService {
   async #chooseDirection(): Promise<void> {
     const [source, standby] = findDirection(this.#pair) ?? [];
     const isWanted = source && standby && (source.role.revision === 0 || lists(source, standby));
-    const { target } = this.#task ?? {};
-    if (isWanted && target?.member === standby && target.roleRevision === standby.role.revision) return;
+    if (isWanted && this.#task?.target.member === standby && !this.#task.isOutdated) return;
     await this.#task?.stop();
     this.#task = null;
     if (!isWanted) return;
@@ -118,6 +119,7 @@ class StandbyService {
     this.#notes.versions = (await raiseVersions(standby, position.indexes).catch(describeError)) ?? '';
     if (performance.now() - this.#settingsCopiedAt < SETTINGS_INTERVAL_MS) return;
     this.#settingsCopiedAt = performance.now();
+    this.#notes.limits = (await compareValueLimits(source, standby).catch(describeError)) ?? '';
     this.#notes.settings = await copySettings(source, standby).then(
       () => '',
       (error: unknown) => `the copy of users and settings: ${describeError(error)}`,

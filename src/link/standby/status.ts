@@ -1,9 +1,9 @@
 /** Describes a pair of clusters: their roles, and the state of the link or the next command that it needs. */
 import type { LinkState } from '../../admin/health/index.ts';
-import { isReadOnly, type RoleKind } from '../../common/cluster-role.ts';
+import type { RoleKind } from '../../common/cluster-role.ts';
 import { LINK_SILENT_MS } from '../../common/limits.ts';
 import { describeError, type Member, stateOf, Target } from '../stream/index.ts';
-import { checkDistinct, defersTo, describeRole, isFollowing, lists } from './roles.ts';
+import { checkDistinct, defersTo, describeRole, isFollowing, isSuccessor, lists } from './roles.ts';
 
 /** One cluster of a pair. Without an answer, it has only its name and the error. */
 export interface PairMember {
@@ -51,7 +51,7 @@ export function adviseOnRoles(pair: readonly [Member, Member]): string | null {
   const run = (command: string): string =>
     `${describeRole(pair[0])}, and ${describeRole(pair[1])}; run \`ringkeep standby ${command}\``;
   for (const [one, other] of bothWays(pair)) {
-    if (/^(switching|deposed)$/.test(one.role.kind) && defersTo(one, other) && isReadOnly(other.role))
+    if (/^(switching|deposed)$/.test(one.role.kind) && defersTo(one, other) && isSuccessor(other, one))
       return `${run(`switch-over ${one.name} ${other.name}`)} unless it is running`;
   }
   const promoting = pair.find(({ role }) => role.kind === 'promoting');
@@ -63,7 +63,11 @@ export function adviseOnRoles(pair: readonly [Member, Member]): string | null {
     return lists(primary, standby) ? null : run(`add ${standby.name} --of ${primary.name}`);
   }
   const mayRejoin = lower.role.term > 0 && lower.role.term < higher.role.term;
-  return run(mayRejoin ? `rejoin ${lower.name} --of ${higher.name} --lost FILE` : 'add STANDBY --of PRIMARY');
+  return run(
+    mayRejoin
+      ? `rejoin ${lower.name} --of ${higher.role.primary?.name ?? higher.name} --lost FILE`
+      : 'add STANDBY --of PRIMARY',
+  );
 }
 
 async function describeMember(member: Member): Promise<PairMember> {
@@ -102,6 +106,9 @@ export async function readPairStatus(
   );
   const completeBefore = position.copy ? null : position.time;
   const state = stateOf(position);
+  const caution = position.isRolledBack
+    ? `promote or export ${standby.name} to keep those writes, or to give them up `
+    : '';
   const service = `the service; run \`ringkeep standby run ${primary.name} ${standby.name}\``;
   return {
     clusters,
@@ -112,6 +119,8 @@ export async function readPairStatus(
     isServiceRunning: report !== undefined,
     waitingFor:
       trouble ||
-      (state === 'gap' ? `${position.gap}; run \`${add} --copy-again\`` : (report?.waitingFor ?? service)),
+      (state === 'gap'
+        ? `${position.gap}; ${caution}run \`${add} --copy-again\``
+        : (report?.waitingFor ?? service)),
   };
 }

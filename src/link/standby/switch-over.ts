@@ -12,7 +12,7 @@ import { describeError, indexesOf, type Member, stateOf, Target } from '../strea
 import { checkPair } from './add.ts';
 import { promote } from './promote.ts';
 import { rejoin } from './rejoin.ts';
-import { defersTo, describeRole, isFollowing, lists, readRoles, reopen } from './roles.ts';
+import { defersTo, describeRole, isFollowing, isSuccessor, lists, readRoles, reopen } from './roles.ts';
 import { copySettings } from './settings.ts';
 import { raiseVersions } from './versions.ts';
 
@@ -109,7 +109,11 @@ export async function switchOver(
   { waitMs = SWITCH_OVER_WAIT_MS, signal }: SwitchOverOptions,
 ): Promise<SwitchedOver> {
   await readRoles(primary, standby);
-  const isDecided = /^(deposed|standby)$/.test(primary.role.kind) && defersTo(primary, standby);
+  const isPromoted = standby.role.kind === 'primary' && standby.role.term === primary.role.term + 1;
+  const isDecided =
+    primary.role.kind === 'deposed' &&
+    defersTo(primary, standby) &&
+    (isPromoted || isSuccessor(standby, primary));
   const mayBegin =
     (primary.role.kind === 'primary' || defersTo(primary, standby)) &&
     lists(primary, standby) &&

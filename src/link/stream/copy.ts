@@ -63,6 +63,13 @@ export async function beginCopy(source: Member, target: Target, signal: AbortSig
   await target.write({ ...positionAt(source, start), copy }, [], signal);
 }
 
+/** Makes the service begin a new copy. A distant caller could not get between its steps, so any version of the position will do. */
+export function orderCopy(target: Target, signal: AbortSignal): Promise<void> {
+  const gap = 'the service to begin the new copy';
+  target.version = null;
+  return target.write({ ...target.position!, copy: copyUntil(null), gap, isRolledBack: false }, [], signal);
+}
+
 /** Reads the next pages of a pass. Resolves with the rest of the pass, and the rows that `convert` makes of them. */
 async function advance(
   member: Member,

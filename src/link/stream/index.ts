@@ -1,5 +1,5 @@
 /** Copies the writes of one cluster to another. Start reading at link.ts. */
-export { beginCopy, copyUntil, describeCopy, usedKeyspaces } from './copy.ts';
+export { beginCopy, copyUntil, describeCopy, orderCopy, usedKeyspaces } from './copy.ts';
 export { compareValueLimits, describeError, LinkTask, stateOf } from './link-task.ts';
 export { checkMarks, LogSource, positionAt } from './log-source.ts';
 export { indexesOf, Member } from './member.ts';

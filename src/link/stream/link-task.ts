@@ -1,11 +1,11 @@
 /**
  * Keeps one link running through errors, stands by while another service runs it, and reports its state to both clusters.
- * INVARIANT: after a gap, a consistent target is left as it is unless `copiesAgain` is set.
+ * INVARIANT: after a gap, a consistent target is left as it is unless `copiesAgain` is set and the source has lost nothing.
  */
 import type { LinkState } from '../../admin/health/index.ts';
 import { HistoryLostError, pause } from '../../backup/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
-import { LINK_SILENT_MS } from '../../common/limits.ts';
+import { LINK_SILENT_MS, TERM_VERSION_GAP } from '../../common/limits.ts';
 import type { LinkPosition } from '../../common/link-position.ts';
 import type { Log } from '../../common/log.ts';
 import { beginCopy, describeCopy } from './copy.ts';
@@ -40,18 +40,36 @@ export function describeError(error: unknown): string {
   throw error;
 }
 
-/** Returns why the target cannot store every value of the source, or null. Both must have answered. */
-export function compareValueLimits(source: Member, target: Member): string | null {
-  const [needed, accepted] = [source.context.cluster.valueBytesMax, target.context.cluster.valueBytesMax];
+/** Resolves with why the target cannot store every value of the source, or null. Both must have answered. */
+export async function compareValueLimits(source: Member, target: Member): Promise<string | null> {
+  const [needed, accepted] = [await source.readValueLimit(), await target.readValueLimit()];
   if (accepted >= needed) return null;
   return `${source.name} accepts values of ${needed} bytes, and ${target.name} only of ${accepted}; give both the same --value-bytes-max`;
 }
 
-function describeGap(error: Error, source: string): string {
-  if (!(error instanceof HistoryLostError)) return error.message;
-  return error.isRolledBack
-    ? `${source} was rolled back, and its partition ${error.partition} lacks writes that were copied`
-    : `partition ${error.partition} of ${source} no longer has the next entries of its log`;
+async function describeGap(
+  error: Error,
+  source: Member,
+  { indexes }: LinkPosition,
+  signal: AbortSignal,
+): Promise<{ readonly gap: string; readonly isRolledBack: boolean }> {
+  if (!(error instanceof HistoryLostError)) return { gap: error.message, isRolledBack: true };
+  const { name } = source;
+  if (error.isRolledBack)
+    return {
+      gap: `${name} was rolled back, and its partition ${error.partition} lacks writes that were copied`,
+      isRolledBack: true,
+    };
+  const ends = await source.logEnds(signal);
+  if (indexes.some((index, partition) => ends[partition]!.index > index + TERM_VERSION_GAP))
+    return {
+      gap: `the versions of ${name} have jumped, as in a recovery, so it may lack writes that were copied`,
+      isRolledBack: true,
+    };
+  return {
+    gap: `partition ${error.partition} of ${name} no longer has the next entries of its log`,
+    isRolledBack: false,
+  };
 }
 
 /** A link that runs from its construction until `stop`. */
@@ -62,6 +80,7 @@ export class LinkTask {
   readonly #log: Log;
   readonly #stopping = new AbortController();
   readonly #ended: Promise<void>;
+  readonly #clients: readonly Member['client'][];
   /** The current run, or the last one. */
   #link: Link | null = null;
   /** The last error, and when it happened by `performance.now()`. The next step makes it obsolete. */
@@ -76,10 +95,21 @@ export class LinkTask {
     this.source = options.source;
     this.target = options.target;
     this.#options = options;
+    this.#clients = [this.source.client, this.target.member.client];
     this.#log = options.log.with({ source: this.source.name, target: this.target.member.name });
     this.#ended = this.#keepRunning(this.#stopping.signal).catch((error: unknown) => {
       this.#failure = error;
     });
+  }
+
+  /** True if the target's role has changed or a cluster has got a new client, so that a new task must take over. */
+  get isOutdated(): boolean {
+    const { member, roleRevision } = this.target;
+    return (
+      roleRevision !== member.role.revision ||
+      this.#clients[0] !== this.source.client ||
+      this.#clients[1] !== member.client
+    );
   }
 
   /** Resolves when no request is pending. */
@@ -103,9 +133,9 @@ export class LinkTask {
       const position = await target.read(signal);
       const obstacle = findObstacle(position);
       if (obstacle !== null) return obstacle;
-      const { gap, copy } = position ?? {};
+      const { gap, copy, isRolledBack } = position ?? {};
       const isForeign = position?.source !== source.id;
-      if (!isForeign && gap !== undefined && copy === undefined && !copiesAgain) return gap;
+      if (!isForeign && gap !== undefined && copy === undefined && (isRolledBack || !copiesAgain)) return gap;
       if (isForeign || gap !== undefined) await beginCopy(source, target, signal);
       return await this.#follow(signal);
     } catch (error) {
@@ -120,8 +150,8 @@ export class LinkTask {
     this.#link = new Link(source, target, signal);
     const error: unknown = await this.#link.run().catch((thrown: unknown) => thrown);
     if (!isGap(error)) throw error;
-    const gap = describeGap(error, source.name);
-    await target.write({ ...target.position!, gap }, [], signal);
+    const { gap, isRolledBack } = await describeGap(error, source, target.position!, signal);
+    await target.write({ ...target.position!, gap, isRolledBack }, [], signal);
     this.#log.error('link_gap', { reason: gap, error });
     return gap;
   }
@@ -157,8 +187,7 @@ export class LinkTask {
     const report = {
       state,
       lagMs: Math.max(0, Math.round((link?.logs.clusterTime ?? Date.now()) - time)),
-      waitingFor:
-        problem || (position && describeCopy(position)) || compareValueLimits(source, member) || note,
+      waitingFor: problem || (position && describeCopy(position)) || note,
       isAdvancing: performance.now() - writtenAt < LINK_SILENT_MS,
     };
     // The texts of errors differ in their numbers from one attempt to the next.

@@ -3,11 +3,13 @@
  * previous reading has brought.
  * INVARIANT: log entries and pages are read one after the other, and written in that order.
  */
+
 import { checkSignal, HistoryLostError, pause } from '../../backup/index.ts';
-import { decodePosition, hasPassed, POSITION_KEY, STANDBY_KEYSPACE } from '../../common/link-position.ts';
+import { parseFields } from '../../common/json-shape.ts';
+import { hasPassed, POSITION_KEY, STANDBY_KEYSPACE } from '../../common/link-position.ts';
 import type { BackupEntry } from '../../wire/protocol/index.ts';
 import { type CopiedRows, describeCopy, findLeftovers, readPages } from './copy.ts';
-import { checkMarks, LogSource } from './log-source.ts';
+import { LogSource } from './log-source.ts';
 import type { Member } from './member.ts';
 import { rowName } from './rows.ts';
 import type { Unit } from './sequencer.ts';
@@ -69,14 +71,12 @@ export class Link {
   /** The only step in a primary's log is its promotion. */
   #checkIsOfPrimary({ kind, rows: [row] }: BackupEntry): void {
     if (kind !== 'commit' || row?.name !== POSITION_NAME || row.kind !== 'put') return;
-    if (decodePosition(row.value).promotion === undefined) throw new SourceRejoinedError(this.#source.name);
+    const { source, promotion } = parseFields(Buffer.from(row.value).toString()) ?? {};
+    if (source !== undefined && promotion === undefined) throw new SourceRejoinedError(this.#source.name);
   }
 
   /** Rejects with the first error, or with CANCELLED. No request is pending by then. */
   async run(): Promise<never> {
-    await checkMarks(this.#source, this.logs.marks, this.#signal).catch((error: unknown) =>
-      Promise.reject(isGap(error) ? error : this.#source.blame(error)),
-    );
     for (let reading = await this.#read(null); ; ) {
       const [written, next] = await Promise.allSettled([this.#write(reading), this.#read(reading)]);
       if (written.status === 'rejected') throw written.reason;

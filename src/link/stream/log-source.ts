@@ -66,7 +66,7 @@ export async function checkMarks(
   );
 }
 
-/** Follows the logs of a connected cluster. Call `checkMarks` first. */
+/** Follows the logs of a connected cluster. */
 export class LogSource {
   /** The last entries that this object or an earlier one has read. */
   marks: LinkPosition['marks'];
@@ -85,11 +85,13 @@ export class LogSource {
     this.#options = options;
     this.#reader = new ClusterReader(source.context, keyspace);
     this.#sequencer = new Sequencer(indexes, copy?.tornUntil);
-    const positions = indexes.map((index, at) =>
-      logPosition(index, marks[at]?.[0] === index ? marks[at][1] : 0),
-    );
+    const positions = indexes.map((index) => logPosition(index, 0));
     this.#follower = new LogFollower(this.#reader, positions, { until: time }, follower?.id, {
       isFull: (partition) => this.#isFull(partition),
+      lastRead: (partition) => ({
+        slice: sliceOf(partition, { ...this.#reader.map, partitions: this.marks.length }),
+        position: logPosition(...this.marks[partition]!),
+      }),
       storedIndex: (partition) => follower?.storedIndexes()[partition] ?? 0,
     });
   }

@@ -3,19 +3,14 @@ import { ClusterReader, checkSignal, type LogPage, pause, type RequestOptions } 
 import { displayText, isControllerChange } from '../../client/api/index.ts';
 import type { KeyspaceContext } from '../../client/features/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
-import {
-  type ClusterRole,
-  followersOf,
-  type LinkedCluster,
-  laterRole,
-  NO_ROLE,
-} from '../../common/cluster-role.ts';
+import { type ClusterRole, followersOf, type LinkedCluster, NO_ROLE } from '../../common/cluster-role.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
-import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
+import { CONNECT_TIMEOUT_MS, VALUE_BYTES_CEILING } from '../../common/limits.ts';
 import type { LinkReport, LinksCall } from '../../wire/protocol/index.ts';
 
 const RETRY_MS = 20;
 const CONTROLLER_RETRY_MS = 200;
+const VALUE_LIMIT_KEPT_MS = 10_000;
 
 /** Returns the indexes of the ends of logs. */
 export function indexesOf(ends: readonly LogPage[]): number[] {
@@ -37,9 +32,10 @@ export class Member {
   /** The name by which the operator knows the cluster. */
   readonly name: string;
   client: RingkeepClient;
-  /** The latest role that the cluster has reported. */
+  /** The role that the cluster has last reported. A rollback can make it an earlier one. */
   role: ClusterRole = NO_ROLE;
   readonly #connect: () => RingkeepClient;
+  #valueLimit = { bytes: 0, readAt: Number.NEGATIVE_INFINITY };
 
   constructor(name: string, connect: () => RingkeepClient) {
     this.name = name;
@@ -81,7 +77,7 @@ export class Member {
         (transport, at, hello, ms) => transport.links(at, hello, request, ms),
         { timeoutMs },
       );
-      this.role = laterRole(this.role, role);
+      this.role = role ?? NO_ROLE;
     } catch (error) {
       throw this.blame(error);
     }
@@ -135,6 +131,18 @@ export class Member {
         timeoutMs: CONNECT_TIMEOUT_MS,
       })
       .catch(() => undefined);
+  }
+
+  /** Resolves with the size of the largest value. A router that had just started has told the client only the ceiling. */
+  async readValueLimit(): Promise<number> {
+    const { valueBytesMax } = this.context.cluster;
+    if (valueBytesMax < VALUE_BYTES_CEILING) return valueBytesMax;
+    if (performance.now() - this.#valueLimit.readAt >= VALUE_LIMIT_KEPT_MS) {
+      const client = this.#connect();
+      await client.ready().finally(() => client.destroy());
+      this.#valueLimit = { bytes: client.context.cluster.valueBytesMax, readAt: performance.now() };
+    }
+    return this.#valueLimit.bytes;
   }
 
   /** Resolves with the end of each partition's log. */

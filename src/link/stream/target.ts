@@ -58,8 +58,8 @@ export class Target {
   readonly roleRevision: number;
   /** The position that was last read or written, or null if there is none. */
   position: LinkPosition | null = null;
-  /** The version of that row, or 0. */
-  version = 0;
+  /** The version of that row, or 0. Null lets the next step replace any version. */
+  version: number | null = 0;
 
   constructor(member: Member, scope: Scope = STANDBY_SCOPE) {
     this.member = member;
@@ -95,7 +95,10 @@ export class Target {
         key: Buffer.from(scope.positionKey),
         operation: 'put',
         put: { codec: CODEC_TAGS.json, value: encodePosition(position), ttlMs: 0 },
-        condition: { kind: version === 0 ? 'CONDITION_ABSENT' : 'CONDITION_VERSION', version },
+        condition:
+          version === null
+            ? null
+            : { kind: version === 0 ? 'CONDITION_ABSENT' : 'CONDITION_VERSION', version },
       },
       ...Array.from(rows, itemOf),
     ];
