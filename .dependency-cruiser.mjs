@@ -59,6 +59,7 @@ const DIRECTIONS = {
   'src/link': {
     stream: [],
     standby: ['stream'],
+    regions: ['stream'],
   },
 
   'src/gateway': {
@@ -135,13 +136,15 @@ const DIRECTIONS = {
     engine: ['calls'],
     features: ['engine', 'calls'],
     messages: ['features', 'engine', 'calls'],
-    transactions: ['messages', 'features', 'engine', 'calls'],
+    shared: ['features', 'engine', 'calls'],
+    transactions: ['shared', 'messages', 'features', 'engine', 'calls'],
     schedules: ['transactions', 'messages', 'features', 'calls'],
     queues: ['schedules', 'transactions', 'messages', 'features', 'engine', 'calls'],
     groups: ['queues', 'transactions', 'messages', 'features', 'calls'],
     collections: ['transactions', 'features', 'engine', 'calls'],
     'read-through': ['transactions', 'features', 'engine', 'calls'],
     api: [
+      'shared',
       'read-through',
       'collections',
       'groups',

@@ -82,6 +82,7 @@ export const COMMANDS: readonly GroupedRow[] = [
     unbundled('top', async () => (await import('./top/command.ts')).addTopCommand),
     unbundled('backup', async () => (await import('./backup/command.ts')).addBackupCommand),
     unbundled('standby', async () => (await import('./links/standby.ts')).addStandbyCommand),
+    unbundled('region', async () => (await import('./links/region.ts')).addRegionCommand),
     quick('rebalance', async () => (await import('./admin/moves.ts')).addRebalanceCommand),
     quick('split', async () => (await import('./admin/split.ts')).addSplitCommand),
     quick('drain', async () => (await import('./admin/members.ts')).addDrainCommand),

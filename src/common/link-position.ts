@@ -45,6 +45,8 @@ export interface LinkPosition {
   /** The target has all writes that were acknowledged before this time, by the source's clock, unless it is copying. */
   readonly time: number;
   readonly copy?: Copy | undefined;
+  /** When the last full copy began, by the source's clock. */
+  readonly copiedAt?: number | undefined;
   /** Why the source's logs cannot be followed any further. */
   readonly gap?: string | undefined;
   /** True if the cause of the gap may have cost the source writes that the target has. */

@@ -7,9 +7,10 @@
 /// <reference types="node" preserve="true" />
 import type { ClusterOptions, TestCluster } from './api.ts';
 import { LocalCluster } from './cluster.ts';
-import type { TestStandbyLink } from './link-api.ts';
+import type { TestRegionLinks, TestStandbyLink } from './link-api.ts';
 import { checkCluster } from './link-services.ts';
 import { checkOptions } from './options.ts';
+import { RegionLinks } from './region-links.ts';
 import { StandbyLink } from './standby-link.ts';
 
 /**
@@ -58,6 +59,28 @@ export async function linkStandby(primary: TestCluster, standby: TestCluster): P
   return StandbyLink.start(checkCluster(primary), checkCluster(standby));
 }
 
+/**
+ * Makes test clusters the regions of these names, and runs their services in this process, so that they share keyspaces. One
+ * cluster is enough to use `db.shared`. Rejects with RingkeepError INVALID_ARGUMENT if a name is not valid.
+ *
+ * @example
+ * import { linkRegions, startCluster } from 'ringkeep/testing';
+ *
+ * const [eu, us] = [await startCluster(), await startCluster()];
+ * try {
+ *   const links = await linkRegions({ eu, us });
+ *   await links.cut();
+ *   await eu.connect().shared('site').add('views');
+ *   await links.heal();
+ *   console.log(await us.connect().shared('site').total('views')); // 1
+ * } finally {
+ *   await Promise.all([eu.close(), us.close()]);
+ * }
+ */
+export function linkRegions(regions: Readonly<Record<string, TestCluster>>): Promise<TestRegionLinks> {
+  return RegionLinks.start(regions);
+}
+
 export { RingkeepError } from '../common/errors.ts';
 export type { ClusterOptions, LossOptions, TestCluster, TestNode } from './api.ts';
-export type { TestLostWrite, TestStandbyLink } from './link-api.ts';
+export type { TestLostWrite, TestRegionLinks, TestStandbyLink } from './link-api.ts';

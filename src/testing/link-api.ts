@@ -34,3 +34,17 @@ export interface TestStandbyLink extends AsyncDisposable {
   /** Stops the service. The clusters keep their roles. It is safe to call more than once. */
   close(): Promise<void>;
 }
+
+/** The services of regions that share keyspaces. Closing any of the clusters also closes all links. */
+export interface TestRegionLinks extends AsyncDisposable {
+  /** Cuts links until `heal`: all of them, those of one `region`, or those between two. Clients still reach all clusters. */
+  cut(region?: string, other?: string): Promise<void>;
+  /** Gives all links a round trip of `ms` milliseconds, until `heal`. */
+  slow(ms: number): Promise<void>;
+  /** Ends `cut` and `slow`, and then waits as `settle` does. */
+  heal(): Promise<void>;
+  /** Waits until every region has all writes that any has committed. That takes up to about a second. */
+  settle(): Promise<void>;
+  /** Stops the services. It is safe to call more than once. */
+  close(): Promise<void>;
+}

@@ -4,9 +4,12 @@
  * awaited, because the leader can lose its leadership at any time.
  * INVARIANT: no key is deleted while a transaction has locked or reserved it.
  */
+
 import { randomBytes } from 'node:crypto';
+import { REGIONS_KEYSPACE } from '../client/shared/index.ts';
 import { keyAfter, NO_BYTES, toLatin1 } from '../common/bytes.ts';
 import { BATCH_OPERATIONS_MAX, CLIENT_ID_BYTES } from '../common/limits.ts';
+import { STANDBY_KEYSPACE } from '../common/link-position.ts';
 import {
   type Command,
   expiryRow,
@@ -44,6 +47,11 @@ function readPage({ runner, leadership }: ServingPartition, range: PageRange): P
       }),
     );
   });
+}
+
+/** Returns whether a user key records the regions or the position of a link, which outlast the data. */
+function isStateOfLink(key: Uint8Array): boolean {
+  return [REGIONS_KEYSPACE, STANDBY_KEYSPACE].includes(toLatin1(key.subarray(1, 1 + key[0]!)));
 }
 
 function isDecided({ leadership: { replica } }: ServingPartition, index: number): boolean {
@@ -94,7 +102,7 @@ export class PartitionEraser {
       // The rows of prepared transactions end with their locks, and the keys that a split has moved await their purge.
       const keys = rows
         .map(({ key }) => key.subarray(range.from.length))
-        .filter((key) => !isBookkeepingKey(key) && serving.leadership.owns(key));
+        .filter((key) => !isBookkeepingKey(key) && !isStateOfLink(key) && serving.leadership.owns(key));
       if (keys.length > 0) last = yield* this.#delete(serving, keys);
       while (!isDecided(serving, last)) yield 'the deletions are not committed';
       from = more ? keyAfter(rows.at(-1)!.key) : null;

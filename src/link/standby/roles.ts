@@ -70,7 +70,7 @@ export function unregister(primary: Member, standbyId: string): Promise<void> {
 /** Makes a cluster a standby. */
 export function becomeStandby(standby: Member, primary: Member): Promise<void> {
   const { term } = primary.role;
-  return standby.changeRole({ kind: 'standby', term, primary: primary.entry, standbys: [], regions: [] });
+  return standby.changeRole({ kind: 'standby', term, primary: primary.entry, standbys: [] });
 }
 
 /** Makes a primary whose switch-over was not decided take writes again. */

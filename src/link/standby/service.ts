@@ -131,17 +131,8 @@ class StandbyService {
     const advice = waitingFor.replace(/\d+/g, '');
     if (advice !== this.#loggedAdvice) this.#options.log.warn('link_state', { state: 'unknown', waitingFor });
     this.#loggedAdvice = advice;
-    for (const [member, other] of bothWays(this.#pair)) {
-      const direction = member.role.kind === 'standby' ? 'in' : 'out';
-      void member.report({
-        peerId: other.id,
-        direction,
-        state: 'unknown',
-        lagMs: 0,
-        waitingFor,
-        isAdvancing: false,
-      });
-    }
+    for (const [member, other] of bothWays(this.#pair))
+      member.reportStopped(other.id, member.role.kind === 'standby' ? 'in' : 'out', waitingFor);
   }
 }
 

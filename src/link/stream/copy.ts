@@ -60,7 +60,8 @@ export async function beginCopy(source: Member, target: Target, signal: AbortSig
     sweep: passOver(leftoversUntil.length),
     leftoversUntil,
   };
-  await target.write({ ...positionAt(source, start), copy }, [], signal);
+  const position = positionAt(source, start);
+  await target.write({ ...position, copy, copiedAt: position.time }, [], signal);
 }
 
 /** Makes the service begin a new copy. A distant caller could not get between its steps, so any version of the position will do. */

@@ -172,9 +172,14 @@ export class LinkTask {
     }
   }
 
+  /** Throws the bug that has ended the link, if any. */
+  check(): void {
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
   /** Logs the link's state if it has changed, and tells both clusters. `note` is shown if the link itself waits for nothing. */
   report(note = ''): void {
-    if (this.#failure !== undefined) throw this.#failure;
+    this.check();
     if (this.isSpare) return;
     const { source, target } = this;
     const { position, member } = target;

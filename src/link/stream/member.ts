@@ -133,6 +133,11 @@ export class Member {
       .catch(() => undefined);
   }
 
+  /** Tells the cluster, in the background, why a link does not run. */
+  reportStopped(peerId: string, direction: LinkReport['direction'], waitingFor: string): void {
+    void this.report({ peerId, direction, state: 'unknown', lagMs: 0, waitingFor, isAdvancing: false });
+  }
+
   /** Resolves with the size of the largest value. A router that had just started has told the client only the ceiling. */
   async readValueLimit(): Promise<number> {
     const { valueBytesMax } = this.context.cluster;

@@ -62,7 +62,9 @@ function checkRole(context: Context, next: ClusterRole, current: ClusterRole): v
   if (texts.some(({ length }) => length === 0 || length > LINK_TEXT_LENGTH_MAX))
     refuse(`the id and the name of a linked cluster have 1 to ${LINK_TEXT_LENGTH_MAX} characters`);
   if (new Set(followersOf(next)).size < standbys.length + regions.length)
-    refuse('a cluster cannot be linked twice, or be both a standby and a region');
+    refuse('a cluster cannot be linked twice');
+  if (regions.length > 0 && kind !== 'none')
+    refuse('a region that shares keyspaces cannot also have or be a standby');
 }
 
 /** Accepts a role whose `revision` is that of the current one. Ignores any other. */

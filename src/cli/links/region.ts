@@ -1,0 +1,159 @@
+/** Implements `ringkeep region` and its subcommands. */
+import { type Command, Option } from 'commander';
+import { findWriteObstacle, isActive, readMembership } from '../../client/shared/index.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { LINK_SILENT_MS } from '../../common/limits.ts';
+import { checkRegionNames, type Member, removeRegions, runRegionService } from '../../link/index.ts';
+import { linksTable } from '../admin/format-links.ts';
+import {
+  type ClusterOptions,
+  collect,
+  confirm,
+  declareCommand,
+  durationParser,
+  EXIT,
+  escapeText,
+  formatHelp,
+  invalidArgument,
+  isInteractive,
+  printResult,
+  READS,
+  REMOVES,
+  reserveExitOne,
+  resolveCluster,
+  type SetStatus,
+  WRITES,
+  withClient,
+  withCluster,
+} from '../shared/index.ts';
+import { endpointOf, logLevelOption, memberAt, type ServiceFlags, serve, using } from './clusters.ts';
+
+interface PeerFlags extends ClusterOptions {
+  readonly peer: readonly string[];
+}
+
+interface RunFlags extends PeerFlags, ServiceFlags {
+  readonly name: string;
+  readonly cleanEvery: number;
+}
+
+const RUN_EXAMPLE = 'region run --name eu --peer us=ringkeep://10.1.0.1:7400';
+
+/** A peer without `=` has the name of its context. The error does not repeat the argument, which may contain a password. */
+function peersOf(flags: PeerFlags): Member[] {
+  return flags.peer.map((text) => {
+    const [, name, cluster = name] = /^([^=:]+)(?:=(.+))?$/s.exec(text) ?? [];
+    if (cluster === undefined)
+      throw invalidArgument(
+        '--peer must be NAME=URL, NAME=CONTEXT, or a context with the name of its region',
+      );
+    return memberAt(endpointOf(cluster, flags), flags, name);
+  });
+}
+
+function run(flags: RunFlags): Promise<void> {
+  const [local, peers] = [memberAt(resolveCluster(flags), flags, flags.name), peersOf(flags)];
+  const members = [local, ...peers];
+  checkRegionNames(members.map(({ name }) => name));
+  return serve('region', members, flags, `serving region ${flags.name}`, (log, signal) =>
+    runRegionService(local, peers, { cleanEveryMs: flags.cleanEvery, log, signal }),
+  );
+}
+
+function status(flags: ClusterOptions): Promise<number> {
+  reserveExitOne();
+  return withClient(flags, async ({ context, admin }) => {
+    const membership = await readMembership(context, {});
+    if (membership === null)
+      throw invalidArgument(
+        'this cluster is not a region; make it one with `ringkeep region run --name NAME`',
+      );
+    const { self, regions } = membership;
+    const links = (await admin.status()).links?.links ?? [];
+    const lacksLinks = links.length === 0 && regions.filter(isActive).length > 1;
+    const problem =
+      findWriteObstacle(membership, context.cluster.clusterId) ??
+      (lacksLinks ? 'no controller has reported the links; see `ringkeep status`' : null);
+    const notes = regions
+      .filter((region) => !isActive(region) && region.name !== self)
+      .map(({ name, source }) =>
+        source === null
+          ? `The removal of ${name} is unfinished; repeat it.`
+          : `${name} was removed, and ${source} keeps its writes.`,
+      );
+    const alone = regions.length === 1 ? ' It has not met another region yet.' : '';
+    const lines = [
+      `This cluster is region ${self}.${alone}`,
+      ...notes,
+      ...(problem === null ? [] : [`Problem: ${problem}.`]),
+    ];
+    const text = [lines.map((line) => escapeText(line)).join('\n'), linksTable(links)]
+      .filter(Boolean)
+      .join('\n\n');
+    await printResult(flags, { region: self, regions, links, problem }, text);
+    const isFollowing = links.every(
+      ({ state, waitingFor, silentMs }) =>
+        state === 'following' && waitingFor === '' && silentMs <= LINK_SILENT_MS,
+    );
+    return isFollowing && problem === null && regions.every(({ source }) => source !== null)
+      ? EXIT.OK
+      : EXIT.FAILED;
+  });
+}
+
+async function remove(names: readonly string[], flags: PeerFlags & { readonly yes: boolean }): Promise<void> {
+  checkRegionNames([...new Set(names)]);
+  const members = [memberAt(resolveCluster(flags), flags), ...peersOf(flags)];
+  const warning = `the writes of ${names.join(' and ')} that have reached no other region are lost, and a name cannot be used again`;
+  if (!flags.yes && (!isInteractive() || flags.json)) throw invalidArgument(`${warning}; add --yes to go on`);
+  if (!flags.yes && !(await confirm(`Warning: ${warning}. Remove?`)))
+    throw new RingkeepError('CANCELLED', 'nothing was removed');
+  const heirs = await using(members, (signal) => removeRegions(names, members, signal));
+  const lines = Object.entries(heirs).map(
+    ([name, heir]) => `Removed ${name}. ${escapeText(heir)} keeps its writes.`,
+  );
+  await printResult(flags, { heirs }, lines.join('\n'));
+}
+
+function peerOption(text: string): Option {
+  return new Option('--peer <name=cluster>', `${text}, by URL or context; repeat it for each`)
+    .argParser(collect)
+    .default([], 'none');
+}
+
+/** Adds the command `region`. */
+export function addRegionCommand(program: Command, setStatus: SetStatus): void {
+  const region = program
+    .command('region')
+    .description('share keyspaces that every region can write')
+    .addHelpText('after', formatHelp([RUN_EXAMPLE, 'region status']));
+
+  withCluster(declareCommand(region, 'run', WRITES))
+    .description("copy the other regions' writes to this cluster continuously")
+    .requiredOption('--name <name>', 'the name of this region, which cannot change later')
+    .addOption(peerOption('another region'))
+    .addOption(
+      new Option('--clean-every <duration>', 'time between two searches for obsolete rows')
+        .argParser(durationParser('1s', '7d'))
+        .default(60_000, '1m'),
+    )
+    .addOption(logLevelOption())
+    .addHelpText('after', formatHelp([RUN_EXAMPLE], 'Run it in every region, with all others as peers.'))
+    .action(run);
+
+  const statusHelp =
+    'Exit status: 0 if all links follow and wait for nothing, 4 after an error, and otherwise 1.';
+  withCluster(declareCommand(region, 'status', READS))
+    .description('show the regions, and the state and lag of their links')
+    .addHelpText('after', formatHelp(['region status'], statusHelp))
+    .action(async (flags: ClusterOptions) => setStatus(await status(flags)));
+
+  const removeHelp = 'Run it once, in a region that remains. The removed region need not answer.';
+  withCluster(declareCommand(region, 'remove', REMOVES))
+    .description('remove regions for good, and keep their writes')
+    .argument('<names...>', 'the regions to remove')
+    .addOption(peerOption('another region that remains'))
+    .option('--yes', 'do not ask for confirmation', false)
+    .addHelpText('after', formatHelp(['region remove ap --context eu --peer us'], removeHelp))
+    .action(remove);
+}

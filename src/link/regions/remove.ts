@@ -1,0 +1,118 @@
+/**
+ * Removes a region. Its rows stay, and the survivor that has most of them becomes their source, so that all survivors agree on
+ * its last writes. It can be repeated after an interruption.
+ * INVARIANT: the heir is chosen after all survivors have stopped copying, and stored first in the survivor with the lowest name.
+ * Commands that run at the same time therefore agree on it.
+ */
+import { invalid } from '../../client/calls/index.ts';
+import {
+  isActive,
+  type Membership,
+  type Region,
+  regionNamed,
+  writeMembership,
+} from '../../client/shared/index.ts';
+import { type Member, Target } from '../stream/index.ts';
+import { membershipOf, registerPeers, scopeOf } from './membership.ts';
+
+interface Survivor {
+  readonly member: Member;
+  membership: Membership;
+}
+
+async function readSurvivors(
+  names: readonly string[],
+  members: readonly Member[],
+  signal: AbortSignal,
+): Promise<Survivor[]> {
+  const survivors: Survivor[] = [];
+  for (const member of members) {
+    await member.readRole();
+    const membership = await membershipOf(member, signal);
+    if (membership === null) throw invalid(`${member.name} is not a region`);
+    if (names.includes(membership.self) || !isActive(regionNamed(membership, membership.self)!))
+      throw invalid(
+        `${member.name} is region ${membership.self}; name only regions that remain with --url and --peer`,
+      );
+    if (!survivors.some((other) => other.member.id === member.id)) survivors.push({ member, membership });
+  }
+  return survivors.sort((a, b) => (a.membership.self < b.membership.self ? -1 : 1));
+}
+
+async function store(survivor: Survivor, changed: readonly Region[], signal: AbortSignal): Promise<void> {
+  const { member, membership } = survivor;
+  const kept = membership.regions.filter(({ name }) => !changed.some((region) => region.name === name));
+  survivor.membership = await writeMembership(
+    member.context,
+    { ...membership, regions: [...kept, ...changed] },
+    { signal },
+  );
+}
+
+/** Resolves with the survivor whose copy of a region's rows is complete and has come furthest. */
+async function chooseHeir(
+  region: Region,
+  survivors: readonly Survivor[],
+  signal: AbortSignal,
+): Promise<string> {
+  let best = { name: survivors[0]!.membership.self, progress: -1 };
+  for (const { member, membership } of survivors) {
+    const position = await new Target(member, scopeOf(region)).read(signal);
+    if (position === null) continue;
+    const progress = position.copy ? 0 : position.indexes.reduce((sum, index) => sum + index, 1);
+    if (progress > best.progress) best = { name: membership.self, progress };
+  }
+  return best.name;
+}
+
+/**
+ * Removes the regions with these names. `members` must reach all others. Resolves with the heir of each one's rows.
+ * Rejects with RingkeepError.
+ */
+export async function removeRegions(
+  names: readonly string[],
+  members: readonly Member[],
+  signal: AbortSignal,
+): Promise<Record<string, string>> {
+  const survivors = await readSurvivors(names, members, signal);
+  const known = survivors.flatMap(({ membership }) => membership.regions);
+  const isSurvivor = (name: string | null): boolean =>
+    survivors.some(({ membership }) => membership.self === name);
+  const unknown = names.find((name) => !known.some((region) => region.name === name));
+  if (unknown !== undefined) throw invalid(`there is no region ${unknown}; see \`ringkeep region status\``);
+  const missing = known.find(
+    (region) => isActive(region) && !names.includes(region.name) && !isSurvivor(region.name),
+  );
+  if (missing !== undefined)
+    throw invalid(
+      `all remaining regions must take part; add --peer ${missing.name}=URL, or remove ${missing.name} too`,
+    );
+  const orphans = [
+    ...new Map(known.filter(({ name }) => !isSurvivor(name)).map((region) => [region.name, region])).values(),
+  ];
+  const heirIn = ({ membership }: Survivor, { name }: Region): string | null => {
+    const source = regionNamed(membership, name)?.source ?? null;
+    return isSurvivor(source) ? source : null;
+  };
+
+  for (const survivor of survivors) {
+    await store(
+      survivor,
+      orphans.map((region) => ({ ...region, source: heirIn(survivor, region) })),
+      signal,
+    );
+    // The new role stops the steps that are on their way.
+    await survivor.member.readRole();
+    await registerPeers(survivor.member, survivor.membership);
+    await survivor.member.awaitRole(signal);
+  }
+  const settled: Region[] = [];
+  for (const region of orphans) {
+    const earlier = survivors.map((survivor) => heirIn(survivor, region)).find(Boolean);
+    settled.push({ ...region, source: earlier ?? (await chooseHeir(region, survivors, signal)) });
+  }
+  for (const survivor of survivors) await store(survivor, settled, signal);
+  return Object.fromEntries(
+    settled.filter(({ name }) => names.includes(name)).map(({ name, source }) => [name, source!]),
+  );
+}

@@ -1,0 +1,233 @@
+/**
+ * Runs the service of one region: keeps its membership, copies the rows of every other region into it, and cleans its own rows.
+ * INVARIANT: it changes no other region, and one that does not answer delays only its own link and the cleaning.
+ * INVARIANT: rows are copied from a peer only once that peer lists this region, and so waits for it before it cleans.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import { pause } from '../../backup/index.ts';
+import { invalid } from '../../client/calls/index.ts';
+import {
+  checkRegionName,
+  MEMBERSHIP_CACHE_MS,
+  type Membership,
+  type Region,
+  regionNamed,
+  writeMembership,
+} from '../../client/shared/index.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { REGIONS_MAX } from '../../common/limits.ts';
+import type { LinkPosition } from '../../common/link-position.ts';
+import type { Log } from '../../common/log.ts';
+import { compareValueLimits, describeError, LinkTask, type Member, Target } from '../stream/index.ts';
+import { clean } from './cleaner.ts';
+import {
+  activePeers,
+  findMismatch,
+  join,
+  learnFrom,
+  membershipOf,
+  registerPeers,
+  scopeOf,
+} from './membership.ts';
+
+const TICK_MS = 500;
+/** The tick is shorter for a while after a change, so that regions find each other quickly. */
+const BUSY_TICK_MS = 50;
+const BUSY_MS = 2 * MEMBERSHIP_CACHE_MS;
+
+/** How the service runs. */
+export interface RegionServiceOptions {
+  /** The rest between two passes of the cleaner, in ms. */
+  readonly cleanEveryMs: number;
+  readonly log: Log;
+  readonly signal: AbortSignal;
+}
+
+/** What was last learned about a peer. */
+interface Peer {
+  readonly member: Member;
+  /** Its membership, if that matches the local one. */
+  membership: Membership | null;
+  /** Why it cannot be used, or a warning. Empty if there is neither. */
+  problem: string;
+}
+
+/** Throws INVALID_ARGUMENT unless these can be the names of all regions. */
+export function checkRegionNames(names: readonly string[]): void {
+  for (const name of names) checkRegionName(name);
+  const repeated = names.find((name, at) => names.indexOf(name) < at);
+  if (repeated !== undefined)
+    throw invalid(`region ${repeated} is named twice; --peer lists only the other regions`);
+  if (names.length > REGIONS_MAX) throw invalid(`at most ${REGIONS_MAX} regions can share keyspaces`);
+}
+
+class RegionService {
+  readonly #local: Member;
+  readonly #peers: ReadonlyMap<string | null, Peer>;
+  readonly #options: RegionServiceOptions;
+  readonly #failure = new AbortController();
+  readonly #signal: AbortSignal;
+  #membership: Membership | null = null;
+  /** When that membership was first seen, by `performance.now()`. */
+  #changedAt = performance.now();
+  /** The links, by the name of the region whose rows they copy. */
+  readonly #tasks = new Map<string, LinkTask>();
+  /** The last warning about each subject. */
+  readonly #warnings = new Map<string, string>();
+
+  constructor(local: Member, peers: readonly Member[], options: RegionServiceOptions) {
+    this.#local = local;
+    this.#peers = new Map(peers.map((member) => [member.name, { member, membership: null, problem: '' }]));
+    this.#options = options;
+    this.#signal = AbortSignal.any([options.signal, this.#failure.signal]);
+  }
+
+  async run(): Promise<void> {
+    const tickMs = (): number => (performance.now() - this.#changedAt < BUSY_MS ? BUSY_TICK_MS : TICK_MS);
+    await Promise.all([
+      this.#repeat(() => this.#tick(), tickMs),
+      this.#repeat(
+        () => this.#clean(),
+        () => this.#options.cleanEveryMs,
+      ),
+      ...[...this.#peers.values()].map((peer) => this.#repeat(() => this.#ask(peer), tickMs)),
+    ]);
+    await Promise.all([...this.#tasks.values()].map((task) => task.stop()));
+    if (this.#failure.signal.aborted) throw this.#failure.signal.reason;
+  }
+
+  async #repeat(work: () => Promise<void>, pauseMs: () => number): Promise<void> {
+    for (; !this.#signal.aborted; await pause(pauseMs(), this.#signal))
+      await work().catch((error: unknown) => this.#failure.abort(error));
+  }
+
+  #warn(subject: string, reason: string): void {
+    const summary = reason.replace(/\d+/g, '');
+    if (reason !== '' && summary !== this.#warnings.get(subject) && !this.#signal.aborted)
+      this.#options.log.warn('region_waiting', { subject, reason });
+    this.#warnings.set(subject, summary);
+  }
+
+  async #ask(peer: Peer): Promise<void> {
+    const { member } = peer;
+    const own = this.#membership;
+    if (own === null) return;
+    if (regionNamed(own, member.name) && !activePeers(own).some(({ name }) => name === member.name)) {
+      peer.membership = null;
+      return this.#warn(member.name, `region ${member.name} was removed; omit its --peer`);
+    }
+    try {
+      await member.pollRole();
+      const theirs = await membershipOf(member, this.#signal);
+      const mismatch = findMismatch(own, member, theirs);
+      peer.membership = mismatch === null ? theirs : null;
+      peer.problem = mismatch ?? (await compareValueLimits(member, this.#local)) ?? '';
+    } catch (error) {
+      peer.problem = describeError(error);
+    }
+    this.#warn(member.name, peer.problem);
+  }
+
+  async #tick(): Promise<void> {
+    try {
+      await this.#updateLinks(await this.#updateMembership());
+      this.#warn(this.#local.name, '');
+    } catch (error) {
+      if (error instanceof RingkeepError && error.code === 'INVALID_ARGUMENT') throw error;
+      this.#warn(this.#local.name, describeError(error));
+    }
+  }
+
+  /** The role is read first. A removal changes it last, so no step that was planned before the removal passes. */
+  async #updateMembership(): Promise<Membership> {
+    const [local, signal] = [this.#local, this.#signal];
+    await local.pollRole();
+    let own = await join(local, signal);
+    for (const { member, membership } of this.#peers.values()) {
+      const regions = findMismatch(own, member, membership) === null ? learnFrom(own, membership!) : null;
+      if (regions !== null) own = await writeMembership(local.context, { ...own, regions }, { signal });
+    }
+    await registerPeers(local, own);
+    if (own.version !== this.#membership?.version) {
+      this.#changedAt = performance.now();
+      this.#options.log.info('regions_known', { regions: own.regions.map(({ name }) => name) });
+    }
+    this.#membership = own;
+    return own;
+  }
+
+  /** Returns why the rows of a region cannot be copied from its source, or null. */
+  #findObstacle({ name, source }: Region, own: Membership): string | null {
+    const peer = this.#peers.get(source);
+    if (peer === undefined) return `--peer ${source}=URL in the service of ${own.self}`;
+    const { member, membership: theirs, problem } = peer;
+    if (theirs === null || member.id !== regionNamed(own, member.name)?.clusterId)
+      return problem || `an answer from ${source}`;
+    if (!activePeers(theirs).some((region) => region.name === own.self))
+      return `--peer ${own.self}=URL in the service of ${source}`;
+    return regionNamed(theirs, name)?.source === source ? null : `the end of the removal of ${name}`;
+  }
+
+  async #updateLinks(own: Membership): Promise<void> {
+    const isCached = performance.now() - this.#changedAt <= MEMBERSHIP_CACHE_MS;
+    for (const region of own.regions) {
+      const { name, source, clusterId } = region;
+      const obstacle = this.#findObstacle(region, own);
+      const peer = obstacle === null ? this.#peers.get(source) : undefined;
+      const running = this.#tasks.get(name);
+      if (running !== undefined && (running.source !== peer?.member || running.isOutdated)) {
+        await running.stop();
+        this.#tasks.delete(name);
+      }
+      if (peer !== undefined && !this.#tasks.has(name) && !isCached)
+        this.#tasks.set(name, this.#startLink(region, peer.member));
+      const task = this.#tasks.get(name);
+      // The clusters know one link from each peer: that of its own rows.
+      if (source !== name || name === own.self) task?.check();
+      else if (task !== undefined) task.report(peer!.problem || describeDisagreement(own, peer!.membership!));
+      else if (obstacle !== null) this.#local.reportStopped(clusterId, 'in', obstacle);
+    }
+  }
+
+  #startLink(region: Region, source: Member): LinkTask {
+    const findObstacle = (position: LinkPosition | null): string | null =>
+      position?.isRolledBack && position.source === source.id ? position.gap! : null;
+    const log = this.#options.log.with({ region: region.name });
+    return new LinkTask({
+      source,
+      target: new Target(this.#local, scopeOf(region)),
+      copiesAgain: true,
+      findObstacle,
+      log,
+    });
+  }
+
+  async #clean(): Promise<void> {
+    if (this.#membership === null) return;
+    const peers = [...this.#peers.values()].map(({ member }) => member);
+    const result = await clean(this.#local, peers, this.#signal).catch(describeError);
+    this.#warn('the cleaning', typeof result === 'string' ? result : '');
+    if (typeof result === 'number' && result > 0) this.#options.log.info('rows_cleaned', { rows: result });
+  }
+}
+
+function describeDisagreement(own: Membership, theirs: Membership): string {
+  const differing = [...own.regions, ...theirs.regions].find(
+    ({ name }) => !isDeepStrictEqual(regionNamed(own, name), regionNamed(theirs, name)),
+  );
+  if (differing === undefined) return '';
+  return `${own.self} and ${theirs.self} to agree on region ${differing.name}; give every service all others as peers, or repeat its removal`;
+}
+
+/**
+ * Runs the service of the region `local` until its signal aborts. The members have the names of their regions. Rejects with
+ * RingkeepError INVALID_ARGUMENT if the cluster cannot be this region, or has been removed.
+ */
+export function runRegionService(
+  local: Member,
+  peers: readonly Member[],
+  options: RegionServiceOptions,
+): Promise<void> {
+  checkRegionNames([local, ...peers].map(({ name }) => name));
+  return new RegionService(local, peers, options).run();
+}
