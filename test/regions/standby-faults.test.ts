@@ -3,7 +3,6 @@
  * A seed fixes the faults and what the programs draw, but not how they interleave. RINGKEEP_STANDBY_ROUNDS sets the length.
  */
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { createRandom, type Random } from '../../src/common/random.ts';
 import { temporaryDirectory } from '../contract/callbacks.ts';
@@ -13,7 +12,7 @@ import { eventually, soon } from '../support/wait.ts';
 import { checkAllHandled, checkMoment, Ledger, type Rows, readLostFile, takeSnapshot } from './checks.ts';
 import { Commands } from './commands.ts';
 import { Deployment, FAULTS, type Region, startRegion } from './deployment.ts';
-import { isOutage, openAccounts, QUEUE, Workload } from './workload.ts';
+import { isOutage, openAccounts, QUEUE, rest, Workload } from './workload.ts';
 
 /** In a `split brain`, the services cannot reach the old primary, so both clusters take writes for a while. */
 const CHANGES = ['switch-over', 'promotion', 'split brain'] as const;
@@ -25,8 +24,8 @@ const SNAPSHOT_PAUSE_MS = 100;
 const SPLIT_BRAIN_WRITES = 30;
 
 function shuffled<T>(items: readonly T[], random: Random): T[] {
-  const rest = [...items];
-  return items.map(() => rest.splice(random.integer(rest.length), 1)[0]!);
+  const remaining = [...items];
+  return items.map(() => remaining.splice(random.integer(remaining.length), 1)[0]!);
 }
 
 /** Takes a snapshot and checks it. Resolves with null during an outage or a copy. */
@@ -72,7 +71,7 @@ class Run {
   }
 
   async #checkSnapshots(signal: AbortSignal): Promise<void> {
-    for (; !signal.aborted; await delay(SNAPSHOT_PAUSE_MS))
+    for (; !signal.aborted; await rest(SNAPSHOT_PAUSE_MS))
       if (await checkedSnapshot(this.#deployment.standby)) this.counts.snapshots++;
   }
 

@@ -19,7 +19,11 @@ export const RENEWED_TTL_MS = 30 * 24 * 3_600_000;
 /** Many faults last longer than this, so the standby holds expired values whose renewal is still to come. */
 const SHORT_TTL_MS = 1_000;
 const PAUSE_MS_MAX = 80;
-const OUTAGE_CODES = /^(UNAVAILABLE|DEADLINE_EXCEEDED|CONFLICT|READ_ONLY|WRITE_LOST|FENCED|VIEW_GONE)$/;
+/** A pause grows by this multiple of its timer's lateness. */
+const BACKOFF_FACTOR = 20;
+const BACKOFF_MS_MAX = 5_000;
+const OUTAGE_CODES =
+  /^(UNAVAILABLE|NO_QUORUM|NOT_LEADER|NOT_READY|OVERLOADED|DEADLINE_EXCEEDED|CONFLICT|READ_ONLY|WRITE_LOST|FENCED|VIEW_GONE)$/;
 
 /** The value of an account. `by` is the key of its last transfer. */
 export interface Account {
@@ -46,6 +50,13 @@ export interface Write {
 /** Returns whether a fault or a change of roles explains an error. */
 export function isOutage(error: unknown): boolean {
   return error instanceof RingkeepError && OUTAGE_CODES.test(error.code);
+}
+
+/** Pauses for `ms`, and longer on a busy machine, where the load would starve the servers and services of this process. */
+export async function rest(ms: number): Promise<void> {
+  const due = performance.now() + ms;
+  await delay(ms);
+  await delay(Math.min(BACKOFF_MS_MAX, BACKOFF_FACTOR * Math.max(0, performance.now() - due)));
 }
 
 /** Creates the accounts. */
@@ -114,7 +125,7 @@ export class Workload {
   }
 
   async #repeat(action: (random: Random) => Promise<void>, random: Random): Promise<void> {
-    for (; this.#state === 'running'; await delay(random.integer(PAUSE_MS_MAX)))
+    for (; this.#state === 'running'; await rest(random.integer(PAUSE_MS_MAX)))
       await action.call(this, random).catch(this.#fail);
   }
 
