@@ -43,7 +43,7 @@ async function startPod(
   for (const { name, mountPath } of volumeMounts!)
     for (const { secret, configMap } of volumes!.find((one) => one.name === name)!.projected?.sources ?? []) {
       const files =
-        secret?.items!.map(({ key, path }) => [path, secrets[secret.name!]![key]!] as const) ??
+        secret?.items?.map(({ key, path }) => [path, secrets[secret.name!]![key]!] as const) ??
         Object.entries(
           ofKind(objects, 'ConfigMap').find(({ metadata }) => metadata!.name === configMap!.name)!.data!,
         );
