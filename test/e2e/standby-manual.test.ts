@@ -65,7 +65,9 @@ it(`runs the examples of ${PAGE}`, { timeout: 600_000 }, async () => {
   let service: StartedExample;
   const expectFollowing = (standby: string): Promise<void> =>
     soon(async () => {
-      expect(await reader.json('standby status eu us')).toMatchObject({ standby, state: 'following' });
+      const { stdout, status } = await reader.run('standby status eu us --json');
+      expect(status, stdout).toBe(0);
+      expect(JSON.parse(stdout)).toMatchObject({ standby, state: 'following' });
       expect(await contentsOf(us.db)).toEqual(await contentsOf(eu.db));
     }, PATIENTLY);
   const expectSwitch = async (code: string, from: Region, to: Region): Promise<void> => {
