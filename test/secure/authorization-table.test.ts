@@ -95,7 +95,9 @@ function callBy(client: Client, method: Method, { token }: Who): Promise<Verdict
       deadline: Date.now() + 15_000,
     },
   );
-  call.write({ ...hello, hello: name === 'Session' || service !== 'KeyValue' ? hello : null, ...fields });
+  // Some requests are a hello themselves. In that of Links, `role` is the cluster's role instead of the caller's.
+  const inline = name === 'Links' ? {} : hello;
+  call.write({ ...inline, hello: name === 'Session' || service !== 'KeyValue' ? hello : null, ...fields });
   if (!method.requestStream) call.end();
   return new Promise<string | undefined>((resolve) => {
     call.on('data', ({ failure, replies }) => {
