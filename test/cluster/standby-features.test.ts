@@ -107,6 +107,20 @@ describe('a switch-over', () => {
     await Promise.all([...inEu, ...inUs].map((each) => each.close()));
   });
 
+  it('does not stop a consumer whose membership outlasts the log of the former primary', async () => {
+    const { eu, link } = await startLinked();
+    const seen: string[] = [];
+    const options = { group: 'totals', snapshot: true, leaseMs: 300_000, onGap: () => {}, onError: () => {} };
+    const consumer = eu.consume('order', ({ key }) => void seen.push(key), options);
+    await eu.put('order-1', 1);
+    await soon(() => expect(seen).toContain('order-1'));
+    await link.switchOver();
+    await link.switchOver();
+    await eu.put('order-2', 2);
+    await Promise.race([consumer.done, soon(() => expect(seen).toContain('order-2'))]);
+    await consumer.close();
+  });
+
   it('fences lock holders, and keeps unique indexes and the idempotency keys of transactions and messages', async () => {
     const { eu, us, clusters, link } = await startLinked();
     const writeOnce = async (db: RingkeepClient): Promise<void> => {

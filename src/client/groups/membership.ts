@@ -5,6 +5,7 @@
  */
 
 import { hostname } from 'node:os';
+import { RingkeepError } from '../../common/errors.ts';
 import { allowManyListeners, decodeOrBytes } from '../calls/index.ts';
 import {
   admitted,
@@ -16,6 +17,7 @@ import {
   Watch,
 } from '../features/index.ts';
 import { newId } from '../messages/index.ts';
+import { pause, RETRY_PAUSE_MS } from '../queues/index.ts';
 import type { Member } from './assignment.ts';
 import { CLOSING_PREFIX, GROUP_TAG, MEMBER_PREFIX } from './group-rows.ts';
 
@@ -74,6 +76,17 @@ export class Membership {
 
   /** Yields the group's members, now and whenever they may have changed, until this one is not among them. */
   async *members(signal: AbortSignal): AsyncGenerator<Member[]> {
+    for (; !signal.aborted && !this.lostSignal.aborted; await pause(RETRY_PAUSE_MS, signal)) {
+      try {
+        return yield* this.#watchMembers(signal);
+      } catch (error) {
+        // The members are rows, so a watch that has fallen behind the log has lost nothing.
+        if (!(error instanceof RingkeepError && error.code === 'TOO_OLD')) throw error;
+      }
+    }
+  }
+
+  async *#watchMembers(signal: AbortSignal): AsyncGenerator<Member[]> {
     const watch = new Watch(this.#context, GROUP_TAG, { keysOnly: true, signal });
     const close = (): void => watch.close();
     this.lostSignal.addEventListener('abort', close);
