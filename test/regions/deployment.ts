@@ -8,6 +8,7 @@ import { type Member, runStandbyService } from '../../src/link/index.ts';
 import type { TestCluster } from '../../src/testing/index.ts';
 import { Relay } from '../../src/testing/relay.ts';
 import { memberOf, temporaryCluster } from '../support/linked-pair.ts';
+import { soon } from '../support/wait.ts';
 
 const SERVICES = 2;
 const PARTITIONS_MAX = 12;
@@ -96,7 +97,9 @@ export class Deployment {
       this.#services[at] = this.#startService(at);
     } else if (fault === 'split') {
       const partitions = (await db.admin.status()).partitionCount + 1;
-      if (partitions <= PARTITIONS_MAX) await db.admin.splitPartitions({ partitions, wait: false });
+      // The order is refused while a node does not answer.
+      if (partitions <= PARTITIONS_MAX)
+        await soon(() => db.admin.splitPartitions({ partitions, wait: false }));
     } else {
       relay.set(fault === 'cut', random.integer(ROUND_TRIP_MS_MAX));
       await delay(forMs);
