@@ -8,6 +8,9 @@ import { NOT_SELECTORS } from './empty-selectors.ts';
 
 /** The words with which a command removes something, or that it requires. */
 const WORDS: Readonly<Record<string, string>> = {
+  'standby add': '--of eu',
+  'standby rejoin': '--of us --lost lost.jsonl',
+  'standby remove': '--of eu',
   'backup restore': '--from b --clean',
   'backup run': '--to b --keep 7d',
   'backup prune': '--from b --keep 7d',
