@@ -158,7 +158,7 @@ it(`runs the examples of ${PAGE}`, { timeout: 600_000 }, async () => {
   const [remove] = /ringkeep standby remove[^`]+/.exec(readFileSync(join(ROOT, PAGE), 'utf8'))!;
   expect(await reader.shell(remove)).toContain('us no longer keeps its logs for eu');
   expect(await us.db.increment('switches')).toMatchObject({ value: 4 });
-  expect(await reader.run('standby status eu us --connect-timeout 4s')).toMatchObject({
+  expect(await reader.run('standby status eu us')).toMatchObject({
     status: 1,
     stdout: expect.stringMatching(/eu +no answer.*us +none.*State: unknown/s),
   });
