@@ -128,6 +128,9 @@ export {
   type SaltOptions,
   type SampleOptions,
   type SampleResult,
+  SharedKeyspace,
+  type SharedPutOptions,
+  type SharedWriteOptions,
   type SlowOptions,
   type SplitOptions,
   type SplitSettingsChange,
@@ -268,6 +271,16 @@ export {
   type ScheduleOptions,
   Schedules,
 } from './schedules/index.ts';
+export {
+  type ScannedSharedEntry,
+  type SharedCompute,
+  type SharedConflict,
+  type SharedConflictOptions,
+  type SharedEntry,
+  type SharedOptions,
+  SharedSet,
+  SharedTransaction,
+} from './shared/index.ts';
 export {
   Snapshot,
   SnapshotKeyspace,

@@ -603,6 +603,12 @@ export const ARCHIVE_MOVE_WAIT_MS_MAX = { all: 3_600_000, some: 60_000 } as cons
 export const STANDBYS_MAX = 4;
 /** Regions that share keyspaces. Every read of a shared key reads one row for each of them. */
 export const REGIONS_MAX = 8;
+/** A key of a shared keyspace. The stored key also has the keyspace's name, and that of a conflict a region and an id. */
+export const SHARED_KEY_BYTES_MAX = KEY_BYTES_MAX - 128;
+/** A value of a shared keyspace must be this much smaller than the cluster's limit, to leave room for its version vector. */
+export const SHARED_ROW_OVERHEAD_BYTES = 512;
+/** A conflicting value that a put or a delete of a shared key has overwritten is kept for this long. */
+export const SHARED_CONFLICT_MS = 7 * 24 * 3_600_000;
 /** Characters of a linked cluster's name, and of what a link waits for, that the cluster keeps for display. */
 export const LINK_TEXT_LENGTH_MAX = 1_024;
 /** Bytes of keys and values in one step of a link. There is room for the largest transaction and the position row. */

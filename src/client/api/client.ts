@@ -53,11 +53,13 @@ import { ConsumerGroup } from '../groups/index.ts';
 import type { QueueOptions } from '../messages/index.ts';
 import { Queue } from '../queues/index.ts';
 import { ReadThrough } from '../read-through/index.ts';
+import { type SharedOptions, sharedContext } from '../shared/index.ts';
 import { Snapshot, type SnapshotOptions } from '../transactions/index.ts';
 import { type AdminTransport, ClientAdmin } from './admin.ts';
 import { type ConnectOptions, checkCodec, type ResolvedOptions, resolveOptions } from './connect-options.ts';
 import { DefaultKeyspace } from './default-keyspace.ts';
 import { type CachedContext, Keyspace, type KeyspaceOptions } from './keyspace.ts';
+import { SharedKeyspace } from './shared-keyspace.ts';
 
 /** The option names that `keyspace()` accepts. */
 const KEYSPACE_NAMES: ReadonlySet<string> = new Set(['codec', 'ack', 'cache']);
@@ -194,6 +196,18 @@ export class RingkeepClient extends DefaultKeyspace {
   collection<T = unknown>(name: string, options?: CollectionOptions): Collection<T>;
   collection(name: string, options: object = {}): unknown {
     return new Collection(this.context, name, options);
+  }
+
+  /**
+   * Returns a shared keyspace, which every region can write (docs/develop/shared-keyspaces.md). The `name` must be 1 to 64
+   * ASCII letters, digits, underscores, dots or hyphens. The call is cheap and sends nothing.
+   *
+   * @throws RingkeepError INVALID_ARGUMENT for a bad name or option
+   * @example
+   * const carts = db.shared<string[]>('carts');
+   */
+  shared<T = unknown>(name: string, options: SharedOptions = {}): SharedKeyspace<T> {
+    return new SharedKeyspace<T>(sharedContext(this.context, name, options));
   }
 
   /**

@@ -28,3 +28,4 @@ export { connectPrimary } from './connect-primary.ts';
 export { type AccessOptions, credentialsOf, followingSources, type TlsOptions } from './credentials.ts';
 export { Keyspace, type KeyspaceOptions } from './keyspace.ts';
 export { type Figures, type Frame, Monitor, processesWithRates } from './monitor.ts';
+export { SharedKeyspace, type SharedPutOptions, type SharedWriteOptions } from './shared-keyspace.ts';

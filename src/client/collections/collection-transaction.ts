@@ -13,16 +13,17 @@ import {
   type Compute,
   computeValue,
   getMany,
+  prepareIterator,
   type ScannedEntry,
   type ScanOptions,
   scanMapped,
   scanQuery,
   storedValue,
+  TRANSACTION_SCAN_NAMES,
 } from '../features/index.ts';
-import { checkNoOptions, checkOneKey, TRANSACTION_SCAN_NAMES } from '../transactions/index.ts';
+import { checkNoOptions, checkOneKey } from '../transactions/index.ts';
 import type { Definition } from './definitions.ts';
 import type { Indexes, Lookups, LookupsOf } from './index-types.ts';
-import { prepareIterator } from './iterators.ts';
 import { documentKey, documentRange, encodeId, quoteId, toDocument } from './layout.ts';
 import { type FoundEntry, findDocument, findDocuments } from './lookup.ts';
 import { exactLookupOf, lookupOf } from './query.ts';

@@ -16,6 +16,7 @@ import {
 import {
   getMany,
   type KeyspaceContext,
+  prepareIterator,
   type ScannedEntry,
   type ScanOptions,
   scanMapped,
@@ -35,7 +36,6 @@ import { checkDefinitions, checkIndexName, type Definition, type IndexDefinition
 import { dropIndex } from './drop.ts';
 import { identifyPutIfAbsent, identifyUpdate, identifyWrite } from './identity.ts';
 import type { Indexes, Lookups, LookupsOf, NotInferred } from './index-types.ts';
-import { prepareIterator } from './iterators.ts';
 import { documentKey, documentRange, encodeId, keyspaceOf, toDocument } from './layout.ts';
 import { type FoundEntry, findDocument, findDocuments } from './lookup.ts';
 import { type DocumentResult, type PutManyOptions, putDocuments } from './put-many.ts';

@@ -10,6 +10,7 @@ export { mapBounded } from './concurrency.ts';
 export type { KeyspaceContext } from './context.ts';
 export { type PageOptions, scanPages } from './export-scan.ts';
 export { HistoryRecorder } from './history.ts';
+export { prepareIterator } from './iterators.ts';
 export { nameOf } from './key-name.ts';
 export { type KeyspacesOptions, listKeyspaces } from './keyspace-list.ts';
 export { ignoreRingkeepError, Lease } from './lease.ts';
@@ -41,8 +42,10 @@ export {
   scanMapped,
   scanQuery,
   scanRows,
+  TRANSACTION_SCAN_NAMES,
   toScannedEntry,
   toScannedKey,
+  withPageReader,
 } from './scan.ts';
 export { type Queueing, ScheduledCall } from './scheduled-call.ts';
 export { Scheduler } from './scheduler.ts';
@@ -50,7 +53,14 @@ export { openCursor, sealCursor } from './sealed-cursor.ts';
 export { askOwner, baseSlicesIn, halvesIn, isSplit, overlaps, slicesIn, unlessSplit } from './slices.ts';
 export { type WaitOptions, waitForSession } from './standby-wait.ts';
 export * from './stored-values.ts';
-export { type Compute, computeValue, runUpdate, storedValue, type UpdateResult } from './update.ts';
+export {
+  type Compute,
+  computeFrom,
+  computeValue,
+  runUpdate,
+  storedValue,
+  type UpdateResult,
+} from './update.ts';
 export { type Change, type ChangeValue, toChange, Watch, type WatchOptions } from './watch.ts';
 export { type FeedItem, type FeedOptions, WatchFeed } from './watch-feed.ts';
 export type { Position } from './watch-position.ts';

@@ -12,6 +12,8 @@ export interface LeaseClock {
   readonly leaps: number;
   /** Returns the current monotonic time, in ms. */
   now(): number;
+  /** Returns the time of day, in ms since 1970. */
+  wall(): number;
   /**
    * Calls `run` once after `ms`, without keeping the process alive. Returns a function that cancels the
    * timer.
@@ -23,6 +25,7 @@ export interface LeaseClock {
 export const processLeaseClock: LeaseClock = {
   leaps: 0,
   now: () => performance.now(),
+  wall: () => Date.now(),
   after: (ms, run) => {
     const timer = setTimeout(run, Math.max(0, ms)).unref();
     return () => clearTimeout(timer);

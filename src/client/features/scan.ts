@@ -23,6 +23,7 @@ import {
   invalid,
   isIntegerIn,
   type Key,
+  type OperationSpec,
   type ScanPage,
   type ScanRow,
   throwUnexpectedReply,
@@ -76,6 +77,13 @@ export interface ScannedEntry<T = unknown> extends ScannedKey {
 
 const COUNT_NAMES: ReadonlySet<string> = new Set([...RANGE_NAMES, 'timeoutMs', 'signal']);
 const SCAN_NAMES: ReadonlySet<string> = new Set([...COUNT_NAMES, 'reverse', 'limit', 'pageBytes']);
+/** The names of the options of a scan in a transaction. */
+export const TRANSACTION_SCAN_NAMES: ReadonlySet<string> = new Set([
+  ...RANGE_NAMES,
+  'reverse',
+  'limit',
+  'pageBytes',
+]);
 const PAGE_BYTES_MIN = 16 * 1024;
 const COUNT_CONCURRENCY_MIN = 4;
 
@@ -333,4 +341,13 @@ export async function* scanMapped<R>(
   slices?: readonly Slice[],
 ): AsyncGenerator<R, void, undefined> {
   for await (const row of scanRows(context, query, slices)) yield convert(row);
+}
+
+/** Returns a context whose scans read each page through `read`. It must be used only for scans. */
+export function withPageReader(
+  context: KeyspaceContext,
+  read: (spec: OperationSpec<ScanPage>) => Promise<ScanPage>,
+): KeyspaceContext {
+  const submit = read as KeyspaceContext['runner']['submit'];
+  return { ...context, runner: { submit, ready: (timeoutMs) => context.runner.ready(timeoutMs) } };
 }

@@ -76,8 +76,16 @@ export function storedValue<T>({ found, codec, value }: StoredEntry): T | undefi
  * value in place but returns no object or only the changed field, like `(user) => { user.visits++; }`,
  * `(user) => user.visits++` or `(user) => (user.tags = [])`.
  */
-export async function computeValue<T>(stored: StoredEntry, compute: Compute<T>): Promise<T | undefined> {
-  const current = storedValue<T>(stored);
+export function computeValue<T>(stored: StoredEntry, compute: Compute<T>): Promise<T | undefined> {
+  return computeFrom(() => storedValue<T>(stored), compute);
+}
+
+/** Calls `compute` like `computeValue`. `decode` returns a new copy of the current value each time. */
+export async function computeFrom<T>(
+  decode: () => T | undefined,
+  compute: Compute<T>,
+): Promise<T | undefined> {
+  const current = decode();
   const fieldsBefore = isRecord(current) ? ({ ...current } as Record<string, unknown>) : null;
   const value = await compute(current);
   if (value === current || typeof current !== 'object') return value;
@@ -85,9 +93,9 @@ export async function computeValue<T>(stored: StoredEntry, compute: Compute<T>):
     field === value && fieldsBefore![name] !== value;
   if (fieldsBefore !== null && Object.entries(current!).some(isAssigned)) throw lostChange('only that field');
   if (typeof value === 'object') return value;
-  const original = storedValue(stored);
+  const original = decode();
   // A value that holds an invalid date differs from every copy of itself.
-  if (isDeepStrictEqual(current, original) || !isDeepStrictEqual(original, storedValue(stored))) return value;
+  if (isDeepStrictEqual(current, original) || !isDeepStrictEqual(original, decode())) return value;
   throw lostChange(value === undefined ? 'nothing' : `a ${typeof value}`);
 }
 

@@ -27,9 +27,15 @@ import {
   type TransactionalFields,
 } from '../calls/index.ts';
 import type { SideWrites, WrittenKey } from '../engine/index.ts';
-import { isWithin, type KeyspaceContext, nameOf, type ScheduledCall } from '../features/index.ts';
+import {
+  isWithin,
+  type KeyspaceContext,
+  nameOf,
+  type ScheduledCall,
+  withPageReader,
+} from '../features/index.ts';
 import { OpenCalls } from './open-calls.ts';
-import { boundsOf, indexBySlice, patchPage, spanOfPage, withPageReader } from './patches.ts';
+import { boundsOf, indexBySlice, patchPage, spanOfPage } from './patches.ts';
 import { combineWrites, patchOf } from './write-buffer.ts';
 
 const TRACKED: TransactionalFields = { tracked: true };
@@ -51,6 +57,11 @@ export class Attempt {
   readonly reads: TransactionRead[] = [];
   /** The writes by key name, in the order of each key's first write. */
   readonly writes = new Map<string, TransactionItem>();
+  /**
+   * Puts of the SDK's own keys that must not make the transaction fail. They join its commit if its limits allow that,
+   * and otherwise follow it.
+   */
+  readonly extraPuts: TransactionItem[] = [];
   /** The errors of the attempt's own reads. Unlike other errors, they cannot result from inconsistent reads. */
   readonly readErrors = new Set<unknown>();
   /** The pending calls of the application's function. */
@@ -235,6 +246,17 @@ export class Attempt {
       return stored;
     }, this.#onReadError);
     this.#results.set(name, result);
+    return result;
+  }
+
+  /** Sends a read that the commit does not depend on, with the transaction's remaining time and its signal. */
+  async readUntracked<R>(read: (options: CallOptions) => Promise<R>): Promise<R> {
+    this.checkOpen();
+    this.#pendingReads++;
+    const result = await this.#call
+      .send(() => read(this.#call.deadline.nextOptions))
+      .catch(this.#onReadError);
+    this.#pendingReads--;
     return result;
   }
 

@@ -20,7 +20,6 @@ export {
   checkOneKey,
   checkTransaction,
   runTransaction,
-  TRANSACTION_SCAN_NAMES,
   Transaction,
   type TransactionKeyspaceOptions,
 } from './transaction.ts';

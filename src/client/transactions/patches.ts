@@ -11,8 +11,8 @@ import { partitionOf } from '../../common/hash.ts';
 import type { Slice } from '../../common/partition-map.ts';
 import { CODEC_COUNTER, isInt64, keyText, parseCounter } from '../../common/text.ts';
 import { keyspaceEnd, type ScanOperation } from '../../wire/protocol/index.ts';
-import type { OperationSpec, ScanPage, ScanRow } from '../calls/index.ts';
-import { type KeyspaceContext, nameOf } from '../features/index.ts';
+import type { ScanPage, ScanRow } from '../calls/index.ts';
+import { nameOf } from '../features/index.ts';
 
 /** A stored value without its key. Undefined stands for an absent key. */
 export type Content = Pick<ScanRow, 'value' | 'codec' | 'version' | 'expiresAt'>;
@@ -115,13 +115,4 @@ export function patchPage(
   }
   const sorted = [...rows].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, row]) => row);
   return { ...page, rows: reverse ? sorted.reverse() : sorted };
-}
-
-/** Returns a context whose scans read each page through `readPage`. It must be used only for scans. */
-export function withPageReader(
-  context: KeyspaceContext,
-  readPage: (spec: OperationSpec<ScanPage>) => Promise<ScanPage>,
-): KeyspaceContext {
-  const submit = readPage as KeyspaceContext['runner']['submit'];
-  return { ...context, runner: { submit, ready: (timeoutMs) => context.runner.ready(timeoutMs) } };
 }

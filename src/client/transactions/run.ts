@@ -31,6 +31,7 @@ import { isInsideFunction, SideWrites } from '../engine/index.ts';
 import { type CallDeadline, type KeyspaceContext, type Queueing, ScheduledCall } from '../features/index.ts';
 import { Attempt } from './attempt.ts';
 import { contendedKeys } from './contended-keys.ts';
+import { includeExtraPuts, sendExtraPuts } from './extra-puts.ts';
 import { type CallIdentity, identifyFunction, Marker } from './marker.ts';
 import { TransactionRequests } from './requests.ts';
 
@@ -234,6 +235,7 @@ class Run<R> {
         done = run;
       }
       this.#marker?.write(attempt, value);
+      includeExtraPuts(this.#context, attempt, this.#fenceChecks);
     } catch (error) {
       return this.#onBodyError(attempt, error, performance.now() - startedAt);
     }
@@ -258,6 +260,8 @@ class Run<R> {
     receipt ??= await this.#requests.commit(items, attempt.reads, this.#ack);
     const { conflict } = receipt.transaction!;
     const isFenced = receipt.items.slice(attempt.writes.size).some(({ conditionFailed }) => conditionFailed);
+    if (attempt.extraPuts.length > 0 && !conflict && !receipt.conditionFailed)
+      await sendExtraPuts(this.#context, attempt, this.#deadline);
     return conflict ? { conflict } : { value, isRepeat: false, receipt, isFenced };
   }
 

@@ -22,8 +22,9 @@ import {
   scanPages,
   scanQuery,
   toScannedEntry,
+  withPageReader,
 } from '../features/index.ts';
-import { patchPage, spanOfPage, withPageReader } from './patches.ts';
+import { patchPage, spanOfPage } from './patches.ts';
 import { type PartitionView, type SnapshotOptions, sendToViews, takeSnapshot } from './take-snapshot.ts';
 
 /** One keyspace of a {@link Snapshot}. */

@@ -22,9 +22,11 @@ import {
   type ScanOptions,
   scanMapped,
   scanQuery,
+  TRANSACTION_SCAN_NAMES,
   toScannedEntry,
 } from '../features/index.ts';
 import { type QueueOptions, queueContext, TransactionQueue } from '../messages/index.ts';
+import { type SharedOptions, SharedTransaction, sharedContext } from '../shared/index.ts';
 import type { Attempt } from './attempt.ts';
 import { identifyFunction } from './marker.ts';
 import { runToCommit, type TransactionOptions } from './run.ts';
@@ -37,16 +39,6 @@ export interface TransactionKeyspaceOptions {
 
 const KEYSPACE_NAMES: ReadonlySet<string> = new Set(['codec']);
 const WRITE_NAMES: ReadonlySet<string> = new Set(['ttlMs']);
-/** The names of the options of a scan in a transaction. */
-export const TRANSACTION_SCAN_NAMES: ReadonlySet<string> = new Set([
-  'gt',
-  'gte',
-  'lt',
-  'lte',
-  'reverse',
-  'limit',
-  'pageBytes',
-]);
 
 /**
  * Throws INVALID_ARGUMENT if a call that takes no options is given one, such as a condition, which it would ignore.
@@ -223,6 +215,16 @@ export class Transaction<T = unknown> {
     const { codec = this.#context.codec } = options;
     if (!isCodecName(codec)) throw invalid('codec must be msgpack, json, string or bytes');
     return new Transaction<V>({ ...this.#context, name, codec }, this.#attempt);
+  }
+
+  /**
+   * Returns a shared keyspace as a part of this transaction (docs/develop/shared-keyspaces.md).
+   *
+   * @example
+   * const emptyCart = (user: string) => db.transaction((tx) => tx.shared('carts').delete(user));
+   */
+  shared<V = unknown>(name: string, options: SharedOptions = {}): SharedTransaction<V> {
+    return new SharedTransaction<V>(sharedContext(this.#context, name, options), this.#attempt);
   }
 
   /**

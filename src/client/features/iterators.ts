@@ -1,4 +1,4 @@
-/** Starts the iterators of a collection. */
+/** Starts the iterators of collections and shared keyspaces. */
 
 /**
  * Calls `prepare` at once, so that it reads the caller's arguments before they can change. If it throws, the error

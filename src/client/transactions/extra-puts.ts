@@ -1,0 +1,40 @@
+/** Writes the `extraPuts` of an attempt, which are the records of conflicts in shared keyspaces. */
+import { checkTransactionSize, type TransactionItem } from '../../wire/protocol/index.ts';
+import { putSpec } from '../calls/index.ts';
+import { warnOnce } from '../engine/index.ts';
+import { type CallDeadline, type KeyspaceContext, mapBounded } from '../features/index.ts';
+import type { Attempt } from './attempt.ts';
+
+/** Moves the extra puts into the attempt's writes if its commit, which also has the `checks`, has room for them. */
+export function includeExtraPuts(
+  { cluster }: KeyspaceContext,
+  attempt: Attempt,
+  checks: readonly TransactionItem[],
+): void {
+  const { extraPuts, writes, reads } = attempt;
+  if (extraPuts.length === 0 || extraPuts.some(({ put }) => put!.value.length > cluster.valueBytesMax))
+    return;
+  if (checkTransactionSize([...writes.values(), ...checks, ...extraPuts], reads) !== null) return;
+  for (const item of extraPuts.splice(0)) attempt.write(item);
+}
+
+/** Writes the extra puts that a commit had no room for. It warns and does not reject, because the transaction has taken effect. */
+export async function sendExtraPuts(
+  context: KeyspaceContext,
+  { extraPuts }: Attempt,
+  deadline: CallDeadline,
+): Promise<void> {
+  await mapBounded(extraPuts, async ({ keyspace: name, key, put }) => {
+    const { value, codec, ttlMs } = put!;
+    try {
+      await context.runner.submit(
+        putSpec({ ...context, name, ack: 'quorum' }, key, value, codec, { ...deadline.nextOptions, ttlMs }),
+      );
+    } catch {
+      warnOnce(
+        context,
+        'a large transaction has overwritten conflicting values of shared keys, and could not record all of them',
+      );
+    }
+  });
+}
