@@ -111,7 +111,25 @@ it('mounts a token instead of a certificate, and no secret for open clusters', a
   ).toEqual([]);
 });
 
-it('runs the service of a region', async () => {
+it('carries the writes of two regions both ways', async () => {
+  const clusters = { eu: await startSecure(), us: await startSecure() };
+  const directions = [
+    ['eu', 'us'],
+    ['us', 'eu'],
+  ] as const;
+  for (const [name, peer] of directions) {
+    const peers = { [peer]: { ...eu, url: clusters[peer].url('r1') } };
+    const objects = await render({ link: { ...link, kind: 'region', name, peers } });
+    await startPod(objects, clusters[name], secretOf(clusters[peer]));
+  }
+  for (const [from, to] of directions) {
+    const [source, target] = [from, to].map((name) => clusters[name].client('r1').shared('carts'));
+    await soon(() => source!.put(from, 'tea'));
+    await soon(async () => expect(await target!.get(from)).toBe('tea'));
+  }
+});
+
+it('names every peer of a region', async () => {
   const { args } = podsIn(await render({ link: regions(REGIONS_MAX) })).link!.containers[0]!;
   expect(args!.join(' ')).toMatch(/^region run --name=us --context=us( --peer=(r\d)=\2){7}$/);
 });
