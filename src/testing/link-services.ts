@@ -25,6 +25,8 @@ export class LinkServices {
   readonly #running: Promise<void>[] = [];
   #closing: Promise<void> | undefined;
   #failure: unknown;
+  /** True once a call has reported that failure, so that `close` need not. */
+  #hasThrown = false;
 
   /** Returns a connection to a cluster that no fault of the link affects. */
   direct({ url }: LocalCluster, name = url): Member {
@@ -59,7 +61,8 @@ export class LinkServices {
   /** Throws if the services are closed or have failed. */
   assertUsable(): void {
     if (this.signal.aborted) throw new RingkeepError('CLOSED', 'the link is closed');
-    if (this.#failure !== undefined) throw this.#failure;
+    this.#hasThrown = this.#failure !== undefined;
+    if (this.#hasThrown) throw this.#failure;
   }
 
   /** Polls `pending` until it resolves with null. Any other result says what is still awaited. */
@@ -82,6 +85,6 @@ export class LinkServices {
     this.#stopping.abort();
     for (const { client } of this.#members) client.destroy();
     await Promise.all([...this.#relays.map((relay) => relay.close()), ...this.#running]);
-    if (this.#failure !== undefined) throw this.#failure;
+    if (this.#failure !== undefined && !this.#hasThrown) throw this.#failure;
   }
 }

@@ -67,4 +67,29 @@ export const LINK_MUTANTS: readonly Mutant[] = [
     { in: 'packArchiveEntry', variable: 'isFinish', to: 'false' },
     'have the finish of a part that writes only other keyspaces',
   ),
+  mutant(
+    'ids of shared rows are counts',
+    { in: 'nextRow', variable: 'id', to: '(rows.find((row) => row.region === write.region)?.id ?? 0) + 1' },
+    'removes a tombstone only after the value that it covers',
+  ),
+  mutant(
+    'cleaning removes a tombstone that covers a row',
+    { in: 'isObsolete', call: 'rows.some', to: 'false' },
+    'removes a tombstone only after the value that it covers',
+  ),
+  mutant(
+    'cleaning has no barrier',
+    { in: 'CleaningPass.deleteObsolete', call: 'passBarrier', to: 'undefined' },
+    'waits for a region that lacks the covering write',
+  ),
+  mutant(
+    'cleaning deletes any version',
+    { in: 'CleaningPass.deleteObsolete', property: 'ifVersion', to: 'undefined' },
+    'waits for a region that lacks the covering write',
+  ),
+  mutant(
+    'any survivor inherits the rows of a removed region',
+    { in: 'chooseHeir', variable: 'progress', to: '0' },
+    'agree on the last writes of a removed region',
+  ),
 ];

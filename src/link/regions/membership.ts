@@ -15,7 +15,7 @@ import {
 } from '../../client/shared/index.ts';
 import { REGIONS_MAX } from '../../common/limits.ts';
 import { REGION_PREFIX } from '../../common/managed-keyspaces.ts';
-import type { Member, Scope } from '../stream/index.ts';
+import { describeError, type Member, type Scope, usedKeyspaces } from '../stream/index.ts';
 
 /** Returns the scope of the link that copies the rows of a region. */
 export function scopeOf({ name }: Pick<Region, 'name'>): Scope {
@@ -46,22 +46,44 @@ export async function registerPeers(local: Member, membership: Membership): Prom
   if (names(regions) !== names(local.role.regions)) await local.changeRole({ regions });
 }
 
+/** Resolves with a text if a peer says that a region was removed, which that region need not have heard. Otherwise with null. */
+async function findRemoval(
+  name: string,
+  peers: readonly Member[],
+  signal: AbortSignal,
+): Promise<string | null> {
+  const answers = await Promise.all(peers.map((peer) => membershipOf(peer, signal).catch(describeError)));
+  const regions = answers.flatMap((answer) => (typeof answer === 'string' ? [] : (answer?.regions ?? [])));
+  const isRemoved = regions.some((region) => region.name === name && !isActive(region));
+  return isRemoved ? `region ${name} was removed; to join again, run its service under a new name` : null;
+}
+
 /**
- * Makes a cluster the region that its name says, unless it is already. One that was removed, or has another cluster's data,
+ * Makes a cluster the region that its name says, unless it is already. One that is unused, was removed or has another cluster's data
  * forgets what it knew, and so copies all regions again. Rejects with INVALID_ARGUMENT if it cannot have this name.
  */
-export async function join(local: Member, signal: AbortSignal): Promise<Membership> {
+export async function join(
+  local: Member,
+  peers: readonly Member[],
+  signal: AbortSignal,
+): Promise<Membership> {
   const { name, context } = local;
   if (local.role.kind !== 'none')
     throw invalid('this cluster is or has a standby, so it cannot also be a region');
   const known = await membershipOf(local, signal);
   if (known !== null) {
-    const obstacle = findWriteObstacle(known, local.id);
+    let obstacle = findWriteObstacle(known, local.id);
     if (known.self === name && obstacle === null) return known;
-    if (obstacle === null)
-      throw invalid(`this cluster is region ${known.self}, and cannot be renamed to ${name}`);
+    obstacle ??= await findRemoval(known.self, peers, signal);
+    const isUnused =
+      known.regions.length === 1 &&
+      (await usedKeyspaces(local, scopeOf({ name: known.self }), signal)).length === 0;
+    if (obstacle === null && !isUnused)
+      throw invalid(
+        `this cluster is region ${known.self}, and cannot be renamed to ${name} unless \`ringkeep region remove ${known.self}\` has run in a peer`,
+      );
     await registerPeers(local, known);
-    if (regionNamed(known, name) !== undefined) throw invalid(obstacle);
+    if (regionNamed(known, name) !== undefined) throw invalid(obstacle!);
     for (const region of known.regions)
       await local.client
         .keyspace(REGIONS_KEYSPACE)

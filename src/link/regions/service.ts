@@ -63,6 +63,7 @@ export function checkRegionNames(names: readonly string[]): void {
 
 class RegionService {
   readonly #local: Member;
+  readonly #members: readonly Member[];
   readonly #peers: ReadonlyMap<string | null, Peer>;
   readonly #options: RegionServiceOptions;
   readonly #failure = new AbortController();
@@ -77,6 +78,7 @@ class RegionService {
 
   constructor(local: Member, peers: readonly Member[], options: RegionServiceOptions) {
     this.#local = local;
+    this.#members = peers;
     this.#peers = new Map(peers.map((member) => [member.name, { member, membership: null, problem: '' }]));
     this.#options = options;
     this.#signal = AbortSignal.any([options.signal, this.#failure.signal]);
@@ -142,7 +144,7 @@ class RegionService {
   async #updateMembership(): Promise<Membership> {
     const [local, signal] = [this.#local, this.#signal];
     await local.pollRole();
-    let own = await join(local, signal);
+    let own = await join(local, this.#members, signal);
     for (const { member, membership } of this.#peers.values()) {
       const regions = findMismatch(own, member, membership) === null ? learnFrom(own, membership!) : null;
       if (regions !== null) own = await writeMembership(local.context, { ...own, regions }, { signal });
@@ -204,8 +206,8 @@ class RegionService {
 
   async #clean(): Promise<void> {
     if (this.#membership === null) return;
-    const peers = [...this.#peers.values()].map(({ member }) => member);
-    const result = await clean(this.#local, peers, this.#signal).catch(describeError);
+
+    const result = await clean(this.#local, this.#members, this.#signal).catch(describeError);
     this.#warn('the cleaning', typeof result === 'string' ? result : '');
     if (typeof result === 'number' && result > 0) this.#options.log.info('rows_cleaned', { rows: result });
   }

@@ -1,0 +1,241 @@
+/** Tests the service of regions: cleaning, joining and removal. Each test decides when the cleaners run. */
+import { describe, expect, it, vi } from 'vitest';
+import type { RingkeepClient } from '../../src/client/index.ts';
+import {
+  addStandby,
+  clean,
+  type Member,
+  membershipOf,
+  passBarrier,
+  removeRegions,
+  runRegionService,
+  Target,
+} from '../../src/link/index.ts';
+import { scopeOf } from '../../src/link/regions/membership.ts';
+import { linkRegions, linkStandby } from '../../src/testing/index.ts';
+import {
+  clusterWithShortLog,
+  loseLog,
+  memberOf,
+  recordingLog,
+  runService,
+  signal,
+  temporaryCluster,
+} from '../support/linked-pair.ts';
+import { soon } from '../support/wait.ts';
+
+const NEVER_MS = 3_600_000;
+
+/** Regions whose services a test starts and stops singly. A region without its service receives nothing. */
+class World {
+  readonly lines: string[] = [];
+  readonly #log = recordingLog(this.lines);
+  readonly urls = new Map<string, string>();
+  readonly #members = new Map<string, Member>();
+  readonly #stops = new Map<string, () => Promise<void>>();
+
+  static async start(...names: string[]): Promise<World> {
+    const world = new World();
+    for (const name of names) world.urls.set(name, (await temporaryCluster()).url);
+    await world.serveAll();
+    return world;
+  }
+
+  member(name: string): Member {
+    if (!this.#members.has(name)) this.#members.set(name, memberOf(name, this.urls.get(name)!));
+    return this.#members.get(name)!;
+  }
+
+  db(name: string): RingkeepClient {
+    return this.member(name).client;
+  }
+
+  #others(name: string): string[] {
+    return [...this.urls.keys()].filter((other) => other !== name);
+  }
+
+  run(name: string, stopped: AbortSignal): Promise<void> {
+    const [local, ...peers] = [name, ...this.#others(name)].map((each) =>
+      memberOf(each, this.urls.get(each)!),
+    );
+    return runRegionService(local!, peers, { cleanEveryMs: NEVER_MS, log: this.#log, signal: stopped });
+  }
+
+  async stop(name: string): Promise<void> {
+    await this.#stops.get(name)?.();
+  }
+
+  async serve(name: string): Promise<void> {
+    await this.stop(name);
+    this.#stops.set(
+      name,
+      runService((stopped) => this.run(name, stopped)),
+    );
+  }
+
+  async serveAll(): Promise<void> {
+    for (const name of this.urls.keys()) await this.serve(name);
+    await this.settle();
+  }
+
+  settle(): Promise<void> {
+    const members = [...this.urls.keys()].map((name) => this.member(name));
+    return soon(async () => {
+      const [membership] = await Promise.all(members.map((member) => membershipOf(member, signal)));
+      expect(membership?.regions.map(({ name }) => name)).toEqual(
+        expect.arrayContaining([...this.urls.keys()]),
+      );
+      await passBarrier(members, membership!, 60_000, signal);
+    });
+  }
+
+  clean(name: string, stopped = signal): Promise<number> {
+    return clean(
+      this.member(name),
+      this.#others(name).map((other) => this.member(other)),
+      stopped,
+    );
+  }
+
+  /** Resolves with the value of the key `k` in each region. */
+  values(): Promise<unknown[]> {
+    return Promise.all([...this.urls.keys()].map((name) => this.db(name).shared('s').get('k')));
+  }
+
+  /** Writes the key `k` in a region, and waits until the region `to` shows the result. */
+  async write(name: string, value: unknown, to: string): Promise<void> {
+    const shared = this.db(name).shared('s');
+    await (value === undefined ? shared.delete('k') : shared.put('k', value));
+    await soon(async () => expect(await this.db(to).shared('s').get('k')).toBe(value));
+  }
+}
+
+describe('cleaning', () => {
+  it('removes a tombstone only after the value that it covers, and lets later writes win', async () => {
+    const world = await World.start('eu', 'us');
+    await world.write('eu', 1, 'us');
+    await world.write('us', undefined, 'eu');
+    expect([await world.clean('us'), await world.clean('eu')]).toEqual([0, 1]);
+    await world.db('eu').shared('s').put('k', 2);
+    expect(await world.db('eu').shared('s').get('k')).toBe(2);
+    await world.db('eu').shared('s').delete('k');
+    await soon(async () => {
+      for (const name of ['us', 'eu']) await world.clean(name);
+      expect(await world.values()).toEqual([undefined, undefined]);
+      for (const name of ['us', 'eu']) expect(await world.db(name).keyspaces()).toEqual(['@regions']);
+    });
+  });
+
+  it('waits for a region that lacks the covering write, and spares a row that was rewritten meanwhile', async () => {
+    const world = await World.start('eu', 'us', 'ap');
+    await world.write('eu', 1, 'us');
+    await world.stop('ap');
+    await world.write('us', 2, 'eu');
+    const requests = vi.spyOn(world.member('ap').context.runner, 'submit');
+    const cleaning = world.clean('eu');
+    await Promise.race([cleaning, soon(() => expect(requests.mock.calls.length).toBeGreaterThan(10))]);
+    expect(await world.db('eu').keyspace('@region:eu').count()).toBe(1);
+    await world.write('eu', 3, 'us');
+    await world.serve('ap');
+    expect(await cleaning).toBe(0);
+    await world.settle();
+    expect(await world.values()).toEqual([3, 3, 3]);
+  });
+});
+
+describe('regions', () => {
+  it('do not keep each other busy, and can be cleared between tests', async () => {
+    const [eu, us] = [await temporaryCluster(), await temporaryCluster()];
+    const links = await linkRegions({ eu, us });
+    await eu.connect().shared('s').add('n');
+    for (const cluster of [eu, us]) await cluster.clear();
+    await us.connect().shared('s').add('n', 5);
+    await links.settle();
+    expect(await eu.connect().shared('s').total('n')).toBe(5);
+    const target = new Target(memberOf('us', us.url), scopeOf({ name: 'eu' }));
+    const { time } = (await target.read(signal))!;
+    const [{ version }, startedAt] = [target, performance.now()];
+    await soon(async () => expect((await target.read(signal))!.time).toBeGreaterThan(time + 2_000));
+    expect(target.version! - version!).toBeLessThanOrEqual((performance.now() - startedAt) / 1_000 + 3);
+  });
+
+  it('copy again by themselves after a gap, and count each add once', async () => {
+    const [world, short] = [new World(), await clusterWithShortLog(100_000)];
+    world.urls.set('eu', short.url('r1')).set('us', (await temporaryCluster()).url);
+    await world.serveAll();
+    await world.db('eu').shared('s').add('n', 2);
+    await world.write('eu', 1, 'us');
+    await world.stop('us');
+    await world.db('eu').shared('s').add('n', 3);
+    await world.write('eu', undefined, 'eu');
+    await loseLog(short);
+    await world.serveAll();
+    expect(world.lines.join()).toContain('link_gap');
+    expect([...(await world.values()), await world.db('us').shared('s').total('n')]).toEqual([
+      undefined,
+      undefined,
+      5,
+    ]);
+    expect(await world.db('us').get('filler')).toBeUndefined();
+  });
+
+  it('agree on the last writes of a removed region, which can join again under a new name', async () => {
+    const world = await World.start('eu', 'us', 'ap');
+    await world.write('ap', 'early', 'eu');
+    await world.stop('eu');
+    await world.db('ap').shared('s').add('n', 7);
+    await world.write('ap', 'late', 'us');
+    await world.stop('ap');
+    const survivors = [world.member('eu'), world.member('us')];
+    await expect(removeRegions(['ap'], survivors.slice(1), signal)).rejects.toThrow(/add --peer eu=URL/);
+    await expect(removeRegions(['pa'], survivors, signal)).rejects.toThrow(/no region pa/);
+    for (const _ of ['first', 'repeated'])
+      expect(await removeRegions(['ap'], survivors, signal)).toEqual({ ap: 'us' });
+    await world.db('ap').shared('s').add('n', 100);
+    await expect(world.run('ap', signal)).rejects.toThrow(/region ap was removed/);
+    await soon(() => expect(world.db('ap').shared('s').put('k', 'after')).rejects.toThrow(/was removed/));
+
+    world.urls.set('ap2', world.urls.get('ap')!).delete('ap');
+    await world.serveAll();
+    expect(await world.values()).toEqual(['late', 'late', 'late']);
+    for (const name of world.urls.keys()) expect(await world.db(name).shared('s').total('n')).toBe(7);
+    await world.write('ap2', 'new', 'us');
+    expect(await world.clean('us')).toBe(1);
+    expect((await world.member('eu').readRole()).regions.map(({ name }) => name)).toEqual(['ap2', 'us']);
+  });
+
+  it('keep the writes of a region when an empty cluster appears under its name', async () => {
+    const world = await World.start('eu', 'us');
+    await world.write('us', 1, 'eu');
+    world.urls.set('us', (await temporaryCluster()).url);
+    for (const name of ['eu', 'us']) await world.serve(name);
+    await soon(async () =>
+      expect((await world.db('eu').admin.status()).links?.links[0]?.waitingFor).toContain(
+        'two different clusters have been region us',
+      ),
+    );
+    expect(await world.db('eu').shared('s').get('k')).toBe(1);
+
+    await removeRegions(['us'], [world.member('eu')], signal);
+    await world.stop('us');
+    world.urls.set('us2', world.urls.get('us')!).delete('us');
+    await world.serveAll();
+    expect(await world.values()).toEqual([1, 1]);
+  });
+
+  it('refuse a new name, a standby, and the salting of a shared counter', async () => {
+    const world = await World.start('eu');
+    await world.write('eu', 1, 'eu');
+    world.urls.set('europe', world.urls.get('eu')!).delete('eu');
+    await expect(world.run('europe', signal)).rejects.toThrow(/is region eu, and cannot be renamed/);
+    await expect(
+      world.db('eu').admin.saltCounter('s+n', { keyspace: '@region:eu', copies: 1 }),
+    ).rejects.toThrow(/another region copies/);
+    const [one, other] = [await temporaryCluster(), await temporaryCluster()];
+    await expect(addStandby(world.member('eu'), memberOf('us', one.url), { signal })).rejects.toThrow(
+      /is a region/,
+    );
+    await linkStandby(one, other);
+    await expect(linkRegions({ one })).rejects.toThrow(/is or has a standby/);
+  });
+});
