@@ -31,9 +31,11 @@ function groupedTable(heads, entries) {
   );
 }
 
-/** Returns the rows of the rights to a queue, a consumer group or a collection. */
+/** Returns the rows of the rights to a queue, a consumer group, a collection or a shared keyspace. */
 function managedRows(kind) {
-  const describeGrant = ([right, prefix]) => code(right) + (prefix === '' ? '' : ` on ${code(prefix)}`);
+  const start = kind === 'shared' ? 'NAME' : '';
+  const describeGrant = ([right, prefix]) =>
+    code(right) + (prefix === '' ? '' : ` on ${code(start + prefix)}`);
   return Array.from(
     requiredDocstrings('src/access/policy/managed-rights.ts', `NEEDS.${kind}`),
     ([name, allows]) => [

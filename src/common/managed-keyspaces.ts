@@ -1,5 +1,5 @@
 /**
- * Names the keyspaces that the SDK manages for queues, consumer groups and collections. Servers store them like
+ * Names the keyspaces that the SDK manages for queues, consumer groups, collections and regions. Servers store them like
  * any others. Grants, refusals and restores use the names to give advice in the user's terms.
  */
 
@@ -8,6 +8,24 @@ export const MANAGED_PREFIXES = { queue: '@queue:', group: '@group:', collection
 
 /** Each region writes its rows of all shared keyspaces to the keyspace that has its name after this prefix. */
 export const REGION_PREFIX = '@region:';
+/** The keyspace of a region's membership, and of the positions of the links from other regions. */
+export const REGIONS_KEYSPACE = '@regions';
+/** The key of the membership in that keyspace. */
+export const MEMBERSHIP_KEY = 'members';
+/** In a region's keyspace, a key is the shared keyspace's name, one of these separators, and the user's key. */
+export const SEPARATORS = { value: ':', counter: '+', conflict: '!' } as const;
+/** Matches the name of a shared keyspace, which contains no separator. */
+export const SHARED_NAME = /^[\w.-]{1,64}$/;
+
+/** Returns the shared keyspace to which a key of a region's keyspace belongs, or null. */
+export function sharedNameOf(key: string): string | null {
+  return /^([\w.-]{1,64})[:+!]/.exec(key)?.[1] ?? null;
+}
+
+/** Returns whether a keyspace has the rows of a region, or the list of regions. */
+export function belongsToRegions(keyspace: string): boolean {
+  return keyspace === REGIONS_KEYSPACE || keyspace.startsWith(REGION_PREFIX);
+}
 
 /** The keys that a queue's sender reads begin with this prefix. None of them holds the value of a message. */
 export const SENDER_PREFIX = 'meta:';

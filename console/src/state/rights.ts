@@ -12,6 +12,9 @@ export interface Grant {
   readonly prefix: string;
 }
 
+/** As the keyspace of a grant, this stands for the keyspaces of all regions, and is not one that a user can open. */
+const EVERY_REGION = '@region:\0*';
+
 /** The grants of everybody in an open cluster. They are also assumed if an older cluster does not report any. */
 export const ALL_GRANTS: readonly Grant[] = [
   { rights: ['read', 'write', 'watch', 'administer'], keyspace: null, prefix: '' },
@@ -52,6 +55,6 @@ export function allows(grants: readonly Grant[], right: Right, keyspace: string,
 /** Returns the sorted keyspaces in which the user can read something: those that grants name, and the `existing`. */
 export function readableKeyspaces(grants: readonly Grant[], existing: readonly string[] = []): string[] {
   return [...new Set([...grants.map(({ keyspace }) => keyspace ?? ''), ...existing])]
-    .filter((keyspace) => prefixesWith(grants, 'read', keyspace).length > 0)
+    .filter((keyspace) => keyspace !== EVERY_REGION && prefixesWith(grants, 'read', keyspace).length > 0)
     .sort();
 }

@@ -32,12 +32,18 @@ export const RIGHTS = [
 ] as const;
 export type Right = (typeof RIGHTS)[number];
 
+/**
+ * As the keyspace of a grant, this stands for the keyspaces of all regions. No command line can contain its NUL, so
+ * no earlier grant has this name. Version 0.2.0 takes it for an ordinary keyspace, which has no keys.
+ */
+export const EVERY_REGION = '@region:\0*';
+
 /** Rights to the keys that begin with `prefix`. */
 export interface Grant {
   readonly rights: readonly Right[];
   /**
    * The keyspace that the grant applies to. Null means all keyspaces; the empty string is the default
-   * keyspace.
+   * keyspace. See also EVERY_REGION.
    */
   readonly keyspace: string | null;
   readonly prefix: string;

@@ -1,10 +1,13 @@
 /**
  * Evaluates which operations a set of roles allows.
  * INVARIANT: only what a grant explicitly names is allowed. A key range is allowed only if a single grant
- * covers all of it.
+ * covers all of it. The one exception: a grant to read in EVERY_REGION includes the key that lists the regions.
  */
 import { equalAt, NO_BYTES } from '../../common/bytes.ts';
-import { RIGHTS, type Right, type Role } from './policy.ts';
+import { MEMBERSHIP_KEY, REGION_PREFIX, REGIONS_KEYSPACE } from '../../common/managed-keyspaces.ts';
+import { EVERY_REGION, RIGHTS, type Right, type Role } from './policy.ts';
+
+const MEMBERSHIP_BYTES = Buffer.from(MEMBERSHIP_KEY);
 
 /**
  * The keys to which a role has one right: from `prefix` up to but excluding `end`. An empty `end` means no
@@ -29,6 +32,11 @@ export function prefixEnd(prefix: string): Buffer {
 
 function hasPrefix(bytes: Uint8Array, start: number, end: number, prefix: Buffer): boolean {
   return end - start >= prefix.length && equalAt(bytes, start, prefix, 0, prefix.length);
+}
+
+function appliesIn(scope: Scope, keyspace: string | null): boolean {
+  if ((scope.keyspace ?? keyspace) === keyspace) return true;
+  return scope.keyspace === EVERY_REGION && keyspace !== null && keyspace.startsWith(REGION_PREFIX);
 }
 
 /**
@@ -61,7 +69,25 @@ export class Rights {
     for (const scope of this.#scopes[right])
       if ((scope.keyspace ?? keyspace) === keyspace && hasPrefix(key, start, end, scope.prefix))
         return scope.role;
-    return undefined;
+    return this.#roleForSharedKey(right, keyspace, key, start, end);
+  }
+
+  /** Checks the grants in EVERY_REGION. This comes last, so that it costs permitted ordinary keys nothing. */
+  #roleForSharedKey(
+    right: Right,
+    keyspace: string,
+    key: Uint8Array,
+    start: number,
+    end: number,
+  ): string | undefined {
+    const scopes = this.#scopes[right];
+    if (keyspace.startsWith(REGION_PREFIX))
+      return scopes.find(
+        (scope) => scope.keyspace === EVERY_REGION && hasPrefix(key, start, end, scope.prefix),
+      )?.role;
+    const readsMembership =
+      right === 'read' && keyspace === REGIONS_KEYSPACE && MEMBERSHIP_BYTES.equals(key.subarray(start, end));
+    return readsMembership ? scopes.find((scope) => scope.keyspace === EVERY_REGION)?.role : undefined;
   }
 
   /**
@@ -76,13 +102,12 @@ export class Rights {
   ): string | undefined {
     const covers = ({ prefix, end }: Scope): boolean =>
       prefix.length === 0 || (prefix.compare(from) <= 0 && to.length > 0 && end.compare(to) >= 0);
-    return this.#scopes[right].find((scope) => (scope.keyspace ?? keyspace) === keyspace && covers(scope))
-      ?.role;
+    return this.#scopes[right].find((scope) => appliesIn(scope, keyspace) && covers(scope))?.role;
   }
 
   /** Returns a role that grants a right to at least one key of a keyspace. */
   roleForAnyKey(right: Right, keyspace: string): string | undefined {
-    return this.#scopes[right].find((scope) => (scope.keyspace ?? keyspace) === keyspace)?.role;
+    return this.#scopes[right].find((scope) => appliesIn(scope, keyspace))?.role;
   }
 
   /** Returns the keyspaces in which a right is granted to at least one key, or null for all keyspaces. */

@@ -1,27 +1,33 @@
 /**
- * Implements `ringkeep role allow` and `disallow` for a queue, a consumer group or a collection.
+ * Implements `ringkeep role allow` and `disallow` for a queue, a consumer group, a collection or a shared keyspace.
  * INVARIANT: The grants change one at a time, so a command that has failed halfway can be repeated.
  */
 import {
   type ChangeResult,
   type Grant,
+  type GrantTarget,
   grantsToAllow,
   grantsToRevoke,
   Rights,
+  type TargetKind,
 } from '../../access/policy/index.ts';
-import type { Managed } from '../../common/managed-keyspaces.ts';
 import { escapeText, invalidArgument, printNote, printResult } from '../shared/index.ts';
 import { type RequestFlags, sendPolicyRequest, warnIfUnconfirmed } from './requests.ts';
 
 /** The rights of a role that a command names. */
 export interface ManagedChange {
   readonly role: string;
-  readonly target: Managed;
+  readonly target: GrantTarget;
   readonly names: readonly string[];
 }
 
+/** Returns the noun for a kind of target. */
+export function kindText(kind: TargetKind): string {
+  return kind === 'shared' ? 'shared keyspace' : kind;
+}
+
 function describe({ target: { kind, name }, names }: ManagedChange): string {
-  return escapeText(`${names.join(', ')} on ${kind} ${JSON.stringify(name)}`);
+  return escapeText(`${names.join(', ')} on ${kindText(kind)} ${JSON.stringify(name)}`);
 }
 
 async function changeGrants(
@@ -53,7 +59,7 @@ function describeCovered({ role, target, names }: ManagedChange, grants: readonl
   return `other rights of role ${role} still include ${covered.join(', ')}; see \`ringkeep role list\``;
 }
 
-/** Gives a role rights to a queue, a consumer group or a collection. Rejects with RingkeepError. */
+/** Gives a role rights to the target of a change. Rejects with RingkeepError. */
 export async function allowManaged(flags: RequestFlags, change: ManagedChange): Promise<void> {
   const { role, target, names } = change;
   await changeGrants(

@@ -7,13 +7,17 @@
  */
 import { Argument, type Command, InvalidArgumentError, Option } from 'commander';
 import {
+  EVERY_REGION,
   type Grant,
   managedRights,
   OPERATION_RIGHTS,
   type OperationName,
   RIGHTS,
+  type Role,
+  sharedRightsOf,
+  TARGET_KINDS,
+  type TargetKind,
 } from '../../access/policy/index.ts';
-import { MANAGED_KINDS, type ManagedKind } from '../../common/managed-keyspaces.ts';
 import {
   declareCommand,
   EXIT,
@@ -27,7 +31,7 @@ import {
   type SetStatus,
   WRITES,
 } from '../shared/index.ts';
-import { allowManaged, disallowManaged } from './managed-grants.ts';
+import { allowManaged, disallowManaged, kindText } from './managed-grants.ts';
 import {
   changePolicy,
   defineAccessCommand,
@@ -36,8 +40,9 @@ import {
   type RequestFlags,
   sendPolicyRequest,
 } from './requests.ts';
+import { explainShared, parseSharedName } from './shared-rights.ts';
 
-interface GrantFlags extends RequestFlags, Readonly<Partial<Record<ManagedKind, string>>> {
+interface GrantFlags extends RequestFlags, Readonly<Partial<Record<TargetKind, string>>> {
   readonly keyspace?: string;
   readonly allKeyspaces?: boolean;
   readonly prefix?: string;
@@ -61,13 +66,13 @@ function parseNonEmpty(text: string): string {
 
 function keysText({ keyspace, prefix }: Grant): string {
   const keys = prefix === '' ? 'all keys' : `keys that begin with ${JSON.stringify(prefix)}`;
-  return `${keys} in ${keyspaceText(keyspace)}`;
+  return `${keys} in ${keyspace === EVERY_REGION ? 'the keyspaces of all regions' : keyspaceText(keyspace)}`;
 }
 
-function managedOption(flags: string, kind: ManagedKind): Option {
-  return new Option(flags, `for this ${kind}, whose rights are ${managedRights(kind).join(',')}`)
-    .argParser(parseNonEmpty)
-    .conflicts(['keyspace', 'allKeyspaces', 'prefix', ...MANAGED_KINDS.filter((other) => other !== kind)]);
+function managedOption(flags: string, kind: TargetKind): Option {
+  return new Option(flags, `for this ${kindText(kind)}, whose rights are ${managedRights(kind).join(',')}`)
+    .argParser(kind === 'shared' ? parseSharedName : parseNonEmpty)
+    .conflicts(['keyspace', 'allKeyspaces', 'prefix', ...TARGET_KINDS.filter((other) => other !== kind)]);
 }
 
 function addGrantCommand(command: Command, action: 'allow' | 'disallow'): void {
@@ -80,8 +85,9 @@ function addGrantCommand(command: Command, action: 'allow' | 'disallow'): void {
     .addOption(managedOption('--queue <name>', 'queue'))
     .addOption(managedOption('--group <name>', 'group'))
     .addOption(managedOption('--collection <name>', 'collection'))
+    .addOption(managedOption('--shared <name>', 'shared'))
     .action(async (role: string, list: string, flags: GrantFlags) => {
-      const kind = MANAGED_KINDS.find((each) => flags[each] !== undefined);
+      const kind = TARGET_KINDS.find((each) => flags[each] !== undefined);
       if (kind !== undefined) {
         const names = parseRights(command, list, managedRights(kind));
         const change = { role, target: { kind, name: flags[kind]! }, names };
@@ -103,13 +109,21 @@ function addGrantCommand(command: Command, action: 'allow' | 'disallow'): void {
     });
 }
 
+/** Returns a row for each grant of a role. The grants of a shared keyspace have one row together. */
+function rowsOf({ name, grants }: Role): string[][] {
+  const rows = new Map<string, string[]>();
+  for (const grant of grants) {
+    const shared = sharedRightsOf(grant, grants);
+    const keys = shared === null ? keysText(grant) : `shared keyspace ${JSON.stringify(shared.name)}`;
+    const row = [name, (shared ?? grant).rights.join(','), keys];
+    rows.set(row.join(), row);
+  }
+  return rows.size === 0 ? [[name, '', '']] : [...rows.values()];
+}
+
 async function list(flags: RequestFlags): Promise<void> {
   const { roles } = await sendPolicyRequest(flags, { order: 'show' });
-  const rows = roles.flatMap(({ name, grants }) =>
-    grants.length === 0
-      ? [[name, '', '']]
-      : grants.map((grant) => [name, grant.rights.join(','), keysText(grant)]),
-  );
+  const rows = roles.flatMap(rowsOf);
   await printTable(flags, { roles }, [['ROLE', 'RIGHTS', 'APPLIES TO'], ...rows]);
 }
 
@@ -141,6 +155,7 @@ export function addRoleCommand(program: Command): void {
     'role allow shop read,watch --keyspace catalogue',
     'role allow backup read --all-keyspaces',
     'role allow shop send --queue invoices',
+    'role allow shop read,write --shared carts',
   ];
   const help = 'The right to administer all keys in all keyspaces also covers the cluster and its users.';
   addGrantCommand(
@@ -185,21 +200,23 @@ export function addCanCommand(program: Command, setStatus: SetStatus): void {
     .addArgument(new Argument('<operation>', 'the operation to check').choices(Object.keys(OPERATION_RIGHTS)))
     .argument('<key>', 'the key; for scan and watch, the prefix')
     .option('--keyspace <name>', 'named keyspace instead of the default one', '')
+    .addOption(
+      new Option('--shared <name>', 'in this shared keyspace')
+        .argParser(parseSharedName)
+        .conflicts('keyspace'),
+    )
     .hook('preAction', reserveExitOne)
     .action(
       async (
         user: string,
         operation: OperationName,
         key: string,
-        flags: RequestFlags & { keyspace: string },
+        flags: RequestFlags & { keyspace: string; shared?: string },
       ) => {
-        const answer = await sendPolicyRequest(flags, {
-          order: 'can',
-          user,
-          operation,
-          keyspace: flags.keyspace,
-          key,
-        });
+        const answer =
+          flags.shared === undefined
+            ? await sendPolicyRequest(flags, { order: 'can', user, operation, keyspace: flags.keyspace, key })
+            : await explainShared(flags, flags.shared, { user, operation, key });
         const reasons = answer.needs.map(({ right, role }) =>
           role === null ? `no role of ${user} gives ${right}` : `role ${role} gives ${right}`,
         );

@@ -4,10 +4,17 @@
  * names. An unknown operation is refused.
  */
 
-import { managedRights, type Right, type Rights } from '../../access/policy/index.ts';
+import { type GrantTarget, managedRights, type Right, type Rights } from '../../access/policy/index.ts';
 import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { STANDBY_KEYSPACE } from '../../common/link-position.ts';
-import { LOAD_LEASE_PREFIX, managedIn } from '../../common/managed-keyspaces.ts';
+import {
+  LOAD_LEASE_PREFIX,
+  MEMBERSHIP_KEY,
+  managedIn,
+  REGION_PREFIX,
+  REGIONS_KEYSPACE,
+  sharedNameOf,
+} from '../../common/managed-keyspaces.ts';
 import {
   type BatchItem,
   type PlainRequests,
@@ -124,20 +131,20 @@ export function coversKeys(
   return role !== undefined;
 }
 
-/** Returns the first right that the caller lacks for the keys of a transaction, and the keyspace of that key. */
+/** Returns the first right that the caller lacks for the keys of a transaction, and that key. */
 function findTransactionRefusal(
   rights: Rights,
   { transact, validate, reserve }: Request,
-): { right: Right; keyspace: string } | null {
+): { right: Right; keyspace: string; key: Uint8Array } | null {
   for (const item of transact?.items ?? []) {
     const right = missingWriteRight(rights, item.keyspace, item.key, item);
-    if (right !== null) return { right, keyspace: item.keyspace };
+    if (right !== null) return { right, keyspace: item.keyspace, key: item.key };
   }
   const write = reserve?.writes.find(({ keyspace, key }) => !rights.roleForKey('write', keyspace, key));
-  if (write) return { right: 'write', keyspace: write.keyspace };
+  if (write) return { right: 'write', keyspace: write.keyspace, key: write.key };
   const reads = [transact, validate, reserve].flatMap((operation) => operation?.reads ?? []);
   const read = reads.find((each) => !coversKeys(rights, 'read', each));
-  return read ? { right: 'read', keyspace: read.keyspace } : null;
+  return read ? { right: 'read', keyspace: read.keyspace, key: read.key } : null;
 }
 
 /**
@@ -168,9 +175,22 @@ function lacksMarkerRight(rights: Rights, request: Request): boolean {
   );
 }
 
-/** Returns the command that grants access to the keyspace of a queue, a group or a collection, or null. */
-function managedKeyspaceHint(keyspace: string): string | null {
-  const managed = managedIn(keyspace);
+/** Returns the queue, group, collection or shared keyspace whose rights would allow a refused request, or null. */
+function refusedTarget(rights: Rights, request: Request): GrantTarget | null {
+  const { keyspace, key } = findTransactionRefusal(rights, request) ?? request;
+  // The SDK reads the list of regions first, and that request does not say for which shared keyspace.
+  if (keyspace === REGIONS_KEYSPACE && (request.get ?? request.gets) && toLatin1(key) === MEMBERSHIP_KEY)
+    return { kind: 'shared', name: 'NAME' };
+  if (!keyspace.startsWith(REGION_PREFIX) || request.watch) return managedIn(keyspace);
+  const refused =
+    request.gets?.keys.find((each) => !rights.roleForKey('read', keyspace, each)) ??
+    request.batch?.items.find((item) => missingWriteRight(rights, keyspace, item.key, item))?.key;
+  const name = sharedNameOf(toLatin1(refused ?? request.scan?.from ?? key));
+  return { kind: 'shared', name: name ?? 'NAME' };
+}
+
+/** Returns the command that grants access to such a target, or null. */
+function managedKeyspaceHint(managed: GrantTarget | null): string | null {
   if (managed === null) return null;
   const { kind, name } = managed;
   // The hint is printed in terminals and pasted into shells, so it repeats only a harmless name.
@@ -189,7 +209,7 @@ export function refusalHint(rights: Rights, request: Request): string {
     return `; for waitFor, run \`ringkeep role allow ROLE read --keyspace ${STANDBY_KEYSPACE}\` on the primary`;
   if (lacksMarkerRight(rights, request))
     return `; a transaction's idempotency key needs read and write on its key, which starts with ${TRANSACTION_MARKER_PREFIX}`;
-  const hint = managedKeyspaceHint((findTransactionRefusal(rights, request) ?? request).keyspace);
+  const hint = managedKeyspaceHint(refusedTarget(rights, request));
   if (hint !== null && !request.salt) return hint;
   const keys = [key, ...((request.batch ?? request.transact)?.items ?? []).map((item) => item.key)];
   if (toLatin1(key).startsWith(LOAD_LEASE_PREFIX))
