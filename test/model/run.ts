@@ -44,6 +44,7 @@ export interface Report {
 }
 
 class Run implements World {
+  readonly seed: number;
   readonly build: Build;
   readonly cluster: Cluster;
   readonly directory: string;
@@ -57,7 +58,8 @@ class Run implements World {
   readonly #running: string[] = [];
   #isOver = false;
 
-  constructor(build: Build, cluster: Cluster, directory: string) {
+  constructor(seed: number, build: Build, cluster: Cluster, directory: string) {
+    this.seed = seed;
     this.build = build;
     this.cluster = cluster;
     this.directory = directory;
@@ -126,9 +128,9 @@ class Run implements World {
     }
   }
 
-  async play(seed: number, actions: number): Promise<void> {
+  async play(actions: number): Promise<void> {
     const clients = [this.connect(), this.connect({ mode: 'direct' }), this.connect({ codec: 'json' })];
-    const root = new Actor(this, 'a', seed, clients[0]!);
+    const root = new Actor(this, 'a', this.seed, clients[0]!);
     await this.journal.follow(this.connect(), (error) => this.fail('journal', error));
     await this.#each('start', (feature) => feature.start?.(root.fork(clients[1])));
     let scripts = this.features.length;
@@ -170,15 +172,15 @@ class Run implements World {
 export async function runModel({ seed, cluster: kind, build: path, actions }: RunOptions): Promise<Report> {
   const build = new Build(path);
   const cluster = await startCluster(build, kind, seed, 3 + (seed % 3));
-  const run = new Run(build, cluster, await mkdtemp(join(tmpdir(), 'ringkeep-model-')));
+  const run = new Run(seed, build, cluster, await mkdtemp(join(tmpdir(), 'ringkeep-model-')));
   const timer = new AbortController();
   try {
     const hang = delay(RUN_MS_MAX, undefined, { signal: timer.signal }).then(() => run.reportHang());
-    await Promise.race([run.play(seed, actions).catch((error) => run.fail('run', error)), hang]);
+    await Promise.race([run.play(actions).catch((error) => run.fail('run', error)), hang]);
   } finally {
     timer.abort();
     run.end();
-    await cluster.close();
+    await Promise.all([cluster.close(), ...run.features.map((feature) => feature.close?.())]);
     await rm(run.directory, { recursive: true, force: true });
   }
   return { findings: run.history.findings, successes: run.successes };

@@ -9,6 +9,7 @@ import type { Build, Cluster } from './target.ts';
 
 /** The parts of one run. */
 export interface World {
+  readonly seed: number;
   readonly build: Build;
   readonly cluster: Cluster;
   readonly history: History;
@@ -85,6 +86,8 @@ export interface Feature {
   finish?(actor: Actor): Promise<void>;
   /** Checks the cluster against the model, after all clients have been closed. */
   audit?(model: Model): Promise<void>;
+  /** Stops the feature's own servers, also after a failure or a hang. */
+  close?(): Promise<void>;
 }
 
 /** Returns a keyspace of a client. The empty name stands for the default keyspace. */

@@ -2,46 +2,16 @@
  * Runs the backup service during the whole run, and stops it cleanly right after some last writes. Its target must then
  * verify, list the puts that the journal has, and restore the final state, which every feature inspects.
  */
-import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { writeBarriers } from '../feeds.ts';
 import type { Period } from '../history.ts';
 import { SLOTS } from '../keys.ts';
-import { TIMEOUT_MS } from '../target.ts';
+import { type Stop, startService } from '../service.ts';
 import type { Feature, World } from '../world.ts';
 import { restoreCopy } from './copies.ts';
 
 /** The releases whose service lacks a clean stop. */
 const WITHOUT_CLEAN_STOP = /^0\.[12]\./;
-
-/** Stops a service. Resolves with false if it has said that it could not finish in time. */
-type Stop = () => Promise<boolean>;
-
-/** Starts the service, and resolves when it has printed `awaited`. It ends with the run at the latest. */
-async function startService(world: World, target: string, awaited: string): Promise<Stop> {
-  const { build, cluster, until } = world;
-  const options = ['--to', target, '--url', cluster.url, '--timeout', `${TIMEOUT_MS}`, '--log-level', 'info'];
-  const child = spawn(process.execPath, [
-    build.program,
-    'backup',
-    'run',
-    '--archive-every',
-    '1s',
-    ...options,
-  ]);
-  let [output, hasEnded] = ['', false];
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk));
-  child.on('close', () => (hasEnded = true));
-  const ended = until(() => hasEnded).catch(() => child.kill('SIGKILL'));
-  await until(() => hasEnded || output.includes(awaited));
-  return async () => {
-    child.kill('SIGTERM');
-    await ended;
-    if (child.exitCode === 0) return true;
-    if (output.includes('stop_incomplete')) return false;
-    throw new Error(`ringkeep backup run: status ${child.exitCode}: ${output}`);
-  };
-}
 
 /** Compares the number of puts of each key in `backup changes` with that in the journal. */
 async function checkChanges(world: World, target: string): Promise<void> {
@@ -66,19 +36,20 @@ async function checkChanges(world: World, target: string): Promise<void> {
 }
 
 export function archive(world: World): Feature {
-  const { build, directory, journal, until } = world;
+  const { build, cluster, directory, journal, until } = world;
   if (WITHOUT_CLEAN_STOP.test(build.version)) return {};
   const target = join(directory, 'archived');
+  const service = ['backup', 'run', '--archive-every', '1s', '--to', target, '--url', cluster.url];
   let stop: Stop;
   const stopCleanly = async (): Promise<Period> => {
     const began = performance.now();
     // The service limits the time of its stop, which a slow machine may exceed.
-    while (!(await stop())) stop = await startService(world, target, 'backing up to');
+    while (!(await stop())) stop = await startService(world, service, 'backing up to');
     return { began, ended: performance.now() };
   };
   return {
     async start() {
-      stop = await startService(world, target, 'backup_complete');
+      stop = await startService(world, service, 'backup_complete');
     },
     async finish(actor) {
       const barriers = [...(await writeBarriers(actor, SLOTS))];

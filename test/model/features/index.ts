@@ -20,6 +20,7 @@ import { reads } from './reads.ts';
 import { salts } from './salts.ts';
 import { schedules } from './schedules.ts';
 import { splits } from './splits.ts';
+import { standby } from './standby.ts';
 import { storage } from './storage.ts';
 import { transactions } from './transactions.ts';
 import { views } from './views.ts';
@@ -52,6 +53,7 @@ export const FEATURES: Readonly<Record<string, (world: World) => Feature>> = {
   groups,
   bytePath,
   archive,
+  standby,
   copies,
   faults,
   splits,

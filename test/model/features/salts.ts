@@ -6,6 +6,7 @@ import type { Actor } from '../actor.ts';
 import { type Period, sawEntry } from '../history.ts';
 import { SPACES } from '../keys.ts';
 import { collect, type Feature, ignoring, type World } from '../world.ts';
+import { hasStandby } from './standby.ts';
 
 const KEYSPACE = 'tally';
 const KEY = 'visits';
@@ -20,6 +21,12 @@ async function unsalt({ db, world }: Actor, key: string, keyspace: string): Prom
       (error) => ignoring(...GIVES_UP)(error) ?? false,
     ),
   );
+}
+
+async function saltCounter({ db, world }: Actor): Promise<void> {
+  await db.admin.saltCounter(KEY, { copies: 2, keyspace: KEYSPACE }).catch((error: unknown) => {
+    if (!hasStandby(world) || !String(error).includes('cannot be salted while a standby')) throw error;
+  });
 }
 
 async function readCounter({ db }: Actor, how: string): Promise<unknown> {
@@ -77,7 +84,7 @@ export function salts({ history }: World): Feature {
         mayFail: GIVES_UP,
         async run(actor) {
           isSalted = !isSalted;
-          if (isSalted) await actor.db.admin.saltCounter(KEY, { copies: 2, keyspace: KEYSPACE });
+          if (isSalted) await saltCounter(actor);
           else await unsalt(actor, KEY, KEYSPACE);
         },
       },

@@ -1,0 +1,54 @@
+/**
+ * Adds a standby during the run, with the real commands, so that its copy and its link meet all other features. At the end it
+ * is promoted, and every feature inspects it.
+ */
+import { type LinkPosition, POSITION_KEY, STANDBY_KEYSPACE } from '../../../src/common/link-position.ts';
+import type { TestCluster } from '../../../src/testing/index.ts';
+import { type Stop, startService } from '../service.ts';
+import { TIMEOUT_MS } from '../target.ts';
+import type { Feature, World } from '../world.ts';
+
+/** The releases without standbys. */
+const WITHOUT_STANDBYS = /^0\.[12]\./;
+/** The most steps that the other features take before the standby is added. */
+const STEPS_BEFORE = 1_000;
+
+/** Returns whether a run gets a standby. Only half of the seeds do, because a standby prevents the salting of counters. */
+export function hasStandby({ seed, build }: World): boolean {
+  return seed % 2 === 0 && !WITHOUT_STANDBYS.test(build.version);
+}
+
+export function standby(world: World): Feature {
+  if (!hasStandby(world)) return {};
+  const { build, cluster: primary, history, until } = world;
+  const run = (...args: string[]): Promise<string> =>
+    build.runAlone(['standby', ...args, '--timeout', `${TIMEOUT_MS}`, '--connect-timeout', '60000']);
+  let cluster: TestCluster | undefined;
+  let stop: Stop | undefined;
+  return {
+    async script(actor) {
+      const due = history.steps.length + actor.between(1, STEPS_BEFORE);
+      cluster = await build.testing.startCluster({ partitions: actor.between(1, 4) });
+      await until(() => history.steps.length >= due);
+      await run('add', cluster.url, '--of', primary.url);
+      stop = await startService(world, ['standby', 'run', primary.url, cluster.url], 'link_state');
+    },
+    async finish() {
+      // The failure of the script is among the findings.
+      if (cluster === undefined || stop === undefined) return;
+      const db = cluster.connect({ requestTimeoutMs: TIMEOUT_MS });
+      const [began, now] = [performance.now(), primary.testing?.now() ?? Date.now()];
+      await until(async () => {
+        const { copy, gap, time } = (await db.keyspace(STANDBY_KEYSPACE).get(POSITION_KEY)) as LinkPosition;
+        if (gap !== undefined) throw new Error(`the standby has a gap: ${gap}`);
+        return copy === undefined && time > now;
+      });
+      // After the promotion, a service would make the primary read-only.
+      await stop();
+      const copy = { label: 'standby', isMoment: true, began, ended: performance.now(), cluster, db };
+      await run('promote', cluster.url);
+      for (const feature of world.features) await feature.inspect?.(copy);
+    },
+    close: async () => cluster?.close(),
+  };
+}
