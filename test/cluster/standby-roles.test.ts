@@ -84,6 +84,14 @@ describe('a promotion', () => {
     });
   });
 
+  it('is recommended when an empty cluster has replaced the primary', async () => {
+    const { pair, clusters } = await startPair();
+    await pair.follow();
+    const rebuilt = new Pair((await temporaryCluster()).url, clusters[1].url);
+    expect((await rebuilt.status()).waitingFor).toContain('standby promote us` if its primary is lost');
+    await expect(rebuilt.add(true)).rejects.toThrow(/only a cluster without links/);
+  });
+
   it('takes a standby that is still copying only by force, and then promises nothing', async () => {
     const { pair, us } = await startPair();
     await pair.add();

@@ -55,6 +55,11 @@ export async function add(name: string, flags: OfFlags & { readonly copyAgain: b
     { primary: primary.name, standby: standby.name, term: primary.role.term, isCopying },
     text,
   );
+  for (const { name: listed, clusterId } of flags.json ? [] : primary.role.standbys)
+    if (clusterId !== standby.id)
+      printNote(
+        `note: ${primary.name} also keeps its logs for ${escapeText(listed)}; if that cluster is gone, run \`ringkeep standby remove ${shellQuote(clusterId)} --of ${shellQuote(primary.name)}\``,
+      );
 }
 
 /** Implements `standby run`. */

@@ -4,7 +4,7 @@
  * INVARIANT: the service keeps no state of its own, and several may run for one pair.
  */
 import { pause } from '../../backup/index.ts';
-import { SWITCH_OVER_WAIT_MS } from '../../common/limits.ts';
+import { LINK_SILENT_MS, SWITCH_OVER_WAIT_MS } from '../../common/limits.ts';
 import type { LinkPosition } from '../../common/link-position.ts';
 import type { Log } from '../../common/log.ts';
 import { compareValueLimits, describeError, LinkTask, type Member, Target } from '../stream/index.ts';
@@ -39,6 +39,8 @@ class StandbyService {
   /** The revision of a role `switching`, and when it was first seen by `performance.now()`. */
   #switching = { revision: 0, since: 0 };
   #loggedAdvice = '';
+  /** When a link last ran, by `performance.now()`. */
+  #linkedAt = Number.NEGATIVE_INFINITY;
 
   constructor(pair: readonly [Member, Member], options: StandbyServiceOptions) {
     this.#pair = pair;
@@ -67,6 +69,7 @@ class StandbyService {
       );
     await this.#chooseDirection();
     if (this.#task === null) return this.#reportIdle();
+    this.#linkedAt = performance.now();
     if (this.#unanswered === null && !this.#task.isSpare) await this.#maintain(this.#task);
     this.#task.report(
       this.#unanswered ?? (this.#notes.limits || this.#notes.versions || this.#notes.settings),
@@ -127,6 +130,8 @@ class StandbyService {
   }
 
   #reportIdle(): void {
+    // A switch-over passes through roles that would otherwise need the operator.
+    if (performance.now() - this.#linkedAt < LINK_SILENT_MS) return;
     const waitingFor = this.#unanswered ?? adviseOnRoles(this.#pair) ?? '';
     const advice = waitingFor.replace(/\d+/g, '');
     if (advice !== this.#loggedAdvice) this.#options.log.warn('link_state', { state: 'unknown', waitingFor });

@@ -62,6 +62,8 @@ export function adviseOnRoles(pair: readonly [Member, Member]): string | null {
       return run(`rejoin ${standby.name} --of ${primary.role.primary.name} --lost FILE`);
     return lists(primary, standby) ? null : run(`add ${standby.name} --of ${primary.name}`);
   }
+  if (higher.role.kind === 'standby' && lower.role.term === 0)
+    return `${run(`promote ${higher.name}`)} if its primary is lost, because ${lower.name} is another cluster`;
   const mayRejoin = lower.role.term > 0 && lower.role.term < higher.role.term;
   return run(
     mayRejoin

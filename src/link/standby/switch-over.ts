@@ -90,6 +90,8 @@ async function handOver(
   try {
     await primary.changeRole({ kind: 'switching', primary: standby.entry });
     await awaitPosition(primary, standby, indexesOf(await primary.fencedEnds(signal)), deadline, signal);
+    // A token may have been revoked during the wait.
+    await copySettings(primary, standby);
     await primary.changeRole({ kind: 'deposed' });
   } catch (error) {
     const { kind } = await primary.readRole();

@@ -6,7 +6,7 @@ import type { RingkeepClient } from '../../client/index.ts';
 import { type ClusterRole, followersOf, type LinkedCluster, NO_ROLE } from '../../common/cluster-role.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { CONNECT_TIMEOUT_MS, VALUE_BYTES_CEILING } from '../../common/limits.ts';
-import type { LinkReport, LinksCall } from '../../wire/protocol/index.ts';
+import { connectionFailureReason, type LinkReport, type LinksCall } from '../../wire/protocol/index.ts';
 
 const RETRY_MS = 20;
 const CONTROLLER_RETRY_MS = 200;
@@ -65,7 +65,7 @@ export class Member {
   /** Returns an error that names this cluster. */
   blame(error: unknown): unknown {
     if (!(error instanceof RingkeepError)) return error;
-    const text = `${this.name}: ${messageWithoutCode(error)}`;
+    const text = `${this.name}: ${error.code === 'UNAVAILABLE' ? connectionFailureReason(error) : messageWithoutCode(error)}`;
     return new RingkeepError(error.code, text, error.outcome, { cause: error });
   }
 

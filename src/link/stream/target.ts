@@ -44,6 +44,14 @@ export class PositionMovedError extends RingkeepError {
   }
 }
 
+/** Replaces the usual advice for a full disk, because nobody can delete the copied keys. */
+function explainStepError(error: unknown): unknown {
+  if (!(error instanceof RingkeepError) || error.code !== 'DISK_FULL') return error;
+  return new RingkeepError('DISK_FULL', 'a disk is full; enlarge it, or add nodes', error.outcome, {
+    cause: error,
+  });
+}
+
 function itemOf({ kind, name, codec, value, expiresAt }: Row): TransactionItem {
   const { keyspace, key } = splitName(name);
   return kind === 'delete'
@@ -107,7 +115,7 @@ export class Target {
       checkSignal(signal);
       const receipt = await context.runner
         .submit(commitSpec(context, step, 'ACK_QUORUM', { signal }))
-        .catch((error: unknown) => Promise.reject(member.blame(error)));
+        .catch((error: unknown) => Promise.reject(member.blame(explainStepError(error))));
       const { conflict } = receipt.transaction!;
       if (receipt.conditionFailed) throw new PositionMovedError(member.name);
       if (!conflict) {

@@ -251,7 +251,7 @@ export function stepMoves(context: Context, plan: MovePlan, now: number): void {
       state.change === null &&
       state.record!.learners.some(({ id }) => id === state.archiveWait?.learner)
     )
-      waiting.set(found.move, 'the backup service must archive the log that the new replica lacks');
+      waiting.set(found.move, describeArchiveWait(context));
   }
   const priority = ({ from }: VoterMove): number => (from !== null && nodes.live(from) === null ? 0 : 1);
   for (const move of ready.sort((a, b) => priority(a) - priority(b))) {

@@ -74,6 +74,13 @@ export function archiveWaitMsMax(context: Context, now: number): number {
   return ARCHIVE_MOVE_WAIT_MS_MAX[targets.every(isActive) ? 'all' : 'some'];
 }
 
+/** Returns what such a move waits for. */
+export function describeArchiveWait(context: Context): string {
+  const hasLinks = followersOf(context.store.cluster()?.role ?? NO_ROLE).length > 0;
+  const task = hasLinks ? 'the services of links and backups must read' : 'the backup service must archive';
+  return `${task} the log that the new replica lacks`;
+}
+
 function checkTexts(target: string, location: string, texts: readonly string[]): void {
   if (!/^[0-9a-f]{8,64}$/.test(target))
     refuse('the id of a backup target must have 8 to 64 hexadecimal digits');

@@ -7,6 +7,7 @@ export {
   archiveTargets,
   archiveWaitMsMax,
   backupStatuses,
+  describeArchiveWait,
   forgetBackups,
   lacksArchiveLog,
   reportBackup,
