@@ -9,6 +9,7 @@ import { issue } from '../../src/tools/certs/index.ts';
 import { openCluster } from '../support/cluster.ts';
 import { openGateway, type TestGateway } from '../support/gateway.ts';
 import { type GeneratedRequest, type Json, requestsOf, resolve } from '../support/generators/openapi.ts';
+import { declareRegions } from '../support/lone-region.ts';
 import { LOOPBACK, SecureCluster } from '../support/secure-cluster.ts';
 import { soon } from '../support/wait.ts';
 
@@ -146,6 +147,7 @@ async function fuzz(
 it('answers as documented in an open cluster', LIMIT, async () => {
   const cluster = await openCluster({ partitions: 4 });
   const [gateway, db] = [await openGateway(cluster.url), cluster.connect()];
+  await declareRegions(db, 'eu', 'us');
   const fillPath: PathFiller = (template) => fillWithExisting(gateway, db, template);
   const neverSucceeded = await fuzz(gateway, 50 * SCALE, fc.constant({}), /^$/, fillPath);
   // These need users, or the process of `ringkeep up`.

@@ -1,11 +1,11 @@
 /** Defines the methods of a shared keyspace and documents their guarantees. All but those of counters are transactions. */
-import { createHash } from 'node:crypto';
 import { REGION_PREFIX } from '../../common/managed-keyspaces.ts';
 import {
   type Ack,
   type CallOptions,
   checkDelta,
   checkOptionNames,
+  type EncodedValue,
   type Key,
   timeoutOf,
   writeSpec,
@@ -16,6 +16,7 @@ import {
   encodeDelete,
   encodePut,
   encodeSharedKey,
+  fingerprintOfWrite,
   type PageTransaction,
   RegionList,
   type ScannedSharedEntry,
@@ -49,15 +50,11 @@ export interface SharedPutOptions extends SharedWriteOptions {
   readonly ttlMs?: number | undefined;
 }
 
+type EntryCheck<T> = (entry: SharedEntry<T> | undefined) => void;
+
 const READ_NAMES: ReadonlySet<string> = new Set(['timeoutMs', 'signal', 'session']);
 const WRITE_NAMES: ReadonlySet<string> = new Set([...READ_NAMES, 'ack', 'idempotencyKey']);
 const PUT_NAMES: ReadonlySet<string> = new Set([...WRITE_NAMES, 'ttlMs']);
-
-function fingerprintOf({ value, ttlMs }: SharedWrite): string {
-  return value === null
-    ? 'delete'
-    : `put ${value.codec} ${ttlMs} ${createHash('sha256').update(value.value).digest('base64')}`;
-}
 
 /**
  * Keys and counters that every region can write, also while the regions are cut off from each other
@@ -104,6 +101,20 @@ export class SharedKeyspace<T = unknown> {
     checkSharedOptions('put', options, PUT_NAMES);
     const { ttlMs, ...others } = options;
     await this.#write(encodePut(this.#context, key, value, ttlMs), others);
+  }
+
+  /** @internal For the gateway. With a `check`, which throws unless the caller knows the entry, no conflict is recorded. */
+  async putEncoded(
+    key: Key,
+    value: EncodedValue,
+    { ttlMs, ...others }: SharedPutOptions,
+    check: EntryCheck<T> | null,
+  ): Promise<void> {
+    await this.#write(
+      { ...encodePut(this.#context, key, value, ttlMs), resolves: check !== null },
+      others,
+      check,
+    );
   }
 
   /** Deletes all values of a key that have reached this region, so a concurrent put survives. Otherwise it is like `put`. */
@@ -206,11 +217,13 @@ export class SharedKeyspace<T = unknown> {
       );
   }
 
-  #write(write: SharedWrite, options: SharedWriteOptions): Promise<void> {
-    const body = (attempt: Attempt): void =>
+  #write(write: SharedWrite, options: SharedWriteOptions, check: EntryCheck<T> | null = null): Promise<void> {
+    const body = async (attempt: Attempt): Promise<void> => {
+      if (check !== null) check(await new SharedTransaction<T>(this.#context, attempt).getEntry(write.key));
       SharedStore.of(this.#context, attempt).write(this.#context, write);
+    };
     return this.#commit(write.key, write.value?.value.length ?? 0, body, options, () => ({
-      fingerprint: fingerprintOf(write),
+      fingerprint: fingerprintOfWrite(write),
     }));
   }
 

@@ -7,6 +7,7 @@ export {
   encodeDelete,
   encodePut,
   encodeSharedKey,
+  fingerprintOfWrite,
   type SharedContext,
   type SharedOptions,
   type SharedWrite,
@@ -14,6 +15,7 @@ export {
   storedKey,
 } from './layout.ts';
 export * from './membership.ts';
+export { type SharedStep, sharedStep } from './operations.ts';
 export { RegionList } from './region-list.ts';
 export { decodeRow, isObsolete, isRowKey, type SharedRow } from './rows.ts';
 export { type PageTransaction, type SharedConflictOptions, scanConflicts, scanEntries } from './scan.ts';

@@ -2,6 +2,7 @@
  * Maps the names, keys and values of callers to those in a region's keyspace (docs/internals/shared-keyspaces.md).
  * INVARIANT: a key and a value that pass these checks fit into a row and into the record of a conflict.
  */
+import { createHash } from 'node:crypto';
 import { RingkeepError } from '../../common/errors.ts';
 import { SHARED_KEY_BYTES_MAX, SHARED_ROW_OVERHEAD_BYTES } from '../../common/limits.ts';
 import {
@@ -124,6 +125,13 @@ export function encodePut(
 /** Checks and encodes a delete. @throws RingkeepError INVALID_ARGUMENT, KEY_TOO_LARGE */
 export function encodeDelete(key: Key): SharedWrite {
   return { key: encodeSharedKey(key), value: null, ttlMs: 0, resolves: false };
+}
+
+/** Returns what tells apart the writes of one key that have the same idempotency key. */
+export function fingerprintOfWrite({ value, ttlMs }: SharedWrite): string {
+  return value === null
+    ? 'delete'
+    : `put ${value.codec} ${ttlMs} ${createHash('sha256').update(value.value).digest('base64')}`;
 }
 
 /** Returns the key that a caller's key has in every region's keyspace. */

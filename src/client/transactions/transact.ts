@@ -14,6 +14,7 @@ import {
 } from '../calls/index.ts';
 import { type KeyspaceContext, nameOf } from '../features/index.ts';
 import { type MessageSelector, queueContext, type SendOptions, TransactionQueue } from '../messages/index.ts';
+import type { SharedStep } from '../shared/index.ts';
 import type { Attempt } from './attempt.ts';
 import { runAttempts, type TransactionOptions } from './run.ts';
 
@@ -63,23 +64,32 @@ export interface TransactCancellation {
   onResult(isCancelled: boolean): void;
 }
 
+/** The steps that take the place of the gateway's operations on shared keyspaces, by rising index. */
+type SharedSteps = ReadonlyMap<number, SharedStep>;
+
 const NO_RESULT: TransactResult = { failed: false, version: 0, value: null, exact: null };
 
-function encodeItems(context: KeyspaceContext, operations: Iterable<TransactOperation>): TransactionItem[] {
+function encodeItems(
+  context: KeyspaceContext,
+  operations: Iterable<TransactOperation>,
+  shared: SharedSteps,
+): TransactionItem[] {
   if (operations === null || typeof operations !== 'object' || !(Symbol.iterator in operations))
     throw invalid('transact takes a list of operations');
   const items: TransactionItem[] = [];
+  let index = -1;
   for (const given of operations) {
+    if (shared.has(++index)) continue;
     const { keyspace = context.name, ...operation } = given ?? {};
     if (keyspace !== '') checkKeyspaceName(keyspace);
     items.push({
-      ...encodeItem(context, operation, `operation ${items.length} of the transaction`),
+      ...encodeItem(context, operation, `operation ${index} of the transaction`),
       keyspace,
     });
     // Stop early, because the list may be endless.
     if (items.length > BATCH_OPERATIONS_MAX) break;
   }
-  if (items.length === 0) throw invalid('a transaction must have at least one operation');
+  if (index < 0) throw invalid('a transaction must have at least one operation');
   return items;
 }
 
@@ -88,6 +98,7 @@ function fingerprintOf(
   items: readonly TransactionItem[],
   messages: readonly TransactMessage[],
   cancellations: readonly TransactCancellation[],
+  shared: SharedSteps,
 ): string {
   const hash = createHash('sha256');
   for (const { keyspace, key, operation, condition, put, increment } of items) {
@@ -112,6 +123,7 @@ function fingerprintOf(
     if ((at ?? key ?? replaces) !== undefined) hash.update(JSON.stringify([at, key, replaces]));
   }
   for (const { queue, selector } of cancellations) hash.update(JSON.stringify([queue, selector]));
+  for (const step of shared.values()) hash.update(JSON.stringify(step.identify()));
   return hash.digest('base64');
 }
 
@@ -122,14 +134,16 @@ export async function runTransact(
   options: TransactionOptions,
   messages: readonly TransactMessage[] = [],
   cancellations: readonly TransactCancellation[] = [],
+  shared: SharedSteps = new Map(),
 ): Promise<TransactReceipt> {
-  const items = encodeItems(context, operations);
+  const items = encodeItems(context, operations, shared);
   const fingerprint =
-    options?.idempotencyKey === undefined ? '' : fingerprintOf(items, messages, cancellations);
+    options?.idempotencyKey === undefined ? '' : fingerprintOf(items, messages, cancellations, shared);
   const body = async (attempt: Attempt): Promise<string> => {
     if (new Set(items.map(({ keyspace, key }) => nameOf(keyspace, key))).size < items.length)
       throw invalid('a key appears more than once in the transaction');
     for (const item of items) attempt.write(item);
+    for (const step of shared.values()) step.apply(attempt);
     for (const { queue, selector, onResult } of cancellations)
       onResult(await new TransactionQueue(queueContext(context, queue, {}), attempt).cancel(selector));
     for (const { queue, value, ...sendOptions } of messages)
@@ -138,12 +152,16 @@ export async function runTransact(
   };
   // Version 0.2.0 finds the fingerprint in the result.
   const identity = { fingerprint, hasWritten: (result: unknown) => result === fingerprint };
-  const bytes = messages.reduce((sum, { value }) => sum + value.bytes.length, batchBytes(items));
+  const sharedBytes = [...shared.values()].reduce((sum, step) => sum + step.bytes, 0);
+  const bytes =
+    sharedBytes + messages.reduce((sum, { value }) => sum + value.bytes.length, batchBytes(items));
   const { isRepeat, receipt, isFenced } = await runAttempts(context, body, options, { identity, bytes });
+  const results = receipt === null ? items.map(() => NO_RESULT) : batchResults(items, receipt);
+  for (const index of shared.keys()) results.splice(index, 0, NO_RESULT);
   return {
     applied: receipt?.conditionFailed !== true,
     id: receipt?.transaction?.id || null,
-    results: receipt === null ? items.map(() => NO_RESULT) : batchResults(items, receipt),
+    results,
     repeated: isRepeat,
     ...(options.ifFence !== undefined && { fenced: isFenced }),
   };

@@ -11,7 +11,7 @@ import { parseQuery, percentDecode } from './url-text.ts';
 
 const ORIGINAL_URL_HEADERS = ['x-original-uri', 'x-original-url', 'x-forwarded-uri', 'x-envoy-original-path'];
 /** Matches a path of the API that has a caller's key or name. */
-const NAMED_PATH = /\/v1\/(keys|keyspaces|counters|salts|queues|groups)\/./;
+const NAMED_PATH = /\/v1\/(keys|keyspaces|counters|salts|shared|queues|groups)\/./;
 const ADVICE = 'have the proxy pass the URL on unchanged';
 
 /** What common proxies make of a path, as the gateway then decodes it. The first leaves the path as it is. */

@@ -42,7 +42,8 @@ const RULES: readonly HeaderRule[] = [
   },
   {
     names: ['If-Match', 'If-None-Match'],
-    advice: 'a put or delete of a key takes it, and a batch or a transaction has its conditions in its body',
+    advice:
+      'a put or delete of an ordinary key takes it, and a batch or a transaction has its conditions in its body',
     appliesTo: isWrite,
   },
   {

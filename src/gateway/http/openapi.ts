@@ -48,6 +48,10 @@ const COMMON_PROBLEMS = [400, 401, 403, 408, 417, 429, 431, 502, 503, 504];
 const PATH_PARAMETERS: Fields = {
   keyspace: text(`The keyspace's name, of 1 to ${KEYSPACE_BYTES_MAX} bytes.`, { minLength: 1 }),
   key: text(`The key, of 1 to ${KEY_BYTES_MAX} bytes.`, { minLength: 1 }),
+  shared: text(
+    "The shared keyspace's name, of 1 to 64 ASCII letters, digits, underscores, dots or hyphens.",
+    { minLength: 1 },
+  ),
   queue: text(`The queue's name, of 1 to ${QUEUE_NAME_BYTES_MAX} bytes.`, { minLength: 1 }),
   group: text(`The consumer group's name, of 1 to ${QUEUE_NAME_BYTES_MAX} bytes.`, { minLength: 1 }),
   schedule: text(`The schedule's name, of 1 to ${SCHEDULE_NAME_BYTES_MAX} bytes.`, { minLength: 1 }),

@@ -18,6 +18,9 @@ export const COUNTER_VALUE = {
   value: { type: 'integer', format: 'int64', description: "The counter's new value." },
 };
 
+/** The body of a request that adds to a counter. */
+export const INCREMENT_BODY = { json: schema.closedObject('Increment', {}, DELTA), isOptional: true };
+
 /**
  * Returns the exact `delta` in the JSON text of an object.
  * @throws Problem if it does not fit into a counter
@@ -48,7 +51,7 @@ export const COUNTER_OPERATION = defineOperation<WriteQuery & { ttlMs?: number; 
     ...WRITE_QUERY,
   },
   headers: WRITE_HEADERS,
-  body: { json: schema.closedObject('Increment', {}, DELTA), isOptional: true },
+  body: INCREMENT_BODY,
   responses: {
     200: {
       description: 'The counter is incremented.',

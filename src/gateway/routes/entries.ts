@@ -33,7 +33,8 @@ export function keyField(key: Uint8Array): { key: string } | { keyBase64: string
   return text === null ? { keyBase64: asBuffer(key).toString('base64') } : { key: text };
 }
 
-function valueMembers(stored: Stored): string {
+/** Returns the members of a JSON object that hold a value. */
+export function valueMembers(stored: Stored): string {
   const { codec, isJson: claimsJson, content } = showValue(stored);
   const text = codec === 'bytes' ? null : typeof content === 'string' ? content : textOf(content);
   if (text !== null && !claimsJson) return `"codec":"${codec}","value":${JSON.stringify(text)}`;

@@ -13,6 +13,8 @@ import { PLAYGROUND_OPERATIONS } from './playground.ts';
 import { QUEUE_OPERATIONS } from './queues.ts';
 import { RANGE_OPERATIONS } from './ranges.ts';
 import { SCHEDULE_OPERATIONS } from './schedules.ts';
+import { SHARED_KEY_OPERATIONS } from './shared-keys.ts';
+import { SHARED_LIST_OPERATIONS } from './shared-lists.ts';
 import { TRANSACTION_OPERATION } from './transaction.ts';
 import { WATCH_OPERATION } from './watch.ts';
 
@@ -23,6 +25,8 @@ export const OPERATIONS: readonly Operation[] = [
   TRANSACTION_OPERATION,
   ...RANGE_OPERATIONS,
   WATCH_OPERATION,
+  ...SHARED_KEY_OPERATIONS,
+  ...SHARED_LIST_OPERATIONS,
   ...MESSAGE_OPERATIONS,
   ...QUEUE_OPERATIONS,
   ...SCHEDULE_OPERATIONS,

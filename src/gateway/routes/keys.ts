@@ -1,5 +1,5 @@
 /** Reads, writes and deletes single keys. The body of a request or response is the value itself. */
-import { getStored } from '../../client/features/index.ts';
+import { getStored, type Stored } from '../../client/features/index.ts';
 import type { BatchConditions, ReadLevel, ReadOptions, Receipt } from '../../client/index.ts';
 import { STALENESS_MS_MAX } from '../../common/limits.ts';
 import { type Call, defineOperation, type Operation, Problem, schema, sendProblem } from '../http/index.ts';
@@ -28,11 +28,16 @@ import {
 } from './conditions.ts';
 import { CODEC_QUERY, fromRequestBody, MSGPACK_TYPE, toResponseBody, VALUE_CONTENT } from './values.ts';
 
-const KEY_NOT_FOUND = new Problem(404, 'NOT_FOUND', 'the key does not exist');
-const VALUE_HEADERS = {
-  ...VERSION_HEADERS,
+/** The answer to a read of an absent key. */
+export const KEY_NOT_FOUND = new Problem(404, 'NOT_FOUND', 'the key does not exist');
+/** The headers that say how and until when a value is stored. */
+export const STORAGE_HEADERS = {
   'Ringkeep-Codec': schema.choice('How the value is stored.', CODEC_LABELS),
   'Ringkeep-Expires-At': schema.text('When the key expires, in ms since 1970. Absent if it never does.'),
+};
+const VALUE_HEADERS = {
+  ...VERSION_HEADERS,
+  ...STORAGE_HEADERS,
   'Ringkeep-Staleness-Ms': schema.text('With `read=stale`, how far behind the value may be.'),
 };
 const RECEIPT = { 'application/json': schema.object('Receipt', RECEIPT_FIELDS) };
@@ -63,6 +68,12 @@ async function read(call: Call<ReadQuery>): Promise<unknown> {
   if (expiresAt > 0) reply.header('ringkeep-expires-at', expiresAt);
   if (read === 'stale') reply.header('ringkeep-staleness-ms', stored.stalenessMs);
   if (status === 304) return reply.code(304).send();
+  return valueResponse(call, stored);
+}
+
+/** Sets the headers of a response whose body is a value, and returns that body. */
+export function valueResponse(call: Call, stored: Stored): unknown {
+  const { request, reply } = call;
   const { type, codec, content } = toResponseBody(stored, request.headers.accept);
   call.reserve(content.length);
   // Most proxies then neither compress the value nor change its ETag. nginx does both nevertheless.

@@ -39,7 +39,8 @@ import { RANGE_QUERY, type RangeQuery, rangeIn } from './range-query.ts';
 const BYTES_PER_ENTRY = 1_024;
 const IN_RANGE = { method: 'GET', tag: 'Ranges', isInKeyspace: true } as const;
 
-interface ScanQuery extends RangeQuery {
+/** The parsed parameters of `SCAN_QUERY`. */
+export interface ScanQuery extends RangeQuery {
   readonly limit: number;
   readonly reverse: boolean;
   readonly values: boolean;
@@ -48,7 +49,7 @@ interface ScanQuery extends RangeQuery {
 }
 
 /** Returns the options that cancel a call's remaining requests once it is answered or its client is gone. */
-function untilDone(call: Call<{ timeoutMs?: number }>): CountOptions {
+export function untilDone(call: Call<{ timeoutMs?: number }>): CountOptions {
   const { timeoutMs } = call.query;
   const controller = new AbortController();
   allowManyListeners(controller.signal);
@@ -74,6 +75,12 @@ function cursorScopeOf(keyspace: string, range: Range, reverse: boolean): Cursor
   };
 }
 
+/** Returns the page size of one partition. With the SDK's, each would send `limit` rows, and nearly all would be dropped. */
+export function pageBytesFor({ query, caller }: Call<{ readonly limit: number }>, range: Range): number {
+  const share = (query.limit * BYTES_PER_ENTRY) / slicesIn(range, caller.db.context.cluster).length;
+  return Math.min(Math.ceil(share), SCAN_BYTES_MAX);
+}
+
 async function scan(call: Call<ScanQuery>): Promise<unknown> {
   const { limit, reverse, values } = call.query;
   const { context } = call.keyspace;
@@ -82,14 +89,11 @@ async function scan(call: Call<ScanQuery>): Promise<unknown> {
   const { after, cursorAfter } = await pagePlaceIn(call, cursorScopeOf(context.name, whole, reverse));
   const range = after === null ? whole : rangeAfter(whole, after, reverse);
   const options = untilDone(call);
-  // With the SDK's page size, each of many partitions would send `limit` rows, and nearly all would be dropped.
-  const share = (limit * BYTES_PER_ENTRY) / slicesIn(range, context.cluster).length;
-  const pageBytes = Math.min(Math.ceil(share), SCAN_BYTES_MAX);
   // One more row shows whether there is a next page.
   const query = scanQuery(context, range, values ? 'SCAN_ROWS' : 'SCAN_KEYS', {
     ...options,
     reverse,
-    pageBytes,
+    pageBytes: pageBytesFor(call, range),
     limit: limit + 1,
   });
   const entries: string[] = [];
@@ -109,6 +113,20 @@ async function scan(call: Call<ScanQuery>): Promise<unknown> {
   return call.reply.type(JSON_TYPE).send(page);
 }
 
+/** The parameters of a scan. */
+export const SCAN_QUERY = {
+  ...RANGE_QUERY,
+  limit: { ...schema.integer('The most entries in a page.', 1, GATEWAY_PAGE_ENTRIES_MAX), default: 100 },
+  reverse: schema.flag('Whether keys come in descending order.', { default: false }),
+  values: schema.flag('Whether entries have their values.', { default: true }),
+  cursor: schema.text('The `cursor` of the previous page. Repeat the other parameters.'),
+  ...TIMEOUT,
+};
+/** The field `cursor` of a page. */
+export const NEXT_CURSOR = schema.orNull(
+  schema.text('Where the next page begins. Null after the last page.'),
+);
+
 const SCAN = defineOperation<ScanQuery>({
   ...IN_RANGE,
   id: 'scanKeys',
@@ -116,14 +134,7 @@ const SCAN = defineOperation<ScanQuery>({
   summary: 'List keys and values, a page at a time',
   description:
     'Keys come in byte order. A scan is no snapshot, but returns once each key that exists throughout.',
-  query: {
-    ...RANGE_QUERY,
-    limit: { ...schema.integer('The most entries in a page.', 1, GATEWAY_PAGE_ENTRIES_MAX), default: 100 },
-    reverse: schema.flag('Whether keys come in descending order.', { default: false }),
-    values: schema.flag('Whether entries have their values.', { default: true }),
-    cursor: schema.text('The `cursor` of the previous page. Repeat the other parameters.'),
-    ...TIMEOUT,
-  },
+  query: SCAN_QUERY,
   responses: {
     200: {
       description:
@@ -134,7 +145,7 @@ const SCAN = defineOperation<ScanQuery>({
             'The entries.',
             schema.object('Entry', VERSION_FIELDS, { ...KEY_FIELDS, ...VALUE_FIELDS }),
           ),
-          cursor: schema.orNull(schema.text('Where the next page begins. Null after the last page.')),
+          cursor: NEXT_CURSOR,
         }),
       },
     },

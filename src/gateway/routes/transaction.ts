@@ -1,5 +1,10 @@
 /** Checks and writes keys of any partitions and keyspaces, and sends and cancels messages, atomically. */
-import { runTransact, type TransactMessage } from '../../client/transactions/index.ts';
+import { type SharedStep, sharedStep } from '../../client/shared/index.ts';
+import {
+  runTransact,
+  type TransactMessage,
+  type TransactOperation,
+} from '../../client/transactions/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { elementSources, fieldSource } from '../../common/json-source.ts';
 import {
@@ -48,6 +53,9 @@ const TRANSACTION = operationsSchema(
     keyspace: schema.text(
       "The key's keyspace. Defaults to that of the request. Empty for the default keyspace.",
     ),
+    shared: schema.text(
+      'The name of a shared keyspace, in place of `keyspace`. The operation then has no condition, and its result no value.',
+    ),
   },
   {
     messages: schema.list('Messages that are sent exactly if the operations take effect.', MESSAGE, {
@@ -64,7 +72,9 @@ const RECEIPT = schema.object(
   'TransactionReceipt',
   {
     id: schema.orNull(
-      schema.text("The transaction's id, which watches report with its changes. Null if `repeated` is true."),
+      schema.text(
+        "The transaction's id, which watches report with its changes. Null if `repeated` is true, or if there was nothing to write.",
+      ),
     ),
     repeated: RECEIPT_FIELDS.repeated,
     results: schema.list(
@@ -88,6 +98,21 @@ function messagesIn({ body: { messages }, source }: Call<unknown, TransactionBod
     const value = parseValueFields(message, sources[index]!, `message ${index} of the transaction`);
     return { queue, value, delayMs, at, group, idempotencyKey, key, replaces };
   });
+}
+
+/** Returns the operations on shared keyspaces by their index. */
+function sharedStepsIn(
+  call: Call,
+  operations: readonly (TransactOperation & { readonly shared?: string })[],
+): Map<number, SharedStep> {
+  const steps = new Map<number, SharedStep>();
+  for (const [index, { shared, ...operation }] of operations.entries())
+    if (shared !== undefined)
+      steps.set(
+        index,
+        sharedStep(call.keyspace.context, shared, operation, `operation ${index} of the transaction`),
+      );
+  return steps;
 }
 
 /** Rethrows an error. A conflict becomes a problem that has its key in fields of their own. */
@@ -127,6 +152,7 @@ export const TRANSACTION_OPERATION = defineOperation<WriteQuery, TransactionBody
   problems: [409, 412, 422, 507],
   async handle(call) {
     const operations = operationsIn(call, 'transaction');
+    const shared = sharedStepsIn(call, operations);
     const messages = messagesIn(call);
     const cancelled: boolean[] = [];
     const cancellations = call.body.cancel?.map((entry, index) => ({
@@ -137,7 +163,7 @@ export const TRANSACTION_OPERATION = defineOperation<WriteQuery, TransactionBody
       },
     }));
     const { applied, id, repeated, results } = await write(call, (options) =>
-      runTransact(call.keyspace.context, operations, options, messages, cancellations),
+      runTransact(call.keyspace.context, operations, options, messages, cancellations, shared),
     ).catch(throwWithConflictKey);
     if (!applied) throw operationsFailed(results);
     const values = results.map(({ exact }) => ({ value: exact ?? undefined }));
