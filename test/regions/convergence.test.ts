@@ -104,6 +104,7 @@ it(
   'converges, keeps every value that no write has followed, counts each add once, and cleans up',
   async () => {
     const random = createRandom(SEED);
+    const pick = <T>(items: readonly T[]): T => items[random.integer(items.length)]!;
     const clusters = await Promise.all(
       NAMES.map((_, at) => temporaryCluster({ nodes: at === 0 ? 3 : 1, partitions: 3 + at })),
     );
@@ -121,16 +122,16 @@ it(
     );
     const unsplit = [...writers];
     const faults = [
-      () => links.cut(random.pick(NAMES)),
-      () => links.cut(random.pick(NAMES), random.pick(NAMES)),
+      () => links.cut(pick(NAMES)),
+      () => links.cut(pick(NAMES), pick(NAMES)),
       () => links.slow(random.integer(300)),
-      () => random.pick(random.pick(clusters).nodes).restart(),
+      () => pick(pick(clusters).nodes).restart(),
       () => unsplit.pop()?.db.admin.splitPartitions(),
       () => links.heal(),
       () => links.heal(),
     ];
     for (let round = 0; round < ROUNDS; round++)
-      await Promise.all([random.pick(faults)(), ...writers.map((writer) => writer.work())]);
+      await Promise.all([pick(faults)(), ...writers.map((writer) => writer.work())]);
     await links.heal();
 
     const expected = [...ledger.written].filter((value) => !ledger.replaced.has(value)).sort();

@@ -10,7 +10,14 @@
 import { backoff } from '../../../common/backoff.ts';
 import type { PartitionRecord } from '../../../common/topology.ts';
 import { FITNESS } from '../sickness/index.ts';
-import { type Context, emit, type MovePlan, type PartitionState, type VoterMove } from '../state/index.ts';
+import {
+  type Context,
+  describeArchiveWait,
+  emit,
+  type MovePlan,
+  type PartitionState,
+  type VoterMove,
+} from '../state/index.ts';
 import { isLost } from './lost-nodes.ts';
 import { isMovePossible, lostVoter, unhealthyVoter } from './reconfiguration.ts';
 
