@@ -1,5 +1,7 @@
 /** The SDK's shared keyspaces in one region. The tests deliver the rows of the others, so they choose every interleaving. */
 import { readFileSync } from 'node:fs';
+import { format } from 'node:util';
+import { compileFunction } from 'node:vm';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { OperationSpec } from '../../src/client/calls/index.ts';
 import { getStored } from '../../src/client/features/index.ts';
@@ -19,7 +21,9 @@ import {
   VALUE_BYTES_MAX,
 } from '../../src/common/limits.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
+import { collect } from '../support/consumers.ts';
 import { declareRegions, deliverRow } from '../support/lone-region.ts';
+import { runnableExamples } from '../support/manual.ts';
 import { soon } from '../support/wait.ts';
 
 let cluster: TestCluster;
@@ -31,12 +35,6 @@ beforeAll(async () => {
   await declareRegions(db, 'eu', 'us', 'ap');
 });
 afterAll(() => cluster.close());
-
-async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
-  const all: T[] = [];
-  for await (const item of items) all.push(item);
-  return all;
-}
 
 const keysOf = async (items: AsyncIterable<{ key: string }>): Promise<string[]> =>
   (await collect(items)).map(({ key }) => key);
@@ -168,6 +166,8 @@ describe('values', () => {
       3, 1, 1,
     ]);
     await refused(shared.put('put', 2, options), 'IDEMPOTENCY_CONFLICT');
+    // The grants of a shared keyspace cover only keys with its name.
+    expect(await db.keyspace('@region:eu').count('once+@transaction:')).toBe(2);
   });
 });
 
@@ -246,6 +246,21 @@ describe('reads beside writes', () => {
     });
     const shared = reader.shared('moved');
     expect(kind === 'get' ? await shared.get(key) : (await collect(shared.scan(key)))[0]?.value).toBe('new');
+  });
+
+  it('reads in a transaction if writes keep coming between its gets', async () => {
+    const reader = cluster.connect();
+    let written: Promise<unknown> | undefined;
+    let validations = 0;
+    await db.shared('busy').put('{k}', 1);
+    intercept(reader, async (spec, send) => {
+      if (spec.kind === 'validate') validations++;
+      if (spec.keyspace === '@region:us') await written;
+      const reply = send();
+      if (spec.keyspace === '@region:ap') written = reply.then(() => db.put('{k}', 1));
+      return reply;
+    });
+    expect([await reader.shared('busy').get('{k}'), validations]).toEqual([1, 1]);
   });
 
   it('reads and scans a key that is written without a pause', async () => {
@@ -387,7 +402,7 @@ it('reads and writes the golden samples, and refuses newer formats', async () =>
   expect(await client.keyspace('@regions').get('members')).toEqual(golden.membership);
   for (const [region, hex] of Object.entries<string>(golden.rows)) {
     const [codec, value] = [CODEC_TAGS.msgpack, Buffer.from(hex, 'hex')];
-    expect(encodeRow(decodeRow(region, { codec, value }))).toEqual(value);
+    expect(Buffer.from(encodeRow(decodeRow(region, { codec, value }))).toString('hex')).toBe(hex);
     await client.keyspace(`@region:${region}`).putEncoded('carts:ada', value, codec, {});
   }
   expect(await client.shared('carts').getEntry('ada')).toEqual({
@@ -406,4 +421,13 @@ it('reads and writes the golden samples, and refuses newer formats', async () =>
   ]);
   await other.connect().keyspace('@region:us').put('carts:ada', [2]);
   await refused(client.shared('carts').get('ada'), 'FORMAT_TOO_NEW');
+});
+
+it('prints what the guide shows', async () => {
+  const code = runnableExamples('docs/develop/shared-keyspaces.md').join('\n');
+  const printed: string[] = [];
+  const log = (...values: unknown[]): void => void printed.push(format(...values));
+  await compileFunction(`return (async () => {${code}})()`, ['db', 'console'])(db, { log });
+  expect(printed).toHaveLength(6);
+  expect(printed).toEqual([...code.matchAll(/\); \/\/ (.*)$/gm)].map(([, text]) => text));
 });

@@ -9,6 +9,7 @@ import { expect, it } from 'vitest';
 import { issue } from '../../src/tools/certs/index.ts';
 import { openCluster } from '../support/cluster.ts';
 import { openGateway } from '../support/gateway.ts';
+import { declareRegions } from '../support/lone-region.ts';
 import { requirePackages } from '../support/programs.ts';
 import { LOOPBACK, SecureCluster } from '../support/secure-cluster.ts';
 
@@ -72,5 +73,19 @@ it('runs every example of the page on queues, with the latest receipt and id', a
     expect(stdout.trim(), args[1]).toMatch(patternOf(OUTPUT_COMMENT.exec(args[1]!)![1]!));
     env.RECEIPT = /"receipt":"(.*?)"/.exec(stdout)?.[1] ?? env.RECEIPT;
     env.ID = /"id":"(.*?)"/.exec(stdout)?.[1] ?? env.ID;
+  }
+});
+
+it('runs every example of the page on shared keyspaces, with the latest token', async () => {
+  requirePackages('curl');
+  const cluster = await openCluster({ nodes: 1, partitions: 3 });
+  await declareRegions(cluster.connect(), 'eu');
+  const env = { PATH: process.env.PATH, RINGKEEP_HTTP: (await openGateway(cluster.url)).url, TOKEN: '' };
+  const programs = programsOf('docs/reference/shared-keyspaces.md');
+  expect(programs).not.toEqual([]);
+  for (const [program, ...args] of programs) {
+    const { stdout } = await promisify(execFile)(program!, args, { env });
+    expect(stdout.trim(), args[1]).toMatch(patternOf(OUTPUT_COMMENT.exec(args[1]!)?.[1] ?? ''));
+    env.TOKEN = /"token":"(.*?)"/.exec(stdout)?.[1] ?? env.TOKEN;
   }
 });

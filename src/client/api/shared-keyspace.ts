@@ -1,5 +1,5 @@
-/** Defines the methods of a shared keyspace and documents their guarantees. All but those of counters are transactions. */
-import { REGION_PREFIX } from '../../common/managed-keyspaces.ts';
+/** Defines the methods of a shared keyspace and documents their guarantees. */
+import { REGION_PREFIX, SEPARATORS } from '../../common/managed-keyspaces.ts';
 import {
   type Ack,
   type CallOptions,
@@ -25,6 +25,7 @@ import {
   type SharedConflictOptions,
   type SharedContext,
   type SharedEntry,
+  type SharedRow,
   SharedSet,
   SharedStore,
   SharedTransaction,
@@ -33,6 +34,9 @@ import {
   scanEntries,
   storedKey,
   sumShares,
+  toEntry,
+  tryPlainRead,
+  valueIn,
 } from '../shared/index.ts';
 import { type Attempt, type CallIdentity, runToCommit } from '../transactions/index.ts';
 
@@ -80,14 +84,13 @@ export class SharedKeyspace<T = unknown> {
 
   /** Reads the winning value of a key. Resolves with `undefined` if there is none. Rejects with the errors of `db.transaction`. */
   async get(key: Key, options: CallOptions = {}): Promise<T | undefined> {
-    const bytes = encodeSharedKey(key);
-    return this.#read('get', options, (shared) => shared.get(bytes));
+    const [winner] = await this.#read('get', key, options);
+    return winner && valueIn<T>(this.#context, winner);
   }
 
   /** Reads a value like `get`, with the `conflicts` that other regions have written concurrently. */
   async getEntry(key: Key, options: CallOptions = {}): Promise<SharedEntry<T> | undefined> {
-    const bytes = encodeSharedKey(key);
-    return this.#read('getEntry', options, (shared) => shared.getEntry(bytes));
+    return toEntry<T>(this.#context, await this.#read('getEntry', key, options));
   }
 
   /**
@@ -184,7 +187,7 @@ export class SharedKeyspace<T = unknown> {
     checkOptionNames('total', options, READ_NAMES);
     const counter = storedKey(this.#context, 'counter', encodeSharedKey(key));
     // Shares are never cleaned away, so they need no transaction.
-    const shares = await this.#withRegions({ ...options }, (regions, remaining) =>
+    const shares = await this.#withRegions(options, (regions, remaining) =>
       regions.readEach((name) => getStored({ ...this.#context, name }, counter, remaining())),
     );
     return sumShares(shares);
@@ -195,15 +198,14 @@ export class SharedKeyspace<T = unknown> {
     return new SharedSet<Promise<void>>(this, prefix);
   }
 
-  #read<R>(
-    callName: string,
-    options: CallOptions,
-    read: (shared: SharedTransaction<T>) => Promise<R>,
-  ): Promise<R> {
+  #read(callName: string, key: Key, options: CallOptions): Promise<SharedRow[]> {
     checkOptionNames(callName, options, READ_NAMES);
-    const context = this.#context;
-    return context.calls.run(() =>
-      runToCommit(context, (attempt) => read(new SharedTransaction<T>(context, attempt)), options),
+    const [context, bytes] = [this.#context, encodeSharedKey(key)];
+    return this.#withRegions(
+      options,
+      async (regions, remaining) =>
+        (await tryPlainRead(context, regions, bytes, remaining)) ??
+        runToCommit(context, (attempt) => SharedStore.of(context, attempt).read(context, bytes), remaining()),
     );
   }
 
@@ -239,7 +241,13 @@ export class SharedKeyspace<T = unknown> {
     const bytes = key.length + valueBytes;
     if (options.idempotencyKey === undefined)
       return context.calls.run(() => runToCommit(context, body, options, { bytes }));
-    const identity = { ...identify(), scope: storedKey(context, 'value', key), hasWritten: () => false };
+    const identity = {
+      ...identify(),
+      scope: storedKey(context, 'value', key),
+      // No scan reads the keys of counters.
+      markerPrefix: this.name + SEPARATORS.counter,
+      hasWritten: () => false,
+    };
     return this.#inOwnRegion(options, (own, remaining) =>
       runToCommit(own, body, remaining, { bytes, identity }),
     );

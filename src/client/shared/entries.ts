@@ -4,7 +4,7 @@ import { CODEC_COUNTER, narrowBigInt, parseCounter } from '../../common/text.ts'
 import type { StoredEntry } from '../calls/index.ts';
 import type { Stored } from '../features/index.ts';
 import type { SharedContext } from './layout.ts';
-import { type SharedRow, visibleRows } from './rows.ts';
+import { decodeRow, type SharedRow, visibleRows } from './rows.ts';
 
 /** The value of a shared key, with those that other regions have written concurrently. */
 export interface SharedEntry<T = unknown> {
@@ -26,6 +26,11 @@ export interface ScannedSharedEntry<T = unknown> extends SharedEntry<T> {
   readonly key: string;
   /** The exact bytes of the key. */
   readonly keyBytes: Uint8Array;
+}
+
+/** Decodes the replies to the gets of a key, which are given by region. @throws RingkeepError FORMAT_TOO_NEW, DAMAGED */
+export function rowsIn(stored: ReadonlyMap<string, StoredEntry>): SharedRow[] {
+  return [...stored].flatMap(([region, row]) => (row.found ? [decodeRow(region, row)] : []));
 }
 
 /** Returns whether two values have the same encoding. */

@@ -1,7 +1,7 @@
 /** Implements shared keyspaces, which every region can write (docs/internals/shared-keyspaces.md). Start reading at rows.ts. */
 
 export type { SharedConflict } from './conflicts.ts';
-export { type ScannedSharedEntry, type SharedEntry, sumShares } from './entries.ts';
+export { type ScannedSharedEntry, type SharedEntry, sumShares, toEntry, valueIn } from './entries.ts';
 export {
   checkSharedOptions,
   encodeDelete,
@@ -16,6 +16,7 @@ export {
 } from './layout.ts';
 export * from './membership.ts';
 export { type SharedStep, sharedStep } from './operations.ts';
+export { tryPlainRead } from './plain-read.ts';
 export { RegionList } from './region-list.ts';
 export { decodeRow, isObsolete, isRowKey, type SharedRow } from './rows.ts';
 export { type PageTransaction, type SharedConflictOptions, scanConflicts, scanEntries } from './scan.ts';

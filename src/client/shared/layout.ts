@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { RingkeepError } from '../../common/errors.ts';
 import { SHARED_KEY_BYTES_MAX, SHARED_ROW_OVERHEAD_BYTES } from '../../common/limits.ts';
+import { SEPARATORS, SHARED_NAME } from '../../common/managed-keyspaces.ts';
 import {
   CODEC_TAGS,
   type CodecName,
@@ -26,7 +27,6 @@ import {
   rangeOf,
   type Stored,
 } from '../features/index.ts';
-import { SEPARATORS } from './rows.ts';
 
 /** Options of a shared keyspace. */
 export interface SharedOptions {
@@ -57,8 +57,6 @@ type KeyKind = keyof typeof SEPARATORS;
 
 const OPTION_NAMES: ReadonlySet<string> = new Set(['codec']);
 const CONDITIONS = ['ifAbsent', 'ifExists', 'ifVersion', 'ifFence'];
-
-const SHARED_NAME = /^[\w.-]{1,64}$/;
 
 /** Returns the settings of a shared keyspace. @throws RingkeepError INVALID_ARGUMENT */
 export function sharedContext(context: KeyspaceContext, name: string, options: SharedOptions): SharedContext {

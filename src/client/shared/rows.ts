@@ -13,9 +13,6 @@ import type { Stored } from '../features/index.ts';
 
 const ROW_FORMAT = 1;
 
-/** In a region's keyspace, a key is the shared keyspace's name, one of these separators, and the user's key. */
-export const SEPARATORS = { value: ':', counter: '+', conflict: '!' } as const;
-
 /** The value of a row. */
 export interface Content extends Stored {
   /** In Unix ms by the writer's clock. 0 means never. */

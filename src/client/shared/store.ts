@@ -8,10 +8,10 @@ import type { TransactionItem } from '../../wire/protocol/index.ts';
 import { CODEC_TAGS, type StoredEntry } from '../calls/index.ts';
 import { type KeyspaceContext, nameOf } from '../features/index.ts';
 import { recordOf } from './conflicts.ts';
-import { distinctRows, isSameValue, sumShares } from './entries.ts';
+import { distinctRows, isSameValue, rowsIn, sumShares } from './entries.ts';
 import { checkSharedValue, type SharedContext, type SharedWrite, storedKey } from './layout.ts';
 import { RegionList, type Send } from './region-list.ts';
-import { decodeRow, encodeRow, nextRow, type SharedRow, visibleRows } from './rows.ts';
+import { encodeRow, nextRow, type SharedRow, visibleRows } from './rows.ts';
 
 /** The part of a transaction's attempt that shared keyspaces use. transactions/attempt.ts documents it. */
 export interface SharedAttempt {
@@ -32,10 +32,6 @@ export interface SharedAttempt {
 export interface PageSource extends Pick<SharedStore, 'regions' | 'now'>, Pick<KeyspaceContext, 'runner'> {}
 
 const stores = new WeakMap<SharedAttempt, SharedStore>();
-
-function rowsIn(stored: ReadonlyMap<string, StoredEntry>): SharedRow[] {
-  return [...stored].flatMap(([region, row]) => (row.found ? [decodeRow(region, row)] : []));
-}
 
 /** All shared keyspaces within one attempt. Keys are those of the caller. */
 export class SharedStore {

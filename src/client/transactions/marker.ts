@@ -22,6 +22,8 @@ import type { Attempt } from './attempt.ts';
 export interface CallIdentity {
   /** Calls with different scopes are independent. Without one, the idempotency key covers the whole keyspace. */
   readonly scope?: Uint8Array;
+  /** Precedes the marker's key. A shared keyspace uses it, so that its grants cover the marker. */
+  readonly markerPrefix?: string;
   /** Describes what the call does. Within a scope, a call with another fingerprint is refused. */
   readonly fingerprint: string;
   /** The call's function. A deployment may change its text, so a repeat with another only causes a warning. */
@@ -65,7 +67,7 @@ export class Marker {
 
   constructor(context: KeyspaceContext, idempotencyKey: string | Uint8Array, identity: CallIdentity) {
     const shared = Buffer.concat([
-      Buffer.from(TRANSACTION_MARKER_PREFIX),
+      Buffer.from((identity.markerPrefix ?? '') + TRANSACTION_MARKER_PREFIX),
       checkIdempotencyKey(idempotencyKey),
     ]);
     this.#context = context;
