@@ -254,11 +254,13 @@ describe('a switch-over', () => {
 
 describe('rejoining', () => {
   it('hands back and undoes the lost writes, also the parts that were unfinished at the fence', async () => {
-    const { pair, eu, us } = await startPair();
+    const { pair, eu, us, clusters } = await startPair();
+    await eu.put('expired', 'old', { ttlMs: 300_000 });
     for (const key of ['changed', 'deleted', 'touched']) await eu.put(key, 'old');
     await (await pair.follow())();
     await promote(pair.us, { signal });
     await us.put('changed', 'new');
+    await clusters[0].advance(300_000);
     for (const key of ['changed', 'changed', 'added']) await eu.put(key, 'lost');
     await eu.admin.splitPartitions();
     await eu.delete('deleted');

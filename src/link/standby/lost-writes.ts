@@ -1,7 +1,9 @@
 /** Reads the writes of a former primary that its successor lacks. */
+
 import { pause, splitName } from '../../backup/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { hasPassed, type LinkPosition } from '../../common/link-position.ts';
+import { type BackupRow, EXPIRED } from '../../wire/protocol/index.ts';
 import {
   checkMarks,
   isCopied,
@@ -20,7 +22,7 @@ const STALL_MS = 30_000;
 export interface LostWrite {
   readonly keyspace: string;
   readonly key: Uint8Array;
-  /** Null for a deletion, which may be the expiry of a value. */
+  /** Null for a deletion. */
   readonly value: Uint8Array | null;
   readonly codec: number;
   /** In Unix ms. 0 means never. */
@@ -36,7 +38,7 @@ export async function* lostRows(
   promoted: LinkPosition,
   ends: readonly number[],
   signal: AbortSignal,
-): AsyncGenerator<Row[]> {
+): AsyncGenerator<BackupRow[]> {
   await checkMarks(former, promoted.marks, signal);
   const logs = new LogSource(former, promoted);
   const indexes = [...promoted.indexes];
@@ -62,10 +64,12 @@ export async function* lostRows(
  */
 export async function* toLostWrites(
   former: Member,
-  batches: AsyncIterable<Row[]>,
+  batches: AsyncIterable<BackupRow[]>,
   signal: AbortSignal,
 ): AsyncGenerator<LostWrite> {
-  const resolve = async (row: Row): Promise<Row[]> => {
+  const resolve = async (row: BackupRow): Promise<Row[]> => {
+    // Nobody has asked for this deletion, and the new primary may have renewed the value.
+    if (row.fingerprint === EXPIRED) return [];
     if (row.kind !== 'touch') return [row];
     const last = await readRow(former.context, row.name, signal);
     return last.kind === 'put' ? [{ ...last, expiresAt: row.expiresAt }] : [];

@@ -111,11 +111,11 @@ async function copyPolicy(primary: Member, standby: Member): Promise<void> {
  */
 export async function copySettings(primary: Member, standby: Member): Promise<void> {
   const { wanted, current, isSecure } = await readPair(primary, standby);
+  if (isSecure) await copyPolicy(primary, standby);
   for (const change of ackChanges(current, wanted)) {
     await confirmRole(primary, standby);
     await standby.client.admin.callRouter('settings', (transport, at, hello, ms) =>
       transport.setAck(at, hello, change, ms),
     );
   }
-  if (isSecure) await copyPolicy(primary, standby);
 }

@@ -16,6 +16,9 @@ const LINK_BYTES = 11;
 const ROW_KINDS = ['put', 'delete', 'touch', 'add', 'omitted'] as const;
 const ENTRY_KINDS = ['write', 'commit', 'finish', 'fold'] as const;
 
+/** The fingerprint of a deletion with which a leader has removed an expired value. Version 0.2.0 neither sets nor reads it. */
+export const EXPIRED = 1;
+
 /** The content of one key, or a change of it. */
 export interface BackupRow {
   /**
@@ -27,7 +30,7 @@ export interface BackupRow {
   readonly name: string;
   readonly codec: number;
   readonly value: Uint8Array;
-  /** A checksum of the stored row, which tells apart rows of equal version. 0 in a change. */
+  /** A checksum of the stored row, which tells apart rows of equal version. In a change, 0 or `EXPIRED`. */
   readonly fingerprint: number;
   /** The index of the log entry that wrote the row or made the change. */
   readonly version: number;

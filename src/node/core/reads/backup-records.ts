@@ -4,6 +4,7 @@ import { NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
 import {
   type BackupEntry,
   type BackupRow,
+  EXPIRED,
   packBackupEntry,
   packBackupRows,
 } from '../../../wire/protocol/index.ts';
@@ -60,10 +61,11 @@ export function packArchiveEntry(
   range: KeyRange,
 ): Uint8Array | null {
   const { index, timestamp } = entry;
+  const fingerprint = entry.command.kind === 'expireKeys' ? EXPIRED : 0;
   const rows = effects
     .filter(({ key }) => isWithin(key, range))
     .map(({ key, stored, touched }) =>
-      toRow(stored === null ? 'delete' : touched ? 'touch' : 'put', key, index, stored),
+      toRow(stored === null ? 'delete' : touched ? 'touch' : 'put', key, index, stored, fingerprint),
     );
   const isFinish = entry.command.kind === 'finish' && effects.length > 0;
   if (rows.length === 0 && !isCommitted && !isFinish) return null;
