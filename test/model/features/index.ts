@@ -17,6 +17,7 @@ import { locks } from './locks.ts';
 import { profiles } from './profiles.ts';
 import { queues } from './queues.ts';
 import { reads } from './reads.ts';
+import { regions } from './regions.ts';
 import { salts } from './salts.ts';
 import { schedules } from './schedules.ts';
 import { splits } from './splits.ts';
@@ -46,6 +47,7 @@ export const FEATURES: Readonly<Record<string, (world: World) => Feature>> = {
   locks,
   loads,
   salts,
+  regions,
   closing,
   reads,
   views,
