@@ -8,7 +8,6 @@ import { listKeyspaces } from '../../client/features/index.ts';
 import type { Keyspace, RingkeepClient } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { KEY_BYTES_MAX, RESTORE_VERSION_MARGIN } from '../../common/limits.ts';
-import { STANDBY_KEYSPACE } from '../../common/link-position.ts';
 import { escapeText, keyText } from '../../common/text.ts';
 import { ClusterReader } from '../capture/index.ts';
 import { forEachPartition, Throttle } from '../pacing/index.ts';
@@ -90,9 +89,8 @@ export class Restore {
     const { keyspaces, expired } = await this.#survey();
     const used = await listKeyspaces(this.#client.context, {});
     const restored = new Set(keyspaces.map(({ keyspace }) => keyspace));
-    // A promoted cluster needs its position row to let the former primary rejoin.
     const occupied = used
-      .filter((name) => name !== STANDBY_KEYSPACE)
+      .filter((name) => !selection.spares(name))
       .filter((name) => existing === 'clean' || restored.has(name))
       .map((keyspace) => ({ keyspace, prefix: '' }));
     return {

@@ -2,12 +2,9 @@
 
 import { fromLatin1, toLatin1 } from '../../common/bytes.ts';
 import { STANDBY_KEYSPACE } from '../../common/link-position.ts';
+import { belongsToRegions } from '../../common/managed-keyspaces.ts';
 import { ownerOf, type PartitionMap } from '../../common/partition-map.ts';
-import { keyspaceStart } from '../../wire/protocol/index.ts';
 import { ancestorIn } from '../files/index.ts';
-
-/** A standby's position describes the logs of one cluster at one moment, so it is restored only if it is named. */
-const STANDBY_PREFIX = toLatin1(keyspaceStart(STANDBY_KEYSPACE));
 
 /** The part of a backup to restore. Without any field, it is everything. */
 export interface SelectionOptions {
@@ -23,6 +20,8 @@ export interface SelectionOptions {
   readonly partitions?: readonly number[] | undefined;
   /** The map that `partitions` refer to. By default, it is that of the backup's images. */
   readonly map?: PartitionMap | undefined;
+  /** True if a restore of all keyspaces leaves out those of regions, because the cluster is a region. */
+  readonly keepsRegions?: boolean | undefined;
 }
 
 /** The keys that begin with a prefix, in one keyspace. */
@@ -75,10 +74,20 @@ export class Selection {
     return partitions?.some((partition) => ancestorIn(images, partition) === ancestorIn(map, image)) ?? true;
   }
 
+  /**
+   * Returns whether a restore of all keyspaces neither writes nor deletes this one. A standby's position describes the logs of
+   * one cluster at one moment, and a promoted cluster needs it to let the former primary rejoin.
+   */
+  spares(keyspace: string): boolean {
+    return (
+      keyspace === STANDBY_KEYSPACE || (this.options.keepsRegions === true && belongsToRegions(keyspace))
+    );
+  }
+
   /** Returns whether a row of such an image is selected. */
   has(name: string): boolean {
     if (!name.startsWith(this.#namePrefix)) return false;
-    if (this.destination === null && name.startsWith(STANDBY_PREFIX)) return false;
+    if (this.destination === null && name[1] === '@' && this.spares(this.keyspaceOf(name))) return false;
     const { partitions, map } = this.options;
     return (
       partitions === undefined || map === undefined || partitions.includes(ownerOf(splitName(name).key, map))

@@ -23,6 +23,7 @@ import type { RingkeepClient } from '../../client/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { BACKUP_REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
 import { maskUrl } from '../../common/secrets.ts';
+import { refuseLinkedKeyspace, whyRegionsAreKept } from '../../tools/import-export/link-state.ts';
 import {
   type ClusterOptions,
   clusterStatus,
@@ -172,11 +173,11 @@ async function restoreState(
     restore,
     plan,
     inspection,
-    splitWarnings,
+    selectionWarnings,
   }: Planned & {
     readonly state: RestoredState;
     readonly inspection: Inspection;
-    readonly splitWarnings: readonly string[];
+    readonly selectionWarnings: readonly string[];
   },
   selection: Selection,
   flags: RestoreFlags,
@@ -191,7 +192,7 @@ async function restoreState(
       : null;
   const cluster = `${maskUrl(resolveCluster(flags).url)} (cluster ${client.context.cluster.clusterId})`;
   const hasLosses = state.losses.length > 0;
-  const shortfall = [...(await shortfallWarnings(client, inspection, state)), ...splitWarnings];
+  const shortfall = [...(await shortfallWarnings(client, inspection, state)), ...selectionWarnings];
   const warnings = [
     ...shortfall,
     ...managedKeyspaceWarnings(plan, { selected: selection.options, existing, hasLosses }),
@@ -255,6 +256,9 @@ async function restoreFrom(repository: Repository, flags: RestoreFlags): Promise
   return withClient(flags, async (client) => {
     const resolved =
       partitions && (await resolvePartitions(inspection, point, client.context.cluster, partitions));
+    const isNamed = (keyspace ?? prefix) !== undefined;
+    await refuseLinkedKeyspace(client.context, asKeyspace ?? keyspace ?? '');
+    const regionsReason = isNamed ? null : await whyRegionsAreKept(client.context);
     const selection = new Selection({
       keyspace,
       prefix,
@@ -262,6 +266,7 @@ async function restoreFrom(repository: Repository, flags: RestoreFlags): Promise
       asPrefix,
       partitions,
       map: resolved?.map,
+      keepsRegions: regionsReason !== null,
     });
     const options = { selection, isSalvage: flags.salvage };
     const { state, result } = await findState(inspection, flags, options, (found) =>
@@ -269,10 +274,16 @@ async function restoreFrom(repository: Repository, flags: RestoreFlags): Promise
     ).catch((error: unknown) => {
       throw error instanceof DamagedFileError ? damageRefusal(inspection, flags, error) : error;
     });
-    const splitWarnings = resolved?.warnings ?? [];
-    return restoreState(client, { ...result, state, inspection, splitWarnings }, selection, flags).finally(
-      () => state.close(),
-    );
+    const selectionWarnings = [
+      ...(resolved?.warnings ?? []),
+      ...(regionsReason === null ? [] : [`Warning: ${regionsReason}.`]),
+    ];
+    return restoreState(
+      client,
+      { ...result, state, inspection, selectionWarnings },
+      selection,
+      flags,
+    ).finally(() => state.close());
   });
 }
 

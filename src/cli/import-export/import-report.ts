@@ -18,13 +18,14 @@ function overwritesText({ overwritten, overwrittenIsLowerBound }: ImportSummary)
 }
 
 function summaryText(summary: ImportSummary, isResumable: boolean): string {
-  const { imported, deleted, withheld, expired, bad, ms, lines, complete, rejected } = summary;
+  const { imported, deleted, withheld, linkRows, expired, bad, ms, lines, complete, rejected } = summary;
   const rate = Math.round(imported / Math.max(ms / 1_000, 0.001)).toLocaleString('en');
   let text = `imported ${imported.toLocaleString('en')} records in ${(ms / 1_000).toFixed(1)} s (${rate}/s)`;
   if (deleted !== undefined) text += `, ${deleted.toLocaleString('en')} of them deletions`;
   text += overwritesText(summary);
   if (withheld !== undefined)
     text += `, ${withheld.toLocaleString('en')} of locks, queues or groups left out`;
+  if (linkRows !== undefined) text += `, ${linkRows.toLocaleString('en')} of standbys or regions left out`;
   if (expired !== undefined) text += `, ${expired} left out because they have expired`;
   if (bad > 0) text += `, ${bad} bad lines left out`;
   if (!complete)

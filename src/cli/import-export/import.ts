@@ -15,6 +15,7 @@ import { EXPORT_MARKER } from '../../tools/import-export/export-row.ts';
 import { FORMATS, type ReaderOptions } from '../../tools/import-export/formats.ts';
 import type { ImporterOptions } from '../../tools/import-export/importer.ts';
 import { firstLines, type Input, isInputFile, openInput, skipTo } from '../../tools/import-export/input.ts';
+import { refuseLinkedKeyspace } from '../../tools/import-export/link-state.ts';
 import { withMergeWarnings } from '../../tools/import-export/merge-warnings.ts';
 import { ImportRun, type ImportStart, type RunFlags } from '../../tools/import-export/run.ts';
 import { fieldNamesOf, formatNames } from '../../tools/import-export/table.ts';
@@ -152,8 +153,10 @@ async function runImport(file: string, flags: ImportFlags, command: Command): Pr
   if (flags.dryRun) return dryRun(input, flags);
   const start = await findStart(input, flags);
   return inKeyspace(flags, async (keys) => {
+    await refuseLinkedKeyspace(keys.context, flags.toKeyspace ?? flags.fromKeyspace ?? flags.keyspace);
     const put = withMergeWarnings(createWriter(keys, flags), keys.context, flags);
-    return STATUSES[await new ImportRun(put, start, flags, createImportReporter(flags.json)).run()];
+    const run = new ImportRun(put, keys.context, start, flags, createImportReporter(flags.json));
+    return STATUSES[await run.run()];
   });
 }
 

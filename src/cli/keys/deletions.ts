@@ -7,6 +7,7 @@
 import type { Command } from 'commander';
 import { clearPrefix } from '../../client/features/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
+import { refuseLinkedKeyspace } from '../../tools/import-export/link-state.ts';
 import {
   ackOption,
   confirm,
@@ -111,6 +112,7 @@ function clearKeys(prefix: string, flags: DeletionFlags, command: Command): Prom
   if (prefix === '' && !flags.all && !shouldConfirm(flags))
     command.error('error: the prefix is missing; to delete every key of the keyspace, add --all');
   return inKeyspace(flags, async (target, client) => {
+    await refuseLinkedKeyspace(target.context, flags.keyspace);
     let found: number | null = null;
     if (shouldConfirm(flags)) found = await countKeys(target, prefix);
     // If the user is not asked to confirm, the number of keys is needed only for the progress bar, so a

@@ -1,7 +1,7 @@
 /**
  * Decides whether an export reads a snapshot or the current state. The keys of a queue, a consumer group or a
  * collection refer to each other, and a message moves to another key at every step. An export that includes one of
- * them therefore takes a snapshot even without `--snapshot`.
+ * them therefore takes a snapshot even without `--snapshot`. So does one of all keyspaces of a region, where a shared key has several rows.
  * INVARIANT: Only an export with `--snapshot` fails because of its snapshot. Any other continues without it.
  * INVARIANT: If any part of a managed keyspace was read without the snapshot, the export has a warning that names it.
  */
@@ -9,7 +9,7 @@
 import { listKeyspaces } from '../../client/features/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
-import { MANAGED_KINDS, type ManagedKind, managedIn } from '../../common/managed-keyspaces.ts';
+import { MANAGED_KINDS, type ManagedKind, managedIn, REGION_PREFIX } from '../../common/managed-keyspaces.ts';
 import { describeManaged, omitUndefined } from '../shared/index.ts';
 import { type ExportChunk, type ExportPosition, exportChunks, type PageSource } from './export-pages.ts';
 import { exportSnapshotChunks } from './export-snapshot.ts';
@@ -60,6 +60,8 @@ export class ExportReader {
   readonly #flags: SinkFlags;
   /** The managed keyspaces that the export includes, as far as they are known. */
   readonly #managed = new Set<string>();
+  /** True if it includes the rows of all regions. */
+  #hasShared = false;
   /** Null as long as all pages come from a snapshot. */
   #obstacle: Obstacle | null = null;
 
@@ -89,12 +91,13 @@ export class ExportReader {
 
   /** The warning for the finished export. Undefined if it needed no snapshot, or had one throughout. */
   get warning(): string | undefined {
-    if (this.#obstacle === null || this.#managed.size === 0) return undefined;
+    if (this.#obstacle === null || !this.#needsSnapshot) return undefined;
     const all = [...this.#managed].sort().map((keyspace) => managedIn(keyspace)!);
     const risks = MANAGED_KINDS.flatMap((kind) => {
       const names = all.filter((one) => one.kind === kind).map(({ name }) => name);
       return names.length === 0 ? [] : `${describeManaged(kind, names)} may ${RISKS[kind]}`;
     });
+    if (this.#hasShared) risks.push('shared keyspaces may lack keys or have deleted ones');
     const { reason, advice } = this.#obstacle;
     return (
       `the export does not show one moment, because ${reason}. If programs wrote meanwhile, ${risks.join(', and ')}. ` +
@@ -106,11 +109,16 @@ export class ExportReader {
   #obstacleAt(start: ExportPosition): Obstacle | null {
     if (this.#flags.snapshot === false) return DECLINED;
     if (start.rows > 0) return RESUMED;
-    return this.#managed.size === 0 ? CREATED : null;
+    return this.#needsSnapshot ? null : CREATED;
+  }
+
+  get #needsSnapshot(): boolean {
+    return this.#managed.size > 0 || this.#hasShared;
   }
 
   #note(keyspace: string): void {
     if (managedIn(keyspace) !== null) this.#managed.add(keyspace);
+    if (this.#flags.allKeyspaces && keyspace.startsWith(REGION_PREFIX)) this.#hasShared = true;
   }
 
   /** Returns a source that reads without a snapshot, and notes the managed keyspaces that it meets. */

@@ -3,10 +3,12 @@
  * INVARIANT: The checkpoint is removed only after every line has been processed. In every other case it is
  * kept or updated.
  */
+import type { KeyspaceContext } from '../../client/features/index.ts';
 import { BAD_LINES_KEPT, type BadLine, type Checkpoint, type ImportProgress } from './checkpoint.ts';
 import type { Row } from './export-row.ts';
 import { type ImportCounts, Importer, type ImporterOptions } from './importer.ts';
 import type { Input } from './input.ts';
+import { withoutLinkRows } from './link-rows.ts';
 import { RejectedLines } from './rejected-lines.ts';
 import { SecondHeaderError } from './table.ts';
 import {
@@ -52,6 +54,8 @@ export interface ImportSummary extends ImportCounts {
   readonly overwrittenIsLowerBound?: true;
   /** The number of lost writes of locks, queues and consumer groups that were left out. Absent if 0. */
   readonly withheld?: number;
+  /** The number of rows of `@standby`, `@regions` and `@region:NAME` that were left out. Absent if 0. */
+  readonly linkRows?: number;
   readonly lines: number;
   readonly bytes: number;
   /** The input line after which the import resumed from its checkpoint. 0 if it started at the beginning. */
@@ -99,10 +103,18 @@ export class ImportRun {
   #excluded = 0;
   /** The number of lost writes that were left out. The importer counts them as blank lines too. */
   #withheld = 0;
+  /** The number of rows of links that were left out. The importer counts them as imported. */
+  #linkRows = 0;
   /** True if the input has lost writes. They have no total row count, because users remove lines from them. */
   #hasLostWrites = false;
 
-  constructor(put: ImporterOptions['put'], start: ImportStart, flags: RunFlags, reporter: ImportReporter) {
+  constructor(
+    put: ImporterOptions['put'],
+    context: KeyspaceContext,
+    start: ImportStart,
+    flags: RunFlags,
+    reporter: ImportReporter,
+  ) {
     const { input, done, checkpoint } = start;
     this.#flags = flags;
     this.#start = start;
@@ -110,12 +122,16 @@ export class ImportRun {
     this.#badLines = [...done.badLines];
     this.#checkpoint = checkpoint;
     this.#rejected = new RejectedLines(input, flags.rejected, done.bad > 0);
+    const onSkipped = (reason: string): void => {
+      this.#linkRows++;
+      flags.warn(`warning: ${reason}`);
+    };
     this.#importer = new Importer({
       rowOf: (line) => this.#select(input.rowOf(line)),
       concurrency: flags.concurrency,
       errorsMax: flags.maxErrors,
       done,
-      put,
+      put: flags.fromKeyspace === undefined ? withoutLinkRows(put, context, onSkipped) : put,
       onBadLine: (line, rejectedBytes) => this.#onBadLine(line, rejectedBytes),
       onStopping: () => input.close(),
     });
@@ -237,6 +253,8 @@ export class ImportRun {
     const rejected = this.#rejected?.path;
     const summary: ImportSummary = {
       ...counts,
+      imported: counts.imported - this.#linkRows,
+      ...(this.#linkRows > 0 ? { linkRows: this.#linkRows } : {}),
       blank: counts.blank - this.#excluded - this.#withheld,
       ...(this.#withheld > 0 ? { withheld: this.#withheld } : {}),
       ...(overwrites.count > 0 ? { overwritten: overwrites.count } : {}),
