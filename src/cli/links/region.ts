@@ -3,9 +3,11 @@ import { type Command, Option } from 'commander';
 import { findWriteObstacle, isActive, readMembership } from '../../client/shared/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { LINK_SILENT_MS } from '../../common/limits.ts';
-import { checkRegionNames, type Member, removeRegions, runRegionService } from '../../link/index.ts';
+import { maskUrl } from '../../common/secrets.ts';
+import { awaitsSuccessor, checkRegionNames, removeRegions, runRegionService } from '../../link/index.ts';
 import { linksTable } from '../admin/format-links.ts';
 import {
+  type ClusterEndpoint,
   type ClusterOptions,
   collect,
   confirm,
@@ -22,7 +24,6 @@ import {
   reserveExitOne,
   resolveCluster,
   type SetStatus,
-  WRITES,
   withClient,
   withCluster,
 } from '../shared/index.ts';
@@ -37,26 +38,46 @@ interface RunFlags extends PeerFlags, ServiceFlags {
   readonly cleanEvery: number;
 }
 
+interface NamedEndpoint {
+  readonly name: string;
+  readonly endpoint: ClusterEndpoint;
+}
+
 const RUN_EXAMPLE = 'region run --name eu --peer us=ringkeep://10.1.0.1:7400';
+const SUCCESSOR_ADVICE = 'run `ringkeep region run` here with a new --name, which takes over their writes';
 
 /** A peer without `=` has the name of its context. The error does not repeat the argument, which may contain a password. */
-function peersOf(flags: PeerFlags): Member[] {
+function peersOf(flags: PeerFlags): NamedEndpoint[] {
   return flags.peer.map((text) => {
-    const [, name, cluster = name] = /^([^=:]+)(?:=(.+))?$/s.exec(text) ?? [];
+    const [, name, cluster = name] = /^([^=:@/,]+)(?:=(.+))?$/s.exec(text) ?? [];
     if (cluster === undefined)
       throw invalidArgument(
-        '--peer must be NAME=URL, NAME=CONTEXT, or a context with the name of its region',
+        '--peer must be NAME=URL, NAME=CONTEXT, or a context with the name of its region; repeat it for each region',
       );
-    return memberAt(endpointOf(cluster, flags), flags, name);
+    return { name: name!, endpoint: endpointOf(cluster, flags) };
   });
 }
 
+/** Checks the names of regions. One that is a URL by mistake is shown without its password. */
+function checkNames(names: readonly string[]): void {
+  checkRegionNames(names.map((name) => maskUrl(name)));
+}
+
 function run(flags: RunFlags): Promise<void> {
-  const [local, peers] = [memberAt(resolveCluster(flags), flags, flags.name), peersOf(flags)];
-  const members = [local, ...peers];
-  checkRegionNames(members.map(({ name }) => name));
-  return serve('region', members, flags, `serving region ${flags.name}`, (log, signal) =>
-    runRegionService(local, peers, { cleanEveryMs: flags.cleanEvery, log, signal }),
+  const regions = [{ name: flags.name, endpoint: resolveCluster(flags) }, ...peersOf(flags)];
+  checkNames(regions.map(({ name }) => name));
+  for (const { name, endpoint } of regions) {
+    const first = regions.find((other) => other.endpoint.url === endpoint.url)!;
+    if (first.name !== name)
+      throw invalidArgument(
+        `${first.name} and ${name} have the same address, but each region needs its own cluster; check --peer, and --context or --url`,
+      );
+  }
+  const members = regions.map(({ name, endpoint }) => memberAt(endpoint, flags, name));
+  const [local, ...peers] = members;
+  const text = `serving region ${flags.name}${peers.length === 0 ? ' without any --peer' : ''}`;
+  return serve('region', members, flags, text, (log, signal) =>
+    runRegionService(local!, peers, { cleanEveryMs: flags.cleanEvery, log, signal }),
   );
 }
 
@@ -71,19 +92,27 @@ function status(flags: ClusterOptions): Promise<number> {
     const { self, regions } = membership;
     const links = (await admin.status()).links?.links ?? [];
     const lacksLinks = links.length === 0 && regions.filter(isActive).length > 1;
+    const isVacant = awaitsSuccessor(membership);
+    const obstacle = isVacant
+      ? `all regions were removed; ${SUCCESSOR_ADVICE}`
+      : findWriteObstacle(membership, context.cluster.clusterId);
     const problem =
-      findWriteObstacle(membership, context.cluster.clusterId) ??
-      (lacksLinks ? 'no controller has reported the links; see `ringkeep status`' : null);
+      obstacle ?? (lacksLinks ? 'no controller has reported the links; see `ringkeep status`' : null);
     const notes = regions
-      .filter((region) => !isActive(region) && region.name !== self)
+      .filter((region) => !isVacant && !isActive(region) && region.name !== self)
       .map(({ name, source }) =>
         source === null
           ? `The removal of ${name} is unfinished; repeat it.`
           : `${name} was removed, and ${source} keeps its writes.`,
       );
-    const alone = regions.length === 1 ? ' It has not met another region yet.' : '';
+    const alone =
+      regions.length === 1
+        ? ' It has not met another region yet; if it has a --peer, see region_waiting in the log of its service.'
+        : '';
     const lines = [
-      `This cluster is region ${self}.${alone}`,
+      obstacle === null
+        ? `This cluster is region ${self}.${alone}`
+        : 'Shared keyspaces are read-only in this cluster.',
       ...notes,
       ...(problem === null ? [] : [`Problem: ${problem}.`]),
     ];
@@ -102,16 +131,18 @@ function status(flags: ClusterOptions): Promise<number> {
 }
 
 async function remove(names: readonly string[], flags: PeerFlags & { readonly yes: boolean }): Promise<void> {
-  checkRegionNames([...new Set(names)]);
-  const members = [memberAt(resolveCluster(flags), flags), ...peersOf(flags)];
+  checkNames([...new Set(names)]);
+  const peers = peersOf(flags).map(({ name, endpoint }) => memberAt(endpoint, flags, name));
+  const members = [memberAt(resolveCluster(flags), flags), ...peers];
   const warning = `the writes of ${names.join(' and ')} that have reached no other region are lost, and a name cannot be used again`;
   if (!flags.yes && (!isInteractive() || flags.json)) throw invalidArgument(`${warning}; add --yes to go on`);
   if (!flags.yes && !(await confirm(`Warning: ${warning}. Remove?`)))
     throw new RingkeepError('CANCELLED', 'nothing was removed');
   const heirs = await using(members, (signal) => removeRegions(names, members, signal));
-  const lines = Object.entries(heirs).map(
-    ([name, heir]) => `Removed ${name}. ${escapeText(heir)} keeps its writes.`,
+  const lines = Object.entries(heirs).map(([name, heir]) =>
+    heir === null ? `Removed ${name}.` : `Removed ${name}. ${escapeText(heir)} keeps its writes.`,
   );
+  if (Object.values(heirs).includes(null)) lines.push(`No region remains; ${SUCCESSOR_ADVICE}.`);
   await printResult(flags, { heirs }, lines.join('\n'));
 }
 
@@ -128,7 +159,7 @@ export function addRegionCommand(program: Command, setStatus: SetStatus): void {
     .description('share keyspaces that every region can write')
     .addHelpText('after', formatHelp([RUN_EXAMPLE, 'region status']));
 
-  withCluster(declareCommand(region, 'run', WRITES))
+  withCluster(declareCommand(region, 'run', REMOVES))
     .description("copy the other regions' writes to this cluster continuously")
     .requiredOption('--name <name>', 'the name of this region, which cannot change later')
     .addOption(peerOption('another region'))
@@ -148,7 +179,8 @@ export function addRegionCommand(program: Command, setStatus: SetStatus): void {
     .addHelpText('after', formatHelp(['region status'], statusHelp))
     .action(async (flags: ClusterOptions) => setStatus(await status(flags)));
 
-  const removeHelp = 'Run it once, in a region that remains. The removed region need not answer.';
+  const removeHelp =
+    'Run it once, in a region that remains. The removed region need not answer.\nIf all regions are lost, name them all, in a cluster that has a restored backup.';
   withCluster(declareCommand(region, 'remove', REMOVES))
     .description('remove regions for good, and keep their writes')
     .argument('<names...>', 'the regions to remove')

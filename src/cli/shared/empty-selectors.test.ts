@@ -11,6 +11,7 @@ const WORDS: Readonly<Record<string, string>> = {
   'standby add': '--of eu',
   'standby rejoin': '--of us --lost lost.jsonl',
   'standby remove': '--of eu',
+  'region run': '--name eu',
   'backup restore': '--from b --clean',
   'backup run': '--to b --keep 7d',
   'backup prune': '--from b --keep 7d',

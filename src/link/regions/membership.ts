@@ -15,7 +15,7 @@ import {
 } from '../../client/shared/index.ts';
 import { REGIONS_MAX } from '../../common/limits.ts';
 import { REGION_PREFIX } from '../../common/managed-keyspaces.ts';
-import { describeError, type Member, type Scope, usedKeyspaces } from '../stream/index.ts';
+import { type Member, type Scope, usedKeyspaces } from '../stream/index.ts';
 
 /** Returns the scope of the link that copies the rows of a region. */
 export function scopeOf({ name }: Pick<Region, 'name'>): Scope {
@@ -46,21 +46,52 @@ export async function registerPeers(local: Member, membership: Membership): Prom
   if (names(regions) !== names(local.role.regions)) await local.changeRole({ regions });
 }
 
-/** Resolves with a text if a peer says that a region was removed, which that region need not have heard. Otherwise with null. */
-async function findRemoval(
-  name: string,
+/** Resolves with whether a peer says that a region was removed, which that region need not have heard. */
+async function isRemovedAt(peers: readonly Member[], name: string, signal: AbortSignal): Promise<boolean> {
+  const answers = await Promise.all(peers.map((peer) => membershipOf(peer, signal).catch(() => null)));
+  return answers.some((answer) =>
+    answer?.regions.some((region) => region.name === name && !isActive(region)),
+  );
+}
+
+/** Returns whether all regions were removed in this cluster, so that it takes over their rows under its next name. */
+export function awaitsSuccessor({ regions }: Membership): boolean {
+  return regions.every(({ source }) => source === null);
+}
+
+/** Rejects with INVALID_ARGUMENT unless a cluster can take its new name without hiding rows that no peer would bring back. */
+async function checkNewName(
+  local: Member,
+  known: Membership,
   peers: readonly Member[],
   signal: AbortSignal,
-): Promise<string | null> {
-  const answers = await Promise.all(peers.map((peer) => membershipOf(peer, signal).catch(describeError)));
-  const regions = answers.flatMap((answer) => (typeof answer === 'string' ? [] : (answer?.regions ?? [])));
-  const isRemoved = regions.some((region) => region.name === name && !isActive(region));
-  return isRemoved ? `region ${name} was removed; to join again, run its service under a new name` : null;
+): Promise<void> {
+  const [{ name }, { self, regions }] = [local, known];
+  const obstacle = findWriteObstacle(known, local.id);
+  if (regionNamed(known, name) !== undefined) {
+    if (awaitsSuccessor(known)) throw invalid(`region ${name} was removed; run the service under a new name`);
+    throw invalid(
+      obstacle ?? `this cluster is region ${self}, not ${name}; check --name, and --context or --url`,
+    );
+  }
+  if (awaitsSuccessor(known) || (await isRemovedAt(peers, self, signal))) return;
+  if (regions.length === 1 && (await usedKeyspaces(local, scopeOf({ name: self }), signal)).length === 0)
+    return;
+  if (obstacle === null)
+    throw invalid(
+      `this cluster is region ${self}, and cannot be renamed to ${name} unless \`ringkeep region remove ${self}\` has run in a peer`,
+    );
+  const all = [self, ...activePeers(known).map((region) => region.name)].join(' ');
+  throw invalid(
+    `this cluster has the data of region ${self}, and no peer has answered that ${self} was removed; run \`ringkeep region remove ${self}\` ` +
+      `in a region that remains, and name that with --peer. If all regions are lost, run \`ringkeep region remove ${all}\` in this cluster`,
+  );
 }
 
 /**
- * Makes a cluster the region that its name says, unless it is already. One that is unused, was removed or has another cluster's data
- * forgets what it knew, and so copies all regions again. Rejects with INVALID_ARGUMENT if it cannot have this name.
+ * Makes a cluster the region that its name says, unless it is already. Under a new name, it forgets what it knew, and so copies all
+ * regions again. If all regions were removed in it, it becomes the source of their rows instead.
+ * Rejects with INVALID_ARGUMENT if it cannot have this name.
  */
 export async function join(
   local: Member,
@@ -71,25 +102,17 @@ export async function join(
   if (local.role.kind !== 'none')
     throw invalid('this cluster is or has a standby, so it cannot also be a region');
   const known = await membershipOf(local, signal);
+  const regions: Region[] = [{ name, clusterId: local.id, source: name }];
   if (known !== null) {
-    let obstacle = findWriteObstacle(known, local.id);
-    if (known.self === name && obstacle === null) return known;
-    obstacle ??= await findRemoval(known.self, peers, signal);
-    const isUnused =
-      known.regions.length === 1 &&
-      (await usedKeyspaces(local, scopeOf({ name: known.self }), signal)).length === 0;
-    if (obstacle === null && !isUnused)
-      throw invalid(
-        `this cluster is region ${known.self}, and cannot be renamed to ${name} unless \`ringkeep region remove ${known.self}\` has run in a peer`,
-      );
-    await registerPeers(local, known);
-    if (regionNamed(known, name) !== undefined) throw invalid(obstacle!);
+    if (findWriteObstacle(known, local.id) !== null) await registerPeers(local, known);
+    else if (known.self === name) return known;
+    await checkNewName(local, known, peers, signal);
     for (const region of known.regions)
       await local.client
         .keyspace(REGIONS_KEYSPACE)
         .delete(scopeOf(region).positionKey, { signal, ack: 'quorum' });
+    if (awaitsSuccessor(known)) regions.push(...known.regions.map((region) => ({ ...region, source: name })));
   }
-  const regions = [{ name, clusterId: local.id, source: name }];
   return writeMembership(context, { self: name, regions, version: known?.version ?? 0 }, { signal });
 }
 
@@ -97,6 +120,8 @@ export async function join(
 export function findMismatch(own: Membership, peer: Member, theirs: Membership | null): string | null {
   const { name } = peer;
   if (theirs === null) return `${name} is not a region yet; run \`ringkeep region run --name ${name}\` there`;
+  if (peer.id === regionNamed(own, own.self)!.clusterId)
+    return `the cluster that was given for ${name} is this one, ${own.self}; correct --peer`;
   if (theirs.self !== name)
     return `the cluster that was given for ${name} is region ${theirs.self}; correct --peer`;
   const claims = [...theirs.regions, { name, clusterId: peer.id }];

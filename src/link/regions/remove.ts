@@ -6,12 +6,14 @@
  */
 import { invalid } from '../../client/calls/index.ts';
 import {
+  findWriteObstacle,
   isActive,
   type Membership,
   type Region,
   regionNamed,
   writeMembership,
 } from '../../client/shared/index.ts';
+import { REGIONS_MAX } from '../../common/limits.ts';
 import { type Member, Target } from '../stream/index.ts';
 import { membershipOf, registerPeers, scopeOf } from './membership.ts';
 
@@ -32,8 +34,10 @@ async function readSurvivors(
     if (membership === null) throw invalid(`${member.name} is not a region`);
     if (names.includes(membership.self) || !isActive(regionNamed(membership, membership.self)!))
       throw invalid(
-        `${member.name} is region ${membership.self}; name only regions that remain with --url and --peer`,
+        `the cluster ${member.name} is region ${membership.self}, which does not remain; name only regions that remain with --context, --url and --peer`,
       );
+    const obstacle = findWriteObstacle(membership, member.id);
+    if (obstacle !== null) throw invalid(`${member.name}: ${obstacle}`);
     if (!survivors.some((other) => other.member.id === member.id)) survivors.push({ member, membership });
   }
   return survivors.sort((a, b) => (a.membership.self < b.membership.self ? -1 : 1));
@@ -65,21 +69,50 @@ async function chooseHeir(
   return best.name;
 }
 
+function checkKnown(names: readonly string[], known: readonly Region[]): void {
+  const unknown = names.find((name) => !known.some((region) => region.name === name));
+  if (unknown !== undefined) throw invalid(`there is no region ${unknown}; see \`ringkeep region status\``);
+}
+
+/** Removes all regions in a cluster that has their data but is none of them. Resolves with false for any other cluster. */
+async function removeAll(names: readonly string[], member: Member, signal: AbortSignal): Promise<boolean> {
+  const membership = await membershipOf(member, signal);
+  if (membership === null || findWriteObstacle(membership, member.id) === null) return false;
+  const { self, regions } = membership;
+  checkKnown(names, regions);
+  const active = regions.filter(isActive).map(({ name }) => name);
+  if (active.some((name) => !names.includes(name)))
+    throw invalid(
+      `${member.name} only has the data of region ${self}; run this in a region that remains, or if none does, remove all of them here: ${active.join(' ')}`,
+    );
+  if (regions.length >= REGIONS_MAX)
+    throw invalid(
+      `there have been ${REGIONS_MAX} regions, so no other can follow; copy the shared keys to new regions with the SDK`,
+    );
+  await store(
+    { member, membership },
+    regions.map((region) => ({ ...region, source: null })),
+    signal,
+  );
+  return true;
+}
+
 /**
  * Removes the regions with these names. `members` must reach all others. Resolves with the heir of each one's rows.
- * Rejects with RingkeepError.
+ * That is null if no region remains, and the only member takes them over when it joins. Rejects with RingkeepError.
  */
 export async function removeRegions(
   names: readonly string[],
   members: readonly Member[],
   signal: AbortSignal,
-): Promise<Record<string, string>> {
+): Promise<Record<string, string | null>> {
+  if (members.length === 1 && (await removeAll(names, members[0]!, signal)))
+    return Object.fromEntries(names.map((name) => [name, null]));
   const survivors = await readSurvivors(names, members, signal);
   const known = survivors.flatMap(({ membership }) => membership.regions);
   const isSurvivor = (name: string | null): boolean =>
     survivors.some(({ membership }) => membership.self === name);
-  const unknown = names.find((name) => !known.some((region) => region.name === name));
-  if (unknown !== undefined) throw invalid(`there is no region ${unknown}; see \`ringkeep region status\``);
+  checkKnown(names, known);
   const missing = known.find(
     (region) => isActive(region) && !names.includes(region.name) && !isSurvivor(region.name),
   );
