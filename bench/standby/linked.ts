@@ -47,7 +47,7 @@ export async function withStandby<T>(
   const { stopped } = context;
   const directory = mkdtempSync(join(context.directory, 'standby-'));
   const standby = await spawnCluster(
-    { nodes, partitions, replicationFactor: 3, secure: false },
+    { nodes, partitions, replicationFactor: Math.min(nodes, 3), secure: false },
     stopped,
     directory,
   );

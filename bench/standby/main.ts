@@ -19,13 +19,14 @@ const PART_NAMES = ['rates', 'roles'] as const;
 /** With this many keys, a step rarely saves work by merging writes of one key. */
 const SIZE: Size = { records: 100_000, valueBytes: 100, partitions: 12, nodes: 3, inFlight: 1_024 };
 const LARGE_VALUE_BYTES = 2_048;
-/** The offered loads, as percentages of the rate of the primary alone. */
-const PERCENTAGES = [25, 33, 50];
+
 const SAMPLE_MS = 100;
 
 interface Flags {
   readonly only: readonly (typeof PART_NAMES)[number][];
   readonly megabytes: number;
+  readonly percentages: readonly number[];
+  readonly standbyNodes: number;
   readonly rounds: number;
   readonly seconds: number;
   readonly warmup: number;
@@ -63,7 +64,7 @@ function measureRates(flags: Flags, context: SectionContext): Promise<unknown> {
     const rates: number[] = [];
     while (rates.length < flags.rounds) rates.push((await testbed.run(SIZE, 1)).throughput);
     const alone = Math.round(spreadOf(rates).median);
-    const cases = PERCENTAGES.map((percent) => ({
+    const cases = flags.percentages.map((percent) => ({
       name: `${percent} %`,
       rate: Math.round((alone * percent) / 100),
     }));
@@ -73,7 +74,7 @@ function measureRates(flags: Flags, context: SectionContext): Promise<unknown> {
       { key: 'median', label: 'median lag, s' },
       { key: 'max', label: 'largest lag, s' },
     ];
-    return withStandby(testbed.cluster.url, SIZE, context, (linked) =>
+    return withStandby(testbed.cluster.url, { ...SIZE, nodes: flags.standbyNodes }, context, (linked) =>
       context.runSection({
         name: 'rates',
         description: `shares of the ${alone} puts/s of the primary alone, over a round trip of ${ROUND_TRIP_MS} ms`,
@@ -120,6 +121,18 @@ const command = new Command()
     ...PART_NAMES,
   ])
   .option('--megabytes <n>', 'roles: the size of all values, in MB', sizeParser(1, 1e6, 'mb'), 2_000)
+  .option(
+    '--percentages <list>',
+    'rates: the offered shares of the rate of the primary alone',
+    (text) => text.split(',').map(integerParser(1, 100)),
+    [5, 10, 25],
+  )
+  .option(
+    '--standby-nodes <n>',
+    'rates: nodes of the standby, with up to three replicas',
+    integerParser(1, 9),
+    3,
+  )
   .option('--rounds <n>', 'rates: windows of each load', integerParser(1, 100), 3)
   .option('--seconds <n>', 'rates: duration of each window', durationIn('s', decimal(600)), 20)
   .option('--warmup <s>', 'rates: seconds of warm-up before each window', durationIn('s', decimal(60)), 2);

@@ -4,20 +4,21 @@
  * INVARIANT: every change of a role raises its revision, and none lowers its term.
  */
 
-/** The kinds of roles. Only the first two take the writes of clients. */
-export const ROLE_KINDS = [
+/**
+ * What a cluster is in relation to its standbys or its primary. Only `none` and `primary` take the writes of clients. A primary is
+ * `switching` while a switch-over can still be cancelled, and `deposed` once another cluster replaces it.
+ */
+export type RoleKind = 'none' | 'primary' | 'switching' | 'deposed' | 'standby' | 'promoting';
+
+/** All kinds of roles. */
+export const ROLE_KINDS: readonly RoleKind[] = [
   'none',
   'primary',
-  // A primary during a switch-over that can still be cancelled.
   'switching',
-  // A former primary. It may have writes that its successor lacks.
   'deposed',
   'standby',
   'promoting',
-] as const;
-
-/** What a cluster is in relation to its standbys or its primary. */
-export type RoleKind = (typeof ROLE_KINDS)[number];
+];
 
 /** Another cluster. `name` is a region's name, or the context or URL by which an operator has named the cluster. */
 export interface LinkedCluster {

@@ -611,6 +611,8 @@ export const SHARED_ROW_OVERHEAD_BYTES = 512;
 export const SHARED_CONFLICT_MS = 7 * 24 * 3_600_000;
 /** Characters of a linked cluster's name, and of what a link waits for, that the cluster keeps for display. */
 export const LINK_TEXT_LENGTH_MAX = 1_024;
+/** Rows in one step of a link, besides the position row. Steps are sequential, so only large ones keep up with a busy source. */
+export const LINK_STEP_ROWS_MAX = 4 * BATCH_OPERATIONS_MAX;
 /** Bytes of keys and values in one step of a link. There is room for the largest transaction and the position row. */
 export const LINK_STEP_BYTES_MAX = BATCH_BYTES_MAX + 1024 * 1024;
 /** The service of a link reports every second. After this long without a report, the link's lag is taken to grow. */

@@ -2,9 +2,10 @@
  * Implements `loseNextReply` by dropping a write's receipt on its last hop to the client. Instead of making
  * the client wait for its deadline, the server immediately sends the error that the timeout would produce.
  */
-import { bytesEqual } from '../common/bytes.ts';
+import { bytesEqual, toLatin1 } from '../common/bytes.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { REQUEST_TIMEOUT_MS_MAX } from '../common/limits.ts';
+import { REGION_PREFIX } from '../common/managed-keyspaces.ts';
 import {
   deliverPlainRequests,
   type KeyValueHandler,
@@ -27,6 +28,15 @@ function isWrite({ sequence, operation, condition }: Request): boolean {
 function rejectCoalesced({ id }: Request): Reply {
   const failure = toFailure(new RingkeepError('BATCH_TOO_LARGE', 'coalescing is off during loseNextReply()'));
   return { id, end: true, result: 'failure', failure };
+}
+
+/** Returns a written key as its program names it, which in a shared keyspace is without that keyspace's name. */
+function userKeyOf(
+  item: { readonly key: Uint8Array; readonly keyspace?: string },
+  keyspace: string,
+): Uint8Array {
+  if (!(item.keyspace ?? keyspace).startsWith(REGION_PREFIX)) return item.key;
+  return item.key.subarray(toLatin1(item.key).search(/[^\w.-]/) + 1);
 }
 
 export class LostReplies {
@@ -91,7 +101,7 @@ export class LostReplies {
     if (reply.receipt.transaction?.conflict) return reply;
     const items = (write.batch ?? write.transact)?.items ?? [write];
     const loss = this.pendingLosses.find(
-      ({ key }) => key === null || items.some((item) => bytesEqual(item.key, key)),
+      ({ key }) => key === null || items.some((item) => bytesEqual(userKeyOf(item, write.keyspace), key)),
     );
     if (loss === undefined) return reply;
     this.pendingLosses = this.pendingLosses.filter((other) => other !== loss);

@@ -6,10 +6,10 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import { REGIONS_KEYSPACE } from '../client/shared/index.ts';
 import { keyAfter, NO_BYTES, toLatin1 } from '../common/bytes.ts';
 import { BATCH_OPERATIONS_MAX, CLIENT_ID_BYTES } from '../common/limits.ts';
 import { STANDBY_KEYSPACE } from '../common/link-position.ts';
+import { REGIONS_KEYSPACE } from '../common/managed-keyspaces.ts';
 import {
   type Command,
   expiryRow,

@@ -90,9 +90,15 @@ export class RegionLinks implements TestRegionLinks {
     if (this.#routes.some(({ isCut }) => isCut)) throwInvalid('a link is cut; call heal first');
     const { signal } = this.#services;
     await this.#services.waitUntil(async () => {
-      const [membership] = await Promise.all(this.#members.map((member) => membershipOf(member, signal)));
-      if (!membership || membership.regions.length < this.#members.length)
-        return 'the regions to find each other';
+      const lists = await Promise.all(this.#members.map((member) => membershipOf(member, signal)));
+      const [membership] = lists;
+      const hasJoined = this.#members.every(
+        ({ name }, at) =>
+          lists[at]?.self === name &&
+          !lists[at].isJoining &&
+          membership?.regions.some(({ source }) => source === name),
+      );
+      if (!membership || !hasJoined) return 'the regions to find each other';
       await passBarrier(this.#members, membership, WAIT_TIMEOUT_MS, signal);
       return null;
     });

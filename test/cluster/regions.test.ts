@@ -81,7 +81,9 @@ class World {
   settle(): Promise<void> {
     const members = [...this.urls.keys()].map((name) => this.member(name));
     return soon(async () => {
-      const [membership] = await Promise.all(members.map((member) => membershipOf(member, signal)));
+      const lists = await Promise.all(members.map((member) => membershipOf(member, signal)));
+      const [membership] = lists;
+      expect(lists.filter((list) => list?.isJoining)).toEqual([]);
       expect(membership?.regions.map(({ name }) => name)).toEqual(
         expect.arrayContaining([...this.urls.keys()]),
       );
@@ -149,7 +151,8 @@ describe('regions', () => {
     const links = await linkRegions({ eu, us });
     await eu.connect().shared('s').add('n');
     for (const cluster of [eu, us]) await cluster.clear();
-    await us.connect().shared('s').add('n', 5);
+    await us.loseNextReply({ key: 'n' });
+    await expect(us.connect().shared('s').add('n', 5)).rejects.toMatchObject({ outcome: 'unknown' });
     await links.settle();
     expect(await eu.connect().shared('s').total('n')).toBe(5);
     const target = new Target(memberOf('us', us.url), scopeOf({ name: 'eu' }));
@@ -196,12 +199,44 @@ describe('regions', () => {
     await soon(() => expect(world.db('ap').shared('s').put('k', 'after')).rejects.toThrow(/was removed/));
 
     world.urls.set('ap2', world.urls.get('ap')!).delete('ap');
+    await world.serve('ap2');
+    await soon(() => expect(world.db('ap2').shared('s').get('k')).rejects.toThrow(/ap2 is still copying/));
     await world.serveAll();
     expect(await world.values()).toEqual(['late', 'late', 'late']);
     for (const name of world.urls.keys()) expect(await world.db(name).shared('s').total('n')).toBe(7);
     await world.write('ap2', 'new', 'us');
     expect(await world.clean('us')).toBe(1);
     expect((await world.member('eu').readRole()).regions.map(({ name }) => name)).toEqual(['ap2', 'us']);
+  });
+
+  it('prefer the copy of an heir to an older one when the heir is removed too', async () => {
+    const world = await World.start('a', 'b', 'c', 'x');
+    for (let count = 0; count < 200; count++) await world.db('x').put('raises the indexes of x', count);
+    await world.write('x', 1, 'c');
+    for (const name of ['b', 'c']) await world.stop(name);
+    await world.write('x', 2, 'a');
+    await world.stop('x');
+    const [a, b, c] = [world.member('a'), world.member('b'), world.member('c')];
+    expect(await removeRegions(['x'], [a, b, c], signal)).toEqual({ x: 'a' });
+    await expect(removeRegions(['a'], [b, c], signal)).rejects.toThrow(/complete copy of the writes of x/);
+    await world.serve('b');
+    await world.stop('a');
+    expect(await soon(() => removeRegions(['a'], [b, c], signal))).toHaveProperty('a');
+    for (const name of ['a', 'x']) world.urls.delete(name);
+    await world.serveAll();
+    expect(await world.values()).toEqual([2, 2]);
+  });
+
+  it('forget a mistaken peer of which nothing was copied, and do not remove one without force', async () => {
+    const [world, staging] = await Promise.all([World.start('eu'), World.start('us')]);
+    world.urls.set('us', staging.urls.get('us')!);
+    await world.serve('eu');
+    await soon(() =>
+      expect(removeRegions(['us'], [world.member('eu')], signal)).rejects.toThrow(/add --force/),
+    );
+    world.urls.set('us', (await temporaryCluster()).url);
+    await world.serveAll();
+    await world.write('us', 1, 'eu');
   });
 
   it('keep the writes of a region when an empty cluster appears under its name', async () => {

@@ -80,7 +80,7 @@ it.each<[string, string | RegExp, string]>([
   ['write standby or region', 'kind: standby', 'kind: both'],
   ['there are 2 peers', /$/, peer('ap')],
   [
-    'list 1 to 7 other regions',
+    'list at most 7 other regions',
     'standby\n  peers:\n',
     `region\n  peers:\n${[...'abcdefg'].map(peer).join('')}`,
   ],

@@ -139,7 +139,7 @@ it.each([
   ['both named eu', { ...link, name: 'eu' }],
   ['exactly one entry', { ...link, peers: {} }],
   ['exactly one entry', { ...link, peers: { eu, ap: eu } }],
-  ['1 to 7 entries', regions(REGIONS_MAX + 1)],
+  ['at most 7 entries', regions(REGIONS_MAX + 1)],
   ['EU', { ...link, peers: { EU: eu } }],
   ['set link.peers.eu.secret', withPeer({ secret: '' })],
   ['without credentials', withPeer({ url: 'ringkeeps://ada:hunter2@eu:7400' })],

@@ -89,7 +89,7 @@ export const LINK_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'any survivor inherits the rows of a removed region',
-    { in: 'chooseHeir', variable: 'progress', to: '0' },
+    { in: 'chooseHeir', variable: 'progress', to: '1' },
     'agree on the last writes of a removed region',
   ),
 ];

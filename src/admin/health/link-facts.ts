@@ -2,13 +2,13 @@
 import type { RoleKind } from '../../common/cluster-role.ts';
 
 /** The states that a link's service reports. */
-export const LINK_STATES = ['copying', 'following', 'gap', 'unknown'] as const;
+export const LINK_STATES: readonly LinkState[] = ['copying', 'following', 'gap', 'unknown'];
 
 /**
  * The state of a link. The target is not consistent while it is `copying`. After a `gap`, it is consistent but gets no
  * more writes. The state is `unknown` until a service that reaches the target has reported to this controller.
  */
-export type LinkState = (typeof LINK_STATES)[number];
+export type LinkState = 'copying' | 'following' | 'gap' | 'unknown';
 
 /** A link that copies writes from or to this cluster. */
 export interface LinkStatus {

@@ -130,15 +130,18 @@ function status(flags: ClusterOptions): Promise<number> {
   });
 }
 
-async function remove(names: readonly string[], flags: PeerFlags & { readonly yes: boolean }): Promise<void> {
+async function remove(
+  names: readonly string[],
+  flags: PeerFlags & { readonly yes: boolean; readonly force: boolean },
+): Promise<void> {
   checkNames([...new Set(names)]);
   const peers = peersOf(flags).map(({ name, endpoint }) => memberAt(endpoint, flags, name));
   const members = [memberAt(resolveCluster(flags), flags), ...peers];
-  const warning = `the writes of ${names.join(' and ')} that have reached no other region are lost, and a name cannot be used again`;
+  const warning = `the writes of ${names.join(' and ')} that the furthest remaining region lacks are lost, and a name cannot be used again`;
   if (!flags.yes && (!isInteractive() || flags.json)) throw invalidArgument(`${warning}; add --yes to go on`);
   if (!flags.yes && !(await confirm(`Warning: ${warning}. Remove?`)))
     throw new RingkeepError('CANCELLED', 'nothing was removed');
-  const heirs = await using(members, (signal) => removeRegions(names, members, signal));
+  const heirs = await using(members, (signal) => removeRegions(names, members, signal, flags.force));
   const lines = Object.entries(heirs).map(([name, heir]) =>
     heir === null ? `Removed ${name}.` : `Removed ${name}. ${escapeText(heir)} keeps its writes.`,
   );
@@ -186,6 +189,7 @@ export function addRegionCommand(program: Command, setStatus: SetStatus): void {
     .argument('<names...>', 'the regions to remove')
     .addOption(peerOption('another region that remains'))
     .option('--yes', 'do not ask for confirmation', false)
+    .option('--force', 'go on even if no remaining region has a complete copy', false)
     .addHelpText('after', formatHelp(['region remove ap --context eu --peer us'], removeHelp))
     .action(remove);
 }

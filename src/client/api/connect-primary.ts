@@ -67,6 +67,8 @@ function describe(result: Answer | RingkeepError): string {
  *
  * @param targets for each cluster, what `connect` takes as its target
  * @example
+ * import { connectPrimary } from 'ringkeep';
+ *
  * const db = await connectPrimary(['ringkeep://127.0.0.1:7400']);
  * await db.put('order:7', { tea: 2 });
  * await db.close();

@@ -1,19 +1,18 @@
 /**
  * Defines the row in which a cluster records its region and the others (docs/internals/shared-keyspaces.md). It is JSON, and a
  * stored format. The service of the region writes it, and clients read it to know the keyspaces of a shared key's rows.
- * INVARIANT: no region ever leaves the list, and none gets rows here until every cached list has it.
+ * INVARIANT: no region with rows ever leaves the list, and none gets rows here until every cached list has it.
  */
+
 import { asBuffer } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { isCount, isFields, isListOf, parseFields } from '../../common/json-shape.ts';
+import { MEMBERSHIP_KEY, REGIONS_KEYSPACE } from '../../common/managed-keyspaces.ts';
 import { type CallOptions, CODEC_TAGS, invalid, putSpec } from '../calls/index.ts';
 import { getStored, type KeyspaceContext } from '../features/index.ts';
 
 const MEMBERSHIP_FORMAT = 1;
-const MEMBERSHIP_KEY = 'members';
 
-/** The keyspace of the membership, and of the positions of the links from other regions. */
-export const REGIONS_KEYSPACE = '@regions';
 /** A reader may use a list of regions for rows that it has read up to this long after it has asked for the list. */
 export const MEMBERSHIP_CACHE_MS = 1_000;
 
@@ -31,6 +30,8 @@ export interface Membership {
   readonly self: string;
   /** Sorted by name. It includes the own region. */
   readonly regions: readonly Region[];
+  /** True while a cluster that has joined under a new name may still have rows that the others have deleted. */
+  readonly isJoining?: true | undefined;
   /** The version of the row, or 0 before it is first written. */
   readonly version: number;
 }
@@ -79,10 +80,10 @@ export async function readMembership(
     options,
   );
   if (!found) return null;
-  const { format, self, regions } = parseFields(asBuffer(value).toString()) ?? {};
+  const { format, self, regions, isJoining } = parseFields(asBuffer(value).toString()) ?? {};
   if (isCount(format) && format > MEMBERSHIP_FORMAT)
     throw new RingkeepError('FORMAT_TOO_NEW', 'a newer version has written the list of regions; upgrade');
-  const membership = { self, regions, version } as Membership;
+  const membership = { self, regions, isJoining, version } as Membership;
   if (isListOf(regions, isRegion) && regionNamed(membership, membership.self)) return membership;
   throw new RingkeepError(
     'DAMAGED',
@@ -93,11 +94,11 @@ export async function readMembership(
 /** Stores a membership, and resolves with it. Rejects with CONFLICT unless the row still has its `version`. */
 export async function writeMembership(
   context: KeyspaceContext,
-  { self, regions: unsorted, version }: Membership,
+  { self, regions: unsorted, isJoining, version }: Membership,
   options: CallOptions,
 ): Promise<Membership> {
   const regions = unsorted.toSorted((a, b) => (a.name < b.name ? -1 : 1));
-  const value = Buffer.from(JSON.stringify({ format: MEMBERSHIP_FORMAT, self, regions }));
+  const value = Buffer.from(JSON.stringify({ format: MEMBERSHIP_FORMAT, self, regions, isJoining }));
   const condition = version === 0 ? { ifAbsent: true } : { ifVersion: version };
   const receipt = await context.runner.submit(
     putSpec({ ...context, name: REGIONS_KEYSPACE }, MEMBERSHIP_KEY, value, CODEC_TAGS.json, {
@@ -107,5 +108,5 @@ export async function writeMembership(
   );
   if (!receipt.applied)
     throw new RingkeepError('CONFLICT', 'the list of regions has changed meanwhile; try again');
-  return { self, regions, version: receipt.version };
+  return { self, regions, isJoining, version: receipt.version };
 }

@@ -48,6 +48,11 @@ export class RegionList {
       throw invalid(
         'this cluster is not a region, so it has no shared keyspaces; start `ringkeep region run`, or call linkRegions in a test',
       );
+    if (membership.isJoining)
+      throw new RingkeepError(
+        'NOT_READY',
+        `region ${membership.self} is still copying the other regions; see \`ringkeep region status\``,
+      );
     if (validUntil > (cachedByClient.get(cluster)?.validUntil ?? 0))
       cachedByClient.set(cluster, { membership, validUntil });
     return membership;

@@ -97,10 +97,19 @@ export function nextRow(
     note(row.region, row.id);
     for (const [region, id] of row.seen) note(region, id);
   }
-  // A transaction that writes a key twice reads its own write, which has no index yet.
-  const id = Math.max(readIndex + 1, rows.find(({ region }) => region === write.region)?.id ?? 0);
+  // The index falls short in a transaction that reads its own write, and in a region that was rolled back.
+  const id = Math.max(
+    readIndex + 1,
+    ...rows.map((row) => (row.region === write.region ? row.id : (row.seen.get(write.region) ?? 0) + 1)),
+  );
   seen.delete(write.region);
   return { ...write, id, seen };
+}
+
+/** Returns whether a region's tombstone would add nothing. That of another region could be lost when that one is removed. */
+export function hasDeleted(rows: readonly SharedRow[], region: string): boolean {
+  const own = rows.find((row) => row.region === region);
+  return rows.every((row) => row.content === null || (own !== undefined && covers(own, row)));
 }
 
 /** Returns whether no reader needs `own` any more, once every region has all that `rows` show. */

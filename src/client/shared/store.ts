@@ -11,7 +11,7 @@ import { recordOf } from './conflicts.ts';
 import { distinctRows, isSameValue, rowsIn, sumShares } from './entries.ts';
 import { checkSharedValue, type SharedContext, type SharedWrite, storedKey } from './layout.ts';
 import { RegionList, type Send } from './region-list.ts';
-import { encodeRow, nextRow, type SharedRow, visibleRows } from './rows.ts';
+import { encodeRow, hasDeleted, nextRow, type SharedRow } from './rows.ts';
 
 /** The part of a transaction's attempt that shared keyspaces use. transactions/attempt.ts documents it. */
 export interface SharedAttempt {
@@ -101,8 +101,7 @@ export class SharedStore {
     const stored = await this.#readStored(key);
     const rows = rowsIn(stored);
     if (value !== null) checkSharedValue(context, value);
-    // Nothing has expired at time 0. A reader with a slower clock may still see a value that has expired here.
-    else if (visibleRows(rows, 0).length === 0) return;
+    else if (hasDeleted(rows, region)) return;
     const content = value && { ...value, expiresAt: ttlMs === 0 ? 0 : this.now + ttlMs };
     const row = nextRow(rows, stored.get(region)!.seenIndex, { region, time: this.now, content });
     this.attempt.write({

@@ -2,20 +2,21 @@
  * Decides how a cluster becomes a region, which peers it accepts, and where the links between regions keep their positions.
  * INVARIANT: a region's name stands for one cluster, for good. Another cluster under that name would replace its rows everywhere.
  */
+
 import { invalid } from '../../client/calls/index.ts';
 import {
   findWriteObstacle,
   isActive,
   type Membership,
-  REGIONS_KEYSPACE,
   type Region,
   readMembership,
   regionNamed,
   writeMembership,
 } from '../../client/shared/index.ts';
+import type { LinkedCluster } from '../../common/cluster-role.ts';
 import { REGIONS_MAX } from '../../common/limits.ts';
-import { REGION_PREFIX } from '../../common/managed-keyspaces.ts';
-import { type Member, type Scope, usedKeyspaces } from '../stream/index.ts';
+import { REGION_PREFIX, REGIONS_KEYSPACE } from '../../common/managed-keyspaces.ts';
+import { type Member, type Scope, Target, usedKeyspaces } from '../stream/index.ts';
 
 /** Returns the scope of the link that copies the rows of a region. */
 export function scopeOf({ name }: Pick<Region, 'name'>): Scope {
@@ -42,8 +43,9 @@ export function activePeers({ regions, self }: Membership): Region[] {
 export async function registerPeers(local: Member, membership: Membership): Promise<void> {
   const peers = findWriteObstacle(membership, local.id) === null ? activePeers(membership) : [];
   const regions = peers.map(({ clusterId, name }) => ({ clusterId, name }));
-  const names = (list: readonly { readonly name: string }[]): string => list.map(({ name }) => name).join();
-  if (names(regions) !== names(local.role.regions)) await local.changeRole({ regions });
+  const ids = (list: readonly LinkedCluster[]): string =>
+    list.map(({ clusterId, name }) => name + clusterId).join();
+  if (ids(regions) !== ids(local.role.regions)) await local.changeRole({ regions });
 }
 
 /** Resolves with whether a peer says that a region was removed, which that region need not have heard. */
@@ -113,7 +115,29 @@ export async function join(
         .delete(scopeOf(region).positionKey, { signal, ack: 'quorum' });
     if (awaitsSuccessor(known)) regions.push(...known.regions.map((region) => ({ ...region, source: name })));
   }
-  return writeMembership(context, { self: name, regions, version: known?.version ?? 0 }, { signal });
+  const isJoining = (known !== null && known.regions.length > 1 && !awaitsSuccessor(known)) || undefined;
+  return writeMembership(
+    context,
+    { self: name, regions, isJoining, version: known?.version ?? 0 },
+    { signal },
+  );
+}
+
+/** Forgets a region of which nothing was ever copied, if `peer` is another cluster of that name. A mistyped address leaves one. */
+export async function forgetMistaken(
+  local: Member,
+  own: Membership,
+  peer: Member,
+  signal: AbortSignal,
+): Promise<void> {
+  const known = regionNamed(own, peer.name);
+  if (known === undefined || known.clusterId === peer.id) return;
+  if ((await new Target(local, scopeOf(known)).read(signal)) !== null) return;
+  await writeMembership(
+    local.context,
+    { ...own, regions: own.regions.filter((region) => region !== known) },
+    { signal },
+  );
 }
 
 /** Returns why a peer with this membership cannot share keyspaces with the local region, or null. */

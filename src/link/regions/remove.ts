@@ -53,20 +53,25 @@ async function store(survivor: Survivor, changed: readonly Region[], signal: Abo
   );
 }
 
-/** Resolves with the survivor whose copy of a region's rows is complete and has come furthest. */
+/**
+ * Resolves with the survivor whose copy of a region's rows has come furthest. Only a finished copy from one of the clusters
+ * `removedIds` is complete. One from an earlier source lacks the deletions since then, and its indexes are not comparable.
+ */
 async function chooseHeir(
   region: Region,
   survivors: readonly Survivor[],
+  removedIds: readonly string[],
   signal: AbortSignal,
-): Promise<string> {
+): Promise<{ readonly name: string; readonly isComplete: boolean }> {
   let best = { name: survivors[0]!.membership.self, progress: -1 };
   for (const { member, membership } of survivors) {
     const position = await new Target(member, scopeOf(region)).read(signal);
     if (position === null) continue;
-    const progress = position.copy ? 0 : position.indexes.reduce((sum, index) => sum + index, 1);
+    const isComplete = position.copy === undefined && removedIds.includes(position.source);
+    const progress = isComplete ? position.indexes.reduce((sum, index) => sum + index, 1) : 0;
     if (progress > best.progress) best = { name: membership.self, progress };
   }
-  return best.name;
+  return { name: best.name, isComplete: best.progress > 0 };
 }
 
 function checkKnown(names: readonly string[], known: readonly Region[]): void {
@@ -99,12 +104,14 @@ async function removeAll(names: readonly string[], member: Member, signal: Abort
 
 /**
  * Removes the regions with these names. `members` must reach all others. Resolves with the heir of each one's rows.
- * That is null if no region remains, and the only member takes them over when it joins. Rejects with RingkeepError.
+ * That is null if no region remains, and the only member takes them over when it joins. `force` accepts an heir
+ * without a complete copy. Rejects with RingkeepError.
  */
 export async function removeRegions(
   names: readonly string[],
   members: readonly Member[],
   signal: AbortSignal,
+  force = false,
 ): Promise<Record<string, string | null>> {
   if (members.length === 1 && (await removeAll(names, members[0]!, signal)))
     return Object.fromEntries(names.map((name) => [name, null]));
@@ -127,6 +134,18 @@ export async function removeRegions(
     const source = regionNamed(membership, name)?.source ?? null;
     return isSurvivor(source) ? source : null;
   };
+  const earlierHeir = (region: Region): string | undefined =>
+    survivors.flatMap((survivor) => heirIn(survivor, region) ?? [])[0];
+  const removedIds = known.filter(({ name }) => names.includes(name)).map(({ clusterId }) => clusterId);
+  for (const region of orphans)
+    if (
+      !force &&
+      !earlierHeir(region) &&
+      !(await chooseHeir(region, survivors, removedIds, signal)).isComplete
+    )
+      throw invalid(
+        `no remaining region has a complete copy of the writes of ${region.name}; wait until \`ringkeep region status\` shows its link as following, or add --force to lose them`,
+      );
 
   for (const survivor of survivors) {
     await store(
@@ -141,8 +160,8 @@ export async function removeRegions(
   }
   const settled: Region[] = [];
   for (const region of orphans) {
-    const earlier = survivors.map((survivor) => heirIn(survivor, region)).find(Boolean);
-    settled.push({ ...region, source: earlier ?? (await chooseHeir(region, survivors, signal)) });
+    const source = earlierHeir(region) ?? (await chooseHeir(region, survivors, removedIds, signal)).name;
+    settled.push({ ...region, source });
   }
   for (const survivor of survivors) await store(survivor, settled, signal);
   return Object.fromEntries(

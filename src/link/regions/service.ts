@@ -18,11 +18,19 @@ import { RingkeepError } from '../../common/errors.ts';
 import { REGIONS_MAX } from '../../common/limits.ts';
 import type { LinkPosition } from '../../common/link-position.ts';
 import type { Log } from '../../common/log.ts';
-import { compareValueLimits, describeError, LinkTask, type Member, Target } from '../stream/index.ts';
+import {
+  compareValueLimits,
+  describeError,
+  LinkTask,
+  type Member,
+  stateOf,
+  Target,
+} from '../stream/index.ts';
 import { clean } from './cleaner.ts';
 import {
   activePeers,
   findMismatch,
+  forgetMistaken,
   join,
   learnFrom,
   membershipOf,
@@ -123,6 +131,7 @@ class RegionService {
       const theirs = await membershipOf(member, this.#signal);
       const mismatch = findMismatch(own, member, theirs);
       peer.membership = mismatch === null ? theirs : null;
+      if (theirs?.self === member.name) await forgetMistaken(this.#local, own, member, this.#signal);
       peer.problem = mismatch ?? (await compareValueLimits(member, this.#local)) ?? '';
     } catch (error) {
       peer.problem = describeError(error);
@@ -149,6 +158,8 @@ class RegionService {
       const regions = findMismatch(own, member, membership) === null ? learnFrom(own, membership!) : null;
       if (regions !== null) own = await writeMembership(local.context, { ...own, regions }, { signal });
     }
+    if (own.isJoining && this.#hasCopiedAll(own))
+      own = await writeMembership(local.context, { ...own, isJoining: undefined }, { signal });
     await registerPeers(local, own);
     if (own.version !== this.#membership?.version) {
       this.#changedAt = performance.now();
@@ -156,6 +167,18 @@ class RegionService {
     }
     this.#membership = own;
     return own;
+  }
+
+  #isFollowing({ name }: Region): boolean {
+    const task = this.#tasks.get(name);
+    const position = task?.target.position;
+    return Boolean(position && position.source === task.source.id && stateOf(position) === 'following');
+  }
+
+  #hasCopiedAll(own: Membership): boolean {
+    const lists = activePeers(own).map(({ name }) => this.#peers.get(name)?.membership?.regions);
+    const isKnown = lists.length > 0 && lists.every((regions) => isDeepStrictEqual(regions, own.regions));
+    return isKnown && own.regions.every((region) => region.source === own.self || this.#isFollowing(region));
   }
 
   /** Returns why the rows of a region cannot be copied from its source, or null. */
@@ -173,9 +196,8 @@ class RegionService {
   async #updateLinks(own: Membership): Promise<void> {
     const isCached = performance.now() - this.#changedAt <= MEMBERSHIP_CACHE_MS;
     for (const region of own.regions) {
-      const { name, source, clusterId } = region;
-      const obstacle = this.#findObstacle(region, own);
-      const peer = obstacle === null ? this.#peers.get(source) : undefined;
+      const { name, source } = region;
+      const peer = this.#findObstacle(region, own) === null ? this.#peers.get(source) : undefined;
       const running = this.#tasks.get(name);
       if (running !== undefined && (running.source !== peer?.member || running.isOutdated)) {
         await running.stop();
@@ -183,12 +205,18 @@ class RegionService {
       }
       if (peer !== undefined && !this.#tasks.has(name) && !isCached)
         this.#tasks.set(name, this.#startLink(region, peer.member));
-      const task = this.#tasks.get(name);
-      // The clusters know one link from each peer: that of its own rows.
-      if (source !== name || name === own.self) task?.check();
-      else if (task !== undefined) task.report(peer!.problem || describeDisagreement(own, peer!.membership!));
-      else if (obstacle !== null) this.#local.reportStopped(clusterId, 'in', obstacle);
+      this.#tasks.get(name)?.check();
     }
+    for (const peer of activePeers(own)) this.#report(peer, own);
+  }
+
+  /** The clusters know one link from each peer. It follows only if the rows that the peer has inherited do too. */
+  #report(peer: Region, own: Membership): void {
+    const region = own.regions.find((each) => each.source === peer.name && !this.#isFollowing(each)) ?? peer;
+    const task = this.#tasks.get(region.name);
+    const { problem = '', membership = null } = this.#peers.get(peer.name) ?? {};
+    if (task !== undefined) task.report(problem || describeDisagreement(own, membership ?? own));
+    else this.#local.reportStopped(peer.clusterId, 'in', this.#findObstacle(region, own) ?? '');
   }
 
   #startLink(region: Region, source: Member): LinkTask {

@@ -2,7 +2,7 @@
  * Collects units and copied rows into steps, and keeps the position that the next step will store.
  * INVARIANT: a unit is never divided, and the position of a step describes exactly the rows up to that step.
  */
-import { BATCH_OPERATIONS_MAX, TRANSACTION_KEY_BYTES_MAX } from '../../common/limits.ts';
+import { LINK_STEP_ROWS_MAX, TRANSACTION_KEY_BYTES_MAX } from '../../common/limits.ts';
 import type { Copy, LinkPosition } from '../../common/link-position.ts';
 import { isCopied, type Row, readRow } from './rows.ts';
 import type { Unit } from './sequencer.ts';
@@ -92,7 +92,7 @@ export class Steps {
       keyBytes += name.length;
       bytes += value.length;
     }
-    const hasRoom = this.#rows.size + rows.length <= BATCH_OPERATIONS_MAX;
+    const hasRoom = this.#rows.size + rows.length <= LINK_STEP_ROWS_MAX;
     return hasRoom && bytes <= STEP_BYTES && keyBytes <= TRANSACTION_KEY_BYTES_MAX;
   }
 

@@ -7,10 +7,10 @@ import { bytesEqual, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import {
-  BATCH_OPERATIONS_MAX,
   CLUSTER_SNAPSHOT_HOLD_MS_MAX,
   KEY_BYTES_MAX,
   LINK_STEP_BYTES_MAX,
+  LINK_STEP_ROWS_MAX,
   RESERVATION_ID_LENGTH_MAX,
   RESERVATION_MS_MAX,
 } from '../../common/limits.ts';
@@ -85,8 +85,8 @@ export function checkTransact(
 function checkLinkStep({ items, reads }: TransactOperation): RingkeepError | null {
   if (reads.length > 0 || items.slice(1).some(dependsOnValue))
     return invalidArgument('only the first item of the step of a link may depend on a stored value');
-  if (items.length <= BATCH_OPERATIONS_MAX + 1 && batchBytes(items) <= LINK_STEP_BYTES_MAX) return null;
-  const text = `the step of a link has at most ${BATCH_OPERATIONS_MAX + 1} items and ${LINK_STEP_BYTES_MAX} bytes`;
+  if (items.length <= LINK_STEP_ROWS_MAX + 1 && batchBytes(items) <= LINK_STEP_BYTES_MAX) return null;
+  const text = `the step of a link has at most ${LINK_STEP_ROWS_MAX + 1} items and ${LINK_STEP_BYTES_MAX} bytes`;
   return new RingkeepError('BATCH_TOO_LARGE', text);
 }
 

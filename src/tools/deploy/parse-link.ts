@@ -81,8 +81,8 @@ export function readLink(reader: YamlReader, field: Field | undefined, clusterNa
   const [max, advice] =
     kind === 'standby'
       ? [1, 'the other cluster of the pair']
-      : [REGIONS_MAX - 1, `1 to ${REGIONS_MAX - 1} other regions`];
-  if (entries.has('peers') && (peers.length === 0 || peers.length > max))
+      : [REGIONS_MAX - 1, `at most ${REGIONS_MAX - 1} other regions`];
+  if (entries.has('peers') && ((kind === 'standby' && peers.length === 0) || peers.length > max))
     reader.report(entries.get('peers')!.line, `there are ${peers.length} peers: list ${advice}`);
   return { kind, name, peers };
 }

@@ -29,7 +29,7 @@
 {{- $name := required "set link.name to the name of this cluster among its peers, such as us" $link.name }}
 {{- $peers := $link.peers | default dict }}
 {{- if and (eq $kind "standby") (ne (len $peers) 1) }}{{ fail "link.peers must have exactly one entry: the other cluster of the pair" }}{{ end }}
-{{- if or (empty $peers) (gt (len $peers) 7) }}{{ fail "link.peers must have 1 to 7 entries: the other regions" }}{{ end }}
+{{- if gt (len $peers) 7 }}{{ fail "link.peers must have at most 7 entries: the other regions" }}{{ end }}
 {{- if hasKey $peers $name }}{{ fail (printf "link.name and a peer are both named %s: list only the other clusters in link.peers" $name) }}{{ end }}
 
 {{- $own := dict "url" (include "ringkeep.url" .) }}
