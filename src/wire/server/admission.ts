@@ -119,6 +119,8 @@ interface ResumeResult {
 function unitsOfRequest(request: Request): number {
   // A watch mostly waits for changes, so it does not count towards its connection's fair share of the server.
   if (request.operation === 'watch') return 0;
+  // A link sends one step at a time. Pausing it in favour of a modest reader would only let the standby fall behind.
+  if (request.transact?.link) return 1;
   return unitsOfCalls(requestMemoryBytes(request), countCalls(request));
 }
 

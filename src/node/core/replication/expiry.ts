@@ -137,9 +137,13 @@ export class Expiry {
     return Math.min(this.#cursor.expiresAt, this.#machine.newExpiries.earliest);
   }
 
-  /** No value is removed before this log time. */
+  /**
+   * No round starts before this log time. A read-only leader still has its first one, because transactions need not read
+   * the values that they replace if it finds the expiry table empty.
+   */
   get #dueAt(): number {
-    return isReadOnly(this.#host.role) ? Number.POSITIVE_INFINITY : this.#earliestExpiry;
+    const earliest = this.#earliestExpiry;
+    return earliest > 0 && isReadOnly(this.#host.role) ? Number.POSITIVE_INFINITY : earliest;
   }
 
   /**
