@@ -10,6 +10,7 @@ import { LINK_PROTOCOL } from '../../src/common/protocol-versions.ts';
 import { addStandby, type Member, promote, removeStandby, Target } from '../../src/link/index.ts';
 import { LogSource, positionAt } from '../../src/link/stream/index.ts';
 import { Sequencer } from '../../src/link/stream/sequencer.ts';
+import { Leader } from '../../src/node/core/replication/leader.ts';
 import { Participant } from '../../src/node/core/transactions/participant.ts';
 import type { RunningRouter } from '../../src/router/index.ts';
 import { InProcessCluster, shortenLogs } from '../support/in-process-cluster.ts';
@@ -139,6 +140,24 @@ describe('a following standby', () => {
     await promote(pair.us, { signal });
     await soon(async () =>
       expect(await us.getMany(['copied', 'followed', 'ends'])).toEqual([1, 2, undefined]),
+    );
+  });
+
+  it('does not read the values that a step replaces if none has a time to live', async () => {
+    const { pair, eu, clusters } = await startPair();
+    await pair.follow();
+    // A new leader does not know yet whether the partition has expiry rows.
+    const node = clusters[1].leaderOf(X);
+    await node.kill();
+    await node.restart();
+    const append = vi.spyOn(Leader.prototype, 'append');
+    onTestFinished(() => append.mockRestore());
+    await eu.put(X, 1);
+    await pair.caughtUp();
+    const leaders = new Set(append.mock.contexts as Leader[]);
+    expect(leaders.size).toBeGreaterThan(1);
+    await soon(() =>
+      expect([...leaders].some((leader) => leader.serving && leader.mayHaveExpiryRows())).toBe(false),
     );
   });
 
