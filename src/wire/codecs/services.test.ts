@@ -4,10 +4,14 @@ import { packageDefinition } from '../../../test/support/package-definition.ts';
 import { PROTO_PATH } from '../server/standard-services.ts';
 import { countItems, methods } from './services.ts';
 
-/** Field names per message, read from messages.ts and topology.ts (`readonly` and `?` stripped). */
+/** Field names per message, read from the files that declare them (`readonly` and `?` stripped). */
 function declaredShapes(): Map<string, string[]> {
   const shapes = new Map<string, string[]>();
-  for (const file of ['../protocol/messages.ts', '../../common/topology.ts']) {
+  for (const file of [
+    '../protocol/messages.ts',
+    '../../common/topology.ts',
+    '../../common/cluster-role.ts',
+  ]) {
     const source = readFileSync(new URL(file, import.meta.url), 'utf8').replace(/\/\*\*[\s\S]*?\*\//g, '');
     for (const [, name, body] of source.matchAll(/export interface (\w+) \{([\s\S]*?)\n\}/g)) {
       const fields = [...(body ?? '').matchAll(/^ {2}(?:readonly )?(\w+)\??:/gm)].map(
