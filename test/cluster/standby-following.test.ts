@@ -239,12 +239,14 @@ describe('a following standby', () => {
     const stops = [await pair.follow(), pair.serve()];
     const paused = new Target(pair.us);
     const position = (await paused.read(signal))!;
+    await eu.increment('count');
+    await pair.expectSame();
+    await expect(paused.write(position, [], signal)).rejects.toMatchObject({ code: 'CONFLICT' });
     await soon(async () => {
       await eu.increment('count');
       expect(pair.lines.join()).toContain('link_run_by_another');
     });
     await pair.expectSame();
-    await expect(paused.write(position, [], signal)).rejects.toMatchObject({ code: 'CONFLICT' });
     await stops[0]!();
     await eu.increment('count');
     await pair.expectSame();

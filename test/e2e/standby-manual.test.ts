@@ -97,7 +97,10 @@ it(`runs the examples of ${PAGE}`, { timeout: 600_000 }, async () => {
     },
     {
       begins: 'import { connect',
-      run: async (code) => expect(await reader.javascript(code)).toBe('{ tea: 2 }\n'),
+      async run(code) {
+        const urls = { 'ringkeep://10.0.0.1:7400': eu.url, 'ringkeep://10.1.0.1:7400': us.url };
+        expect(await reader.javascript(code, urls)).toBe('{ tea: 2 }\n');
+      },
     },
     {
       begins: 'ringkeep standby switch-over eu us',
