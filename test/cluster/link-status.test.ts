@@ -56,28 +56,33 @@ it('reports broken links, which hinder neither restarts nor a first backup', asy
 
   const eu = memberOf('eu', url);
   await eu.readRole();
-  const standbys = ['old', 'new'].map((clusterId) => ({ clusterId, name: 'us' }));
-  await eu.changeRole({
-    kind: 'primary',
-    term: 3,
-    standbys,
-    regions: [{ clusterId: 'ap', name: 'a"\u001b[2J' }],
-  });
-  await soon(async () => {
-    const report = { lagMs: 120_000, waitingFor: '\u001b[2J', isAdvancing: false };
-    await eu.report({ ...report, direction: 'out', peerId: 'old', state: 'following' });
-    await eu.report({ ...report, direction: 'in', peerId: 'ap', state: 'gap' });
+  const report = { lagMs: 120_000, waitingFor: '\u001b[2J', isAdvancing: false };
+  const expectDegraded = async (advice: RegExp): Promise<string> => {
     const text = await outputOf(url, 'status');
-    expect(text).toMatch(
-      /^degraded\n.*ringkeep region remove.*The link to the standby us is 2 minutes behind/s,
-    );
+    expect(text).toMatch(/^degraded\n/);
+    expect(text).toMatch(advice);
     expect(text).not.toContain('\u001b');
     const series = await metrics();
+    expect(series.match(/(?<=^ringkeep_router_link_lag_seconds.*\} ).*/gm)).toEqual(['120']);
+    expect(series.match(/^ringkeep_router_link_silent_seconds/gm)).toHaveLength(2);
+    return series;
+  };
+
+  await eu.changeRole({ regions: [{ clusterId: 'ap', name: 'a"\u001b[2J' }] });
+  await soon(async () => {
+    await eu.report({ ...report, direction: 'in', peerId: 'ap', state: 'gap' });
+    const series = await expectDegraded(/ringkeep region remove/);
+    expect(series).toMatch(/^ringkeep_router_link_state\{kind="region",direction="in".*state="gap".*\} 1$/m);
+  });
+  await soon(() => outputOf(url, 'upgrade', 'check', 'n1'));
+
+  const standbys = ['old', 'new'].map((clusterId) => ({ clusterId, name: 'us' }));
+  await eu.changeRole({ kind: 'primary', term: 3, standbys, regions: [] });
+  await soon(async () => {
+    await eu.report({ ...report, direction: 'out', peerId: 'old', state: 'following' });
+    const series = await expectDegraded(/The link to the standby us is 2 minutes behind/);
     expect(series).toMatch(/^ringkeep_router_cluster_role\{role="primary".*\} 1$/m);
     expect(series).toMatch(/^ringkeep_router_cluster_role_term\{.*\} 3$/m);
-    expect(series).toMatch(/^ringkeep_router_link_state\{kind="region",direction="in".*state="gap".*\} 1$/m);
-    expect(series.match(/(?<=^ringkeep_router_link_lag_seconds.*\} ).*/gm)).toEqual(['120', '120']);
-    expect(series.match(/^ringkeep_router_link_silent_seconds/gm)).toHaveLength(4);
   });
   expect((await fetch(`http://${httpAddress}/healthz`)).status).toBe(200);
   await soon(() => outputOf(url, 'upgrade', 'check', 'n1'));

@@ -459,7 +459,7 @@ export class RingkeepClient extends DefaultKeyspace {
   }
 }
 
-/** @internal Returns the connector that has the credentials of `options`. */
+/** Returns the connector that has the credentials of `options`. */
 export function connectorOf({ credentials }: ResolvedOptions): Connector {
   return credentials === null ? grpcConnector : createConnector(credentials);
 }
