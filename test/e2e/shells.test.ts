@@ -12,7 +12,7 @@ import { requirePackages } from '../support/programs.ts';
 
 /** The text typed after `ringkeep`, and its last word after a Tab. */
 const CASES = {
-  sta: 'status',
+  stat: 'status',
   '--vers': '--version',
   'help wald': 'waldump',
   'get k --max-s': '--max-staleness',
@@ -89,7 +89,7 @@ describe.each([
     const words = await linesOf([...call, ...Object.keys(CASES)]);
     const completed = Object.keys(CASES).map((line, at) => [
       line,
-      line === 'sta' ? words[at] : words[at]?.replace(/[/=]$/, ''),
+      line === 'stat' ? words[at] : words[at]?.replace(/[/=]$/, ''),
     ]);
     expect(Object.fromEntries(completed)).toEqual(CASES);
   });
