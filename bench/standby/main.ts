@@ -125,7 +125,7 @@ const command = new Command()
     '--percentages <list>',
     'rates: the offered shares of the rate of the primary alone',
     (text) => text.split(',').map(integerParser(1, 100)),
-    [10, 20, 25, 30],
+    [20, 25, 30],
   )
   .option(
     '--standby-nodes <n>',
