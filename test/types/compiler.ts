@@ -77,7 +77,10 @@ export function optionsRefusingUndefined(program: ts.Program, file: string): str
       const declared = checker.getDeclaredTypeOfSymbol(type.symbol);
       if (type === declared && direction === 'output') visitMembers(type, direction);
       else visit(declared, 'output');
-    } else visitMembers(type, direction);
+    } else {
+      // A test cluster is a result even as an argument, because only those from `startCluster` are accepted.
+      visitMembers(type, type.symbol?.name === 'TestCluster' ? 'output' : direction);
+    }
   }
 
   function visitMembers(type: ts.Type, direction: keyof typeof seen): void {

@@ -66,10 +66,8 @@ it('every example of the manual and the docstrings compiles', () => {
 
 it('every optional option accepts undefined', () => {
   const refusing = Object.values(ENTRY_POINTS).flatMap((file) => optionsRefusingUndefined(program, file));
-  // A client needs its endpoints, and the arguments of `ratesBetween` are results of the SDK. So are the events of a history,
-  // to which the clusters that `linkStandby` takes lead.
-  const isOption = (name: string): boolean =>
-    !/\.endpoints$|^(ProcessCounters|NodeSample|HistoryEvent|HistoryOutput|HistoryCondition)\./.test(name);
+  // A client needs its endpoints, and the arguments of `ratesBetween` are results of the SDK.
+  const isOption = (name: string): boolean => !/\.endpoints$|^(ProcessCounters|NodeSample)\./.test(name);
   expect([...new Set(refusing)].filter(isOption)).toEqual([]);
 });
 
