@@ -49,8 +49,9 @@ function checkRole(context: Context, next: ClusterRole, current: ClusterRole): v
     const text = `links need protocol ${LINK_PROTOCOL} on all nodes and routers; finish the upgrade first`;
     throw new RingkeepError('VERSION_MISMATCH', text);
   }
-  if (!ROLE_KINDS.includes(kind) || isReadOnly(next) !== Boolean(primary))
-    refuse('the role is unknown, or does not name a primary exactly if it is read-only');
+  if (!ROLE_KINDS.includes(kind)) refuse(`the role must be one of ${ROLE_KINDS.join(', ')}`);
+  if (isReadOnly(next) !== Boolean(primary))
+    refuse('a read-only role must name a primary, and a writable role must not');
   if (!isCount(term) || term < current.term) refuse(`the term cannot fall below ${current.term}`);
   if (standbys.length > STANDBYS_MAX)
     refuse(`a cluster has at most ${STANDBYS_MAX} standbys; remove one with \`ringkeep standby remove\``);

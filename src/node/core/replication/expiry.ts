@@ -138,8 +138,8 @@ export class Expiry {
   }
 
   /**
-   * No round starts before this log time. A read-only leader still has its first one, because transactions need not read
-   * the values that they replace if it finds the expiry table empty.
+   * No round starts before this log time. In a read-only cluster, a new leader still runs one round, to learn whether the
+   * expiry table is empty. If it is, transactions need not read the values that they replace.
    */
   get #dueAt(): number {
     const earliest = this.#earliestExpiry;
