@@ -340,14 +340,19 @@ export class LocalCluster implements TestCluster {
    */
   async #trustAllNodes(): Promise<void> {
     if (!this.#monitor.hasAvoidedNode) return;
-    await using db = connect(this.url);
+    const db = connect(this.url);
     const setIgnoring = (ignoreSickNodes: boolean) =>
       db.admin.callRouter('settings', (transport, at, hello, ms) =>
         transport.moves(at, hello, { order: 'MOVES_CONFIGURE', settings: { ignoreSickNodes } }, ms),
       );
-    await setIgnoring(true);
-    await this.#waitUntil(() => (this.#monitor.hasAvoidedNode ? 'a node is still avoided' : null));
-    await setIgnoring(false);
+    // `await using` would need Symbol.asyncDispose, which Jest's DOM environments lack.
+    try {
+      await setIgnoring(true);
+      await this.#waitUntil(() => (this.#monitor.hasAvoidedNode ? 'a node is still avoided' : null));
+      await setIgnoring(false);
+    } finally {
+      db.destroy();
+    }
   }
 
   /**

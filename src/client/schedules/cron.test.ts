@@ -52,26 +52,21 @@ function oracle(pattern: RegExp, isFixed: boolean, change: number, before: numbe
 }
 
 describe('parseCron', () => {
-  it.each(CHANGES)(
-    'finds the same occurrences from any start in %s at %s',
-    async (zone, at, before, after) => {
-      const change = Date.parse(at);
-      for (const [expression, pattern] of Object.entries({ ...FIXED, ...INTERVALS })) {
-        const times = oracle(pattern, expression in FIXED, change / MINUTE_MS, before, after);
-        const next = await parseCron(expression, zone);
-        const near = Array.from({ length: 21 }, (_, step) => change + (step - 10) * 13 * MINUTE_MS - 1);
-        const starts = [change - DAY_MINUTES * MINUTE_MS, change, ...times, ...near].filter(
-          (start) => start < times.at(-1)!,
-        );
-        expect(starts.map(next), expression).toEqual(
-          starts.map((start) => times.find((time) => time > start)),
-        );
-      }
-    },
-  );
+  it.each(CHANGES)('finds the same occurrences from any start in %s at %s', (zone, at, before, after) => {
+    const change = Date.parse(at);
+    for (const [expression, pattern] of Object.entries({ ...FIXED, ...INTERVALS })) {
+      const times = oracle(pattern, expression in FIXED, change / MINUTE_MS, before, after);
+      const next = parseCron(expression, zone);
+      const near = Array.from({ length: 21 }, (_, step) => change + (step - 10) * 13 * MINUTE_MS - 1);
+      const starts = [change - DAY_MINUTES * MINUTE_MS, change, ...times, ...near].filter(
+        (start) => start < times.at(-1)!,
+      );
+      expect(starts.map(next), expression).toEqual(starts.map((start) => times.find((time) => time > start)));
+    }
+  });
 
-  it.each(['0 12 * * ? *', '0 12 ? * 2 *'])('refuses "%s", which ends with a year', async (expression) => {
-    await expect(parseCron(expression, 'UTC')).rejects.toThrow('have no year');
+  it.each(['0 12 * * ? *', '0 12 ? * 2 *'])('refuses "%s", which ends with a year', (expression) => {
+    expect(() => parseCron(expression, 'UTC')).toThrow('have no year');
   });
 
   it.each([
@@ -84,7 +79,7 @@ describe('parseCron', () => {
     ['0 12 ? * MON', '2025-02-03T12:00:00Z'],
     ['0 0 * * 7', '2025-02-02T00:00:00Z'],
     [' */10  * * * * * ', '2025-02-01T00:00:10Z'],
-  ])('reads "%s"', async (expression, first) => {
-    expect((await parseCron(expression, 'UTC'))(Date.parse('2025-02-01T00:00Z'))).toBe(Date.parse(first));
+  ])('reads "%s"', (expression, first) => {
+    expect(parseCron(expression, 'UTC')(Date.parse('2025-02-01T00:00Z'))).toBe(Date.parse(first));
   });
 });

@@ -3,7 +3,8 @@
  * INVARIANT: the series depends neither on this process's clock and time zone, nor on the time from which it is read.
  */
 
-import type * as Croner from 'croner';
+// A dynamic import would keep some bundlers from writing a program into one file.
+import { Cron, CronDate, CronPattern } from 'croner';
 import { invalid } from '../calls/index.ts';
 
 /** Returns the first occurrence after a time. Both are in ms since 1970. */
@@ -13,11 +14,7 @@ export type NextOccurrence = (after: number) => number;
  * The library moves a skipped time to the end of its gap, but drops it if the gap ends at midnight, as in America/Nuuk.
  * Returns a function that gives that midnight if the next matching time is skipped in this way, and otherwise Infinity.
  */
-function skippedBeforeMidnight(
-  { Cron, CronDate }: typeof Croner,
-  expression: string,
-  timezone: string,
-): NextOccurrence {
+function skippedBeforeMidnight(expression: string, timezone: string): NextOccurrence {
   const withoutZone = new Cron(expression, { utcOffset: 0 });
   const midnights = new Cron('@daily', { timezone });
   const localTime = (time: number): Date => {
@@ -35,10 +32,7 @@ function skippedBeforeMidnight(
  * Parses an expression. If no date matches it, the returned function throws.
  * @throws RingkeepError INVALID_ARGUMENT for an unknown time zone, or a malformed expression
  */
-export async function parseCron(expression: string, timeZone: string): Promise<NextOccurrence> {
-  // Programs without schedules do not pay for loading the library.
-  const library = await import('croner');
-  const { Cron, CronPattern } = library;
+export function parseCron(expression: string, timeZone: string): NextOccurrence {
   const refusal = (reason: string): Error =>
     invalid(`the cron expression ${JSON.stringify(expression)} is not valid: ${reason}`);
   // The library would take a text with a colon for a single date, and a seventh field for years, which run out.
@@ -59,7 +53,7 @@ export async function parseCron(expression: string, timeZone: string): Promise<N
   const rule = { fixedTimeRule: 'no-wildcard' } as const;
   const cron = new Cron(expression, { timezone: timeZone, ...rule });
   const { isFixedTime, hour } = new CronPattern(expression, timeZone, rule);
-  const nextSkipped = isFixedTime && hour[23] ? skippedBeforeMidnight(library, expression, timeZone) : null;
+  const nextSkipped = isFixedTime && hour[23] ? skippedBeforeMidnight(expression, timeZone) : null;
   return (after) => {
     const next = cron.nextRun(new Date(after));
     if (next === null) throw refusal('no date matches it');

@@ -33,12 +33,7 @@ export async function sendDue(
   now: number,
 ): Promise<ScheduleState> {
   const countMax = Math.min(BATCH_OCCURRENCES_MAX, Math.ceil(BATCH_BYTES_TARGET / body.value.length));
-  const { times, nextAt } = planOccurrences(
-    await parseCron(state.cron, state.timeZone),
-    state,
-    now,
-    countMax,
-  );
+  const { times, nextAt } = planOccurrences(parseCron(state.cron, state.timeZone), state, now, countMax);
   const clocks = shardClocksOf(context);
   const value = new EncodedValue(body.codec, body.value);
   for (const at of times) {

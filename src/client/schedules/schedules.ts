@@ -117,7 +117,7 @@ export class Schedules<T = unknown> {
       checkName(name);
       const definition = checkDefinition(options);
       const { body } = prepareMessage(context, value, { group: options.group });
-      const next = await parseCron(definition.cron, definition.timeZone);
+      const next = parseCron(definition.cron, definition.timeZone);
       for (;;) {
         const now = await shardClocksOf(context).readTimeOfDay(context, SCHEDULE_SHARD);
         const wanted = { name, body, state: { ...definition, nextAt: next(now), lastAt: null } };
@@ -148,7 +148,7 @@ export class Schedules<T = unknown> {
       return stored.catchUp === catchUp && stored.group === group ? stored : write(state);
     if (state.nextAt <= now) state = write(await sendDue(this.#context, rows, { name, state, body }, now));
     if (state.nextAt <= now) return null;
-    const next = await parseCron(cron, timeZone);
+    const next = parseCron(cron, timeZone);
     return write({ ...state, cron, timeZone, nextAt: next(Math.max(now, state.lastAt ?? 0)) });
   }
 
