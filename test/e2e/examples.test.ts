@@ -21,7 +21,7 @@ const PRELUDE = `import { connect } from 'ringkeep';
 /** Makes a program of an example: opens and closes the client where the example does not, points it at `url`. */
 function programOf(example: Example, url: string): string {
   const { code } = example;
-  const opens = /\bconnect\(/.test(code);
+  const opens = /\bconnect(Primary)?\(/.test(code);
   const closes = /\b(?:db|cluster)\.close\(/.test(code);
   const source = [
     /^import .*\bconnect\b/m.test(code) ? '' : PRELUDE,
@@ -29,7 +29,7 @@ function programOf(example: Example, url: string): string {
     // A block of its own, so that an example may use the prelude's names for its results. Imports stand outside.
     code.includes('import ') ? '' : '{',
     code.replaceAll('ringkeep://127.0.0.1:7400', url).replaceAll(/\['10\.0\.0\.1:7400'.*?\]/g, `['${url}']`),
-    opens && !closes ? 'await db.close();' : '',
+    opens && !closes && /\bconst db\b/.test(code) ? 'await db.close();' : '',
     code.includes('import ') ? '' : '}',
     opens || closes ? '' : 'await db.close();',
   ].join('\n');

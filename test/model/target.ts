@@ -21,14 +21,15 @@ export class Build {
   readonly sdk: typeof Sdk;
   readonly testing: typeof Testing;
   readonly program: string;
-  readonly version: string;
+  /** True for releases up to 0.2.0, which lack some calls and options. */
+  readonly isOldRelease: boolean;
 
   constructor(directory: string) {
     const require = createRequire(join(directory, 'package.json'));
     this.sdk = require('ringkeep');
     this.testing = require('ringkeep/testing');
     this.program = join(directory, 'bin/ringkeep.js');
-    this.version = require('./package.json').version;
+    this.isOldRelease = /^0\.[12]\./.test(require('./package.json').version);
   }
 
   /** Runs `ringkeep ARGS` against a cluster. */

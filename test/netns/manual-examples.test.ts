@@ -347,6 +347,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
           expect(await operator.ok('status')).not.toContain('router2');
         },
       },
+      { begins: 'This cluster is the primary', runBy: 'src/cli/admin/format-links.test.ts' },
     ]);
   });
 

@@ -10,9 +10,6 @@ import { type Stop, startService } from '../service.ts';
 import type { Feature, World } from '../world.ts';
 import { restoreCopy } from './copies.ts';
 
-/** The releases whose service lacks a clean stop. */
-const WITHOUT_CLEAN_STOP = /^0\.[12]\./;
-
 /** Compares the number of puts of each key in `backup changes` with that in the journal. */
 async function checkChanges(world: World, target: string): Promise<void> {
   const { build, history, journal } = world;
@@ -37,7 +34,8 @@ async function checkChanges(world: World, target: string): Promise<void> {
 
 export function archive(world: World): Feature {
   const { build, cluster, directory, journal, until } = world;
-  if (WITHOUT_CLEAN_STOP.test(build.version)) return {};
+  // The service of old releases lacks a clean stop.
+  if (build.isOldRelease) return {};
   const target = join(directory, 'archived');
   const service = ['backup', 'run', '--archive-every', '1s', '--to', target, '--url', cluster.url];
   let stop: Stop;

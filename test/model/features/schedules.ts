@@ -12,7 +12,8 @@ const EVERY_SECOND = ['* * * * * *', '0-59 * * * * *'];
 const RARELY = { cron: '0 0 29 2 *' };
 const CLAIM_MS = 10_000;
 
-export function schedules({ history, fail, until, connect }: World): Feature {
+export function schedules({ build, history, fail, until, connect }: World): Feature {
+  if (build.isOldRelease) return {};
   let workers: Worker[] = [];
   let firstAt = 0;
   let created = 0;

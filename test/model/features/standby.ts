@@ -8,14 +8,12 @@ import { type Stop, startService } from '../service.ts';
 import { TIMEOUT_MS } from '../target.ts';
 import type { Feature, World } from '../world.ts';
 
-/** The releases without standbys. */
-const WITHOUT_STANDBYS = /^0\.[12]\./;
 /** The most steps that the other features take before the standby is added. */
 const STEPS_BEFORE = 1_000;
 
 /** Returns whether a run gets a standby. Only half of the seeds do, because a standby prevents the salting of counters. */
 export function hasStandby({ seed, build }: World): boolean {
-  return seed % 2 === 0 && !WITHOUT_STANDBYS.test(build.version);
+  return seed % 2 === 0 && !build.isOldRelease;
 }
 
 export function standby(world: World): Feature {
