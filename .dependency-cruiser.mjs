@@ -77,7 +77,7 @@ const DIRECTIONS = {
   'src/node': {
     wal: [],
     store: [],
-    meta: ['wal'],
+    meta: [],
     core: ['wal', 'store'],
     damage: ['core', 'wal', 'store'],
     shell: ['damage', 'core', 'meta', 'wal', 'store'],

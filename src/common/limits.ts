@@ -814,6 +814,10 @@ export const LOGINS_MAX = 16;
  * has less than 1 MiB, even in UTF-16.
  */
 export const CREDENTIAL_BYTES_MAX = 4 * 1024 * 1024;
+/** Maximum number of master keys that a process is given. A rotation needs two. */
+export const MASTER_KEYS_MAX = 64;
+/** Time for which a starting process waits for its `--master-key-command`. */
+export const MASTER_KEY_COMMAND_MS = 30_000;
 /**
  * Maximum number and size, in characters of JSON, of the signing keys in an identity provider's `--jwks-file`. The
  * size leaves room for the provider's other settings in a policy request, which may have 128 Ki characters.

@@ -83,3 +83,13 @@ export interface Disk {
   /** Returns the size of the file system, in bytes. */
   totalBytesSync(): number;
 }
+
+/** Returns the contents of a file, or null if it is missing or the disk cannot read it. Throws any other DiskError. */
+export function tryReadFile(disk: Disk, path: string): Uint8Array | null {
+  try {
+    return disk.readSync(path);
+  } catch (error) {
+    if (error instanceof DiskError && (error.code === 'ENOENT' || error.code === 'EIO')) return null;
+    throw error;
+  }
+}

@@ -158,6 +158,7 @@ class NodeShell {
       http: this.#http?.address,
       boot: this.#format.boot,
       incarnation: this.#format.incarnation,
+      master_key_fingerprint: this.#directory.encryption?.report.fingerprint,
       protocol: this.#protocolMax,
       replicas: this.#runner.core.replicas.byPartition.size,
       tables: this.#directory.store.checked.tables,
@@ -270,8 +271,10 @@ class NodeShell {
       if (this.#guard !== null) exposeSecurity(this.#metrics.registry, this.#guard);
     }
     this.#watchers = new TopologyWatchers(() => core.topology());
-    this.#topologyFile = new TopologyFile(this.#directory.disk, (error) =>
-      this.log.warn('topology_not_saved', { error }),
+    this.#topologyFile = new TopologyFile(
+      this.#directory.disk,
+      (error) => this.log.warn('topology_not_saved', { error }),
+      this.#directory.encryption?.cipher,
     );
   }
 

@@ -1,4 +1,5 @@
 /** Defines the startup options of a router, and validates them before any resource is created. */
+
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { RingkeepError } from '../common/errors.ts';
@@ -7,6 +8,7 @@ import type { Log, LogLevel } from '../common/log.ts';
 import { PROTOCOL_MAX } from '../common/protocol-versions.ts';
 import { ACK_DEFAULTS, type AckLevel, type Topology } from '../common/topology.ts';
 import type { Tracer } from '../common/tracer.ts';
+import type { MasterKeys } from '../disk/encryption/index.ts';
 import type { SecurityOptions } from '../wire/auth/index.ts';
 import { checkOwnAddresses, parseAddress } from '../wire/dial/index.ts';
 import type { Services } from '../wire/protocol/index.ts';
@@ -40,6 +42,8 @@ export interface RouterOptions {
   readonly insecure?: boolean;
   /** The TLS and authentication settings. If absent, connections are plain text and unauthenticated. */
   readonly security?: SecurityOptions | undefined;
+  /** The keys of an encrypted data directory. If absent, the directory must be plain or empty. */
+  readonly masterKeys?: MasterKeys;
   /**
    * The number of nodes that must attach before a new cluster is formed. Defaults to the replication factor.
    */

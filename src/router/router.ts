@@ -219,6 +219,7 @@ class Router {
       control: this.#control,
       log,
       directory: options.hooks?.inMemory ? null : (options.dataDirectory ?? null),
+      masterKeys: options.masterKeys,
       leaseSeconds: options.etcd?.leaseSeconds,
       self: () => this.#self(),
       onChange: () => this.#reconcileRole(),
@@ -307,6 +308,7 @@ class Router {
       address: server.address,
       topology: formatLocation(this.#source.location),
       storeId: this.#control.identity().storeId,
+      master_key_fingerprint: this.#source.encryption?.fingerprint,
       protocol: this.#settings.protocolMax,
       pid: process.pid,
     });
@@ -568,6 +570,7 @@ class Router {
         watchers: this.#watchers.watchers,
         security: securityStatus(this.#guard, isExposed({ ...this.#options, listen })),
         host: host(),
+        encryption: this.#source.encryption,
         oldClients: this.#server?.oldClients(),
       }),
       backupsExpectedMs: () =>

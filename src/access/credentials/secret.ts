@@ -33,7 +33,7 @@ export function parseSecret(kind: SecretKind, label: string, input: string | Uin
 }
 
 /** Returns the source for a file or pipe with a password or token, or for stdin if `path` is `-`. */
-export function secretFile(kind: SecretKind, path: string): CredentialSource {
+export function secretFile(kind: SecretKind | 'master key', path: string): CredentialSource {
   // The label shows the path only if it exists, because the user may have passed the secret in its place.
   const label = path === '-' ? 'stdin' : `the ${kind} file${existsSync(path) ? ` ${path}` : ''}`;
   return fileSource(label, path, kind === 'key' ? 'password' : kind);

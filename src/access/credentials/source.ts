@@ -19,7 +19,7 @@ export interface CredentialSource {
 }
 
 /** What a source contains. Certificates and keys are one kind, because one PEM text can hold both. */
-type ContentKind = 'certificate or key' | 'password' | 'token';
+type ContentKind = 'certificate or key' | 'password' | 'token' | 'master key';
 
 const STDIN = /^(-|\/dev\/stdin|\/(dev|proc\/self)\/fd\/0)$/;
 const DESCRIPTOR = /^\/(dev|proc\/self)\/fd\/\d+$/;

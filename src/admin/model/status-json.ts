@@ -3,8 +3,10 @@
  * here: the compiler then requires it of the process that sends it.
  * INVARIANT: every field may be absent, because the process may be of the other kind or run an older version.
  */
+
 import type { DamageReport } from '../../common/damage.ts';
 import type { RouterRecord } from '../../common/topology.ts';
+import type { EncryptionReport } from '../../disk/encryption/index.ts';
 import type { HostReport } from '../../disk/host-report.ts';
 import type { StorageStats } from '../../disk/storage-stats.ts';
 import type { OldClient, Security, StatusReply } from '../../wire/protocol/index.ts';
@@ -29,6 +31,8 @@ export interface OwnRouterJson {
   readonly security?: Security | undefined;
   /** The router's clock and limits, for `ringkeep doctor`. Since protocol 7. */
   readonly host?: HostReport;
+  /** Absent if the process's data directory is not encrypted, and null for a router that has none. */
+  readonly encryption?: EncryptionReport | null | undefined;
   /** Up to 100 connected clients that a split would disconnect. Absent if there are none. Since protocol 8. */
   readonly oldClients?: readonly OldClient[] | undefined;
   /** The router's connections to the nodes. */
@@ -73,7 +77,7 @@ export interface RouterJson extends OwnRouterJson, RouterHealthStats {
 
 /** The status JSON of a node, apart from the counters that are read only as metrics. */
 export interface NodeJson
-  extends Pick<OwnRouterJson, 'pid' | 'version' | 'protocol' | 'host' | 'oldClients'> {
+  extends Pick<OwnRouterJson, 'pid' | 'version' | 'protocol' | 'host' | 'encryption' | 'oldClients'> {
   /** True while the node is connected to the controller. */
   readonly controllerAttached: boolean;
   /** True while the node refuses writes for lack of space. */

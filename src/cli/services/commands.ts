@@ -26,13 +26,16 @@ import {
   declareCommand,
   durationIn,
   integerParser,
+  type MasterKeyFlags,
   newClusterAckOption,
   omitUndefined,
+  readMasterKeys,
   type SetStatus,
   sizeParser,
   slowRequestOption,
   WRITES_LOCALLY,
   withJson,
+  withMasterKey,
 } from '../shared/index.ts';
 import { type ProcessFlags, parseProcessId, runService, withProcessOptions } from './process.ts';
 import { type SecurityFlags, securityFromFlags, startWithPrivateFiles, withSecurity } from './security.ts';
@@ -67,7 +70,7 @@ type SizeName =
 type RateName = 'scrubIntervalMs' | 'scrubBytesPerSecond' | 'tableCheckIntervalMs' | 'saltReadsPerSecond';
 type ShapeName = 'initialNodes' | 'partitions' | 'replicationFactor';
 
-interface ServiceFlags extends Omit<ProcessFlags, 'id'>, SecurityFlags {
+interface ServiceFlags extends Omit<ProcessFlags, 'id'>, SecurityFlags, MasterKeyFlags {
   readonly peer: ReadonlyMap<string, string>;
 }
 
@@ -114,7 +117,7 @@ function collectRouters(text: string, earlier: readonly string[]): readonly stri
 function withService(command: Command, listen: string): Command {
   return withJson(
     withProcessOptions(
-      withSecurity(command)
+      withMasterKey(withSecurity(command))
         .option('--listen <host:port>', 'address to listen on; port 0 selects a free port', listen)
         .option('--http-listen <host:port>', 'serve /metrics and health checks on this address')
         .option('--advertise <host:port>', 'address advertised to nodes and routers')
@@ -189,6 +192,7 @@ export function addNodeCommand(program: Command, setStatus: SetStatus): void {
       const start = async (log: Log, tracer: Tracer | undefined, syncDelay: SyncDelay | undefined) =>
         startWithPrivateFiles((await import('../../node/node.ts')).startNode, {
           ...options,
+          masterKeys: await readMasterKeys(flags, data),
           log,
           tracer,
           syncDelay,
@@ -273,6 +277,7 @@ export function addRouterCommand(program: Command, setStatus: SetStatus): void {
       const start = async (log: Log, tracer: Tracer | undefined) =>
         startWithPrivateFiles((await import('../../router/index.ts')).startRouter, {
           ...options,
+          masterKeys: await readMasterKeys(flags, data),
           log,
           tracer,
         });

@@ -221,3 +221,18 @@ export function formatHelp(examples: readonly string[], help = ''): string {
   const lines = examples.map((example) => `  ringkeep ${example}\n`).join('');
   return `${help === '' ? '' : `\n${help}\n`}\nExamples:\n${lines}`;
 }
+
+/** Adds the options of `MasterKeyFlags`. */
+export function withMasterKey(command: Command): Command {
+  const file = new Option(
+    '--master-key-file <file>',
+    'encrypt stored values; one key per line, the newest first',
+  );
+  const program = new Option(
+    '--master-key-command <command>',
+    'a shell command that prints those keys; or set RINGKEEP_MASTER_KEY to them',
+  );
+  return command
+    .addOption(file.env('RINGKEEP_MASTER_KEY_FILE'))
+    .addOption(program.env('RINGKEEP_MASTER_KEY_COMMAND'));
+}

@@ -13,11 +13,13 @@
  * INVARIANT: the cluster id and the node id never change once written. The incarnation changes only when the
  * directory turns out to be an old copy, and the new value has never been used before.
  */
-import { crc32c } from '../../common/crc32c.ts';
+
 import { LOG_END_LOST } from '../../common/damage.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { RENEWAL_PROTOCOL, TRANSACTION_PROTOCOL, UNGATED_PROTOCOL } from '../../common/protocol-versions.ts';
+import { encodeCheckedLine, readCheckedLine } from '../../disk/checked-line.ts';
 import { type Disk, DiskError, TEST_FILE_PREFIX } from '../../disk/disk.ts';
+import { type DirectoryKeys, KEYS_NAMES, type MasterKeys, readKeys } from '../../disk/encryption/index.ts';
 import { LOCK_NAME } from '../../disk/node-disk.ts';
 
 /**
@@ -33,8 +35,10 @@ export const TRANSACTION_FORMAT = 3;
 export const VALUE_LOG_FORMAT = 4;
 /** The format of a directory that may contain entries of protocol 8, compressed values, and the heads of renewed values. */
 export const RENEWAL_FORMAT = 5;
+/** The format of an encrypted directory, from its creation on. It may contain all that format 5 allows. */
+export const ENCRYPTED_FORMAT = 6;
 /** The highest data format that this build reads. */
-export const FORMAT_VERSION = RENEWAL_FORMAT;
+export const FORMAT_VERSION = ENCRYPTED_FORMAT;
 
 /** Returns the data format of a directory that may contain entries and state of this protocol version. */
 export function formatOfProtocol(protocol: number): number {
@@ -46,7 +50,12 @@ export function formatOfProtocol(protocol: number): number {
 const FORMAT_NAME = 'FORMAT';
 const COPY_NAME = 'FORMAT.copy';
 /** The file names that a directory may contain and still count as empty. */
-const IGNORED = new Set([LOCK_NAME, `${FORMAT_NAME}.tmp`, 'lost+found']);
+const IGNORED = new Set([
+  LOCK_NAME,
+  `${FORMAT_NAME}.tmp`,
+  'lost+found',
+  ...KEYS_NAMES.flatMap((name) => [name, `${name}.tmp`]),
+]);
 
 interface FormatFields {
   readonly format: number;
@@ -64,6 +73,8 @@ interface FormatFields {
   readonly logEnd?: number;
   /** True if the directory has format 4 or later, but has held no transaction. Otherwise absent. */
   readonly noTransactions?: boolean | undefined;
+  /** The id of the newest data key of an encrypted directory, which reveals an outdated or foreign KEYS. Otherwise absent. */
+  readonly dataKey?: string | undefined;
 }
 
 /**
@@ -142,12 +153,6 @@ export interface Format {
 /** The advice appended to error messages about a data directory that is no longer usable. */
 const WIPE_ADVICE = 'wipe the directory and let the node rejoin the cluster';
 
-function encode(fields: FormatFields): Uint8Array {
-  const line = JSON.stringify(fields);
-  const sum = crc32c(Buffer.from(line)).toString(16).padStart(8, '0');
-  return Buffer.from(`${line}\ncrc32c ${sum}\n`);
-}
-
 function isCount(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value) && value >= 1;
 }
@@ -155,17 +160,16 @@ function isCount(value: unknown): value is number {
 function decode(bytes: Uint8Array): FormatFields {
   const damagedError = (reason: string, cause?: unknown) =>
     new RingkeepError('DAMAGED', `${FORMAT_NAME} ${reason}; ${WIPE_ADVICE}`, 'not_applied', { cause });
-  const text = Buffer.from(bytes).toString('utf8');
-  const line = text.slice(0, text.indexOf('\n'));
-  const sum = crc32c(Buffer.from(line)).toString(16).padStart(8, '0');
-  if (text !== `${line}\ncrc32c ${sum}\n`) throw damagedError('does not match its checksum');
+  const line = readCheckedLine(bytes);
+  if (line === null) throw damagedError('does not match its checksum');
   let fields: Partial<FormatFields>;
   try {
     fields = JSON.parse(line) as Partial<FormatFields>;
   } catch (cause) {
     throw damagedError('cannot be parsed', cause);
   }
-  const { format, cluster, node, incarnation, boot, admitted, runs, logEnd, noTransactions } = fields;
+  const { format, cluster, node, incarnation, boot, admitted, runs, logEnd, noTransactions, dataKey } =
+    fields;
   if (!isCount(format)) throw damagedError('has no format version');
   if (format > FORMAT_VERSION) {
     throw new RingkeepError(
@@ -189,6 +193,7 @@ function decode(bytes: Uint8Array): FormatFields {
     runs,
     ...(logEnd === undefined ? {} : { logEnd }),
     noTransactions,
+    dataKey,
   };
 }
 
@@ -231,11 +236,27 @@ export function repairFormat(
   if (typeof copy === 'string') return { file: COPY_NAME, problem: copy };
   if (copy.boot < knownBoot(copy.incarnation)) return null;
   if (typeof primary !== 'string' && (primary.boot >= copy.boot || primary.node !== copy.node)) return null;
-  disk.replaceSync(FORMAT_NAME, encode(copy));
+  disk.replaceSync(FORMAT_NAME, encodeCheckedLine(copy));
   return {
     file: FORMAT_NAME,
     problem: typeof primary === 'string' ? primary : 'it is from an earlier start',
   };
+}
+
+/** Works like `readKeys`, for the directory of a node. `path` names it in errors. */
+export function readNodeKeys(disk: Disk, masterKeys: MasterKeys, path: string): DirectoryKeys | null {
+  const [primary, copy] = [FORMAT_NAME, COPY_NAME].map((name) => {
+    const fields = tryReadFields(disk, name);
+    return typeof fields === 'string' ? null : fields;
+  });
+  // Without an intact file, `openFormat` accepts only an empty directory.
+  const found = primary && !(copy?.node === primary.node && copy.boot > primary.boot) ? primary : copy;
+  if (!found) return readKeys(disk, masterKeys, { path, data: 'none' });
+  return readKeys(disk, masterKeys, {
+    path,
+    data: found.dataKey ? 'encrypted' : 'plain',
+    dataKeyId: found.dataKey,
+  });
 }
 
 function requireCluster(found: string, wanted: string): void {
@@ -274,6 +295,8 @@ interface FormatOptions {
   readonly clusterId?: string;
   readonly newId: () => string;
   readonly withCopy?: boolean;
+  /** Makes the keys of an encrypted directory durable, and returns the id of the newest. It is called only for the node's own directory. */
+  readonly activateKeys?: () => string | undefined;
 }
 
 /**
@@ -288,8 +311,14 @@ export function openFormat(disk: Disk, options: FormatOptions): Format {
   assert(nodeId !== '', 'a node has an id');
   const found = readFields(disk);
   requireOwnDirectory(disk, found, nodeId, clusterId);
+  const dataKey = options.activateKeys?.();
+  const isEncrypted = dataKey !== undefined;
+  assert(
+    found === null || isEncrypted === (found.dataKey !== undefined),
+    'a directory is always encrypted, or never',
+  );
   let fields: FormatFields = {
-    format: found?.format ?? UNGATED_FORMAT,
+    format: found?.format ?? (isEncrypted ? ENCRYPTED_FORMAT : UNGATED_FORMAT),
     cluster: found?.cluster || clusterId,
     node: nodeId,
     incarnation: found?.incarnation ?? newId(),
@@ -297,11 +326,12 @@ export function openFormat(disk: Disk, options: FormatOptions): Format {
     admitted: found?.admitted ?? { boot: 0, run: '' },
     runs: [...(found?.runs ?? []), newId()].slice(-START_IDS_MAX),
     ...(found?.logEnd === undefined ? {} : { logEnd: found.logEnd }),
-    noTransactions: found?.noTransactions,
+    noTransactions: found === null && isEncrypted ? true : found?.noTransactions,
+    dataKey,
   };
   const save = (changed: FormatFields): void => {
-    disk.replaceSync(FORMAT_NAME, encode(changed));
-    if (options.withCopy === true) disk.replaceSync(COPY_NAME, encode(changed));
+    disk.replaceSync(FORMAT_NAME, encodeCheckedLine(changed));
+    if (options.withCopy === true) disk.replaceSync(COPY_NAME, encodeCheckedLine(changed));
     fields = changed;
   };
   save(fields);
@@ -330,6 +360,7 @@ export function openFormat(disk: Disk, options: FormatOptions): Format {
       return fields.format >= TRANSACTION_FORMAT && fields.noTransactions !== true;
     },
     setVersion(format: number, usesTransactions = true): void {
+      assert(!isEncrypted || format >= ENCRYPTED_FORMAT, 'older builds refuse an encrypted directory');
       const noTransactions = format > TRANSACTION_FORMAT && !usesTransactions ? true : undefined;
       save({ ...fields, format, noTransactions });
     },

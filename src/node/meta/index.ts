@@ -3,10 +3,12 @@
  * TOPOLOGY, which caches the last topology received.
  */
 export {
+  ENCRYPTED_FORMAT,
   type Format,
   formatOfProtocol,
   openFormat,
   RENEWAL_FORMAT,
+  readNodeKeys,
   repairFormat,
   TRANSACTION_FORMAT,
   VALUE_LOG_FORMAT,

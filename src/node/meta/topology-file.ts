@@ -4,15 +4,16 @@
  * file and the replicas' epoch promises. The file is not authoritative: replicas trust only their own
  * promises. A damaged file is ignored, and is rewritten at the next topology change.
  *
- *   u32 LE CRC32C of the rest | msgpack Topology
+ *   u32 LE CRC32C of the rest | msgpack Topology, which is encrypted if the directory is
  */
+
 import { Packr } from 'msgpackr';
 import { asBuffer, NO_BYTES } from '../../common/bytes.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import type { Topology } from '../../common/topology.ts';
-import type { Disk, DiskError } from '../../disk/disk.ts';
+import { type Disk, type DiskError, tryReadFile } from '../../disk/disk.ts';
+import type { RecordCipher } from '../../disk/encryption/index.ts';
 import { writeSyncedFile } from '../../disk/replace-file.ts';
-import { tryReadFile } from '../wal/index.ts';
 
 /** The name of the topology file in the data directory. */
 export const TOPOLOGY_NAME = 'TOPOLOGY';
@@ -25,10 +26,15 @@ const PAUSE_MS = 500;
 const packr = new Packr({ useRecords: false, copyBuffers: true, moreTypes: false });
 
 /** Reads the saved topology. Returns null if the file is missing or damaged. */
-export function readTopology(disk: Disk): Topology | null {
+export function readTopology(disk: Disk, cipher?: Pick<RecordCipher, 'decrypt'>): Topology | null {
   const bytes = asBuffer(tryReadFile(disk, TOPOLOGY_NAME) ?? NO_BYTES);
   if (bytes.byteLength <= 4 || crc32c(bytes.subarray(4)) !== bytes.readUInt32LE(0)) return null;
-  return packr.unpack(bytes.subarray(4)) as Topology;
+  try {
+    return packr.unpack(cipher?.decrypt(bytes.subarray(4)) ?? bytes.subarray(4)) as Topology;
+  } catch {
+    // The file is from a directory with other keys, or without any.
+    return null;
+  }
 }
 
 /**
@@ -38,14 +44,16 @@ export function readTopology(disk: Disk): Topology | null {
 export class TopologyFile {
   readonly #disk: Disk;
   readonly #onError: (error: DiskError) => void;
+  readonly #cipher: RecordCipher | undefined;
   #next: Topology | null = null;
   #writing = false;
   #pauseTimer: NodeJS.Timeout | null = null;
   /** Resolves the promise of `close`. Null until `close` is called. */
   #onClosed: (() => void) | null = null;
 
-  constructor(disk: Disk, onError: (error: DiskError) => void) {
+  constructor(disk: Disk, onError: (error: DiskError) => void, cipher?: RecordCipher) {
     this.#disk = disk;
+    this.#cipher = cipher;
     this.#onError = onError;
   }
 
@@ -68,7 +76,8 @@ export class TopologyFile {
   }
 
   #write(): void {
-    const packed = packr.pack(this.#next);
+    const plain = packr.pack(this.#next);
+    const packed = this.#cipher?.encrypt(plain) ?? plain;
     this.#next = null;
     this.#writing = true;
     const bytes = Buffer.allocUnsafe(4 + packed.byteLength);

@@ -4,6 +4,7 @@
  * INVARIANT: the store discards its list of lost row ranges only after the consequences for each replica are
  * durable in the WAL.
  */
+
 import { randomBytes } from 'node:crypto';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -14,6 +15,7 @@ import type { Log } from '../../common/log.ts';
 import { PROTOCOL_MAX, VALUE_LOG_PROTOCOL } from '../../common/protocol-versions.ts';
 import type { Topology } from '../../common/topology.ts';
 import type { Disk } from '../../disk/disk.ts';
+import type { Encryption } from '../../disk/encryption/index.ts';
 import {
   copiesOnWrite,
   type DirectoryLock,
@@ -34,12 +36,20 @@ import {
   type Format,
   openFormat,
   RENEWAL_FORMAT,
+  readNodeKeys,
   readTopology,
   repairFormat,
   TOPOLOGY_NAME,
 } from '../meta/index.ts';
 import { type FileRepair, type LevelStoreOptions, type NodeStore, openLevelStore } from '../store/index.ts';
-import { makeRoomToStart, type OpenedWal, type OpenWalOptions, openWal, WAL_DEFAULTS } from '../wal/index.ts';
+import {
+  makeRoomToStart,
+  type OpenedWal,
+  type OpenWalOptions,
+  openEncryptedWal,
+  openWal,
+  WAL_DEFAULTS,
+} from '../wal/index.ts';
 import type { NodeOptions } from './options.ts';
 
 /**
@@ -79,6 +89,7 @@ function markLogEndsLost(opened: OpenedWal): OpenedWal {
 export class NodeDirectory {
   disk!: Disk;
   format!: Format;
+  encryption: Encryption | undefined;
   store!: NodeStore;
   openedWal!: OpenedWal;
   topology: Topology | null = null;
@@ -109,22 +120,73 @@ export class NodeDirectory {
    * replaced by an empty one.
    */
   async open(unrepairable: StoreDamage | null, callbacks: StoreCallbacks): Promise<void> {
-    const { dataDirectory, id, tableCheckIntervalMs, diskReserveBytes = DISK_RESERVE_BYTES } = this.#options;
+    const {
+      dataDirectory,
+      masterKeys,
+      tableCheckIntervalMs,
+      diskReserveBytes = DISK_RESERVE_BYTES,
+    } = this.#options;
     const memory = this.#options.hooks?.memory;
     if (memory === undefined) {
       makeDataDirectory(resolve(dataDirectory));
+      // The next two steps change files, so the keys are checked before them too.
+      readNodeKeys(new NodeDisk(dataDirectory), masterKeys, resolve(dataDirectory));
       makeRoomToStart(new NodeDisk(dataDirectory), WAL_DIRECTORY);
       this.#lock = await lockDirectory(resolve(dataDirectory));
     }
     const device = memory?.disk ?? new NodeDisk(dataDirectory);
     const disk = this.#options.syncDelay?.wrap(device) ?? device;
     this.disk = disk;
-    this.topology = readTopology(disk);
+    this.#openMetadata();
+    const cipher = this.encryption?.cipher;
+    const checkInterval = tableCheckIntervalMs === undefined ? {} : { checkIntervalMs: tableCheckIntervalMs };
+    const { protocolMax = PROTOCOL_MAX } = this.#options;
+    const openStore = (): Promise<NodeStore> => {
+      disk.makeDirectorySync(STORE_DIRECTORY);
+      return openLevelStore(join(dataDirectory, STORE_DIRECTORY), {
+        disk,
+        path: STORE_DIRECTORY,
+        repairsDamage: true,
+        cipher,
+        diskSpace: () => ({ freeBytes: disk.freeBytesSync(), reserveBytes: diskReserveBytes }),
+        onHolding: (isHolding) =>
+          isHolding ? this.#log.warn('store_waits_for_space') : this.#log.info('store_caught_up'),
+        onVersionCheck: (bytes) => this.#log.info('version_check_started', { bytes }),
+        // Below this protocol, `inlinesValues` removes all pointers.
+        shortensPointers: protocolMax === VALUE_LOG_PROTOCOL && this.format.version === RENEWAL_FORMAT,
+        ...callbacks,
+        ...checkInterval,
+      });
+    };
+    const store = memory?.openStore() ?? unrepairable ?? (await catchDamage(openStore()));
+    this.repairs = store instanceof StoreDamage ? [this.#quarantineStore(store)] : store.checked.fileRepairs;
+    this.store = store instanceof StoreDamage ? await openStore() : store;
+    this.#quarantined = disk.listSync('').filter((name) => name.startsWith(QUARANTINE_PREFIX));
+    this.#logVersionRepair();
+  }
+
+  /** Opens and repairs KEYS, FORMAT and TOPOLOGY. */
+  #openMetadata(): void {
+    const { disk } = this;
+    const { dataDirectory, id, masterKeys } = this.#options;
+    const keys = readNodeKeys(disk, masterKeys, resolve(dataDirectory));
+    this.topology = readTopology(disk, keys?.decipher);
     const formatProblem = repairFormat(
       disk,
       (own) => this.topology?.nodes.find(({ incarnation }) => incarnation === own)?.boot ?? 0,
     );
-    this.format = openFormat(disk, { nodeId: id, newId: randomId, withCopy: true });
+    const activateKeys = (): string | undefined => {
+      this.encryption = keys?.activate();
+      return this.encryption?.dataKeyId;
+    };
+    this.format = openFormat(disk, { nodeId: id, newId: randomId, withCopy: true, activateKeys });
+    if (keys?.damagedCopy)
+      this.#reportDamage(
+        'format',
+        keys.damagedCopy,
+        'it is missing or unusable',
+        'rewritten from the other copy',
+      );
     if (formatProblem !== null)
       this.#reportDamage(
         'format',
@@ -139,29 +201,6 @@ export class NodeDirectory {
         'it fails its checksum',
         'rewritten when a router sends the topology',
       );
-    const checkInterval = tableCheckIntervalMs === undefined ? {} : { checkIntervalMs: tableCheckIntervalMs };
-    const { protocolMax = PROTOCOL_MAX } = this.#options;
-    const openStore = (): Promise<NodeStore> => {
-      disk.makeDirectorySync(STORE_DIRECTORY);
-      return openLevelStore(join(dataDirectory, STORE_DIRECTORY), {
-        disk,
-        path: STORE_DIRECTORY,
-        repairsDamage: true,
-        diskSpace: () => ({ freeBytes: disk.freeBytesSync(), reserveBytes: diskReserveBytes }),
-        onHolding: (isHolding) =>
-          isHolding ? this.#log.warn('store_waits_for_space') : this.#log.info('store_caught_up'),
-        onVersionCheck: (bytes) => this.#log.info('version_check_started', { bytes }),
-        // Below this protocol, `inlinesValues` removes all pointers.
-        shortensPointers: protocolMax === VALUE_LOG_PROTOCOL && this.format.version >= RENEWAL_FORMAT,
-        ...callbacks,
-        ...checkInterval,
-      });
-    };
-    const store = memory?.openStore() ?? unrepairable ?? (await catchDamage(openStore()));
-    this.repairs = store instanceof StoreDamage ? [this.#quarantineStore(store)] : store.checked.fileRepairs;
-    this.store = store instanceof StoreDamage ? await openStore() : store;
-    this.#quarantined = disk.listSync('').filter((name) => name.startsWith(QUARANTINE_PREFIX));
-    this.#logVersionRepair();
   }
 
   #logVersionRepair(): void {
@@ -218,13 +257,14 @@ export class NodeDirectory {
     const { dataDirectory, hooks } = this.#options;
     const isCopyOnWrite = hooks?.memory === undefined && copiesOnWrite(dataDirectory);
     const preallocateBytes = isCopyOnWrite ? 0 : WAL_DEFAULTS.preallocateBytes;
-    const opened = openWal({
+    const config: OpenWalOptions = {
       disk: this.disk,
       directory: WAL_DIRECTORY,
       onLogEnd: (lastLsn) => this.format.recordLogEnd(lastLsn),
       ...callbacks,
       options: { segmentBytes: walSegmentBytes, reserveBytes: walReserveBytes, preallocateBytes },
-    });
+    };
+    const opened = this.encryption ? openEncryptedWal(config, this.encryption.cipher) : openWal(config);
     this.#wal = opened.wal;
     return opened;
   }

@@ -18,7 +18,13 @@ import {
 } from '../../common/protocol-versions.ts';
 import { DiskError } from '../../disk/disk.ts';
 import { isTransactionEntry, protocolOfEntry } from '../core/index.ts';
-import { type Format, formatOfProtocol, RENEWAL_FORMAT, VALUE_LOG_FORMAT } from '../meta/index.ts';
+import {
+  ENCRYPTED_FORMAT,
+  type Format,
+  formatOfProtocol,
+  RENEWAL_FORMAT,
+  VALUE_LOG_FORMAT,
+} from '../meta/index.ts';
 import type { LevelStoreStats } from '../store/index.ts';
 import type { RecoveredReplica, Wal, WalAppend } from '../wal/index.ts';
 
@@ -70,6 +76,8 @@ export class FormatUpgrader {
     this.#targetFormat = Math.max(
       formatOfProtocol(protocolMax),
       protocolMax >= VALUE_LOG_PROTOCOL ? VALUE_LOG_FORMAT : 0,
+      // No older build can open an encrypted directory, whatever it contains.
+      format.version === ENCRYPTED_FORMAT ? ENCRYPTED_FORMAT : 0,
     );
     this.#log = log;
     this.#usesTransactions = format.usesTransactions;

@@ -180,6 +180,7 @@ export class NodeReporter {
       ...this.stats(),
       storage: this.storageStats(),
       damage: damage.report(),
+      encryption: this.#parts.directory.encryption?.report,
       oldClients: this.#parts.oldClients(),
       host: { ...this.#host(), fsync: runner.latency.writeStages.fsync.toData() },
     } satisfies NodeJson;

@@ -8,6 +8,7 @@ import * as limits from '../../common/limits.ts';
 import type { Log, LogLevel } from '../../common/log.ts';
 import { createRandom } from '../../common/random.ts';
 import type { Tracer } from '../../common/tracer.ts';
+import type { MasterKeys } from '../../disk/encryption/index.ts';
 import type { SyncDelay } from '../../disk/sync-delay.ts';
 import type { SecurityOptions } from '../../wire/auth/index.ts';
 import { MESSAGE_BYTES_TARGET } from '../../wire/dial/index.ts';
@@ -56,6 +57,8 @@ export interface NodeOptions {
   readonly insecure?: boolean;
   /** The TLS and authentication settings. If absent, connections are unencrypted and unauthenticated. */
   readonly security?: SecurityOptions | undefined;
+  /** The keys of an encrypted data directory. If absent, the directory must be plain or empty. */
+  readonly masterKeys?: MasterKeys;
   /** The address on which metrics and health checks are served over HTTP. If absent, they are not served. */
   readonly httpListen?: string;
   readonly valueBytesMax?: number;

@@ -3,6 +3,7 @@
 import { VALUE_LOG_BYTES_MIN, VIEW_DISK_BYTES, VIEW_MEMORY_BYTES_MAX } from '../../common/limits.ts';
 import type { RowBatch } from '../../common/row-batch.ts';
 import type { Disk } from '../../disk/disk.ts';
+import type { RecordCipher } from '../../disk/encryption/index.ts';
 import type { StoreDamage } from '../../disk/tables/index.ts';
 
 /** The default store options, sized for a node with two cores and a few GiB of data. */
@@ -77,6 +78,8 @@ export interface LevelStoreOptions extends Numbers<typeof LEVEL_STORE_DEFAULTS> 
   readonly disk: Pick<Disk, 'listSync' | 'openSync' | 'removeSync'>;
   /** The path of the store's directory, relative to the root of `disk`. */
   readonly path: string;
+  /** Encrypts all values, after their compression. A store has it from its creation, or never. */
+  readonly cipher?: RecordCipher | undefined;
   /**
    * If true, opening the store repairs damage or drops the damaged rows instead of failing. The caller must
    * then handle the lost ranges in `checked.lost`.

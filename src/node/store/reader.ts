@@ -6,9 +6,11 @@
  * INVARIANT: once damage is detected, tables that LevelDB writes are no longer adopted. Reads that succeed
  * are still correct.
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { hashOfKey } from '../../common/bytes.ts';
 import { DiskError } from '../../disk/disk.ts';
+import { CIPHER_HEADER_BYTES } from '../../disk/encryption/index.ts';
 import { StoreDamage, type StoreFiles } from '../../disk/tables/index.ts';
 import { BlockCache, BlockLoader } from './block-cache.ts';
 import type { Page, PageRange, RowRange } from './contract.ts';
@@ -19,7 +21,14 @@ import { closedError } from './range-removal.ts';
 import { RecentRows } from './recent-rows.ts';
 import { readPage } from './sorted-runs.ts';
 import type { TableSet } from './table-set.ts';
-import { decodePointer, resolveRows, type ValueFileSet, ValueLog, withoutFileRows } from './values/index.ts';
+import {
+  decodePointer,
+  decryptRows,
+  resolveRows,
+  type ValueFileSet,
+  ValueLog,
+  withoutFileRows,
+} from './values/index.ts';
 import { OpenViews, type StoreState } from './views.ts';
 
 const ROW_CACHE_ADMIT_EVERY = 16;
@@ -91,7 +100,7 @@ export class StoreReader {
     blocking: boolean,
   ): T | Buffer | Promise<Buffer> {
     const pointer = decodePointer(stored);
-    if (pointer === null) return stored;
+    if (pointer === null) return this.#options.cipher?.decrypt(stored) ?? stored;
     try {
       const value = set.read(key, pointer, blocking);
       return value instanceof Promise ? value.catch((error: unknown) => this.fail(error)) : value;
@@ -100,7 +109,7 @@ export class StoreReader {
     }
   }
 
-  /** Works like `get`, but returns the pointer of a value that is in the value log. */
+  /** Works like `get`, but decrypts nothing, and returns the pointer of a value that is in the value log. */
   getStored(key: Uint8Array, blocking: boolean): Buffer | undefined | Promise<Buffer | undefined> {
     if (this.#closed.signal.aborted) throw closedError();
     const hash = hashOfKey(key);
@@ -128,19 +137,26 @@ export class StoreReader {
    */
   page(range: PageRange, state: StoreState): Promise<Page> {
     const { values } = state;
-    if (values.byNumber.size === 0) return this.pageStored(range, state);
+    const { cipher } = this.#options;
+    if (values.byNumber.size === 0 && cipher === undefined) return this.pageStored(range, state);
     return this.#withValues(async () => {
       const page = await this.pageStored(withoutFileRows(range), state);
+      // No decrypted value looks like a pointer, because such values are in the value log.
+      if (cipher !== undefined) decryptRows(cipher, page.rows);
       await resolveRows(page.rows, values);
       return page;
     }, values);
   }
 
-  /** Works like `page`, but returns the pointers of values that are in the value log, and the rows that list its files. */
+  /** Works like `page`, but returns values as `getStored` does, and the rows that list the value log's files. */
   pageStored(range: PageRange, { tables, slabs, sequence }: StoreState): Promise<Page> {
     const wanted = { from: range.from, to: range.to, reverse: range.reverse === true };
     const recent = slabs.map((slab) => slab.sortedRun(wanted, sequence));
-    return this.withTables(() => readPage([...recent, ...tables.sortedRuns(wanted)], range), tables);
+    const headerBytes = this.#options.cipher ? CIPHER_HEADER_BYTES : 0;
+    return this.withTables(
+      () => readPage([...recent, ...tables.sortedRuns(wanted)], range, headerBytes),
+      tables,
+    );
   }
 
   /** Returns the approximate number of bytes that the tables hold for a key range. */

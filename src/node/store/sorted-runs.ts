@@ -54,11 +54,15 @@ export class Version {
   }
 
   /** Returns the combined length of the key and the value, also one in the value log. Must not be called for a deletion. */
-  get bytes(): number {
+  bytes(headerBytes: number): number {
     const { at, versions } = this;
     const { fields } = versions;
     const pointed = pointedBytes(versions.values, fields[at + 2], fields[at + 3]);
-    return fields[at + 1]! - fields[at]! + (pointed >= 0 ? pointed : fields[at + 3]! - fields[at + 2]!);
+    return (
+      fields[at + 1]! -
+      fields[at]! +
+      (pointed >= 0 ? pointed : fields[at + 3]! - fields[at + 2]! - headerBytes)
+    );
   }
 
   hasKey(key: Uint8Array): boolean {
@@ -220,9 +224,10 @@ function rowOf(version: Version): StoreRow {
 
 /**
  * Merges sorted runs into one page of rows. For each key it takes the version that a get would return, and
- * skips the key if that version is a deletion.
+ * skips the key if that version is a deletion. The first `headerBytes` of each value in LevelDB do not count, so that
+ * pages end at the same rows with and without encryption.
  */
-export async function readPage(runs: readonly SortedRun[], range: PageRange): Promise<Page> {
+export async function readPage(runs: readonly SortedRun[], range: PageRange, headerBytes = 0): Promise<Page> {
   const { bytesMax, rowsMax, reverse = false, lastOnly = false } = range;
   const rows: StoreRow[] = [];
   const last = new Version();
@@ -232,7 +237,7 @@ export async function readPage(runs: readonly SortedRun[], range: PageRange): Pr
     more = count > 0 && (bytes >= bytesMax || count === rowsMax);
     if (more) return false;
     count++;
-    bytes += visible.bytes;
+    bytes += visible.bytes(headerBytes);
     if (lastOnly) last.set(visible);
     else rows.push(rowOf(visible));
     return true;

@@ -11,10 +11,11 @@
  * INVARIANT: detected damage is recorded durably (a META record with `damaged`) before the damaged bytes may
  * be deleted.
  */
+
 import { dirname } from 'node:path';
 import { bytesEqual } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { type Disk, DiskError } from '../../disk/disk.ts';
+import { type Disk, DiskError, tryReadFile } from '../../disk/disk.ts';
 import type { ReplicaMeta } from './contract.ts';
 import {
   decodeManifest,
@@ -113,17 +114,6 @@ interface WalDirectory {
 interface LoadedSegment {
   readonly listed: ListedSegment;
   readonly bytes: Uint8Array | null;
-}
-
-/** Reads a file. Returns null if the file is missing (ENOENT) or unreadable (EIO). */
-export function tryReadFile(disk: Disk, path: string): Uint8Array | null {
-  try {
-    return disk.readSync(path);
-  } catch (error) {
-    // Treat an unreadable file like any other damage. The manifest reveals which files are missing.
-    if (error instanceof DiskError && (error.code === 'ENOENT' || error.code === 'EIO')) return null;
-    throw error;
-  }
 }
 
 /** Reconstructs a lost manifest from the segment headers. Returns null if no header is usable. */

@@ -4,7 +4,7 @@
  * - byte formats: `record`, `segment`, `manifest`, `payloads`
  * - recovery: `replay`, `tail`, `recovery`, `start-room`
  * - the open log: `segment-files`, `space-reserve`, `reader`, `rewrites`, `summary-writer`, `slab-pool`,
- *   `group`, `writer`
+ *   `group`, `writer`, `encrypted-wal`
  * - shared by recovery and the open log: `wal-index`, `summary`
  * - inspection by operators: `dump`
  */

@@ -2,10 +2,12 @@
  * Opens the embedded topology store in a router's data directory. When the topology migrates out of etcd,
  * replaces that store with a copy of the entries in etcd.
  */
+
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { RingkeepError } from '../../common/errors.ts';
 import type { Log } from '../../common/log.ts';
+import type { RecordCipher } from '../../disk/encryption/index.ts';
 import { makeDataDirectory, NodeDisk } from '../../disk/node-disk.ts';
 import {
   closeStore,
@@ -75,18 +77,22 @@ export function checkCopy(copy: StoreState, source: StoreState): void {
  * Creates a new embedded store with the entries of `source`, and verifies it by reading it back. An existing
  * store is renamed and kept. Resolves with the new store's id.
  */
-export async function copyToEmbedded(directory: string, source: StoreState): Promise<string> {
+export async function copyToEmbedded(
+  directory: string,
+  source: StoreState,
+  cipher: RecordCipher | undefined,
+): Promise<string> {
   makeDataDirectory(directory);
   const path = join(directory, STORE_NAME);
   if (new NodeDisk(directory).existsSync(STORE_NAME)) renameStoreDirectory(directory, 'before');
-  const written = await openEmbeddedTopologyStore(path);
+  const written = await openEmbeddedTopologyStore(path, { cipher });
   const changes = [...source.entries.values()].map((entry) => ({ expectedRevision: 0, entry }));
   const answer = await new Promise<{ error?: RingkeepError }>((resolve) =>
     written.compareAndSwap(changes, (each) => resolve(each.status === 'unknown' ? each : {})),
   );
   await closeStore(written);
   if (answer.error !== undefined) throw answer.error;
-  const read = await openEmbeddedTopologyStore(path);
+  const read = await openEmbeddedTopologyStore(path, { cipher });
   checkCopy(await loadStore(read).finally(() => closeStore(read)), source);
   return read.storeId;
 }

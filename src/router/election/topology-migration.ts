@@ -7,11 +7,13 @@
  * the new store, even after a crash. Until that write, the old store is unchanged and authoritative.
  * INVARIANT: the new store has a new id, so nodes refuse a router that is started on the old store.
  */
+
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../../common/errors.ts';
 import { TOPOLOGY_STORE_SWITCH_DELAY_MS } from '../../common/limits.ts';
 import type { RouterRecord } from '../../common/topology.ts';
+import type { RecordCipher } from '../../disk/encryption/index.ts';
 import { EtcdClient, type EtcdCredentials, type EtcdUrl } from '../../wire/etcd/index.ts';
 import type { MoveTopologyReply, TopologyMove } from '../../wire/protocol/index.ts';
 import type { ControllerShell, ControlService } from '../shell/index.ts';
@@ -30,6 +32,7 @@ export interface MigrationSource {
   self(): RouterRecord;
   onChange(): void;
   onFatal(error: Error): void;
+  cipher(): RecordCipher | undefined;
   location(): TopologyLocation;
   registeredRouters(): readonly RouterRecord[];
   isStopped(): boolean;
@@ -236,7 +239,7 @@ export class TopologyMigration {
     const released = delay(NODE_RELEASE_MS);
     return this.#source.election()!.withControllerStopped(async (store) => {
       const state = await store.rewriteHead();
-      const storeId = await copyToEmbedded(directory!, state);
+      const storeId = await copyToEmbedded(directory!, state, this.#source.cipher());
       this.#source.saveLocation(at, storeId);
       await released;
       await store.rewriteHead({ state: 'left', clusterId, storeId, address: self().address });

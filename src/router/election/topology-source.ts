@@ -4,10 +4,12 @@
  * (`topology-migration.ts`) changes the location for every running router; this file records the new location
  * and switches to it.
  */
+
 import { FailStop, RingkeepError } from '../../common/errors.ts';
 import { CONTROLLER_LEASE_SECONDS } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
 import { type RouterRecord, usesEtcd } from '../../common/topology.ts';
+import type { EncryptionReport, MasterKeys } from '../../disk/encryption/index.ts';
 import { EtcdClient, type EtcdCredentials, type EtcdUrl } from '../../wire/etcd/index.ts';
 import type { MoveTopologyReply, TopologyMove } from '../../wire/protocol/index.ts';
 import type { ControlService } from '../shell/index.ts';
@@ -21,6 +23,7 @@ import {
 import { openStore } from './embedded-copy.ts';
 import { EtcdElection } from './etcd-election.ts';
 import { type EtcdMemberStats, NO_ETCD_MEMBERS } from './etcd-members.ts';
+import { openRouterEncryption, type RouterEncryption } from './router-keys.ts';
 import {
   EMBEDDED,
   formatLocation,
@@ -39,6 +42,7 @@ export interface TopologySourceOptions {
   readonly location: TopologyLocation | undefined;
   /** The router's data directory. Null if nothing is written to disk. */
   readonly directory: string | null;
+  readonly masterKeys: MasterKeys;
   readonly access: EtcdCredentials;
   readonly leaseSeconds: number | undefined;
   readonly control: ControlService;
@@ -63,6 +67,7 @@ export class TopologySource {
   #locationFile: LocationFile | null;
   #embedded: EmbeddedTopologyStore | null = null;
   #election: EtcdElection | null = null;
+  #encryption: RouterEncryption | undefined;
   #isStopped = false;
 
   /**
@@ -88,6 +93,7 @@ export class TopologySource {
       self,
       onChange,
       onFatal,
+      cipher: () => this.#encryption?.cipher,
       location: () => this.location,
       registeredRouters: () => this.registeredRouters,
       isStopped: () => this.#isStopped,
@@ -99,6 +105,11 @@ export class TopologySource {
       saveLocation: (location, storeId) => this.#saveLocation(location, storeId),
       changeLocation: (location, storeId) => this.#changeLocation(location, storeId),
     });
+  }
+
+  /** Undefined if the data directory is not encrypted, and null if there is none. */
+  get encryption(): EncryptionReport | null | undefined {
+    return this.#options.directory === null ? null : this.#encryption?.report;
   }
 
   /** The routers registered in etcd. Empty if this router does not use etcd. */
@@ -130,10 +141,12 @@ export class TopologySource {
   }
 
   /**
-   * Opens the embedded store if that is the topology's location. Call it before the router listens. Rejects
+   * Opens the directory's keys, and the embedded store if that is the topology's location. Call it before the router listens. Rejects
    * as `openEmbeddedTopologyStore` does.
    */
   async open(): Promise<void> {
+    const { directory, masterKeys, log } = this.#options;
+    if (directory !== null) this.#encryption = await openRouterEncryption(directory, masterKeys, log);
     if (this.location.kind === 'embedded') await this.#openEmbedded();
   }
 
@@ -174,13 +187,16 @@ export class TopologySource {
   async close(): Promise<void> {
     this.#options.control.close();
     await this.#closeEmbedded();
+    await this.#encryption?.release();
   }
 
   async #openEmbedded(): Promise<void> {
     const { directory, log, onFatal } = this.#options;
     const onFailed = (cause: Error) => onFatal(new FailStop('the topology store cannot be written', cause));
     this.#embedded =
-      directory === null ? createInMemoryTopologyStore() : await openStore(directory, log, { onFailed });
+      directory === null
+        ? createInMemoryTopologyStore()
+        : await openStore(directory, log, { onFailed, cipher: this.#encryption?.cipher });
     await this.#startEmbeddedController();
   }
 

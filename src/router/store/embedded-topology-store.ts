@@ -14,13 +14,15 @@
  */
 
 import { randomBytes } from 'node:crypto';
+import { dirname, resolve } from 'node:path';
 import { Packr } from 'msgpackr';
 import { readU64, writeU64 } from '../../common/bytes.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { WRITE_STALL_WARNING_MS } from '../../common/limits.ts';
 import { hashBytes } from '../../common/native-hash.ts';
-import type { DiskErrorCode } from '../../disk/disk.ts';
+import { type DiskErrorCode, expectDiskError } from '../../disk/disk.ts';
+import { lostKeysError, type RecordCipher } from '../../disk/encryption/index.ts';
 import { withPath } from '../../disk/error-path.ts';
 import { isCorruption, type LevelDatabase, openLevel, toDiskError } from '../../disk/leveldb.ts';
 import { openDirectory } from '../../disk/node-disk.ts';
@@ -37,6 +39,8 @@ import {
 } from './topology-store.ts';
 
 const ROW_HEADER_BYTES = 16;
+/** The format of a row that holds another row, encrypted. It is far above the others, so that older builds refuse it. */
+const ENCRYPTED_FORMAT = 128;
 const HEADER_KEY = 'store';
 const ENTRY_PREFIX = 'entry/';
 const SIZES = {
@@ -51,13 +55,15 @@ interface Header {
   readonly digest: string;
 }
 
-/** The callbacks of the embedded topology store. */
+/** The options of the embedded topology store. */
 export interface EmbeddedTopologyStoreOptions {
   /**
    * Called when a write has failed. All later calls to the store fail, so the process must exit, or close and
    * reopen the store.
    */
   readonly onFailed?: (error: RingkeepError) => void;
+  /** Encrypts the rows. A store has it from its creation, or never. */
+  readonly cipher?: RecordCipher | undefined;
 }
 
 // Encode plain MessagePack maps without msgpackr's own extensions. Numbers are safe integers, and those above
@@ -74,6 +80,8 @@ const packr = new Packr({ useRecords: false, copyBuffers: true, int64AsType: 'nu
  *           8  u64  revision of the entry, or of the store in the header
  *          16       msgpack of the value, or of {storeId, digest} in the header
  *   digest: sum modulo 2^64 of xxHash64(key, value) over all entry rows, as 16 hexadecimal digits
+ *
+ * An encrypted store wraps each row in one with ENCRYPTED_FORMAT, the revision 0, and the ciphertext as its value.
  */
 function encodeRow(key: string, revision: number, value: unknown, format = 1): Buffer {
   const packed = packr.pack(value);
@@ -90,10 +98,33 @@ function rowChecksum(key: string, row: Buffer): number {
   return crc32c(row.subarray(8), crc32c(row.subarray(0, 4), crc32c(Buffer.from(key))));
 }
 
-function decodeRow(key: string, row: Buffer): { revision: number; value: unknown } {
-  if (row.length < ROW_HEADER_BYTES || row.readUInt32LE(4) !== rowChecksum(key, row)) {
-    throw damagedError(`the row "${key}" fails its checksum`);
+function isIntact(key: string, row: Buffer): boolean {
+  return row.length >= ROW_HEADER_BYTES && row.readUInt32LE(4) === rowChecksum(key, row);
+}
+
+function encryptRow({ type, key, value }: Put, cipher: RecordCipher): Put {
+  return {
+    type,
+    key,
+    value: encodeRow(Buffer.from(key).toString(), 0, cipher.encrypt(value), ENCRYPTED_FORMAT),
+  };
+}
+
+/** Returns the plain form of a row. An intact row that the keys do not fit is no damage, so the store is kept. */
+function decryptRow(key: string, row: Buffer, cipher: RecordCipher | undefined, directory: string): Buffer {
+  if (!isIntact(key, row) || (cipher === undefined && row[0] !== ENCRYPTED_FORMAT)) return row;
+  try {
+    const plain =
+      row[0] === ENCRYPTED_FORMAT && cipher?.decrypt(packr.unpack(row.subarray(ROW_HEADER_BYTES)));
+    if (plain && isIntact(key, plain)) return plain;
+  } catch (error) {
+    expectDiskError(error);
   }
+  throw lostKeysError(dirname(resolve(directory)));
+}
+
+function decodeRow(key: string, row: Buffer): { revision: number; value: unknown } {
+  if (!isIntact(key, row)) throw damagedError(`the row "${key}" fails its checksum`);
   const version = row.readUInt8(0);
   if (version < 1 || version > STORE_FORMAT_MAX) {
     throw new RingkeepError(
@@ -147,7 +178,7 @@ function toWriteError(error: unknown, operation: string): RingkeepError {
 /**
  * Opens or creates the store in `directory`. Rejects with a RingkeepError: DIRECTORY_IN_USE when another
  * process has it, DAMAGED when a row or LevelDB's own files fail their checks, FORMAT_TOO_NEW, DISK_FULL,
- * INTERNAL.
+ * INVALID_ARGUMENT when `cipher` does not fit the rows, INTERNAL.
  */
 export async function openEmbeddedTopologyStore(
   directory: string,
@@ -163,7 +194,9 @@ export async function openEmbeddedTopologyStore(
     // The iterator's snapshot is released before the first write. A snapshot that is older than a write could
     // resurrect old rows (docs/internals/leveldb.md).
     const rows = await level.iterator().all();
-    const database = await openRowWriter(level, directory);
+    for (const row of rows)
+      row[1] = decryptRow(Buffer.from(row[0]).toString(), Buffer.from(row[1]), options.cipher, directory);
+    const database = await openRowWriter(level, directory, options.cipher);
     opened = database;
     if (rows.length === 0) {
       const header = { storeId: randomBytes(8).toString('hex'), digest: toHex(0n) } satisfies Header;
@@ -183,10 +216,17 @@ export async function openEmbeddedTopologyStore(
  * Creates the writer for an open database. It keeps the directory open, so that a write needs no new file
  * descriptor when client connections have used them all.
  */
-async function openRowWriter(level: LevelDatabase, path: string): Promise<RowWriter> {
+async function openRowWriter(
+  level: LevelDatabase,
+  path: string,
+  cipher: RecordCipher | undefined,
+): Promise<RowWriter> {
   const directory = await openDirectory(path);
   return {
-    write: (rows) => level.batch(rows, { sync: true }).then(() => directory.sync()),
+    write: (rows) =>
+      level
+        .batch(cipher ? rows.map((row) => encryptRow(row, cipher)) : rows, { sync: true })
+        .then(() => directory.sync()),
     close: () => level.close().finally(() => directory.close()),
   };
 }

@@ -9,5 +9,6 @@ export * from './format-text.ts';
 export * from './host-name.ts';
 export * from './local-clusters.ts';
 export * from './managed-text.ts';
+export { MASTER_KEY_VARIABLE, type MasterKeyFlags, readMasterKeys } from './master-keys.ts';
 export * from './omit-undefined.ts';
 export * from './replace-file.ts';

@@ -10,7 +10,7 @@ import { fromLatin1 } from '../../../common/bytes.ts';
 import { PURGE_GARBAGE_SHARE } from '../../../common/limits.ts';
 import { RowBatch } from '../../../common/row-batch.ts';
 import { flushRoomBytes, type LevelStoreOptions } from '../options.ts';
-import { applyHead, decodePointer, fileRow, type Pointer } from './format.ts';
+import { decodePointer, fileRow, type Pointer } from './format.ts';
 import type { ValueHost } from './host.ts';
 import type { Sample } from './samples.ts';
 import { PointerShortener } from './shortener.ts';
@@ -300,7 +300,7 @@ export class Collector {
       for (const [row, record] of records.entries()) {
         const pointer = live.get(record);
         if (pointer === undefined) values.supersede(row);
-        else if (pointer.head !== null) applyHead(values.value(row)!, pointer);
+        else if (pointer.head !== null) file.applyHead(values.value(row)!, pointer);
       }
       return values;
     });

@@ -6,10 +6,13 @@
  *            | only if the record is compressed: u32 length of the value | only for a renewed value: its head
  *
  * A pointer's length tells which of the optional fields it has. One that has any is a *long pointer*.
+ * An encrypted store encrypts the record's value and the head, and every pointer has the length of the value.
  */
+
 import { asBuffer, copyBytes, equalAt, readU32, writeU32 } from '../../../common/bytes.ts';
 import { crc32cBetween } from '../../../common/crc32c.ts';
 import type { RowBatch } from '../../../common/row-batch.ts';
+import { CIPHER_HEADER_BYTES, type RecordCipher } from '../../../disk/encryption/index.ts';
 import { HEAD_BYTES, type RowRange, type StoreWrite } from '../contract.ts';
 
 /** The size of a record without its key and value. */
@@ -18,6 +21,7 @@ const POINTER_MAGIC = Buffer.from('f7a1c0de9b3e52d1ff00fe64', 'hex');
 const POINTER_BYTES = POINTER_MAGIC.length + 16;
 /** The pointer to a compressed record also has the value's own length. */
 const COMPRESSED_POINTER_BYTES = POINTER_BYTES + 4;
+const ENCRYPTED_RENEWAL_BYTES = COMPRESSED_POINTER_BYTES + CIPHER_HEADER_BYTES + HEAD_BYTES;
 const FILE_ROW_PREFIX = Buffer.concat([Buffer.alloc(63, 0xff), Buffer.of(0xfe)]);
 
 /** The keys of the rows that list the files. They sort after every key of the store's callers. */
@@ -28,13 +32,22 @@ export function withoutFileRows<T extends RowRange>(range: T): T {
   return Buffer.compare(range.to, FILE_ROWS.from) > 0 ? { ...range, to: FILE_ROWS.from } : range;
 }
 
+/** Returns whether a row of a batch lists a file. */
+export function isFileRow(batch: RowBatch, row: number): boolean {
+  const { length } = FILE_ROW_PREFIX;
+  return (
+    batch.valueAt(row) - batch.keyAt(row) > length &&
+    equalAt(batch.bytes, batch.keyAt(row), FILE_ROW_PREFIX, 0, length)
+  );
+}
+
 /** Locates a value. */
 export interface Pointer {
   readonly file: number;
   /** Where the value's record begins. */
   readonly offset: number;
   readonly valueBytes: number;
-  /** The length of the value in its record. It is less than `valueBytes` if the record is compressed. */
+  /** The length of the value in its record, after any compression and encryption. */
   readonly storedBytes: number;
   /** The checksum of the record, which does not cover `head`. */
   readonly checksum: number;
@@ -49,6 +62,7 @@ export function hasHead(from: number, to: number): boolean {
 
 /** Returns the length of the pointer from `from` to `to` without its head. */
 function bytesBeforeHead(from: number, to: number): number {
+  if (to - from === ENCRYPTED_RENEWAL_BYTES) return COMPRESSED_POINTER_BYTES;
   return to - from - (hasHead(from, to) ? HEAD_BYTES : 0);
 }
 
@@ -75,7 +89,7 @@ export function decodePointer(stored: Uint8Array): Pointer | null {
     valueBytes,
     storedBytes: storedBytesAt(stored, 0),
     checksum: readU32(stored, 24),
-    head: hasHead(0, stored.length) ? stored.subarray(-HEAD_BYTES) : null,
+    head: hasHead(0, stored.length) ? stored.subarray(bytesBeforeHead(0, stored.length)) : null,
   };
 }
 
@@ -85,17 +99,16 @@ export function isLongPointer(stored: Uint8Array): boolean {
 }
 
 /** Returns a pointer to the same record as the pointer `stored`, with the head of `value`. */
-export function pointerWithHead(stored: Uint8Array, value: Uint8Array): Buffer {
+export function pointerWithHead(
+  stored: Uint8Array,
+  value: Uint8Array,
+  cipher: RecordCipher | undefined,
+): Buffer {
+  const head = value.subarray(0, HEAD_BYTES);
   return Buffer.concat([
     stored.subarray(0, bytesBeforeHead(0, stored.length)),
-    value.subarray(0, HEAD_BYTES),
+    cipher?.encrypt(head) ?? head,
   ]);
-}
-
-/** Turns the uncompressed value of a record into the value that its pointer stands for, in place, and returns it. */
-export function applyHead(value: Buffer, { head }: Pointer): Buffer {
-  if (head !== null) value.set(head);
-  return value;
 }
 
 /** Returns the size of a value's record. */
@@ -110,9 +123,11 @@ export class RecordWriter {
   readonly #target: Buffer;
   readonly #file: number;
   readonly #offset: number;
+  readonly #cipher: RecordCipher | undefined;
 
   /** `target` must have room for all records. The first one will be at `offset` of the file with the number `file`. */
-  constructor(target: Buffer, file: number, offset: number) {
+  constructor(target: Buffer, file: number, offset: number, cipher?: RecordCipher) {
+    this.#cipher = cipher;
     this.#target = target;
     this.#file = file;
     this.#offset = offset;
@@ -133,17 +148,20 @@ export class RecordWriter {
     const valueAt = source.valueAt(row);
     const keyBytes = valueAt - keyAt;
     const valueBytes = source.endAt(row) - valueAt;
-    const storedBytes = compressed?.length ?? valueBytes;
     const bodyAt = at + RECORD_HEADER_BYTES;
-    copyBytes(source.bytes, keyAt, compressed === null ? source.endAt(row) : valueAt, target, bodyAt);
-    if (compressed !== null) target.set(compressed, bodyAt + keyBytes);
-    this.bytes = bodyAt + keyBytes + storedBytes;
+    const storedAt = copyBytes(source.bytes, keyAt, valueAt, target, bodyAt);
+    this.bytes =
+      compressed === null
+        ? this.#store(source.bytes, valueAt, source.endAt(row), storedAt)
+        : this.#store(compressed, 0, compressed.length, storedAt);
+    const storedBytes = this.bytes - storedAt;
     const checksum = crc32cBetween(target, bodyAt, this.bytes);
     writeU32(target, at, keyBytes);
     writeU32(target, at + 4, storedBytes);
     writeU32(target, at + 8, checksum);
 
-    const added = pointers.addPut(keyBytes, compressed === null ? POINTER_BYTES : COMPRESSED_POINTER_BYTES);
+    const hasLength = compressed !== null || this.#cipher !== undefined;
+    const added = pointers.addPut(keyBytes, hasLength ? COMPRESSED_POINTER_BYTES : POINTER_BYTES);
     const { bytes } = pointers;
     const pointerAt = copyBytes(source.bytes, keyAt, valueAt, bytes, pointers.keyAt(added));
     bytes.set(POINTER_MAGIC, pointerAt);
@@ -151,7 +169,14 @@ export class RecordWriter {
     writeU32(bytes, pointerAt + 16, this.#offset + at);
     writeU32(bytes, pointerAt + 20, storedBytes);
     writeU32(bytes, pointerAt + 24, checksum);
-    if (compressed !== null) writeU32(bytes, pointerAt + POINTER_BYTES, valueBytes);
+    if (hasLength) writeU32(bytes, pointerAt + POINTER_BYTES, valueBytes);
+  }
+
+  #store(source: Uint8Array, start: number, end: number, at: number): number {
+    return (
+      this.#cipher?.encryptInto(source, start, end, this.#target, at) ??
+      copyBytes(source, start, end, this.#target, at)
+    );
   }
 }
 

@@ -4,7 +4,9 @@
  * INVARIANT: a pointer with a head is made only from the key's current pointer, while no other write runs, and only if
  * the record holds the rest of the new value byte for byte.
  */
+
 import { DiskError } from '../../../disk/disk.ts';
+import type { RecordCipher } from '../../../disk/encryption/index.ts';
 import { HEAD_BYTES, type StoreRow } from '../contract.ts';
 import { decodePointer, pointerWithHead } from './format.ts';
 import type { ValueHost } from './host.ts';
@@ -18,6 +20,7 @@ export async function renewedPointer(
   { key, value }: StoreRow,
   log: { readonly set: ValueFileSet },
   host: Pick<ValueHost, 'getStored'>,
+  cipher?: RecordCipher,
 ): Promise<Buffer | null> {
   try {
     const stored = await host.getStored(key);
@@ -26,7 +29,7 @@ export async function renewedPointer(
     // The collector may have released the set of files during the lookup, so only the current one may be used.
     const old = await log.set.read(key, pointer, false);
     return old.subarray(HEAD_BYTES).equals(value.subarray(HEAD_BYTES))
-      ? pointerWithHead(stored!, value)
+      ? pointerWithHead(stored!, value, cipher)
       : null;
   } catch (error) {
     // Writing the value in full needs nothing of the old one. The background check reports a damaged record.

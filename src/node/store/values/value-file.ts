@@ -3,13 +3,16 @@
  * INVARIANT: a value is returned only if its record has the key and the checksum that the pointer expects.
  * INVARIANT: a file stays open, even after it is deleted, until the last set that contains it is released.
  */
+
 import { compareAt } from '../../../common/bytes.ts';
 import { crc32cBetween } from '../../../common/crc32c.ts';
+import { expectDiskError } from '../../../disk/disk.ts';
+import type { RecordCipher } from '../../../disk/encryption/index.ts';
 import { decompress } from '../../../disk/snappy.ts';
 import { type OpenFile, StoreDamage } from '../../../disk/tables/index.ts';
 import type { BlockLoader } from '../block-cache.ts';
 import { RefCount } from '../ref-count.ts';
-import { applyHead, type Pointer, RECORD_HEADER_BYTES, recordBytes, valueFileName } from './format.ts';
+import { type Pointer, RECORD_HEADER_BYTES, recordBytes, valueFileName } from './format.ts';
 import { FileSamples } from './samples.ts';
 
 /** Each read waits for a turn of the event loop, so this limits the collector's rate on a busy node. */
@@ -20,7 +23,7 @@ let spareBuffer: Buffer | null = null;
 /** A record that was read in sequence. Its buffers are valid until the next records of its file are read. */
 export interface ValueRecord {
   readonly key: Buffer;
-  /** As it is stored, which may be compressed. */
+  /** As it is stored, which may be compressed and encrypted. */
   readonly value: Buffer;
   readonly offset: number;
 }
@@ -32,9 +35,11 @@ export class ValueFile {
   /** The length of the complete records. */
   bytes = 0;
   readonly samples: FileSamples;
+  readonly #cipher: RecordCipher | undefined;
   #refCount = 0;
 
-  constructor(number: number, handle: OpenFile, expectedBytes: number) {
+  constructor(number: number, handle: OpenFile, expectedBytes: number, cipher: RecordCipher | undefined) {
+    this.#cipher = cipher;
     this.number = number;
     this.handle = handle;
     this.samples = new FileSamples(expectedBytes);
@@ -88,12 +93,31 @@ export class ValueFile {
     const end = keyAt + key.length + storedBytes;
     if (crc32cBetween(bytes, keyAt, end) !== checksum || compareAt(bytes, keyAt, key.length, key) !== 0)
       throw this.#damageAt(offset);
-    return applyHead(this.expand(bytes.subarray(keyAt + key.length, end), pointer), pointer);
+    return this.applyHead(this.expand(bytes.subarray(keyAt + key.length, end), pointer), pointer);
   }
 
-  /** Returns the value of a verified record, decompressed if its pointer says so, without a new head. Throws StoreDamage. */
-  expand(stored: Buffer, { offset, valueBytes, storedBytes }: Pointer): Buffer {
-    if (storedBytes === valueBytes) return stored;
+  /** Turns the result of `expand` into the value that its pointer stands for, in place, and returns it. Throws StoreDamage. */
+  applyHead(value: Buffer, { head, offset }: Pointer): Buffer {
+    if (head !== null) value.set(this.#decrypt(head, offset));
+    return value;
+  }
+
+  #decrypt<T extends Uint8Array>(stored: T, offset: number): T | Buffer {
+    try {
+      return this.#cipher?.decrypt(stored) ?? stored;
+    } catch (error) {
+      throw new StoreDamage(
+        this.handle.name,
+        `the record at ${offset} cannot be decrypted`,
+        expectDiskError(error),
+      );
+    }
+  }
+
+  /** Returns the value of a verified record, decrypted and decompressed, without a new head. Throws StoreDamage. */
+  expand(record: Buffer, { offset, valueBytes }: Pointer): Buffer {
+    const stored = this.#decrypt(record, offset);
+    if (stored.length === valueBytes) return stored;
     let cause: unknown;
     try {
       const value = decompress(stored);
@@ -112,8 +136,8 @@ export class ValueFile {
   read(key: Uint8Array, pointer: Pointer, loader: BlockLoader, blocking: boolean): Buffer | Promise<Buffer> {
     const verify = (bytes: Buffer): Buffer => this.verify(key, pointer, bytes, 0);
     const { offset, storedBytes, valueBytes } = pointer;
-    // Decompression copies the value, so its record may lie in a shared buffer.
-    const mayShare = storedBytes < valueBytes;
+    // Decompression and decryption copy the value, so its record may lie in a shared buffer.
+    const mayShare = storedBytes !== valueBytes;
     const bytes = loader.read(this.handle, offset, recordBytes(key, storedBytes), blocking, mayShare);
     return bytes instanceof Promise ? bytes.then(verify) : verify(bytes);
   }

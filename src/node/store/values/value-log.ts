@@ -3,14 +3,17 @@
  * INVARIANT: pointers are stored only when their records, and the name of their file, are durable.
  * INVARIANT: the batch that has the pointers to new records also has the row with their file's new length.
  */
+
 import { toLatin1 } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
 import { RowBatch } from '../../../common/row-batch.ts';
+import { CIPHER_HEADER_BYTES } from '../../../disk/encryption/index.ts';
 import { StoreDamage, type StoreFiles } from '../../../disk/tables/index.ts';
 import type { BlockLoader } from '../block-cache.ts';
 import type { Batches, RowRange } from '../contract.ts';
 import type { LevelStoreOptions } from '../options.ts';
 import { compressIfSmaller, seemsCompressible } from './compression.ts';
+import { addEncrypted } from './encrypted-rows.ts';
 import {
   fileRow,
   hasHead,
@@ -77,7 +80,7 @@ export class ValueLog {
   open(number: number): ValueFile {
     this.#lastNumber = Math.max(this.#lastNumber, number);
     const handle = this.#directory.open(valueFileName(number));
-    return new ValueFile(number, handle, handle.stat().size);
+    return new ValueFile(number, handle, handle.stat().size, this.#options.cipher);
   }
 
   /** Adds files to the set. */
@@ -127,11 +130,12 @@ export class ValueLog {
 
   /**
    * Passes batches to `target`. Their large values are appended first, and replaced by pointers. Every write of the store
-   * must pass here. Only one call may run at a time, and none after one has failed.
+   * must pass here, which is also where values are encrypted. Only one call may run at a time, and none after one has failed.
    */
   async write(batches: Batches, target: WriteTarget): Promise<void> {
     const separated = new RowBatch();
-    const stored = batches.some((batch) => this.#takesAny(batch)) ? [separated] : batches;
+    const changesRows = this.#options.cipher !== undefined || batches.some((batch) => this.#takesAny(batch));
+    const stored = changesRows ? [separated] : batches;
     if (stored !== batches) await this.#separate(batches, separated, target);
     await target.store(stored);
     for (const batch of stored) this.#noteWritten(batch);
@@ -165,7 +169,7 @@ export class ValueLog {
         if (isTaken && (!target.isDiskFull || looksLikePointer(batch, row))) {
           writer ??= await this.#startRecords(batches);
           writer.add(batch, row, this.#compress(batch, row), separated);
-        } else separated.addFrom(batch, row);
+        } else this.#addInline(batch, row, separated);
       }
     }
     if (writer === null) return;
@@ -175,6 +179,13 @@ export class ValueLog {
     this.writtenBytes += writer.bytes;
     this.writtenAt = performance.now();
     separated.add(fileRow(file.number, file.bytes + writer.bytes));
+  }
+
+  /** Adds a row whose value stays in LevelDB. */
+  #addInline(batch: RowBatch, row: number, separated: RowBatch): void {
+    const { cipher } = this.#options;
+    if (cipher === undefined) separated.addFrom(batch, row);
+    else addEncrypted(cipher, batch, row, separated);
   }
 
   /** Returns the compressed value of a row, or null if the value is to be stored as it is. */
@@ -187,7 +198,12 @@ export class ValueLog {
   /** Adds a renewal to `separated` as a pointer with a head. Resolves with false if the value must be written in full. */
   async #renew(batch: RowBatch, row: number, separated: RowBatch, target: WriteTarget): Promise<boolean> {
     const key = batch.key(row);
-    const pointer = await renewedPointer({ key, value: batch.value(row)! }, this, target);
+    const pointer = await renewedPointer(
+      { key, value: batch.value(row)! },
+      this,
+      target,
+      this.#options.cipher,
+    );
     if (pointer !== null) separated.add({ key, value: pointer });
     return pointer !== null;
   }
@@ -197,11 +213,12 @@ export class ValueLog {
     if (this.#newest === null || this.#newest.file.bytes >= this.#newest.bytesMax) await this.#beginFile();
     const { file } = this.#newest!;
     let bytesMax = 0;
-    for (const { liveRows, liveBytes } of batches) bytesMax += liveRows * RECORD_HEADER_BYTES + liveBytes;
+    for (const { liveRows, liveBytes } of batches)
+      bytesMax += liveRows * (RECORD_HEADER_BYTES + CIPHER_HEADER_BYTES) + liveBytes;
     assert(file.bytes + bytesMax < 2 ** 32, 'the offsets of a value file fit into 32 bits');
     this.#buffer ??= Buffer.allocUnsafeSlow(BUFFER_BYTES);
     const buffer = bytesMax <= BUFFER_BYTES ? this.#buffer : Buffer.allocUnsafeSlow(bytesMax);
-    return new RecordWriter(buffer, file.number, file.bytes);
+    return new RecordWriter(buffer, file.number, file.bytes, this.#options.cipher);
   }
 
   /** Returns the size at which a file would end that began now. */
@@ -214,7 +231,7 @@ export class ValueLog {
     const bytesMax = this.#nextFileBytes();
     const number = ++this.#lastNumber;
     const handle = await this.#directory.create(valueFileName(number));
-    const file = new ValueFile(number, handle, bytesMax);
+    const file = new ValueFile(number, handle, bytesMax, this.#options.cipher);
     this.#newest = { file, bytesMax };
     this.add([file]);
   }

@@ -1,0 +1,12 @@
+/** Exports the encryption of data directories. See docs/internals/encryption.md. */
+export { CIPHER_HEADER_BYTES, RecordCipher } from './cipher.ts';
+export {
+  type DirectoryContents,
+  type DirectoryKeys,
+  type Encryption,
+  type EncryptionReport,
+  KEYS_NAMES,
+  lostKeysError,
+  readKeys,
+} from './directory-keys.ts';
+export { type MasterKey, type MasterKeys, parseMasterKeys } from './master-key.ts';
