@@ -50,6 +50,8 @@ export interface DriverSettings {
   readonly isFilled: boolean;
   /** The built checkout of Ringkeep to use. */
   readonly checkout: string;
+  /** The master key of Ringkeep's servers, if they encrypt their data. */
+  readonly masterKey?: string | undefined;
 }
 
 /** The argument of `Driver.start`. */

@@ -26,14 +26,14 @@ export const CHECKOUT_FILES = { program: 'bin/ringkeep.js', sdk: 'dist/package/c
 
 /** Starts `ringkeep up`, and resolves when the cluster accepts writes. An interruption stops the cluster. */
 async function up(
-  { checkout, directory, tls, stopped }: DriverContext,
+  { checkout, directory, tls, masterKey, stopped }: DriverContext,
   data: string,
 ): Promise<{ readonly cluster: ReadyCluster; stop(): Promise<void> }> {
   const args = ['up', '--json', '--no-gateway', '--port', '0', '--data', data, ...(tls ? ['--secure'] : [])];
   const child = spawn(process.execPath, [join(checkout, CHECKOUT_FILES.program), ...args], {
     stdio: ['ignore', 'pipe', 'pipe'],
     // A secure cluster registers its administrator in this file, which would otherwise be the user's own.
-    env: { ...process.env, RINGKEEP_CONFIG: join(directory, 'config.json') },
+    env: { ...process.env, RINGKEEP_CONFIG: join(directory, 'config.json'), RINGKEEP_MASTER_KEY: masterKey },
   });
   const ended = Promise.all([text(child.stderr), once(child, 'close')]);
   const stop = async (): Promise<void> => {

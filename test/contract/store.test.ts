@@ -2,6 +2,7 @@
  * Runs the contract of `Store` on LevelDB, in memory and on the simulated store, and tests the faults of the
  * simulated store. `level-store.test.ts` tests crashes of the real one.
  */
+
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { DiskError } from '../../src/disk/disk.ts';
@@ -10,6 +11,7 @@ import type { Page, PageRange, Store, StoreRow, StoreView } from '../../src/node
 import { openLevelStore } from '../../src/node/store/level-store.ts';
 import { MemoryStore } from '../../src/testing/memory-store.ts';
 import { SimStore } from '../sim/servers/sim-store.ts';
+import { testCipher } from '../support/encryption.ts';
 import { call, selfRunningWorld, temporaryDirectory } from './callbacks.ts';
 
 interface Subject {
@@ -44,13 +46,18 @@ const readAll = async (store: Store) => {
   return pairs(rows);
 };
 
-async function openLevelSubject(path: string): Promise<Subject> {
-  const store = await openLevelStore(join(path, 'store'), { disk: new NodeDisk(path), path: 'store' });
+async function openLevelSubject(path: string, dataKeys = 0): Promise<Subject> {
+  const cipher = dataKeys === 0 ? undefined : testCipher(dataKeys);
+  const store = await openLevelStore(join(path, 'store'), {
+    disk: new NodeDisk(path),
+    path: 'store',
+    cipher,
+  });
   return {
     store,
     reopen: async () => {
       await call<void>((done) => store.close(done));
-      return openLevelSubject(path);
+      return openLevelSubject(path, dataKeys && dataKeys + 1);
     },
   };
 }
@@ -83,6 +90,7 @@ function memorySubject(before?: MemoryStore): Subject {
 describe.each([
   { name: 'MemoryStore', open: async () => memorySubject() },
   { name: 'LevelStore', open: openLevelSubject },
+  { name: 'LevelStore, encrypted', open: (path: string) => openLevelSubject(path, 1) },
   { name: 'SimStore, seed 1', open: async () => simSubject(1) },
   { name: 'SimStore, seed 2', open: async () => simSubject(2) },
 ])('$name', ({ open }) => {

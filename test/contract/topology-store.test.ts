@@ -2,6 +2,7 @@
  * Runs the contract of `TopologyStore` on the embedded store and on the simulated one. Also tests durability
  * and damage of the former, and unknown outcomes and restores of the latter.
  */
+
 import { promises, readdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { open as openFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -18,6 +19,7 @@ import {
   SimTopologyStore,
   type SimTopologyStoreOptions,
 } from '../sim/servers/sim-topology-store.ts';
+import { testCipher } from '../support/encryption.ts';
 import { soon } from '../support/wait.ts';
 import { selfRunningWorld, temporaryDirectory } from './callbacks.ts';
 import {
@@ -41,6 +43,10 @@ describe.each([
   {
     name: 'EmbeddedTopologyStore',
     open: (path: string): Promise<TopologyStore> => openEmbeddedTopologyStore(path),
+  },
+  {
+    name: 'embedded, encrypted',
+    open: (path: string): Promise<TopologyStore> => openEmbeddedTopologyStore(path, { cipher: testCipher() }),
   },
   { name: 'SimTopologyStore, seed 1', open: async (): Promise<TopologyStore> => simStore(1) },
   { name: 'SimTopologyStore, seed 2', open: async (): Promise<TopologyStore> => simStore(2) },

@@ -3,6 +3,7 @@
  * constantly, and compares gets, pages and views with the model while it writes. It ends when the seed has written its
  * bytes, or kills itself with writes in flight. run.ts then starts the next process on the same directory.
  */
+
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +12,8 @@ import { createRandom, type Random } from '../../src/common/random.ts';
 import { RowBatch } from '../../src/common/row-batch.ts';
 import type * as StoreModule from '../../src/node/store/index.ts';
 import { call } from '../contract/callbacks.ts';
-import { type DriverConfig, usesValueLog } from './run.ts';
+import { testCipher } from '../support/encryption.ts';
+import { type DriverConfig, isEncrypted, usesValueLog } from './run.ts';
 import { bytesOf, KEY_COUNT, KEYS_PER_GROUP, keyOf, Model, type Step, stepOf } from './workload.ts';
 
 /** Every batch writes its step's number under this key, which sorts after all others. */
@@ -60,6 +62,8 @@ function open(drains = false, merges = false): Promise<StoreModule.LevelStore> {
   return openLevelStore(join(root, 'store'), {
     disk,
     path: 'store',
+    // Each process has a new data key, as after a rotation.
+    cipher: isEncrypted(seed) ? testCipher(config.life + 1) : undefined,
     ...sizes,
     ...caps,
     ...timing,

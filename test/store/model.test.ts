@@ -2,8 +2,8 @@
 import { expect, it } from 'vitest';
 import { runStoreSeed } from './run.ts';
 
-// Seed 3 has a cap on views, and uses and drains the value log. Seed 1 does neither.
-it.each([1, 3])(
+// Seed 3 has a cap on views, and uses and drains the value log. Seed 1 does neither. Seed 7 is encrypted.
+it.each([1, 3, 7])(
   'shows exactly the written data, through compactions, open views, syncs and crashes (seed %i)',
   { timeout: 900_000 },
   async (seed) => {

@@ -17,6 +17,11 @@ export function usesValueLog(seed: number): boolean {
   return seed % 4 >= 2;
 }
 
+/** Returns whether a seed's store is encrypted. */
+export function isEncrypted(seed: number): boolean {
+  return seed % 8 >= 4;
+}
+
 /** The configuration of a driver process. */
 export interface DriverConfig {
   readonly seed: number;
