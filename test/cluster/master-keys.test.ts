@@ -66,16 +66,16 @@ describe.each(['node', 'router'])('a %s', (kind) => {
     rmSync(second);
     await expectRefusal(path, ['old'], /data keys of .* are lost/);
     rmSync(first);
-    await expectRefusal(path, ['old'], /lost:? KEYS and KEYS.copy/);
-    await expect(run(path)).rejects.toThrow(/data keys of .* are lost/);
+    await expectRefusal(path, ['old'], /data keys of .* are lost/);
+    await expectRefusal(path, [], /data keys of .* are lost/);
   });
 
   it("does not take another directory's data keys for damage to its data", async () => {
     const [path, other] = [await create('old'), await create('old')];
     const [own, names] = [readFileSync(join(path, 'KEYS')), readdirSync(path)];
     for (const name of KEYS_NAMES) copyFileSync(join(other, name), join(path, name));
-    await expect(run(path, 'old')).rejects.toThrow(/data keys of .* are lost/);
-    for (const name of KEYS_NAMES) writeFileSync(join(path, name), own);
+    await expectRefusal(path, ['old'], /data keys of .* are lost/);
+    writeFileSync(join(path, 'KEYS'), own);
     await run(path, 'old');
     expect(readdirSync(path)).toEqual(names);
   });

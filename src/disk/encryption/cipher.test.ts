@@ -43,7 +43,7 @@ it('never repeats a block of key stream, also in restarted and cloned processes'
   const blocks: string[] = [];
   const nonces = new Set<string>();
   for (const cipher of [testCipher(), testCipher(), testCipher()]) {
-    for (const length of [...LENGTHS.slice(-100), STREAM_BYTES, 5, 100, 16]) {
+    for (const length of [...LENGTHS.slice(-200), STREAM_BYTES, 5_000, 100, 16]) {
       const record = cipher.encrypt(Buffer.alloc(length));
       nonces.add(record.toString('hex', 2, 14));
       for (let at = CIPHER_HEADER_BYTES; at + 12 <= Math.min(record.length, 400_000); at += 16)
@@ -51,7 +51,8 @@ it('never repeats a block of key stream, also in restarted and cloned processes'
     }
   }
   expect(new Set(blocks).size).toBe(blocks.length);
-  expect(nonces.size).toBe(6);
+  // Each cipher has one stream for short records, and has renewed that for long ones.
+  expect(nonces.size).toBe(9);
 });
 
 it.each([

@@ -22,7 +22,7 @@ export const CIPHER_HEADER_BYTES = NONCE_AT + BLOCK_BYTES;
 export const STREAM_BYTES = 16 * 1024 * 1024;
 /** The key stream is made in pieces of this size. */
 const PIECE_BYTES = 64 * 1024;
-/** Up to this length, computing a record's key stream is faster than creating a decipher for it. */
+/** Up to this length, applying a key stream in JavaScript is faster than passing the record to Node's cipher. */
 const SHORT_RECORD_BYTES = 1024;
 /** Short records are decrypted together up to this size. Each keeps the buffer of all in memory. */
 const SHARED_BYTES_MAX = 16 * 1024;
@@ -57,7 +57,7 @@ class LastView {
   }
 }
 
-/** One key stream, which is consumed from its beginning. */
+/** One key stream, which is consumed from its beginning. It serves either short records or long ones. */
 class KeyStream {
   usedBytes = 0;
   readonly #header: DataView;
@@ -73,10 +73,22 @@ class KeyStream {
     this.#cipher = createCipheriv('aes-256-ctr', secret, header.subarray(NONCE_AT));
   }
 
-  encrypt(source: DataView, start: number, end: number, target: DataView, at: number): void {
+  /** Writes the header of the next record. */
+  writeHeader(target: DataView, at: number): void {
     for (let done = 0; done < COUNTER_AT; done += 4) target.setInt32(at + done, this.#header.getInt32(done));
     target.setUint32(at + COUNTER_AT, this.usedBytes / BLOCK_BYTES);
-    for (let from = start, to = at + CIPHER_HEADER_BYTES; from < end; ) {
+  }
+
+  encryptLong(plain: Uint8Array): Buffer {
+    const bytes = toWholeBlocks(plain.length);
+    const encrypted = this.#cipher.update(plain);
+    if (bytes > plain.length) this.#cipher.update(this.#zeroes.subarray(0, bytes - plain.length));
+    this.usedBytes += bytes;
+    return encrypted;
+  }
+
+  encryptShort(source: DataView, start: number, end: number, target: DataView, at: number): void {
+    for (let from = start, to = at; from < end; ) {
       let pieceAt = this.usedBytes % PIECE_BYTES;
       if (pieceAt === 0) this.#piece = viewOf(this.#cipher.update(this.#zeroes));
       const piece = this.#piece;
@@ -101,7 +113,8 @@ export class RecordCipher {
   readonly #sources = new LastView();
   readonly #targets = new LastView();
   readonly #counters = new DataView(new ArrayBuffer(SHARED_BYTES_MAX));
-  #stream: KeyStream | null = null;
+  #short: KeyStream | null = null;
+  #long: KeyStream | null = null;
 
   constructor(keys: readonly DataKey[]) {
     assert(keys.length > 0, 'a cipher has a data key');
@@ -112,10 +125,23 @@ export class RecordCipher {
 
   /** Encrypts `[start, end)` of `source` to offset `at` of another buffer, and returns the offset behind the result. */
   encryptInto(source: Uint8Array, start: number, end: number, target: Uint8Array, at: number): number {
-    if (this.#stream === null || this.#stream.usedBytes >= STREAM_BYTES)
-      this.#stream = new KeyStream(this.#newest);
-    this.#stream.encrypt(this.#sources.of(source), start, end, this.#targets.of(target), at);
-    return at + CIPHER_HEADER_BYTES + end - start;
+    const view = this.#targets.of(target);
+    const bodyAt = at + CIPHER_HEADER_BYTES;
+    if (end - start <= SHORT_RECORD_BYTES) {
+      this.#short = this.#renewed(this.#short);
+      this.#short.writeHeader(view, at);
+      this.#short.encryptShort(this.#sources.of(source), start, end, view, bodyAt);
+    } else {
+      assert(end <= source.length, 'a record lies within its buffer');
+      this.#long = this.#renewed(this.#long);
+      this.#long.writeHeader(view, at);
+      target.set(this.#long.encryptLong(source.subarray(start, end)), bodyAt);
+    }
+    return bodyAt + end - start;
+  }
+
+  #renewed(stream: KeyStream | null): KeyStream {
+    return stream === null || stream.usedBytes >= STREAM_BYTES ? new KeyStream(this.#newest) : stream;
   }
 
   /** Returns an encrypted copy. */

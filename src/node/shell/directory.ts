@@ -24,7 +24,7 @@ import {
   NodeDisk,
 } from '../../disk/node-disk.ts';
 import { catchDamage, removeStore, StoreDamage } from '../../disk/tables/index.ts';
-import { type NodeCoreOptions, readCheckpointIndex } from '../core/index.ts';
+import { holdsLargeValue, type NodeCoreOptions, readCheckpointIndex } from '../core/index.ts';
 import {
   type DamageDecision,
   type Findings,
@@ -68,6 +68,13 @@ const STORE_DIRECTORY = 'store';
 const WAL_DIRECTORY = 'wal';
 const QUARANTINE_PREFIX = 'store.damaged-';
 const ALL_ROWS = { from: NO_BYTES, to: Uint8Array.of(255) };
+/** No older build opens an encrypted store, and its tables do not compress. So it always uses all features of the value log. */
+const ENCRYPTED_VALUE_RULES: Partial<StoreCallbacks> = {
+  maySeparate: holdsLargeValue,
+  mayCompress: () => true,
+  mayStoreHeads: () => true,
+  inlinesValues: false,
+};
 
 /** Returns a random id that identifies a data directory (its incarnation) or one process start. */
 export function randomId(): string {
@@ -155,6 +162,7 @@ export class NodeDirectory {
         // Below this protocol, `inlinesValues` removes all pointers.
         shortensPointers: protocolMax === VALUE_LOG_PROTOCOL && this.format.version === RENEWAL_FORMAT,
         ...callbacks,
+        ...(cipher && ENCRYPTED_VALUE_RULES),
         ...checkInterval,
       });
     };

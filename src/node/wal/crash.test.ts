@@ -83,6 +83,7 @@ class Walk {
   constructor(seed: number) {
     this.random = seededRandom(seed);
     this.machine = new WalMachine(seed ^ 0x5eed, { segmentBytes: 1500 + Math.floor(this.random() * 3000) });
+    this.machine.dataKeys = seed & 1;
   }
 
   below(bound: number): number {

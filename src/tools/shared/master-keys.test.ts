@@ -84,6 +84,12 @@ it.each([
   expectRefusal({ masterKeyCommand }, message),
 );
 
+it('does not wait for an agent that the command leaves running', async () => {
+  const pid = Number(await runKeyCommand('sleep 100 & echo $!'));
+  expect(pid).toBeGreaterThan(1);
+  expect(process.kill(pid)).toBe(true);
+});
+
 it('gives up on a command that hangs', async () => {
   await expect(runKeyCommand('sleep 60 | cat', 100)).rejects.toThrow('has not finished within 0.1 s');
 });

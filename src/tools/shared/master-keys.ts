@@ -13,6 +13,8 @@ import { invalidArgument } from './errors.ts';
 
 /** The environment variable with the keys themselves. */
 export const MASTER_KEY_VARIABLE = 'RINGKEEP_MASTER_KEY';
+/** How long the output of a successful command is awaited. An agent that it has started may keep the pipe open for good. */
+const LINGER_MS = 1_000;
 
 /** The other sources of master keys. */
 export interface MasterKeyFlags {
@@ -46,6 +48,9 @@ export async function runKeyCommand(command: string, timeoutMs = MASTER_KEY_COMM
       if (bytes > CREDENTIAL_BYTES_MAX)
         resolve(`has printed more than ${CREDENTIAL_BYTES_MAX / 2 ** 20} MiB`);
     });
+    child.on('exit', (status) => {
+      if (status === 0) setTimeout(() => setImmediate(resolve, null), LINGER_MS).unref();
+    });
     child.on('error', ({ code }: NodeJS.ErrnoException) => resolve(`cannot be started (${code})`));
     child.on('close', (status, signal) =>
       resolve(status === 0 ? null : `has ended with ${signal ?? `status ${status}`}`),
@@ -53,9 +58,9 @@ export async function runKeyCommand(command: string, timeoutMs = MASTER_KEY_COMM
   });
   clearTimeout(timer);
   process.off('exit', kill);
+  child.stdout.destroy();
   if (problem === null) return Buffer.concat(chunks);
   kill();
-  child.stdout.destroy();
   throw invalidArgument(
     `the master key command ${problem}; its output is never shown, so run it yourself as the same user`,
   );
