@@ -24,3 +24,8 @@ it('is applied to the fields and errors of a log', () => {
   expect(written).toContain('token=***');
   expect(written).not.toContain('hunter2');
 });
+
+it('masks the value of a mistyped option for a key', () => {
+  expect(maskSecrets("unknown option '--master-key=3d7e\n41'")).toBe("unknown option '--master-key=***'");
+  expect(maskSecrets("option '--key-file <file>' argument missing")).not.toContain('*');
+});
