@@ -18,6 +18,10 @@ export class GoldenCluster {
   #target;
   #options;
   #children = [];
+  /** A process that is started again keeps its address. */
+  #addresses = new Map();
+  /** The master keys for the next start, the newest first. Without any, the directories are not encrypted. */
+  masterKeys = [];
 
   /**
    * `name` is the folder below test/golden, which must not exist. `options` has the built `checkout` that runs the
@@ -81,7 +85,12 @@ export class GoldenCluster {
 
   async #startProcess(name, args) {
     const { checkout, protocol, preload } = this.#options;
-    const place = ['--data', join(this.directory, name), '--listen', '127.0.0.1:0'];
+    const place = [
+      '--data',
+      join(this.directory, name),
+      '--listen',
+      this.#addresses.get(name) ?? '127.0.0.1:0',
+    ];
     const command = [
       ...(preload ? ['--import', preload] : []),
       join(checkout, 'bin/ringkeep.js'),
@@ -92,12 +101,16 @@ export class GoldenCluster {
       '--json',
     ];
     const env = { ...process.env, ...(preload && { RINGKEEP_UNBUNDLED: '1' }) };
+    if (this.masterKeys.length > 0) env.RINGKEEP_MASTER_KEY = this.masterKeys.join();
     const child = spawn(process.execPath, command, { env, stdio: ['ignore', 'pipe', 'ignore'] });
     this.#children.push(child);
     let text = '';
     for await (const chunk of child.stdout.iterator({ destroyOnReturn: false })) {
       text += chunk;
-      if (text.includes('\n')) return JSON.parse(text.split('\n')[0]).address;
+      if (!text.includes('\n')) continue;
+      const { address } = JSON.parse(text.split('\n')[0]);
+      this.#addresses.set(name, address);
+      return address;
     }
     throw new Error(`${name} ended before it was ready`);
   }

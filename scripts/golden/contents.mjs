@@ -1,4 +1,5 @@
 /** The keys that the scripts in this folder write into golden directories, and their entries for the manifest. */
+import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { TTL_MS_MAX } from '../../dist/common/limits.js';
 
@@ -145,8 +146,23 @@ async function fill(db) {
   }
 }
 
+/**
+ * Writes until everything so far is in tables. The value log compresses these values before it encrypts them, so an encrypted
+ * directory stays small.
+ */
+export async function fillWithLargeValues(db) {
+  for (let round = 1; round <= 28; round += 1) await putLarge(db, 'filler', round);
+  await delay(CHECKPOINT_MS);
+}
+
+/** Writes a value that the value log cannot compress. */
+export async function putIncompressible(db, key) {
+  const value = randomBytes(4_200);
+  await put(db.keyspace('bytes', { codec: 'bytes' }), key, value, { base64: value.toString('base64') });
+}
+
 /** What is in the write-ahead logs alone when everything is killed. */
-async function putTail(db) {
+export async function putTail(db) {
   for (let at = 0; at < 24; at += 1)
     await put(db, `tail:${at}`, `the end, ${at}`, { value: `the end, ${at}`, tail: true });
   await put(db, 'user:2', { name: 'at the end' }, { value: { name: 'at the end' }, tail: true });

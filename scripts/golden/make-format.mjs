@@ -14,12 +14,26 @@
  * has to be replayed. Left out is the retry of a write with an idempotency key: it is kept for 24 hours, and the directory for years.
  * Some transactions are unfinished: the early ones have their locks and decisions in tables, and the late ones in the logs too.
  * The value log has live values, renewed ones and garbage.
+ *
+ * The directories are encrypted. The master key is rotated before the last writes, so each has records of two data keys. The manifest
+ * has the new master key.
  */
+import { randomBytes } from 'node:crypto';
 import { connect } from '../../dist/client/index.js';
 import { PROTOCOL_MAX } from '../../dist/common/protocol-versions.js';
 import { FORMAT_VERSION } from '../../dist/node/meta/format.js';
 import { GoldenCluster, ROOT } from './cluster.mjs';
-import { entries, putBasics, putLarge, putLargeValues, putTablesAndTail, renew, SMALL } from './contents.mjs';
+import {
+  entries,
+  fillWithLargeValues,
+  putBasics,
+  putIncompressible,
+  putLarge,
+  putLargeValues,
+  putTail,
+  renew,
+  SMALL,
+} from './contents.mjs';
 import { commitTransaction, stalled, stallTransactions } from './transactions.mjs';
 
 const cluster = new GoldenCluster(`format-${FORMAT_VERSION}`, {
@@ -30,20 +44,28 @@ const cluster = new GoldenCluster(`format-${FORMAT_VERSION}`, {
   preload: new URL('./stall-transactions.mjs', import.meta.url).href,
 });
 await cluster.make(async () => {
-  const db = connect(await cluster.start());
+  const [oldKey, masterKey] = [randomBytes(32).toString('hex'), randomBytes(32).toString('hex')];
+  cluster.masterKeys = [oldKey];
+  const db = connect(await cluster.start(), { requestTimeoutMs: 30_000 });
   await db.ready({ timeoutMs: 30_000 });
-  await putBasics(db);
+  await putBasics(db, { withLargeValue: false });
+  await putIncompressible(db, 'random');
   await putLargeValues(db);
   await renew(db, 'large:5');
   await commitTransaction(db, 'early');
   await stallTransactions(db, 'early');
-  await putTablesAndTail(db, async () => {
-    await putLarge(db, 'large:4', 2);
-    await renew(db, 'large:6');
-    await commitTransaction(db, 'late');
-    await stallTransactions(db, 'late');
-  });
+  await fillWithLargeValues(db);
+
+  await cluster.stop('SIGKILL');
+  cluster.masterKeys = [masterKey, oldKey];
+  await cluster.start();
+  await putLarge(db, 'large:4', 2);
+  // Its head gets the new data key, and its record keeps the old one.
+  await renew(db, 'large:6');
+  await commitTransaction(db, 'late');
+  await stallTransactions(db, 'late');
+  await putTail(db);
   await cluster.stop('SIGKILL');
   db.destroy();
-  return { format: FORMAT_VERSION, stalled, entries };
+  return { format: cluster.format(), masterKey, stalled, entries };
 });

@@ -13,6 +13,8 @@ import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { NO_BYTES } from '../../src/common/bytes.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
+import { CIPHER_HEADER_BYTES, parseMasterKeys } from '../../src/disk/encryption/index.ts';
+import { decodeKeys } from '../../src/disk/encryption/keys-file.ts';
 import { NodeDisk } from '../../src/disk/node-disk.ts';
 import {
   appliedMarkTrailer,
@@ -22,18 +24,32 @@ import {
   stripRowChecksum,
   TABLE_META,
 } from '../../src/node/core/index.ts';
-import { FORMAT_VERSION, RENEWAL_FORMAT, VALUE_LOG_FORMAT } from '../../src/node/meta/format.ts';
+import {
+  FORMAT_VERSION,
+  RENEWAL_FORMAT,
+  readNodeKeys,
+  VALUE_LOG_FORMAT,
+} from '../../src/node/meta/format.ts';
 import { HEAD_BYTES } from '../../src/node/store/index.ts';
+import { decodePointer } from '../../src/node/store/values/format.ts';
 import { dumpWal } from '../../src/node/wal/dump.ts';
 import { HEADER_BYTES } from '../../src/node/wal/record.ts';
 import { segmentName } from '../../src/node/wal/segment.ts';
 import { runCommand } from '../support/command.ts';
+import { filesWith } from '../support/encryption.ts';
 import { Load } from '../support/generators/load.ts';
 import { expectGolden, type Golden, goldenDirectories, unpackGolden } from '../support/golden.ts';
-import { type ClusterProcess, type ProcessCluster, prepareCluster } from '../support/processes.ts';
+import {
+  type ClusterProcess,
+  type ProcessCluster,
+  prepareCluster,
+  setMasterKeys,
+} from '../support/processes.ts';
 import { eventually } from '../support/wait.ts';
 
 const GOLDEN = goldenDirectories();
+const PLAIN = GOLDEN.filter(({ masterKey }) => masterKey === undefined);
+const ENCRYPTED = GOLDEN.filter(({ masterKey }) => masterKey !== undefined);
 const TIMEOUT_MS = 240_000;
 const POINTER_BYTES = 28;
 /** Often enough for scrubs between any two versions. */
@@ -49,6 +65,7 @@ async function unpacked(golden: Golden): Promise<{ cluster: ProcessCluster; file
     nodeFlags: ['--scrub-interval-ms', SCRUB_MS],
   });
   expect(cluster.nodes.map(({ name }) => name)).toEqual(nodes);
+  setMasterKeys(cluster, golden.masterKey);
   return { cluster, files: await unpackGolden(golden, cluster.directory) };
 }
 
@@ -141,22 +158,22 @@ it.each(GOLDEN.filter(({ stalled }) => stalled !== undefined))(
   async (golden) => {
     const { cluster } = await unpacked(golden);
     const { data } = cluster.node('n1');
-    const kinds = [...dumpWal(new NodeDisk(data), 'wal')].flatMap((line) => {
-      if (line.kind !== 'record' || line.type !== 'entry' || line.copy) return [];
-      const bytes = readFileSync(join(data, 'wal', segmentName(line.segment))).subarray(
-        line.offset + HEADER_BYTES,
-      );
-      return decodeEntry(bytes.subarray(0, line.payloadBytes)).command.kind;
-    });
+    const masterKeys =
+      golden.masterKey === undefined ? undefined : parseMasterKeys('the manifest', golden.masterKey);
+    const decipher = readNodeKeys(new NodeDisk(data), masterKeys, data)?.decipher;
+    const plain = (stored: Buffer): Buffer => decipher?.decrypt(stored) ?? stored;
+    const kinds = storedEntries(data).map((entry) => decodeEntry(plain(entry)).command.kind);
     expect(kinds).toEqual(expect.arrayContaining(['prepare', 'commit', 'finish', 'forget']));
     const marks = (await levelRows(data)).filter(([key]) => relativeKey(key)[0] === TABLE_META);
-    const states = marks.map(([, row]) => decodeTrailer(appliedMarkTrailer(stripRowChecksum(NO_BYTES, row))));
+    const states = marks.map(([, row]) =>
+      decodeTrailer(appliedMarkTrailer(stripRowChecksum(NO_BYTES, plain(row)))),
+    );
     expect(states.flatMap(({ transactions }) => [...transactions.locks]).length).toBeGreaterThanOrEqual(3);
     expect(states.flatMap(({ transactions }) => [...transactions.decisions])).not.toEqual([]);
   },
 );
 
-it.each(GOLDEN.filter(({ format }) => format >= VALUE_LOG_FORMAT))(
+it.each(PLAIN.filter(({ format }) => format >= VALUE_LOG_FORMAT))(
   'format $format has a value log with live values and garbage, and only pointers in its tables',
   async (golden) => {
     const { cluster, files } = await unpacked(golden);
@@ -178,7 +195,7 @@ it.each(GOLDEN.filter(({ format }) => format >= VALUE_LOG_FORMAT))(
   },
 );
 
-it.each(GOLDEN.filter(({ format }) => format >= RENEWAL_FORMAT))(
+it.each(PLAIN.filter(({ format }) => format >= RENEWAL_FORMAT))(
   'format $format has a pointer with the head of a renewed value',
   async (golden) => {
     const { cluster } = await unpacked(golden);
@@ -188,6 +205,41 @@ it.each(GOLDEN.filter(({ format }) => format >= RENEWAL_FORMAT))(
     }
   },
 );
+
+it.each(ENCRYPTED)('format $format has every kind of encrypted record, and two data keys', async (golden) => {
+  const { cluster } = await unpacked(golden);
+  const keyOf = (record: Uint8Array): string => Buffer.from(record).toString('hex', 0, 2);
+  const keysIn = (data: string): string[] =>
+    decodeKeys(readFileSync(join(data, 'KEYS')))!.dataKeys.map(({ id }) => id.slice(0, 4));
+  for (const { name, data } of cluster.processes) expect(keysIn(data), name).toHaveLength(2);
+  for (const text of ['the end, ', ', round ']) expect(filesWith(cluster.directory, text)).toEqual([]);
+  for (const { name, data } of cluster.nodes) {
+    const keys = keysIn(data);
+    expect(new Set(storedEntries(data).map(keyOf)), name).toEqual(new Set(keys));
+    const rows = await levelRows(data);
+    const row = (wanted: string): Buffer => rows.find(([key]) => key.includes(wanted))![1];
+    expect(
+      ['user:1', 'cart:a'].map((key) => keyOf(row(key))),
+      name,
+    ).toEqual(keys);
+    expect(
+      ['large:5', 'large:6'].map((key) => keyOf(decodePointer(row(key))!.head!)),
+      name,
+    ).toEqual(keys);
+    const [compressed, random] = [decodePointer(row('large:7'))!, decodePointer(row('random'))!];
+    expect(compressed.storedBytes, name).toBeLessThan(compressed.valueBytes / 2);
+    expect(random.storedBytes, name).toBe(random.valueBytes + CIPHER_HEADER_BYTES);
+  }
+});
+
+/** Returns the payloads of the entries in a node's WAL. */
+function storedEntries(data: string): Buffer[] {
+  return [...dumpWal(new NodeDisk(data), 'wal')].flatMap((line) => {
+    if (line.kind !== 'record' || line.type !== 'entry' || line.copy) return [];
+    const at = line.offset + HEADER_BYTES;
+    return [readFileSync(join(data, 'wal', segmentName(line.segment))).subarray(at, at + line.payloadBytes)];
+  });
+}
 
 async function levelRows(data: string): Promise<[Buffer, Buffer][]> {
   const options = { keyEncoding: 'buffer', valueEncoding: 'buffer' } as const;

@@ -39,6 +39,8 @@ export interface Golden {
   readonly partitions: number;
   readonly nodes: readonly string[];
   readonly entries: readonly GoldenEntry[];
+  /** The master key, if the directories are encrypted. */
+  readonly masterKey?: string;
   /** The values of the keyspace `stalled` once its unfinished transactions are finished. Null is absent. */
   readonly stalled?: Readonly<Record<string, unknown>>;
 }

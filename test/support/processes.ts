@@ -2,7 +2,9 @@
  * Starts clusters of real processes for tests (lab/chaos/cluster/process-cluster.ts). They are stopped after
  * each test, and their logs are printed if it fails.
  */
-import { afterAll, afterEach } from 'vitest';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, afterEach, expect } from 'vitest';
 import {
   type ProcessCluster,
   type ProcessClusterOptions,
@@ -10,12 +12,25 @@ import {
   prepareProcesses,
 } from '../../lab/chaos/cluster/process-cluster.ts';
 import type { Topology } from '../../src/common/topology.ts';
+import { type MasterKeys, parseMasterKeys } from '../../src/disk/encryption/index.ts';
 import { eventually } from './wait.ts';
 
 export { HEALTHY_TIMEOUT_MS } from '../../lab/chaos/cluster/eventually.ts';
 export { freePort } from '../../lab/chaos/cluster/ports.ts';
 export { ClusterProcess } from '../../lab/chaos/cluster/process.ts';
 export { type ProcessCluster, partitionsLedBy } from '../../lab/chaos/cluster/process-cluster.ts';
+
+const { RINGKEEP_MASTER_KEY } = process.env;
+
+/** The master keys that all processes inherit in the suite `crash-encrypted`. Pass them to servers in the test's own process. */
+export const INHERITED_KEYS: MasterKeys =
+  RINGKEEP_MASTER_KEY === undefined ? undefined : parseMasterKeys('RINGKEEP_MASTER_KEY', RINGKEEP_MASTER_KEY);
+
+/** Sets the master keys for all later starts of a cluster's processes, the newest first. Undefined turns encryption off. */
+export function setMasterKeys(cluster: ProcessCluster, keys: string | undefined): void {
+  for (const process of [...cluster.processes, ...cluster.spares])
+    process.wrapLaunch((launch) => ({ ...launch, env: { ...launch.env, RINGKEEP_MASTER_KEY: keys } }));
+}
 
 const clusters = new Set<ProcessCluster>();
 
@@ -47,6 +62,9 @@ export async function prepareCluster(shape: ProcessClusterOptions = {}): Promise
 export async function startCluster(shape: ProcessClusterOptions = {}): Promise<ProcessCluster> {
   const cluster = await prepareCluster(shape);
   await cluster.start();
+  if (INHERITED_KEYS !== undefined)
+    for (const { data } of cluster.processes)
+      expect(existsSync(join(data, 'KEYS')), `${data} is encrypted`).toBe(true);
   await whenSpread(cluster);
   return cluster;
 }
