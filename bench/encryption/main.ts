@@ -1,4 +1,5 @@
 /** `npm run bench:encryption`: measures the rates and the disk space with and without a master key. bench/README.md has the method. */
+
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -14,6 +15,7 @@ import { prepareRun, type Run } from '../compare/generator.ts';
 import { LARGE_VALUE_BYTES, VALUE_BYTES } from '../compare/measurements.ts';
 import { Processes } from '../compare/processes.ts';
 import { driver } from '../compare/ringkeep.ts';
+import { unlessStopped } from '../experiment.ts';
 import { subsetParser } from '../options.ts';
 import { rotateForRound, runStudy, type SectionContext } from '../study/index.ts';
 
@@ -75,9 +77,10 @@ async function measureRates(
   const run = async (variant: Variant, operation: 'put' | 'get', extent: Partial<Run>): Promise<number> => {
     const { client, servers } = clusters.get(variant)!;
     const measurement = { name: operation, operation, inFlight, valueBytes, rate: null };
-    const { throughput, firstError } = await prepareRun({ measurement, records, seed: ++seed, ...extent }, [
-      client,
-    ])();
+    const { throughput, firstError } = await unlessStopped(
+      prepareRun({ measurement, records, seed: ++seed, ...extent }, [client])(),
+      context.stopped,
+    );
     if (firstError !== undefined)
       throw new RingkeepError('UNAVAILABLE', `a ${operation} has failed: ${firstError}`);
     await waitUntilQuiet(servers, SETTLE_SECONDS_MAX, context.stopped);

@@ -79,7 +79,7 @@ async function readExamples() {
     keep('node', 'ringkeep node --id n4'),
     keep('drain', 'ringkeep drain n1'),
     keep('forget', 'ringkeep forget n1'),
-    keep('router', 'rm -r ./router/topology'),
+    keep('router', 'rm -rf ./router/topology'),
   ]);
   return examples;
 }

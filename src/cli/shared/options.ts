@@ -232,6 +232,12 @@ export function withMasterKey(command: Command): Command {
     '--master-key-command <command>',
     'a shell command that prints those keys; or set RINGKEEP_MASTER_KEY to them',
   );
+  for (const option of [file, program])
+    option.argParser((value: string, earlier: string | undefined) =>
+      earlier === undefined
+        ? value
+        : command.error(`error: ${option.long} is repeated; put all keys into one source, the newest first`),
+    );
   return command
     .addOption(file.env('RINGKEEP_MASTER_KEY_FILE'))
     .addOption(program.env('RINGKEEP_MASTER_KEY_COMMAND'));

@@ -69,6 +69,11 @@ it('takes the keys out of the environment, and refuses an empty variable or a se
   await expectRefusal({ masterKeyFile: 'keys' }, 'several sources');
 });
 
+it('does not run without encryption if the name of a variable is mistyped', async () => {
+  vi.stubEnv('RINGKEEP_MASTER_KEYS', NEW);
+  await expectRefusal({}, 'RINGKEEP_MASTER_KEYS is not read');
+});
+
 it('reads the output of a command, and ignores its warnings', async () => {
   expect(await read({ masterKeyCommand: `echo warning >&2; echo ${NEW}` })).toEqual([NEW]);
 });

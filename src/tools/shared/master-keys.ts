@@ -74,6 +74,16 @@ function checkOutside(file: string, directory: string | undefined): void {
     );
 }
 
+function refuseMistypedVariable(): undefined {
+  const name = Object.keys(process.env).find((each) =>
+    /^RINGKEEP_MASTER_?KEYS?_?(FILE|PATH|COMMAND|CMD)?$/.test(each),
+  );
+  if (name !== undefined)
+    throw invalidArgument(
+      `${name} is not read; use RINGKEEP_MASTER_KEY, RINGKEEP_MASTER_KEY_FILE or RINGKEEP_MASTER_KEY_COMMAND`,
+    );
+}
+
 /**
  * Reads the master keys for a data directory, or resolves with undefined if no source is set. Call it once: it removes
  * RINGKEEP_MASTER_KEY from the environment, which other programs would inherit. Rejects with RingkeepError INVALID_ARGUMENT.
@@ -89,7 +99,7 @@ export async function readMasterKeys(flags: MasterKeyFlags, directory?: string):
   if (text !== undefined) return parseMasterKeys(MASTER_KEY_VARIABLE, text);
   if (command !== undefined)
     return parseMasterKeys('the output of the master key command', await runKeyCommand(command));
-  if (file === undefined) return undefined;
+  if (file === undefined) return refuseMistypedVariable();
   // An environment file with Windows line endings leaves a carriage return after each value.
   const path = file.replace(/\r$/, '');
   const source = secretFile('master key', path);
