@@ -281,10 +281,12 @@ export function createAdminHandlers(sources: AdminSources): AdminHandler {
         address && (await connector.adminStatus(address, hello(), call, STATUS_TIMEOUT_MS).catch(() => null));
       // While a cluster is switched to TLS, callers in plain text get the status too, but learn nothing of users.
       const tokens = peer.caller?.kind === 'user' ? { expiringTokens: sources.expiringTokens() } : {};
+      // A router of version 0.2.0 would relay this router's encryption as its own.
+      const more = peer.hello.role === 'router' ? { ...tokens, encryption: undefined } : tokens;
       if (!reply)
         return recordsTag === undefined
-          ? localStatus(sources, tokens)
-          : tag.apply(localStatus(sources, tokens, false), recordsTag);
+          ? localStatus(sources, more)
+          : tag.apply(localStatus(sources, more, false), recordsTag);
       return {
         ...reply,
         json: JSON.stringify({ ...JSON.parse(reply.json || '{}'), ...sources.localStats(), ...tokens }),

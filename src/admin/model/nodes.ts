@@ -8,13 +8,15 @@ import type { StorageStats } from '../../disk/storage-stats.ts';
 import type { ReplicaReport, StatusReply } from '../../wire/protocol/index.ts';
 import type { AvoidanceStatus, ClusterFacts } from '../health/index.ts';
 import { byId, type DiskSample, type LagSample, worstLags } from '../samples/index.ts';
+import { type ProcessEncryption, summarizeEncryption, UNKNOWN_ENCRYPTION } from './encryption.ts';
 import { membersOf } from './health-facts.ts';
 import { type ProcessSecurity, summarizeSecurity } from './security.ts';
-import { lacksController, parseStatus } from './status-json.ts';
+import { isRouterStatus, lacksController, parseStatus } from './status-json.ts';
 
 /** A node in the output of `status --json`. */
 export interface NodeSummary
   extends Pick<NodeRecord, 'id' | 'address' | 'clientAddress' | 'zone' | 'pid' | 'boot'>,
+    ProcessEncryption,
     ProcessSecurity {
   /**
    * The highest wire protocol version that the node supports. Null if the node is not connected to the
@@ -95,6 +97,13 @@ function selfReportOf(id: string, reply: StatusReply | undefined): NodeSelfRepor
   return { id, version, protocol, controllerAttached, draining, diskFull, replicas: reply.replicas };
 }
 
+/** Returns false if a router, another node, or a node of another cluster has answered at the node's address. */
+function isFromNode(reply: StatusReply, id: string, { topology }: StatusReply): boolean {
+  return (
+    !isRouterStatus(reply) && reply.nodes[0]?.id === id && reply.topology?.clusterId === topology?.clusterId
+  );
+}
+
 function observeNodes(status: StatusReply, { nodes }: ClusterFacts): Map<string, NodeModel['observed']> {
   const followers = nodes.flatMap(({ vitals }) => vitals?.followers ?? []);
   const lags = worstLags(followers.map(({ node, entries, lagMs }) => ({ node, entries, ms: lagMs })));
@@ -148,6 +157,8 @@ export function describeNodes(
       storage: own.storage ?? null,
       // Prefer the TLS state that the node itself reported, which is more recent than the router's copy.
       ...summarizeSecurity((ownStats ?? stats)?.security, facts.now),
+      encryption:
+        reply && isFromNode(reply, id, status) ? summarizeEncryption(own, facts.now) : UNKNOWN_ENCRYPTION,
       damage: own.damage ?? null,
       selfReport: selfReportOf(id, reply),
       observed: observed.get(id)!,

@@ -4,6 +4,7 @@
  */
 import type { RouterRecord } from '../../common/topology.ts';
 import type { StatusReply } from '../../wire/protocol/index.ts';
+import { type ProcessEncryption, summarizeEncryption, UNKNOWN_ENCRYPTION } from './encryption.ts';
 import { type ProcessSecurity, summarizeSecurity } from './security.ts';
 import { isRouterStatus, parseStatus, type RouterJson } from './status-json.ts';
 
@@ -12,7 +13,10 @@ export const EMBEDDED_STORE = 'embedded';
 const FOLLOWER_STORE_PREFIX = 'ringkeep://';
 
 /** A router in the output of `status --json`. A null field means that the value is unknown. */
-export interface RouterSummary extends Omit<RouterRecord, 'pid' | 'protocol'>, ProcessSecurity {
+export interface RouterSummary
+  extends Omit<RouterRecord, 'pid' | 'protocol'>,
+    ProcessSecurity,
+    ProcessEncryption {
   readonly pid: number | null;
   readonly protocol: number | null;
   /**
@@ -58,13 +62,14 @@ export function mergeRouterStatus(router: RouterSummary, status: StatusReply, no
     answers: true,
     version,
     storeTrouble,
+    encryption: summarizeEncryption(stats, now),
     ...summarizeSecurity(stats.security, now),
   };
 }
 
 function listedRouters(
   status: StatusReply,
-): readonly Omit<RouterSummary, 'answers' | 'version' | 'storeTrouble'>[] {
+): readonly Omit<RouterSummary, 'answers' | 'version' | 'storeTrouble' | 'encryption'>[] {
   if (!isRouterStatus(status)) return status.topology?.routers ?? [];
   const { routers, id = '', store } = parseStatus(status);
   if (routers !== undefined) return routers;
@@ -87,7 +92,13 @@ function listedRouters(
 export function routersIn(status: StatusReply, queriedAddress: string, now: number): RouterSummary[] {
   const { id } = parseStatus(status);
   return listedRouters(status).map((listed) => {
-    const router = { ...listed, answers: false, version: null, storeTrouble: '' };
+    const router = {
+      ...listed,
+      answers: false,
+      version: null,
+      storeTrouble: '',
+      encryption: UNKNOWN_ENCRYPTION,
+    };
     if (listed.id !== id) return router;
     const addresses = {
       address: listed.address || queriedAddress,

@@ -1,11 +1,12 @@
 /** Formats the summary of a cluster as the text and tables that `status` prints. */
 
 import { partitionsWith } from '../../admin/health/index.ts';
-import type { NodeSummary, PartitionSummary } from '../../admin/model/index.ts';
+import { listEncryption, type NodeSummary, type PartitionSummary } from '../../admin/model/index.ts';
 import { formatBytes, plural } from '../../common/format.ts';
 import type { StorageStats } from '../../disk/storage-stats.ts';
 import { formatTable } from '../shared/index.ts';
 import { backupsText } from './format-backups.ts';
+import { encryptionText } from './format-encryption.ts';
 import { healthText } from './format-health.ts';
 import { linksText } from './format-links.ts';
 import { isMultiRouterSetup, routerTable, storeText } from './format-routers.ts';
@@ -118,6 +119,7 @@ export function statusText(status: StatusSummary, withPartitions: boolean): stri
     backupsText(status.backups),
     isMultiRouter ? routerTable(status) : '',
     nodeTable(nodes),
+    encryptionText(listEncryption(status)),
     listedPartitions.length > 0 ? partitionTable(listedPartitions, unavailable) : '',
   ];
   return parts.filter((part) => part !== '').join('\n\n');

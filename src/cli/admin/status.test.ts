@@ -181,6 +181,29 @@ describe('showStatus', () => {
   });
 });
 
+describe('the encryption of a node', () => {
+  const encryption = { fingerprint: 'f1', oldestDataKeyAt: Date.now() - 3 * 86_400_000 };
+  const own = { ...REPLY, json: JSON.stringify({ encryption }) };
+  const withReply = (reply: StatusReply) => summarize(REPLY, { nodes: new Map([['n2', reply]]) });
+
+  it('is printed only if some process is encrypted', () => {
+    expect(statusText(withReply(own), false)).toMatch(/^n2 +encrypted +f1 +3 days old\nn10 +unknown/m);
+    expect(statusText(withReply(REPLY), false)).not.toMatch(/encrypted|AT REST/);
+  });
+
+  it('is unknown if only the router reaches the node', () => {
+    expect(summarize(own).nodes[0]).toMatchObject({ alive: true, encryption: { state: 'unknown' } });
+  });
+
+  it.each<[string, Partial<StatusReply>]>([
+    ['a router', { json: JSON.stringify({ mode: 'running', encryption }) }],
+    ['another node', { nodes: [{ ...REPLY.nodes[0]!, id: 'n3' }] }],
+    ['another cluster', { topology: { ...REPLY.topology!, clusterId: 'c2' } }],
+  ])('is unknown if %s answers at its address', (_, changes) => {
+    expect(withReply({ ...own, ...changes }).nodes[0]!.encryption).toEqual({ state: 'unknown' });
+  });
+});
+
 describe('wrong addresses', () => {
   it('are shown as the router reports them, and omitted for a router that does not report them', () => {
     const addressTroubles = [{ node: 'n2', address: 'n2:1', trouble: 'this is node "n3"' }];
@@ -233,7 +256,14 @@ describe('routers', () => {
 
   it('are one entry with the queried address, and no table, for an earlier build', () => {
     expect(routersIn(of({}), 'r2:2', 0)).toEqual([
-      { ...record('r2', 'embedded', true), address: 'r2:2', answers: true, version: null, storeTrouble: '' },
+      {
+        ...record('r2', 'embedded', true),
+        address: 'r2:2',
+        answers: true,
+        version: null,
+        storeTrouble: '',
+        encryption: { state: 'plain' },
+      },
     ]);
     expect(summarize(of({}))).toMatchObject({ controller: 'r2', store: 'embedded' });
     expect(statusText(summarize(of({})), false)).not.toMatch(/ROUTER|topology|controller/);

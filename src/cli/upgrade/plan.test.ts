@@ -17,6 +17,7 @@ function router(id: string, more: Partial<RouterSummary> = {}): RouterSummary {
     id,
     address: `${id}:1`,
     clientAddress: `${id}:2`,
+    encryption: { state: 'plain' },
     zone: '',
     controller: false,
     store: ETCD,

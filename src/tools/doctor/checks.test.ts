@@ -161,6 +161,7 @@ describe('a cluster', () => {
     problems: [],
     store: 'etcd://e:1,e:2,e:3/p',
     etcdMembers: 3,
+    encryption: [{ id: 'n1', encryption: { state: 'plain' } }],
     processes: [],
     nodes: nodesIn('a', 'b', 'c'),
     routers: routersIn('a', 'b'),
@@ -175,6 +176,11 @@ describe('a cluster', () => {
     ['one replica', { partitions: [{ voters: ['n0'] }] }, ['warning zones']],
     ['routers in one zone', { routers: routersIn('a', 'a') }, ['warning zones']],
     ['the embedded store', { store: 'embedded', etcdMembers: 0 }, ['warning etcd']],
+    [
+      'unknown encryption',
+      { encryption: [{ id: 'n1', encryption: { state: 'unknown' } }] },
+      ['not_checked encryption'],
+    ],
     ['one etcd member', { store: 'etcd://e:1', etcdMembers: 0 }, ['warning etcd']],
     ['an older controller', { etcdMembers: 0, backups: null }, ['not_checked etcd', 'not_checked backup']],
     ['a split in progress', { splits: { ...SPLITS, state: 'splitting' } }, []],
@@ -206,6 +212,6 @@ describe('a cluster', () => {
       'warning certificate r0',
     ]);
     const ok = findings.filter(({ status }) => status === 'ok').map(({ check, subject }) => subject ?? check);
-    expect(ok).toEqual(['zones', 't', 'n0', 'n2']);
+    expect(ok).toEqual(['encryption', 'zones', 't', 'n0', 'n2']);
   });
 });

@@ -13,10 +13,16 @@ import {
   linkText,
   type ProblemKind,
 } from '../../admin/health/index.ts';
-import type { ClusterModel, NodeSummary, PartitionSummary } from '../../admin/model/index.ts';
+import type {
+  ClusterModel,
+  NodeSummary,
+  PartitionSummary,
+  ProcessEncryption,
+} from '../../admin/model/index.ts';
 import { durationText, formatBytes, formatElapsed, plural } from '../../common/format.ts';
 import { BACKUP_AGE_WARNING_MS } from '../../common/limits.ts';
 import { quorumSize } from '../../common/topology.ts';
+import { judgeEncryption } from './encryption-checks.ts';
 import { type Check, type Finding, findingsFor } from './findings.ts';
 import { type Failure, judgeProcesses, type ProcessFacts, tlsAction } from './process-checks.ts';
 
@@ -34,6 +40,7 @@ export interface ClusterObservations
   readonly partitions: readonly Pick<PartitionSummary, 'voters'>[];
   /** The number of etcd members that the controller has checked. */
   readonly etcdMembers: number;
+  readonly encryption: readonly ProcessEncryption[];
   readonly processes: readonly ProcessFacts[];
 }
 
@@ -246,6 +253,7 @@ export function judgeCluster(observed: ClusterObservations): Finding[] {
   const own = [
     ...(problems.length === 0 ? [findingsFor('health').ok('The cluster is healthy.')] : []),
     judgeCertificates(observed),
+    ...judgeEncryption(observed.encryption),
     judgeStore(observed),
     ...judgeZones(observed),
     ...judgePartitions(observed),

@@ -3,7 +3,7 @@
  * requests to the advertised addresses of every running process. It changes nothing in the cluster.
  */
 
-import { isRouterStatus, parseStatus } from '../../admin/model/index.ts';
+import { isRouterStatus, listEncryption, parseStatus } from '../../admin/model/index.ts';
 import type { Survey } from '../../admin/survey/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { maskSecrets } from '../../common/secrets.ts';
@@ -109,5 +109,5 @@ export async function probeCluster(
     ...model.nodes.filter(({ id }) => !down.has(id)).map((node) => probe({ ...node, role: 'node' })),
   ]).finally(() => caller.close());
   const { now, etcdMembers } = model.facts;
-  return { ...model, now, etcdMembers: etcdMembers.length, processes };
+  return { ...model, now, etcdMembers: etcdMembers.length, encryption: listEncryption(model), processes };
 }

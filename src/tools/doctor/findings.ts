@@ -10,6 +10,7 @@ export type Check =
   | 'clock'
   | 'address'
   | 'certificate'
+  | 'encryption'
   | 'etcd'
   | 'zones'
   | 'partitions'
