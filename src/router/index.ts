@@ -4,6 +4,7 @@
  * persists those decisions, shell/ does the controller's I/O, election/ determines which router is the
  * controller, and router.ts assembles them.
  */
+export { readRouterKeys } from './election/index.ts';
 export { type RunningRouter, startRouter } from './router.ts';
 export type { RouterStats } from './router-admin.ts';
 export type { RouterOptions } from './router-options.ts';

@@ -8,7 +8,9 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { RingkeepError } from '../../common/errors.ts';
+import type { MasterKeys } from '../../disk/encryption/index.ts';
 import { PROGRAM } from '../../tools/up/child.ts';
+import { keyEnvironment } from '../../tools/up/encryption.ts';
 import { EXIT, print } from '../shared/index.ts';
 
 /** The signals that stop `up`. */
@@ -18,10 +20,11 @@ export const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
  * Starts `ringkeep up ARGS` as a detached process. Resolves with an exit status when that process is ready or
  * has exited.
  */
-export async function startInBackground(args: readonly string[]): Promise<number> {
+export async function startInBackground(args: readonly string[], masterKeys: MasterKeys): Promise<number> {
   const child = spawn(process.execPath, [...process.execArgv, PROGRAM, 'up', '--handed-over', ...args], {
     detached: true,
     windowsHide: true,
+    env: { ...process.env, ...keyEnvironment(masterKeys) },
     // Inherit no stdio. In `$(ringkeep up --background)`, the shell would otherwise wait for the detached
     // process to close its copy of stdout.
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],

@@ -28,6 +28,7 @@ import {
   ignoreClosedOutput,
   integerParser,
   invalidArgument,
+  type MasterKeyFlags,
   newClusterAckOption,
   omitUndefined,
   registerOpenCluster,
@@ -36,11 +37,13 @@ import {
   slowRequestOption,
   WRITES_LOCALLY,
   withJson,
+  withMasterKey,
 } from '../shared/index.ts';
 import { STOP_SIGNALS, startInBackground } from './background.ts';
+import { takeMasterKeys } from './master-keys.ts';
 import { UpReporter } from './reporter.ts';
 
-interface UpFlags extends RequestedShape {
+interface UpFlags extends RequestedShape, MasterKeyFlags {
   readonly ack?: Ack;
   readonly data?: string;
   readonly ephemeral: boolean;
@@ -206,11 +209,14 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
   }
 }
 
-/** Returns the options that the user gave on the command line, except `--background`. */
+/** The options that `up --background` handles itself, and does not pass to the detached process. */
+const FOREGROUND_OPTIONS = ['background', 'masterKeyFile', 'masterKeyCommand'];
+
+/** Returns the options that the user gave on the command line, except FOREGROUND_OPTIONS. */
 function explicitOptions(command: Command): string[] {
   return command.options.flatMap((option) => {
     const name = option.attributeName();
-    if (name === 'background' || command.getOptionValueSource(name) !== 'cli') return [];
+    if (FOREGROUND_OPTIONS.includes(name) || command.getOptionValueSource(name) !== 'cli') return [];
     return option.isBoolean() || option.negate
       ? `${option.long}`
       : `${option.long}=${command.getOptionValue(name)}`;
@@ -283,7 +289,8 @@ export function addUpCommand(program: Command, setStatus: SetStatus): void {
       START_MS,
     )
     .addOption(slowRequestOption())
-    .addOption(logLevel.env('RINGKEEP_LOG'))
+    .addOption(logLevel.env('RINGKEEP_LOG'));
+  withMasterKey(command)
     .addHelpText('after', HELP)
     .action(async (flags: UpFlags) => {
       if (flags.ephemeral && flags.data !== undefined) {
@@ -291,10 +298,12 @@ export function addUpCommand(program: Command, setStatus: SetStatus): void {
       }
       if (!flags.gateway && flags.httpPort !== undefined)
         command.error("error: options '--no-gateway' and '--http-port <n>' exclude each other");
-      if (flags.background) return setStatus(await startInBackground(explicitOptions(command)));
+      const data = flags.ephemeral ? undefined : (flags.data ?? DATA_DEFAULT);
+      const masterKeys = await takeMasterKeys(flags, data);
+      if (flags.background) return setStatus(await startInBackground(explicitOptions(command), masterKeys));
       ignoreClosedOutput();
       const requested = { ...flags, ...omitUndefined({ topology: await normalizeTopology(flags.topology) }) };
-      const layout = await openLayout(flags.ephemeral ? null : (flags.data ?? DATA_DEFAULT), requested);
+      const layout = await openLayout(data ?? null, requested, masterKeys);
       await run(layout, flags).finally(() => layout.close());
     });
 }

@@ -2,8 +2,8 @@
 
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
-import { commandFor, findCluster, shortPath } from '../../tools/up/data-directory.ts';
-import { readRunning } from '../../tools/up/layout.ts';
+import { findCluster, shortPath } from '../../tools/up/data-directory.ts';
+import { formatStartCommand, readRunning } from '../../tools/up/layout.ts';
 import { stopUp } from '../../tools/up/stop.ts';
 import {
   announceCluster,
@@ -28,7 +28,7 @@ function downText(directory: string, stopped: boolean): string {
   const where = shortPath(directory);
   if (!stopped) return `The cluster in ${where} is not running.`;
   if (!existsSync(directory)) return 'Stopped. The cluster was ephemeral: its data is removed.';
-  return `Stopped. The data stays in ${where}; \`${commandFor('up', directory)}\` starts it again.`;
+  return `Stopped. The data stays in ${where}; ${formatStartCommand(directory)} starts it again.`;
 }
 
 /** The command finds its cluster in a data directory, and names it itself. */

@@ -90,6 +90,9 @@ function formatBanner(
     `  URL    ${ready.url}`,
     ...(gateway === null ? [] : [`  HTTP   ${gateway.url}`]),
     `  Data   ${shortPath(layout.directory)} (${retentionText})`,
+    ...(layout.masterKeys
+      ? [`  Key    fingerprint ${layout.masterKeys[0]!.fingerprint} (every start needs this master key)`]
+      : []),
     ...(topology === undefined ? [] : [`  etcd   ${topology} (topology store)`]),
     `  Logs   ${pathOf(LOGS_NAME)}`,
     ...(layout.secure ? [`  TLS    ${pathOf(CERTS_NAME)} (your commands log in as the user admin)`] : []),

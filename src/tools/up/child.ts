@@ -104,6 +104,7 @@ function reasonOf(code: number | null, signal: NodeJS.Signals | null, text: stri
  * Starts `ringkeep ARGS` as a child process with this process's Node.js flags, and writes the child's stderr
  * to `log`. Calls `onRefused` the first time that the child logs that the controller has refused to let it
  * join. With `onMessage`, the child gets an IPC channel, on which each message is answered with the result.
+ * `env` is added to the environment that the child inherits.
  */
 export function startChild(
   name: string,
@@ -111,11 +112,12 @@ export function startChild(
   log: RotatingFile,
   onRefused: (error: RingkeepError) => void,
   onMessage?: (message: unknown) => Promise<object>,
+  env?: NodeJS.ProcessEnv,
 ): Child {
   const supervisorArgs = ['--json', '--parent-pid', `${process.pid}`];
   const child = spawn(process.execPath, [...process.execArgv, PROGRAM, ...args, ...supervisorArgs], {
     stdio: ['pipe', 'pipe', 'pipe', ...(onMessage === undefined ? [] : ['ipc' as const])],
-    env: { ...process.env, UV_THREADPOOL_SIZE: process.env.UV_THREADPOOL_SIZE ?? '8' },
+    env: { ...process.env, ...env, UV_THREADPOOL_SIZE: process.env.UV_THREADPOOL_SIZE ?? '8' },
   }) as ChildProcessWithoutNullStreams;
   // The child may have exited when the answer is sent.
   if (onMessage !== undefined)

@@ -17,6 +17,7 @@ import { asError, type ClusterEndpoint, plainEndpoint, statusAt, summarizeError 
 import type { ReadyLine } from './child.ts';
 import { commandFor } from './data-directory.ts';
 import { requireEmptyEtcd } from './empty-etcd.ts';
+import { keyEnvironment } from './encryption.ts';
 import { type Layout, makeRoom } from './layout.ts';
 import { attachedBoots, lacksQuorum, notReadyReason, pendingRouters } from './readiness.ts';
 import { isRouter } from './routers.ts';
@@ -402,7 +403,11 @@ export class Cluster {
     const portChanges = name === 'router' ? 'never' : 'at-any-start';
     // Unlike a node, a router has no reserve of its own.
     const beforeStart = (): void => makeRoom(directory, command === 'router' ? this.#layout.shape.nodes : 0);
-    return new SupervisedProcess({ name, listen, portChanges, logPath, args, beforeStart }, this.#reporter);
+    const env = keyEnvironment(this.#layout.masterKeys);
+    return new SupervisedProcess(
+      { name, listen, portChanges, logPath, args, env, beforeStart },
+      this.#reporter,
+    );
   }
 
   #addresses(): Record<string, string> {

@@ -8,9 +8,11 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { RingkeepError } from '../../common/errors.ts';
 import { quorumSize, type Topology } from '../../common/topology.ts';
+import type { MasterKeys } from '../../disk/encryption/index.ts';
 import { LOCK_NAME, NodeDisk } from '../../disk/node-disk.ts';
 import { readTopology, TOPOLOGY_NAME } from '../../node/meta/index.ts';
 import { CERTS_NAME, commandFor } from './data-directory.ts';
+import { keyReminder, unlockNode } from './encryption.ts';
 import { isRouter } from './routers.ts';
 
 /**
@@ -35,17 +37,25 @@ export function findWiped(directory: string, names: readonly string[]): string[]
   return names.filter((name) => markerFiles(name).every((mark) => isMissing(join(directory, name, mark))));
 }
 
-/** Returns the topology with the highest revision among those that the nodes have stored on disk. */
-export function newestStoredTopology(directory: string, names: readonly string[]): Topology | undefined {
+/**
+ * Returns the topology with the highest revision among those that the nodes have stored on disk.
+ * @throws RingkeepError INVALID_ARGUMENT if the master keys do not fit
+ */
+export function newestStoredTopology(
+  directory: string,
+  names: readonly string[],
+  masterKeys: MasterKeys,
+): Topology | undefined {
   return names
-    .filter((name) => existsSync(join(directory, name, TOPOLOGY_NAME)))
-    .flatMap((name) => readTopology(new NodeDisk(join(directory, name))) ?? [])
+    .map((name) => join(directory, name))
+    .filter((path) => existsSync(join(path, TOPOLOGY_NAME)))
+    .flatMap((path) => readTopology(new NodeDisk(path), unlockNode(path, masterKeys)?.decipher) ?? [])
     .sort((a, b) => b.revision - a.revision)[0];
 }
 
 /** Returns the advice on how to discard the cluster and start an empty one. */
-export function recreateAdvice(directory: string): string {
-  return `For a new, empty cluster, delete all of ${directory} and run \`ringkeep up\` again`;
+export function recreateAdvice(directory: string, masterKeys: MasterKeys): string {
+  return `For a new, empty cluster, delete all of ${directory} and run \`ringkeep up\` again${keyReminder(masterKeys !== undefined)}`;
 }
 
 /** A loss of data that the cluster cannot repair by itself. */
@@ -63,10 +73,11 @@ export function assessLoss(
   directory: string,
   names: readonly string[],
   wiped: readonly string[],
+  masterKeys: MasterKeys,
 ): DataLoss | null {
   if (wiped.length === 0) return null;
   const survivors = names.filter((name) => !isRouter(name) && !wiped.includes(name));
-  const records = newestStoredTopology(directory, survivors)?.records ?? [];
+  const records = newestStoredTopology(directory, survivors, masterKeys)?.records ?? [];
   // A voter set is lost if less than a quorum of it still has data. The exception is a set of two voters:
   // each has every acknowledged write, so one survivor is enough.
   const isLost = (set: readonly { readonly node: string }[]) =>
@@ -81,10 +92,10 @@ export function assessLoss(
   const recovery =
     survivors.length === 0
       ? ''
-      : `To go on with what is left, run \`${commandFor('up', directory)} --for-recovery\`, and then \`ringkeep recover\`. `;
+      : `To go on with what is left, run \`${commandFor('up', directory)} --for-recovery\`${keyReminder(masterKeys !== undefined)}, and then \`ringkeep recover\`. `;
   const error = new RingkeepError(
     'DAMAGED',
-    `${text}. If it was moved, put it back. ${recovery}${recreateAdvice(directory)}`,
+    `${text}. If it was moved, put it back. ${recovery}${recreateAdvice(directory, masterKeys)}`,
   );
   return { error, isTotal: lost.length === records.length };
 }
@@ -106,10 +117,16 @@ export function formatWiped(directory: string, name: string): string {
  * (`names`), but has lost the `file` (up.json) that records the node count, partition count and replication
  * factor.
  */
-export function formatMissingUpFile(directory: string, file: string, names: readonly string[]): string {
+export function formatMissingUpFile(
+  directory: string,
+  file: string,
+  names: readonly string[],
+  masterKeys: MasterKeys,
+): string {
   const happened = `${directory} has parts of a cluster (${names.join(', ')}), but its ${file} is gone`;
-  const topology = newestStoredTopology(directory, names);
-  if (topology === undefined || topology.partitions === 0) return `${happened}. ${recreateAdvice(directory)}`;
+  const topology = newestStoredTopology(directory, names, masterKeys);
+  if (topology === undefined || topology.partitions === 0)
+    return `${happened}. ${recreateAdvice(directory, masterKeys)}`;
   const { replicationFactor } = topology;
   const partitions = topology.basePartitions || topology.partitions;
   const nodes = topology.nodes.filter(({ membership }) => membership !== 'NODE_GONE').length;
@@ -119,5 +136,5 @@ export function formatMissingUpFile(directory: string, file: string, names: read
   const more = routers > 1 ? { routers } : {};
   const kind = existsSync(join(directory, CERTS_NAME)) ? { format: 2, secure: true } : { format: 1 };
   const shape = JSON.stringify({ ...kind, nodes, replicationFactor, partitions, ...more });
-  return `${happened}. To keep the keys, write ${shape} into ${join(directory, file)}. ${recreateAdvice(directory)}`;
+  return `${happened}. To keep the keys, write ${shape} into ${join(directory, file)}. ${recreateAdvice(directory, masterKeys)}`;
 }

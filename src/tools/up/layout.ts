@@ -16,6 +16,7 @@
  * change. The node count decreases only at the request of `ringkeep scale`, which has verified that the
  * removed nodes hold no replicas.
  * INVARIANT: A cluster that has once been secure is never started without security.
+ * INVARIANT: Master keys that do not fit the cluster are refused before any file changes.
  */
 
 import {
@@ -32,6 +33,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { RingkeepError } from '../../common/errors.ts';
 import { makeDirectories } from '../../disk/directories.ts';
+import type { MasterKeys } from '../../disk/encryption/index.ts';
 import { type DirectoryLock, LOCK_NAME, lockDirectory, NodeDisk } from '../../disk/node-disk.ts';
 import { makeRoomToStart } from '../../node/wal/index.ts';
 import { invalidArgument, nullIfMissing, replaceFile } from '../shared/index.ts';
@@ -53,6 +55,7 @@ import {
   isMissing,
   newestStoredTopology,
 } from './data-loss.ts';
+import { checkMasterKeys, keyReminder } from './encryption.ts';
 import { Routers } from './routers.ts';
 import {
   type Addresses,
@@ -94,17 +97,20 @@ function isProcessDirectory(directory: string, name: string): boolean {
   const path = join(directory, name);
   if (!/^(router\d*|n\d+)$/.test(name) || !statSync(path).isDirectory()) return false;
   return readdirSync(path).every((file) =>
-    /^(FORMAT|TOPOLOGY(-AT)?|topology|store|wal|lock|audit)($|\.(copy|tmp|damaged|before|jsonl))/.test(file),
+    /^(FORMAT|KEYS|TOPOLOGY(-AT)?|topology|store|wal|lock|audit)($|\.(copy|tmp|damaged|before|jsonl))/.test(
+      file,
+    ),
   );
 }
 
-function readSaved(directory: string): UpFile | null {
+function readSaved(directory: string, masterKeys?: MasterKeys): UpFile | null {
   const path = join(directory, UP_FILE_NAME);
   if (existsSync(path)) return parseUpFile(readFileSync(path, 'utf8'), path);
   const names = readdirSync(directory).filter((name) => !isDisposable(directory, name));
   if (names.length === 0) return null;
   const foreign = names.find((name) => !isProcessDirectory(directory, name));
-  if (foreign === undefined) throw invalidArgument(formatMissingUpFile(directory, UP_FILE_NAME, names));
+  if (foreign === undefined)
+    throw invalidArgument(formatMissingUpFile(directory, UP_FILE_NAME, names, masterKeys));
   throw invalidArgument(
     `${directory} is not empty and has no ${UP_FILE_NAME} (it has ${foreign}); name a new or empty directory with --data`,
   );
@@ -126,6 +132,8 @@ export class Layout {
   readonly directory: string;
   readonly ephemeral: boolean;
   readonly secure: boolean;
+  /** The keys of all nodes and routers. They are kept only in memory. */
+  readonly masterKeys: MasterKeys;
   /**
    * True if a cluster that has so far run without TLS is being started with `--secure`. up.json records the
    * cluster as secure only after such a start has succeeded.
@@ -148,7 +156,9 @@ export class Layout {
     requested: RequestedShape,
     saved: UpFile | null,
     lock: DirectoryLock,
+    masterKeys: MasterKeys,
   ) {
+    this.masterKeys = masterKeys;
     this.directory = directory;
     this.ephemeral = ephemeral;
     this.secure = requested.secure === true || saved?.secure === true;
@@ -177,7 +187,10 @@ export class Layout {
   /** Returns the number of partitions that the nodes last knew. up.json keeps the number from before any split. */
   partitionCount({ nodes, partitions }: Shape = this.shape): number {
     let stored = 0;
-    ignoreErrors(() => (stored = newestStoredTopology(this.directory, nodeNames(nodes))?.partitions ?? 0));
+    ignoreErrors(
+      () =>
+        (stored = newestStoredTopology(this.directory, nodeNames(nodes), this.masterKeys)?.partitions ?? 0),
+    );
     return Math.max(partitions, stored);
   }
 
@@ -265,7 +278,8 @@ export class Layout {
   save(addresses: Addresses, formed: boolean): void {
     const kind =
       this.secure && !this.isSwitchingToTls ? { format: FORMAT, secure: true } : { format: FORMAT_INSECURE };
-    const saved: UpFile = { ...kind, formed, ...this.shape, ...this.routers.shape, addresses };
+    const encryption = this.masterKeys && { encrypted: true };
+    const saved: UpFile = { ...kind, ...encryption, formed, ...this.shape, ...this.routers.shape, addresses };
     replaceFile(join(this.directory, UP_FILE_NAME), JSON.stringify(saved, null, 2));
     this.#saved = saved;
   }
@@ -295,6 +309,13 @@ export function readRunning(directory: string): { readonly nodes: number; readon
       `the cluster in ${directory} has not started yet; wait until \`ringkeep up\` says that it is ready`,
     );
   return { nodes: saved.nodes, url };
+}
+
+/** Returns the quoted command that starts the cluster in a directory again, with a reminder if it needs a master key. */
+export function formatStartCommand(directory: string): string {
+  let isEncrypted = false;
+  ignoreErrors(() => (isEncrypted = readSaved(directory)?.encrypted === true));
+  return `\`${commandFor('up', directory)}\`${keyReminder(isEncrypted)}`;
 }
 
 /** Asks the `up` that runs in a directory to change its node count to `nodes`. */
@@ -365,7 +386,7 @@ function checkDeletedData(layout: Layout, isForRecovery: boolean): string[] {
   const onlyLogs = isMissing(join(directory, UP_FILE_NAME)) && existsSync(layout.logOf('up'));
   if (onlyLogs || (names.length > 0 && wiped.length === names.length))
     return [`all data of the earlier cluster in ${directory} was deleted or moved: this is a new, empty one`];
-  const loss = assessLoss(directory, names, wiped);
+  const loss = assessLoss(directory, names, wiped, layout.masterKeys);
   if (loss !== null && isForRecovery) return [];
   if (loss !== null) throw loss.error;
   return wiped.map((name) => formatWiped(directory, name));
@@ -408,15 +429,21 @@ export function makeRoom(directory: string, nodes: number): void {
  * Rejects with RingkeepError INVALID_ARGUMENT, DIRECTORY_IN_USE, FORMAT_TOO_NEW or DAMAGED, or with
  * DiskError.
  */
-export async function openLayout(data: string | null, requested: RequestedShape): Promise<Layout> {
+export async function openLayout(
+  data: string | null,
+  requested: RequestedShape,
+  masterKeys?: MasterKeys,
+): Promise<Layout> {
   if (data === null) newShape(requested);
   const directory = makeDirectory(data === null ? null : resolve(data));
   // Validate the directory before locking it, so that no lock files are left in an unrelated directory.
-  makeRoom(directory, readSaved(directory)?.nodes ?? 0);
+  const found = readSaved(directory, masterKeys);
+  if (found !== null) await checkMasterKeys(directory, found, requested, masterKeys);
+  makeRoom(directory, found?.nodes ?? 0);
   const lock = await acquireDirectory(directory);
   try {
-    const saved = readSaved(directory);
-    const layout = new Layout(directory, data === null, requested, saved, lock);
+    const saved = readSaved(directory, masterKeys);
+    const layout = new Layout(directory, data === null, requested, saved, lock, masterKeys);
     // Remove the pid and link of an earlier `up`, and any request files that `ringkeep scale` or `ringkeep down`
     // left for it. Those commands are no longer waiting.
     for (const name of [SCALE_NAME, STOP_NAME, PID_NAME, LINK_NAME])

@@ -39,6 +39,8 @@ export type Addresses = Readonly<Record<string, string>>;
 export interface UpFile extends Shape, RouterShape {
   readonly format: number;
   readonly secure?: boolean;
+  /** True if the cluster was started with a master key. */
+  readonly encrypted?: boolean;
   /**
    * True once the cluster's nodes have been started. From then on, `up` cannot change the partition count or
    * replication factor, or lower the node count.
@@ -129,7 +131,19 @@ export function parseUpFile(text: string, path: string): UpFile {
   if (!isCount(routers) || typeof topology !== 'string')
     throw new RingkeepError('DAMAGED', `${path} has an invalid field; ${advice}`);
   const secure = Boolean(saved?.secure);
-  return { format, secure, formed, nodes, replicationFactor, partitions, routers, topology, addresses };
+  const encrypted = Boolean(saved?.encrypted);
+  return {
+    format,
+    secure,
+    encrypted,
+    formed,
+    nodes,
+    replicationFactor,
+    partitions,
+    routers,
+    topology,
+    addresses,
+  };
 }
 
 /** Returns the cluster URL for the given router addresses. */

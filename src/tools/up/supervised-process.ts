@@ -18,6 +18,8 @@ export interface ProcessSpec {
   readonly logPath: string;
   /** Returns the process's command-line arguments for a given listen address. */
   readonly args: (listen: string) => readonly string[];
+  /** Environment variables that only this process gets. */
+  readonly env?: NodeJS.ProcessEnv;
   /** Called before each start of the process. */
   readonly beforeStart?: () => void;
   /** Answers the messages that the process sends over IPC. Never rejects. */
@@ -262,14 +264,14 @@ export class SupervisedProcess {
   }
 
   #spawn(): Child {
-    const { name, args, beforeStart, onMessage } = this.spec;
+    const { name, args, beforeStart, onMessage, env } = this.spec;
     const onRefused = (error: RingkeepError): void => {
       if (!PERMANENT_ERRORS.has(error.code)) return;
       this.#failure = error;
       this.#refuse(error);
     };
     beforeStart?.();
-    this.#child = startChild(name, args(this.#listen), this.#log, onRefused, onMessage);
+    this.#child = startChild(name, args(this.#listen), this.#log, onRefused, onMessage, env);
     return this.#child;
   }
 

@@ -7,6 +7,7 @@
  */
 import { RingkeepError } from '../../common/errors.ts';
 import { assessLoss, findWiped, formatWiped, recreateAdvice } from './data-loss.ts';
+import { keyReminder } from './encryption.ts';
 import type { Layout } from './layout.ts';
 
 const CHECK_INTERVAL_MS = 200;
@@ -57,7 +58,7 @@ export class Watchdog {
   /** Checks once for deleted files. Throws RingkeepError DAMAGED if the cluster must stop. */
   check(): void {
     const layout = this.#layout;
-    const { directory } = layout;
+    const { directory, masterKeys } = layout;
     const names = this.started ? layout.processesWithData() : [];
     const [held, wiped, files] = [layout.isLockHeld(), findWiped(directory, names), layout.missingFiles()];
     const before = this.#lastObserved;
@@ -65,14 +66,14 @@ export class Watchdog {
     if (this.#lastObserved !== before) return;
     if (!held) {
       const text = `${directory}, or its lock, was deleted or moved while the cluster ran, so it has stopped`;
-      const again = 'If the data still exists, `ringkeep up --data DIR` starts it again';
-      throw new RingkeepError('DAMAGED', `${text}. ${again}. ${recreateAdvice(directory)}`);
+      const again = `If the data still exists, \`ringkeep up --data DIR\`${keyReminder(masterKeys !== undefined)} starts it again`;
+      throw new RingkeepError('DAMAGED', `${text}. ${again}. ${recreateAdvice(directory, masterKeys)}`);
     }
     if (files.length > 0 && layout.restoreFiles())
       this.#actions.warn(`deleted from ${directory}, and recreated: ${files.join(', ')}`);
     const newlyWiped = wiped.filter((name) => !this.#reported.includes(name));
     this.#reported = wiped;
-    const loss = newlyWiped.length > 0 ? assessLoss(directory, names, wiped) : null;
+    const loss = newlyWiped.length > 0 ? assessLoss(directory, names, wiped, masterKeys) : null;
     if (loss?.isTotal) throw loss.error;
     if (loss !== null)
       this.#actions.warn(`${loss.error.message}. The other partitions are served until it stops`);
