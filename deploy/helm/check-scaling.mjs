@@ -1,10 +1,11 @@
 /**
- * The Helm chart's hook before an upgrade or a rollback. Fails if the change would switch TLS, or would remove a node that is
- * not drained from its zone. Otherwise it prepares etcd's StatefulSet for the update strategy in ETCD_STRATEGY.
+ * The Helm chart's hook before an upgrade or a rollback. Fails if the change would switch TLS or encryption, or would remove
+ * a node that is not drained from its zone. Otherwise it prepares etcd's StatefulSet for the update strategy in ETCD_STRATEGY.
  *
  *   node check-scaling.mjs SERVICE_ACCOUNT_DIRECTORY STATEFUL_SET=NEW_SIZE[=NEW_ZONE]...
  *
- * The RINGKEEP_* environment variables name the cluster and an administrator's credentials.
+ * The RINGKEEP_* environment variables name the cluster and an administrator's credentials. ENCRYPTED_SETS lists the
+ * StatefulSets that get master keys.
  * INVARIANT: it contacts the cluster only if nodes would be removed, so an upgrade can repair a cluster that is down.
  */
 import { spawnSync } from 'node:child_process';
@@ -23,6 +24,7 @@ async function readNodes(argument) {
   const pods = zone === undefined ? podNames(set).map((pod) => ({ name: pod })) : await readPods(set);
   return pods.map((pod, at) => ({
     ...pod,
+    getsKeys: (process.env.ENCRYPTED_SETS ?? '').split(' ').includes(name),
     isRemoved: at >= Number(size) || (pod.hasStarted && pod.zone !== zone),
   }));
 }
@@ -33,6 +35,17 @@ function checkTls(nodes) {
     throw new Error(
       'Nothing was changed, because tls.enabled cannot be changed in a running cluster. ' +
         'Restore a backup into a new installation instead.',
+    );
+}
+
+function checkEncryption(nodes) {
+  const switched = nodes.filter(
+    (node) => node.isReady && !node.isRemoved && node.isEncrypted !== node.getsKeys,
+  );
+  if (switched.length > 0)
+    throw new Error(
+      `Nothing was changed, because this turns encryption on or off for ${switched.map(({ name }) => name).join(', ')}. ` +
+        'That takes new volumes: see docs/operate/encrypted-deployments.md.',
     );
 }
 
@@ -78,6 +91,7 @@ function checkScaling(nodes) {
 async function prepareChange(sets) {
   const nodes = (await Promise.all(sets.map(readNodes))).flat();
   checkTls(nodes);
+  checkEncryption(nodes);
   checkScaling(nodes);
   if (process.env.ETCD_STRATEGY) await switchEtcdStrategy(JSON.parse(process.env.ETCD_STRATEGY));
 }

@@ -35,6 +35,7 @@ async function readPod(set, name) {
     uid: pod.metadata.uid,
     zone: pod.spec.nodeSelector?.['topology.kubernetes.io/zone'],
     isSecure: container.args.some((argument) => argument.startsWith('--certs=')),
+    isEncrypted: pod.metadata.annotations?.['ringkeep/key-version'] !== undefined,
     isOutdated: isObserved && pod.metadata.labels['controller-revision-hash'] !== set.status.updateRevision,
     hasStarted: started,
     hasRun,

@@ -57,3 +57,23 @@ source_problem() {
       break;
     }' "$1" "$2"
 }
+
+# encryption_problem UNIT_FILE DIRECTORY FINGERPRINTS: tells why a node or router could not open its directory with that
+# unit. The fingerprints of a command's keys are not known.
+encryption_problem() (
+  used=$(grep -ahos '"masterKey":"[0-9a-f]\{16\}"' "$2/KEYS" "$2/KEYS.copy" | cut -d '"' -f 4 | uniq)
+  advice='or follow docs/operate/encrypted-deployments.md'
+  if ! grep -qF -e --master-key- "$1"; then
+    [ -z "$used" ] || echo "$2 is encrypted, but would get no master key: correct the section encryption, $advice"
+  elif [ -z "$used" ]; then
+    [ ! -f "$2/FORMAT" ] || echo "$2 is not encrypted, or has lost its file KEYS: add the host to encryption.plainHosts, $advice"
+  elif [ -n "$3" ] && ! echo "$3" | grep -qF "$used"; then
+    echo "$2 needs the master key with the fingerprint $(echo "$used" | head -n 1): add it to the key file, and render again"
+  fi
+)
+
+# key_disk_problem SETTINGS_DIRECTORY DIRECTORY
+key_disk_problem() {
+  storage_of "$1" | grep -qxF "$(storage_of "$2")" || return 0
+  echo "the master key in $1 is on the same disk as $2, so a snapshot has both: give the data a volume of its own, or use keyCommand"
+}

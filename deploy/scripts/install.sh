@@ -189,6 +189,7 @@ need ringkeep 'install the package with npm install -g'
 ringkeep_version=$(ringkeep --version) || fail 'ringkeep does not start'
 case $ringkeep_version in 0.[012].*)
   ! has "$services" link || fail "ringkeep $ringkeep_version is too old for the role link: upgrade all hosts first"
+  ! grep -rqF -e --master-key- units || fail "ringkeep $ringkeep_version is too old for encryption: upgrade all hosts first"
   ! grep -rqE -e '--(host-id|trust-proxy|keep-alive|drain) ' units ||
     fail "ringkeep $ringkeep_version is too old for the settings nodes and gateway: upgrade all hosts first" ;;
 esac
@@ -228,6 +229,14 @@ select_service etcd
 if [ "$checks" = yes ] && will_stop; then await_other_members; fi
 
 mkdir -p $data
+for name in $services; do
+  case $name in node | node-* | router) ;; *) continue ;; esac
+  # Even --skip-checks does not pass this, because the service could not start, and its only key might be overwritten.
+  problem=$(encryption_problem "units/ringkeep-$name.service" "$data/$name" "${master_key_fingerprints:-}")
+  [ -z "$problem" ] || fail "$problem"
+  if [ "$name" != router ] && has "$files" node/master.key; then problem=$(key_disk_problem $etc/node "$data/$name"); fi
+  [ -z "$problem" ] || echo "warning: $host: $problem" >&2
+done
 if has "$services" etcd; then
   object etcd "--advertise-client-urls=$etcd_url " "$(source_problem "$etcd_address" "$etcd_other_addresses")"
 fi
@@ -277,5 +286,8 @@ systemctl daemon-reload
 for name in $services; do
   select_service "$name"
   activate
+done
+for file in node/master.key node/master-key.command router/master.key router/master-key.command; do
+  has "$files" $file || rm -f $etc/$file
 done
 echo "$host: up to date"

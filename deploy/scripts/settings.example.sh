@@ -46,6 +46,9 @@ etcd_url=https://10.0.0.1:2379
 # The backup target if it is a directory, and otherwise empty.
 backup_directory=/mnt/backups
 
+# Only on a host that gets master keys. It is empty if they come from a command.
+master_key_fingerprints='0123456789abcdef fedcba9876543210'
+
 # For etcd-setup.sh, on a host with an etcd member.
 etcd_setup_digest=0123456789abcdef
 etcd_prefix=/ringkeep

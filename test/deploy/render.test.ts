@@ -225,6 +225,7 @@ describe('the rendered scripts', () => {
     edit('db3: { address: 10.0.0.3', 'db4: { address: 10.0.0.4');
     await renderSettings();
     edit('to: /mnt/backups', 'to: /mnt/new\n  restoreFrom: /mnt/backups');
+    edit(/^hosts:/m, 'encryption: { keyCommand: print-keys }\nhosts:');
     await renderSettings('--new-cluster');
     const example = new URL('../../deploy/scripts/settings.example.sh', import.meta.url);
     expect(namesIn(...rendered)).toEqual(namesIn(readFileSync(example, 'utf8')));

@@ -257,7 +257,7 @@ export class Kubelet {
     };
     const translate = (text: string): string =>
       text
-        .replace(/\$\((\w+)\)/g, (written, variable) => env[variable] ?? written)
+        .replace(/\$\$|\$\((\w+)\)/g, (written, variable) => (variable ? (env[variable] ?? written) : '$'))
         .replaceAll('0.0.0.0', this.addressOf(name))
         .replace(/[a-z][a-z\d.-]*(?=:\d{4})/g, (host) => this.addressOf(host))
         .replace(new RegExp(`(?<=^|=)(${[...paths.keys()].join('|')})`), (path) => paths.get(path)!);

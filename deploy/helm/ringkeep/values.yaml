@@ -27,6 +27,16 @@ tls:
   # The lifetime of the certificates from cert-manager, which renews them after two thirds of it.
   duration: 2160h
 
+# Encryption at rest. Read docs/operate/encrypted-deployments.md before you change it in a running cluster.
+encryption:
+  # Either a secret whose entry master.keys has the master keys, the newest first, or a shell command that prints them.
+  existingSecret: ""
+  keyCommand: ""
+  # Raise it when the keys have changed, so that an upgrade restarts the nodes and routers.
+  keyVersion: 1
+  # The zones whose nodes get no key, because their volumes are not encrypted.
+  plainZones: []
+
 # No container has a CPU limit, because a throttled process looks dead.
 node:
   # Drain a node before you lower this number.

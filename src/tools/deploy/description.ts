@@ -56,6 +56,15 @@ export interface Link {
   readonly peers: readonly Peer[];
 }
 
+/** The settings of encryption at rest. */
+export interface EncryptionSettings {
+  /** A path relative to the description, or a command for the hosts. A new `version` restarts the services that run it. */
+  readonly source: { readonly file: string } | { readonly command: string; readonly version: string };
+  /** The hosts whose nodes get no key, because their data is not encrypted. */
+  readonly plainHosts: readonly string[];
+  readonly line: number;
+}
+
 /** A valid description. */
 export interface Description {
   readonly name: string;
@@ -77,6 +86,7 @@ export interface Description {
     readonly restoreFrom: string | null;
   } | null;
   readonly link: Link | null;
+  readonly encryption: EncryptionSettings | null;
   readonly hosts: readonly Host[];
   /** The lines of the settings that a later change may be refused for. */
   readonly lines: Readonly<Record<'partitions' | 'hosts' | 'backup' | 'target', number>>;

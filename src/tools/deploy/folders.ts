@@ -9,7 +9,7 @@ import { PROMETHEUS_USER } from './names.ts';
 
 const MARK = '`ringkeep deploy render`';
 const GITIGNORE = `# Made by ${MARK}. This folder contains private keys.\n*\n`;
-const SECRET_FILE = /\.(key|token|env|json)$/;
+const SECRET_FILE = /\.(key|command|token|env|json)$/;
 /** What file managers and file systems add to a folder. */
 const CLUTTER = /^(\.DS_Store|\._.*|Thumbs\.db|desktop\.ini|lost\+found)$/;
 
@@ -38,12 +38,12 @@ function checkStateIsKept(root: string, newCluster: boolean): void {
     );
 }
 
-/** Recognizes, for each folder, a copy that lacks the hidden file. That of `private` may have only the backups' secrets. */
+/** Recognizes, for each folder, a copy that lacks the hidden file. That of `private` may have only the secrets that users provide. */
 const IS_COPY: Readonly<Record<string, (names: readonly string[], folder: string) => boolean>> = {
   private: (names) =>
     names.includes('state.json') ||
     names.includes('etcd-certs') ||
-    names.every((name) => /^backup\.(key|env)$/.test(name)),
+    names.every((name) => /^(backup\.(key|env)|master\.keys)$/.test(name)),
   hosts: (_, folder) => hasMark(join(folder, 'push.sh')),
   monitoring: (names) => names.includes('targets.yaml') && names.includes(`user-${PROMETHEUS_USER}.key`),
 };

@@ -3,6 +3,7 @@ import { DEPLOY_NODES_PER_HOST_MAX, PARTITIONS_MAX } from '../../common/limits.t
 import { type Description, type Host, PORT_MAX, PORTS, ROLES, type Role } from './description.ts';
 import { checkLayout } from './layout.ts';
 import { isWithin } from './names.ts';
+import { readEncryption } from './parse-encryption.ts';
 import { readLink } from './parse-link.ts';
 import {
   ADDRESS,
@@ -99,10 +100,11 @@ export function parseDescription(text: string): Description | Mistake[] {
   if (reader.mistakes.length > 0) return reader.mistakes;
   const top = reader.entries(
     { key: 'the description', line: 1, node: reader.root },
-    ['name', 'partitions', 'aliases', 'ports', 'gateway', 'backup', 'link', 'hosts'],
+    ['name', 'partitions', 'aliases', 'ports', 'gateway', 'backup', 'link', 'encryption', 'hosts'],
     ['name', 'partitions', 'hosts'],
   );
   const name = reader.text(top.get('name'), LABEL);
+  const hosts = [...reader.entries(top.get('hosts')).values()].map((field) => readHost(reader, field));
   const description: Description = {
     name,
     partitions: Number(reader.text(top.get('partitions'), between(1, PARTITIONS_MAX))),
@@ -111,7 +113,8 @@ export function parseDescription(text: string): Description | Mistake[] {
     gateway: readGateway(reader, top.get('gateway')),
     backup: readBackup(reader, top.get('backup')),
     link: readLink(reader, top.get('link'), name),
-    hosts: [...reader.entries(top.get('hosts')).values()].map((field) => readHost(reader, field)),
+    encryption: readEncryption(reader, top.get('encryption'), hosts),
+    hosts,
     lines: {
       partitions: top.get('partitions')?.line ?? 1,
       hosts: top.get('hosts')?.line ?? 1,

@@ -8,6 +8,7 @@ import { dirname, join } from 'node:path';
 import { DEPLOY_DESCRIPTION_BYTES_MAX, DEPLOY_STOP_WAIT_SECONDS } from '../../common/limits.ts';
 import { invalidArgument, readTextFile } from '../shared/index.ts';
 import type { Description } from './description.ts';
+import { checkEncryption, encryptionState, readKeySource } from './encryption.ts';
 import { prepareFolders, writeHostFolder, writeIfChanged } from './folders.ts';
 import { findHazards } from './hazards.ts';
 import { advance, impossibleChanges, type Placement, prematureNodes, without } from './history.ts';
@@ -108,12 +109,16 @@ export async function render({ file, renew, newCluster }: RenderOptions): Promis
   const saved = readState(root);
   const earlier = newCluster ? undefined : saved;
   const keys = new Keys(join(root, 'private'));
+  const keySource = readKeySource(description, root);
+  if (Array.isArray(keySource)) throw refusal(file, keySource);
+  const { mistakes = [], warnings = [] } = earlier ? checkEncryption(earlier, description, keySource) : {};
   const impossible =
     earlier === undefined
       ? []
       : [
           ...impossibleChanges(earlier.history, description),
           ...prematureNodes(earlier.history, description, (node) => keys.awaitsRevocation(node)),
+          ...mistakes,
         ];
   if (impossible.length > 0)
     throw refusal(file, impossible, 'If no host is installed yet, pass --new-cluster.');
@@ -143,7 +148,7 @@ export async function render({ file, renew, newCluster }: RenderOptions): Promis
 
   const hosts = history.order.map((name): HostState => {
     const host = description.hosts.find((one) => one.name === name)!;
-    const { files, digests } = hostFolder({ description, history, keys, host, linkFiles });
+    const { files, digests } = hostFolder({ description, history, keys, host, linkFiles, keySource });
     writeHostFolder(join(root, 'hosts', name), files);
     return { name, digest: digestOf(...Object.entries(files).flat()), units: digests };
   });
@@ -155,7 +160,8 @@ export async function render({ file, renew, newCluster }: RenderOptions): Promis
     ...keys.filesForPrometheus(),
   }))
     writeIfChanged(join(root, 'monitoring', path), text);
-  const state: State = { format: STATE_FORMAT, history, etcdSerials, hosts };
+  const encryption = encryptionState(description, keySource);
+  const state: State = { format: STATE_FORMAT, history, etcdSerials, hosts, encryption };
   writeIfChanged(stateFile(root), `${JSON.stringify(state, null, 2)}\n`);
 
   const changes = hosts.flatMap((host) =>
@@ -172,6 +178,6 @@ export async function render({ file, renew, newCluster }: RenderOptions): Promis
     retired: earlier === undefined ? [] : retired,
     retiredEarlier,
     retiredTarget: earlierTarget === history.backupTarget ? null : earlierTarget,
-    hazards: located(file, hazards),
+    hazards: located(file, [...hazards, ...warnings]),
   };
 }

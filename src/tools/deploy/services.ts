@@ -6,6 +6,7 @@ import { GATEWAY_DRAIN_MS } from '../../common/limits.ts';
 import { parseDurationMs } from '../../common/units.ts';
 import { ETCD_MEMBER_NAME } from '../certs/index.ts';
 import { type Description, type Host, hostsWith, type Role } from './description.ts';
+import { encryptedHosts, type KeySource } from './encryption.ts';
 import type { History } from './history.ts';
 import type { Keys } from './keys.ts';
 import {
@@ -77,6 +78,7 @@ export interface Site {
   readonly host: Host;
   /** The link service's contexts and its credentials for other clusters, by file name. */
   readonly linkFiles: Readonly<Record<string, string>>;
+  readonly keySource: KeySource | null;
 }
 
 function etcdService({ description, history, keys, host }: Site): Service {
@@ -163,13 +165,15 @@ interface Instance {
 }
 
 function serverService(
-  { description, keys, host }: Site,
+  { description, keys, host, keySource }: Site,
   role: 'node' | 'router',
   more: string[],
   { index, number }: Instance = { index: 0 },
 ): Service {
   const [port, metrics] = [description.ports[role] + index, description.ports[`${role}Metrics`] + index];
   const name = number === undefined ? role : (`node-${number}` as const);
+  // A router keeps the topology in etcd, so it has no plain data that a key would conflict with.
+  const source = role === 'router' || encryptedHosts(description).includes(host.name) ? keySource : null;
   return {
     name,
     role,
@@ -179,10 +183,12 @@ function serverService(
       `--data ${DATA}/${name} --certs ${SETTINGS}/${role}`,
       `--listen ${listenAddressOf(host, port)} --advertise ${addressOf(host, port)}`,
       `--http-listen ${listenAddressOf(host, metrics)}`,
+      ...(source === null ? [] : [source.option(`${SETTINGS}/${role}`)]),
       ...more,
     ],
-    files: keys.filesFor(host.name, role, number),
-    readAtStart: [],
+    files: { ...keys.filesFor(host.name, role, number), ...source?.files },
+    readAtStart: Object.keys(source?.files ?? {}),
+    ...(source && { variables: { master_key_fingerprints: source.fingerprints } }),
     program: 'ringkeep',
     ports: [port, metrics],
     readyUrl: `https://${addressOf(host, metrics)}/readyz`,

@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseJson } from '../../common/json-source.ts';
 import { invalidArgument, nullIfMissing, readTextFile } from '../shared/index.ts';
+import type { EncryptionState } from './encryption.ts';
 import type { History } from './history.ts';
 import type { EtcdSerials } from './keys.ts';
 
@@ -15,6 +16,7 @@ export interface State {
   readonly history: History;
   readonly etcdSerials: EtcdSerials;
   readonly hosts: readonly HostState[];
+  readonly encryption?: EncryptionState | undefined;
 }
 
 /** What was rendered for a host. */
@@ -30,6 +32,7 @@ export const stateFile = (root: string): string => join(root, 'private', 'state.
 
 function isComplete(state: Partial<State> | null | undefined): state is State {
   if (state?.format !== STATE_FORMAT || !state.history?.founders || !state.etcdSerials?.issued) return false;
+  if (state.encryption && !Array.isArray(state.encryption.hosts)) return false;
   const { founders, placements, etcd, retired, order } = state.history;
   const lists = [founders.hosts, founders.nodes, founders.etcd, placements, etcd, retired, order];
   return [...lists, state.hosts, state.etcdSerials.revoked].every(Array.isArray);

@@ -22,6 +22,7 @@ metadata:
 {{- end }}
 {{- end }}
 {{- $env := list (dict "name" "ETCD_STRATEGY" "value" (include "ringkeep.etcdStrategy" .)) }}
+{{- with include "ringkeep.encryptedSets" . }}{{ $env = append $env (dict "name" "ENCRYPTED_SETS" "value" .) }}{{ end }}
 apiVersion: v1
 kind: ServiceAccount
 {{ include "ringkeep.checkScalingMetadata" (list . 0) }}

@@ -47,3 +47,4 @@
 {{- if hasKey ($selector | default dict) "topology.kubernetes.io/zone" }}{{ fail (print $name " must not name a zone: set zones instead") }}{{ end }}
 {{- end }}
 {{- include "ringkeep.checkAgainstPods" . }}
+{{- include "ringkeep.checkEncryption" . }}

@@ -1,8 +1,11 @@
 {{- $isSecure := .Values.tls.enabled }}
 {{- $scheme := ternary ", scheme: HTTPS" "" $isSecure }}
 {{- $letters := include "ringkeep.letters" . | splitList " " }}
+{{- $encrypted := include "ringkeep.encryptedSets" . | splitList " " }}
+{{- $routerKeys := include "ringkeep.hasMasterKey" . | empty | ternary dict .Values.encryption }}
 {{- range $at, $zone := .Values.zones }}
 {{- $letter := index $letters $at }}
+{{- $nodeKeys := has (print "node-" $letter) $encrypted | ternary $routerKeys dict }}
 ---
 # The router and the nodes of one zone.
 #
@@ -42,6 +45,9 @@ spec:
       ringkeep/zone: {{ $letter }}
   template:
     metadata:
+      {{- if $routerKeys }}
+      {{- include "ringkeep.masterKeyAnnotations" $routerKeys | nindent 6 }}
+      {{- end }}
       labels:
         app.kubernetes.io/name: ringkeep
         app.kubernetes.io/component: router
@@ -73,6 +79,9 @@ spec:
             - --etcd-key=/etc/ringkeep/etcd/router-client.key
             {{- else }}
             - --insecure
+            {{- end }}
+            {{- if $routerKeys }}
+            {{- include "ringkeep.masterKeyArgument" $routerKeys | nindent 12 }}
             {{- end }}
             {{- range $.Values.router.extraArgs }}
             - {{ quote . }}
@@ -107,20 +116,26 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
           {{- include "ringkeep.containerSettings" $.Values.router | nindent 10 }}
-          {{- if or $isSecure $.Values.router.extraVolumeMounts }}
+          {{- if or $isSecure $routerKeys.existingSecret $.Values.router.extraVolumeMounts }}
           volumeMounts:
             {{- if $isSecure }}
             - { name: ringkeep-certs, mountPath: /etc/ringkeep/certs, readOnly: true }
             - { name: etcd-certs, mountPath: /etc/ringkeep/etcd, readOnly: true }
             {{- end }}
+            {{- if $routerKeys.existingSecret }}
+            - { name: master-keys, mountPath: /etc/ringkeep/encryption, readOnly: true }
+            {{- end }}
             {{- include "ringkeep.items" (list 12 $.Values.router.extraVolumeMounts) }}
           {{- end }}
-      {{- if or $isSecure $.Values.router.extraVolumes }}
+      {{- if or $isSecure $routerKeys.existingSecret $.Values.router.extraVolumes }}
       volumes:
         {{- if $isSecure }}
         {{- $stems := list (printf "router-router-%s-0" $letter) }}
         {{- include "ringkeep.certsVolume" (dict "root" $ "ca" "ringkeep" "stems" $stems) | nindent 8 }}
         {{- include "ringkeep.certsVolume" (dict "root" $ "ca" "etcd" "stems" (list "router-client")) | nindent 8 }}
+        {{- end }}
+        {{- if $routerKeys.existingSecret }}
+        {{- include "ringkeep.masterKeyVolume" $routerKeys | nindent 8 }}
         {{- end }}
         {{- include "ringkeep.items" (list 8 $.Values.router.extraVolumes) }}
       {{- end }}
@@ -142,6 +157,9 @@ spec:
       ringkeep/zone: {{ $letter }}
   template:
     metadata:
+      {{- if $nodeKeys }}
+      {{- include "ringkeep.masterKeyAnnotations" $nodeKeys | nindent 6 }}
+      {{- end }}
       labels:
         app.kubernetes.io/name: ringkeep
         app.kubernetes.io/component: node
@@ -180,6 +198,9 @@ spec:
             {{- else }}
             - --insecure
             {{- end }}
+            {{- if $nodeKeys }}
+            {{- include "ringkeep.masterKeyArgument" $nodeKeys | nindent 12 }}
+            {{- end }}
             {{- range $.Values.node.extraArgs }}
             - {{ quote . }}
             {{- end }}
@@ -215,8 +236,11 @@ spec:
             {{- if $isSecure }}
             - { name: ringkeep-certs, mountPath: /etc/ringkeep/certs, readOnly: true }
             {{- end }}
+            {{- if $nodeKeys.existingSecret }}
+            - { name: master-keys, mountPath: /etc/ringkeep/encryption, readOnly: true }
+            {{- end }}
             {{- include "ringkeep.items" (list 12 $.Values.node.extraVolumeMounts) }}
-      {{- if or $isSecure $.Values.node.extraVolumes }}
+      {{- if or $isSecure $nodeKeys.existingSecret $.Values.node.extraVolumes }}
       volumes:
         {{- if $isSecure }}
         {{- $stems := list }}
@@ -224,6 +248,9 @@ spec:
         {{- $stems = append $stems (printf "node-node-%s-%d" $letter .) }}
         {{- end }}
         {{- include "ringkeep.certsVolume" (dict "root" $ "ca" "ringkeep" "stems" $stems) | nindent 8 }}
+        {{- end }}
+        {{- if $nodeKeys.existingSecret }}
+        {{- include "ringkeep.masterKeyVolume" $nodeKeys | nindent 8 }}
         {{- end }}
         {{- include "ringkeep.items" (list 8 $.Values.node.extraVolumes) }}
       {{- end }}
