@@ -37,6 +37,8 @@ async function up(
   });
   const ended = Promise.all([text(child.stderr), once(child, 'close')]);
   const stop = async (): Promise<void> => {
+    stopped.removeEventListener('abort', stop);
+    process.off('exit', stop);
     child.kill();
     await ended;
   };

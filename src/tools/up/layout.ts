@@ -97,7 +97,7 @@ function isProcessDirectory(directory: string, name: string): boolean {
   const path = join(directory, name);
   if (!/^(router\d*|n\d+)$/.test(name) || !statSync(path).isDirectory()) return false;
   return readdirSync(path).every((file) =>
-    /^(FORMAT|KEYS|TOPOLOGY(-AT)?|topology|store|wal|lock|audit)($|\.(copy|tmp|damaged|before|jsonl))/.test(
+    /^(FORMAT|KEYS|TOPOLOGY(-AT)?|topology|store|wal|lock|audit)($|\.(copy|tmp|damaged|before|encrypted|jsonl))/.test(
       file,
     ),
   );
