@@ -1,4 +1,5 @@
 /** The suites of `npm run test:all`, in the order in which they run, and the programs that each needs. */
+import { keyText } from '../support/encryption.ts';
 import { missingPackages, type Package } from '../support/programs.ts';
 
 export interface Suite {
@@ -61,6 +62,12 @@ export const SUITES: readonly Suite[] = [
     packages: process.env.RINGKEEP_CHROMIUM ? [] : ['chromium'],
   },
   { name: 'crash', command: vitest('--project e2e test/crash/') },
+  {
+    name: 'crash-encrypted',
+    // Every server inherits the key. The excluded files open stored directories, or set their own keys.
+    command: () =>
+      `RINGKEEP_MASTER_KEY=${keyText('crash')} npx vitest run --project e2e test/crash/ --exclude '**/{golden,released-data,stale-versions,encrypted-*}.test.ts'`,
+  },
   { name: 'soak', command: vitest('--project soak') },
   { name: 'growth', command: vitest('--project growth') },
   { name: 'regions', command: vitest('--project regions') },

@@ -11,7 +11,12 @@ import { startNode } from '../../src/node/node.ts';
 import { runCommand } from '../support/command.ts';
 import { flipBits, keysOfPartitions, makeValues, votersOn } from '../support/damage.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
-import { type ClusterProcess, type ProcessCluster, startCluster } from '../support/processes.ts';
+import {
+  type ClusterProcess,
+  INHERITED_KEYS,
+  type ProcessCluster,
+  startCluster,
+} from '../support/processes.ts';
 import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 6;
@@ -163,7 +168,13 @@ it('quarantines a store that cannot be opened, rejoins, and removes the store wh
   expect(await readdir(aside)).toContain('CHECKED');
   await victim.kill('SIGTERM');
   const places = { dataDirectory: victim.data, listen: victim.address, routers: [cluster.router.address] };
-  const cramped = await startNode({ ...places, id: 'n2', diskReserveBytes: 2 ** 50, logLevel: 'silent' });
+  const cramped = await startNode({
+    ...places,
+    id: 'n2',
+    masterKeys: INHERITED_KEYS,
+    diskReserveBytes: 2 ** 50,
+    logLevel: 'silent',
+  });
   await eventually('its removal', (missing) => (existsSync(aside) ? missing('it is there') : true)).finally(
     () => cramped.stop(0),
   );

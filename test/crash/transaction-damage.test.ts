@@ -8,13 +8,17 @@ import { NodeDisk } from '../../src/disk/node-disk.ts';
 import { preparedRowKey, rowKey, userKey } from '../../src/node/core/state/index.ts';
 import { Participant } from '../../src/node/core/transactions/participant.ts';
 import { PeerRequests } from '../../src/node/core/transactions/peer-requests.ts';
+import { ENCRYPTED_FORMAT, TRANSACTION_FORMAT } from '../../src/node/meta/format.ts';
 import { readTopology } from '../../src/node/meta/index.ts';
 import { runCommand } from '../support/command.ts';
 import { formatOf, InProcessCluster, SHORT_LOG, shortenLogs } from '../support/in-process-cluster.ts';
+import { INHERITED_KEYS } from '../support/processes.ts';
 import { keyIn, stallCommit } from '../support/unfinished-transactions.ts';
 import { soon } from '../support/wait.ts';
 
 const PATIENT = { timeoutMs: 60_000 };
+const OPTIONS = { ...SHORT_LOG, masterKeys: INHERITED_KEYS };
+const FORMAT = INHERITED_KEYS === undefined ? TRANSACTION_FORMAT : ENCRYPTED_FORMAT;
 const DAMAGED = { code: 'DAMAGED', message: expect.stringContaining('ringkeep damage') };
 
 function run(site: InProcessCluster, ...args: string[]) {
@@ -47,7 +51,7 @@ async function expectScrubAgrees(site: InProcessCluster): Promise<void> {
 async function startUnreplicated(nodes: string[]): Promise<[InProcessCluster, RingkeepClient]> {
   const site = new InProcessCluster();
   await site.router('r1', { initialNodes: nodes.length, replicationFactor: 1 });
-  await site.startNodes(['r1'], nodes, SHORT_LOG);
+  await site.startNodes(['r1'], nodes, OPTIONS);
   await site.waitUntilSettled('r1');
   return [site, site.client('r1')];
 }
@@ -55,7 +59,7 @@ async function startUnreplicated(nodes: string[]): Promise<[InProcessCluster, Ri
 it('copies locks and decisions to a replaced node, whose replicas agree and finish the transaction', async () => {
   const site = new InProcessCluster();
   await site.router('r1');
-  await site.startNodes(['r1'], undefined, SHORT_LOG);
+  await site.startNodes(['r1'], undefined, OPTIONS);
   await site.waitUntilSettled('r1');
   const db = site.client('r1');
   const keys = [0, 1, 2].map((partition) => keyIn(partition, 'key'));
@@ -65,10 +69,10 @@ it('copies locks and decisions to a replaced node, whose replicas agree and fini
 
   await site.nodes.get('n3')!.stop();
   rmSync(join(site.directory, 'n3'), { recursive: true });
-  await site.startNodes(['r1'], ['n3'], SHORT_LOG);
+  await site.startNodes(['r1'], ['n3'], OPTIONS);
   await soon(() => expect(site.logged('snapshot_installed').filter(({ by }) => by === 'n3')).toHaveLength(4));
   // No entry of a transaction has reached this node.
-  await soon(() => expect(formatOf(site, 'n3')).toBe(3));
+  await soon(() => expect(formatOf(site, 'n3')).toBe(FORMAT));
   await expectScrubAgrees(site);
   resume();
   expect(await db.getMany(keys, PATIENT)).toEqual(keys.map(() => 'committed'));
@@ -85,7 +89,7 @@ it('reports the keys of a part whose future values are corrupt in the only repli
   await site.nodes.get('n1')!.stop();
   expect(await corruptRows(site, 'n1', preparedRowKey(''))).toBe(1);
   resume();
-  await site.startNodes(['r1'], ['n1'], SHORT_LOG);
+  await site.startNodes(['r1'], ['n1'], OPTIONS);
 
   await expect(db.get(y, PATIENT)).rejects.toMatchObject(DAMAGED);
   await expect(db.transaction((tx) => tx.get(y), PATIENT)).rejects.toMatchObject(DAMAGED);
@@ -104,7 +108,7 @@ it('keeps an intact lock while the loss of other keys is accepted, and then fini
   await shortenLogs(site, db, ['n1']);
   await site.nodes.get('n1')!.stop();
   expect(await corruptRows(site, 'n1', userKey('', Buffer.from(corrupt)))).toBe(1);
-  await site.startNodes(['r1'], ['n1'], SHORT_LOG);
+  await site.startNodes(['r1'], ['n1'], OPTIONS);
 
   await expect(db.get(corrupt, PATIENT)).rejects.toMatchObject(DAMAGED);
   expect(await run(site, 'damage', '--give-up', '--yes')).toMatchObject({ status: 0 });
@@ -131,13 +135,13 @@ it('never says that a transaction was aborted after its home has lost the decisi
   await soon(() => expect(readTopology(disk)?.records.filter(({ led }) => led)).toHaveLength(4));
   await site.nodes.get('n1')!.stop();
   for (const folder of ['store', 'wal']) rmSync(join(site.directory, 'n1', folder), { recursive: true });
-  await site.startNodes(['r1'], ['n1'], SHORT_LOG);
+  await site.startNodes(['r1'], ['n1'], OPTIONS);
   await expectLostAnswer();
   resume();
   expect(await run(site, 'damage', '--give-up', '--yes')).toMatchObject({ status: 0 });
   await expectLostAnswer();
 
-  await site.startNodes(['r1'], ['n3'], SHORT_LOG);
+  await site.startNodes(['r1'], ['n3'], OPTIONS);
   await soon(async () => expect(await run(site, 'drain', 'n1')).toMatchObject({ status: 0 }));
   await site.nodes.get('n1')!.stop();
   await site.waitUntilSettled('r1', 'n1');

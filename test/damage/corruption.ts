@@ -17,6 +17,7 @@ const FILES = {
   'WAL segment': /\.wal$/,
   'other file of the WAL': /^wal\/(MANIFEST|RESERVE|\d+\.sum)$/,
   'FORMAT, TOPOLOGY': /^(FORMAT|FORMAT\.copy|TOPOLOGY)$/,
+  KEYS: /^KEYS(\.copy)?$/,
   lock: /^lock\/(MANIFEST-\d+|CURRENT)$/,
   'topology store': /^topology\/(MANIFEST-\d+|CURRENT|\d+\.ldb|\d+\.log)$/,
 };
@@ -58,7 +59,8 @@ function filesOf(directory: string, kind: FileKind): string[] {
 /** Null: this attempt would change nothing. */
 function tryCorrupt(context: CorruptionContext, random: Random): Corruption | null {
   const kind = pick(random, random.next() < 0.6 ? KINDS_WITH_ROWS : (Object.keys(FILES) as FileKind[]));
-  const owner = kind === 'topology store' ? 'router' : context.victim;
+  const isOfRouter = kind === 'topology store' || (kind === 'KEYS' && random.next() < 0.3);
+  const owner = isOfRouter ? 'router' : context.victim;
   const files = filesOf(join(context.directory, owner), kind);
   if (files.length === 0) return null;
   const [path, mode] = [pick(random, files), pick(random, CORRUPTION_MODES)];

@@ -11,11 +11,13 @@ import { ClusterProcess } from '../../lab/chaos/cluster/process.ts';
 import { parseStatus } from '../../src/admin/model/index.ts';
 import type { DamageReport } from '../../src/common/damage.ts';
 import { createLog } from '../../src/common/log.ts';
+import type { MasterKeys } from '../../src/disk/encryption/index.ts';
 import { type RunningNode, startNode } from '../../src/node/node.ts';
 import { type RunningRouter, startRouter } from '../../src/router/router.ts';
 import { statusAt } from '../../src/tools/shared/index.ts';
 import { grpcConnector } from '../../src/wire/dial/connections.ts';
 import { makeHello } from '../../src/wire/protocol/handshake.ts';
+import { keyText, masterKeysOf } from '../support/encryption.ts';
 
 export const PARTITIONS = 3;
 export const RECOVERY_TIMEOUT_MS = 30_000;
@@ -35,9 +37,14 @@ export class InProcessCluster {
     destination: { write: (line) => this.lines.push(line.trim()) },
   });
   readonly #nodes = new Map<string, Promise<SupervisedNode>>();
+  readonly #keyNames: readonly string[];
+  readonly #masterKeys: MasterKeys;
   #router: RunningRouter | null = null;
 
-  constructor(directory: string, nodes: number) {
+  /** `keyNames` names the master keys of all processes, the newest first. Without any, nothing is encrypted. */
+  constructor(directory: string, nodes: number, keyNames: readonly string[]) {
+    this.#keyNames = keyNames;
+    this.#masterKeys = keyNames.length === 0 ? undefined : masterKeysOf(...keyNames);
     this.directory = directory;
     this.names = Array.from({ length: nodes }, (_, at) => `n${at + 1}`);
   }
@@ -54,6 +61,7 @@ export class InProcessCluster {
       dataDirectory: join(this.directory, 'router'),
       listen: '127.0.0.1:0',
       log: this.#log,
+      masterKeys: this.#masterKeys,
     });
     for (const id of this.names)
       this.#supervise(id, () => (id === spawnedNode ? this.#spawn(id) : this.#startNode(id)));
@@ -77,7 +85,14 @@ export class InProcessCluster {
       listen: '127.0.0.1:0',
       routers: [this.#router!.address],
     };
-    return startNode({ ...SIZES, ...locations, id, walReserveBytes: 131_072, log: this.#log });
+    return startNode({
+      ...SIZES,
+      ...locations,
+      id,
+      walReserveBytes: 131_072,
+      log: this.#log,
+      masterKeys: this.#masterKeys,
+    });
   }
 
   async #spawn(id: string): Promise<SupervisedNode> {
@@ -94,6 +109,8 @@ export class InProcessCluster {
       ...sizes,
     ];
     const node = new ClusterProcess(id, `127.0.0.1:${await freePort()}`, this.directory, args);
+    const keys = this.#masterKeys && this.#keyNames.map(keyText).join();
+    node.wrapLaunch((launch) => ({ ...launch, env: { ...launch.env, RINGKEEP_MASTER_KEY: keys } }));
     const failed = new Promise<Error>((resolve) => {
       node.onUnexpectedExit = (how) => resolve(new Error(how));
     });

@@ -11,7 +11,7 @@ import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { formatTable } from '../../src/common/text-table.ts';
-import { type Outcome, SCENARIOS, type Trial, TrialRunner } from './trial.ts';
+import { isEncrypted, type Outcome, SCENARIOS, type Trial, TrialRunner } from './trial.ts';
 
 const QUICK = ['--at-rest=1..24', '--running=1..6', '--alone=1..12'];
 const SCENARIO_NAMES = Object.keys(SCENARIOS) as Trial['course'][];
@@ -50,7 +50,8 @@ async function runWorker(job: number, root: string): Promise<number> {
 }
 
 function formatSummary(outcomes: readonly Outcome[]): string {
-  const lineOf = ({ course, kind }: Outcome): string => `${course}, ${kind}`;
+  const lineOf = ({ course, seed, kind }: Outcome): string =>
+    `${course}, ${isEncrypted(seed) ? 'encrypted' : 'plain'}, ${kind}`;
   const rows = [...new Set(outcomes.map(lineOf))].sort().map((line) => {
     const matching = outcomes.filter((outcome) => lineOf(outcome) === line);
     const counts = (['kind', 'found', 'ended', 'failure'] as const).map(

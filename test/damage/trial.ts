@@ -32,6 +32,11 @@ export interface Outcome extends Trial {
   readonly failure: string | null;
 }
 
+/** Returns whether a seed's cluster is encrypted: that of 2, 3, 6, 7 and so on, so both stopped and crashed ones. */
+export function isEncrypted(seed: number): boolean {
+  return seed % 4 >= 2;
+}
+
 /** Longer than a node takes to see that a checkpoint is due. */
 const CHECKPOINT_MS = 800;
 
@@ -50,13 +55,14 @@ async function withRunningCluster(
 }
 
 /** Leaves `stopped`, `crashed` and `earlier` in a directory. Resolves with the contents of the first two. */
-async function prepare(directory: string, nodes: number): Promise<Model> {
-  const cluster = new InProcessCluster(join(directory, 'stopped'), nodes);
-  const copyTo = (name: string): void =>
-    cpSync(cluster.directory, join(directory, name), { recursive: true });
+async function prepare(directory: string, nodes: number, keyNames: readonly string[]): Promise<Model> {
+  const stopped = join(directory, 'stopped');
+  const copyTo = (name: string): void => cpSync(stopped, join(directory, name), { recursive: true });
   const random = createRandom(1);
   const model: Model = new Map();
   for (const [round, share] of [1, 0.6, 0.15].entries()) {
+    // The master key is rotated after the first round, so `earlier` has outdated copies of KEYS.
+    const cluster = new InProcessCluster(stopped, nodes, round === 0 ? keyNames.slice(1) : keyNames);
     await withRunningCluster(cluster, async (db) => {
       await cluster.waitUntilHealthy();
       // The writes of the last round are in no table of a crashed node.
@@ -77,7 +83,7 @@ async function prepare(directory: string, nodes: number): Promise<Model> {
  */
 export class TrialRunner {
   readonly #root: string;
-  readonly #models = new Map<number, Model>();
+  readonly #models = new Map<string, Model>();
 
   constructor(root: string) {
     this.#root = root;
@@ -85,11 +91,12 @@ export class TrialRunner {
 
   async run({ course, seed }: Trial): Promise<Outcome> {
     const nodes = SCENARIOS[course];
-    const prepared = join(this.#root, `${nodes}`);
-    if (!this.#models.has(nodes)) this.#models.set(nodes, await prepare(prepared, nodes));
-    const model = new Map(this.#models.get(nodes));
+    const keyNames = isEncrypted(seed) ? ['new', 'old'] : [];
+    const prepared = join(this.#root, [nodes, ...keyNames].join('-'));
+    if (!this.#models.has(prepared)) this.#models.set(prepared, await prepare(prepared, nodes, keyNames));
+    const model = new Map(this.#models.get(prepared));
     const random = createRandom(seed);
-    const cluster = new InProcessCluster(join(this.#root, 'trial'), nodes);
+    const cluster = new InProcessCluster(join(this.#root, 'trial'), nodes, keyNames.slice(0, 1));
     const { directory, lines } = cluster;
     const hasCrashed = seed % 2 === 1;
     cpSync(join(prepared, hasCrashed ? 'crashed' : 'stopped'), directory, { recursive: true });

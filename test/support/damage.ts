@@ -1,17 +1,40 @@
 /** Provides values that can be found in the files of a node, and flips bits in them. */
 import { randomBytes } from 'node:crypto';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { Level } from 'level';
 import { partitionOf } from '../../src/common/hash.ts';
-import type { ClusterProcess, ProcessCluster } from './processes.ts';
+import { CIPHER_HEADER_BYTES } from '../../src/disk/encryption/index.ts';
+import { decodeKeys } from '../../src/disk/encryption/keys-file.ts';
+import { NodeDisk } from '../../src/disk/node-disk.ts';
+import { readNodeKeys } from '../../src/node/meta/format.ts';
+import { type ClusterProcess, INHERITED_KEYS, type ProcessCluster } from './processes.ts';
 
 const KEYS = 240;
+/** Enough for one log entry with all the values. */
+const RECORD_BYTES_MAX = 256 * 1024;
 
 /** Returns values that are found again in the files: incompressible, and each different. */
 export function makeValues(): Map<string, string> {
   const keys = Array.from({ length: KEYS }, (_, index) => `bulk-${index}`);
   return new Map(keys.map((key) => [key, randomBytes(600).toString('base64')]));
+}
+
+/** Returns a function that finds the offset of a text in bytes from a node's directory, encrypted or not. -1 is absent. */
+async function finderFor(data: string): Promise<(bytes: Buffer, text: string) => number> {
+  const decipher = readNodeKeys(new NodeDisk(data), INHERITED_KEYS, data)?.decipher;
+  if (decipher === undefined) return (bytes, text) => bytes.indexOf(text);
+  const { id } = decodeKeys(await readFile(join(data, 'KEYS')))!.dataKeys.at(-1)!;
+  const keyNumber = Buffer.from(id.slice(0, 4), 'hex');
+  return (bytes, text) => {
+    // A record begins with the number of its data key. A false start only decrypts to noise.
+    const last = bytes.length - CIPHER_HEADER_BYTES - text.length;
+    for (let at = bytes.indexOf(keyNumber); at >= 0 && at <= last; at = bytes.indexOf(keyNumber, at + 1)) {
+      const found = decipher.decrypt(bytes.subarray(at, at + RECORD_BYTES_MAX)).indexOf(text);
+      if (found >= 0) return at + CIPHER_HEADER_BYTES + found;
+    }
+    return -1;
+  };
 }
 
 /** Flips one bit in the middle of each place where the value of one of the keys stands; returns these keys. */
@@ -22,11 +45,12 @@ export async function flipBits(
   keys: readonly string[],
 ): Promise<string[]> {
   const hit = new Set<string>();
+  const find = await finderFor(dirname(directory));
   for (const name of (await readdir(directory)).filter((file) => file.endsWith(suffix))) {
     const path = join(directory, name);
     const bytes = await readFile(path);
     for (const key of keys) {
-      const at = bytes.indexOf(values.get(key)!.slice(300, 360));
+      const at = find(bytes, values.get(key)!.slice(300, 360));
       if (at < 0) continue;
       bytes[at + 20]! ^= 0x10;
       hit.add(key);
@@ -68,8 +92,9 @@ export async function corruptRows(
 ): Promise<string[]> {
   const level = new Level<Buffer, Buffer>(store, { keyEncoding: 'buffer', valueEncoding: 'buffer' });
   const hit = new Set<string>();
+  const find = await finderFor(dirname(store));
   for (const [row, bytes] of await level.iterator().all()) {
-    const key = keys.find((one) => bytes.includes(values.get(one)!));
+    const key = keys.find((one) => find(bytes, values.get(one)!) >= 0);
     if (key === undefined) continue;
     bytes[300]! ^= 0x10;
     await level.put(row, bytes);
