@@ -2,12 +2,14 @@
  * The system under the model test: the SDK, the command and a cluster of one build, which need not be this
  * checkout.
  */
+import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { prepareProcesses } from '../../lab/chaos/cluster/process-cluster.ts';
+import { type ProcessCluster, prepareProcesses } from '../../lab/chaos/cluster/process-cluster.ts';
 import type * as Sdk from '../../src/client/index.ts';
 import type * as Testing from '../../src/testing/index.ts';
 import { type CommandResult, runProgram } from '../support/command.ts';
+import { keyText } from '../support/encryption.ts';
 
 /** The timeout of every call and command. It only detects hangs, so no call ends with an unknown outcome. */
 export const TIMEOUT_MS = 240_000;
@@ -72,13 +74,29 @@ async function startTesting(build: Build, seed: number, partitions: number): Pro
   };
 }
 
-async function startProcesses(build: Build, partitions: number): Promise<Cluster> {
+/** Encrypts the router and all nodes but the last. Each restart rotates the master key of its process. */
+function encrypt(cluster: ProcessCluster): void {
+  for (const process of cluster.processes.slice(0, -1)) {
+    let starts = 0;
+    process.wrapLaunch((launch) => {
+      starts += 1;
+      const keys = [starts, starts - 1].map((start) => keyText(`${process.name} ${start}`));
+      return { ...launch, env: { ...launch.env, RINGKEEP_MASTER_KEY: keys.join() } };
+    });
+  }
+}
+
+async function startProcesses(build: Build, seed: number, partitions: number): Promise<Cluster> {
   const nodeFlags = ['--checkpoint-bytes', '262144', '--wal-segment-bytes', '1048576'];
   const cluster = await prepareProcesses({ nodes: 3, partitions, nodeFlags });
   for (const process of cluster.processes)
     process.wrapLaunch((launch) => ({ ...launch, args: [build.program, ...launch.args.slice(1)] }));
+  const isEncrypted = !build.isOldRelease && seed % 4 >= 2;
+  if (isEncrypted) encrypt(cluster);
   try {
     await cluster.start();
+    if (isEncrypted && !existsSync(join(cluster.node('n1').data, 'KEYS')))
+      throw new Error('the build has ignored its master key');
     await cluster.whenHealthy(TIMEOUT_MS);
   } catch (error) {
     await cluster.stop();
@@ -104,5 +122,5 @@ export function startCluster(
   seed: number,
   partitions: number,
 ): Promise<Cluster> {
-  return kind === 'testing' ? startTesting(build, seed, partitions) : startProcesses(build, partitions);
+  return kind === 'testing' ? startTesting(build, seed, partitions) : startProcesses(build, seed, partitions);
 }
