@@ -8,7 +8,7 @@ import { NodeDisk } from '../../src/disk/node-disk.ts';
 import { preparedRowKey, rowKey, userKey } from '../../src/node/core/state/index.ts';
 import { Participant } from '../../src/node/core/transactions/participant.ts';
 import { PeerRequests } from '../../src/node/core/transactions/peer-requests.ts';
-import { ENCRYPTED_FORMAT, TRANSACTION_FORMAT } from '../../src/node/meta/format.ts';
+import { ENCRYPTED_FORMAT, readNodeKeys, TRANSACTION_FORMAT } from '../../src/node/meta/format.ts';
 import { readTopology } from '../../src/node/meta/index.ts';
 import { runCommand } from '../support/command.ts';
 import { formatOf, InProcessCluster, SHORT_LOG, shortenLogs } from '../support/in-process-cluster.ts';
@@ -132,7 +132,8 @@ it('never says that a transaction was aborted after its home has lost the decisi
   };
   // Without its log, the node learns from its saved topology which replicas it had.
   const disk = new NodeDisk(join(site.directory, 'n1'));
-  await soon(() => expect(readTopology(disk)?.records.filter(({ led }) => led)).toHaveLength(4));
+  const decipher = readNodeKeys(disk, INHERITED_KEYS, 'n1')?.decipher;
+  await soon(() => expect(readTopology(disk, decipher)?.records.filter(({ led }) => led)).toHaveLength(4));
   await site.nodes.get('n1')!.stop();
   for (const folder of ['store', 'wal']) rmSync(join(site.directory, 'n1', folder), { recursive: true });
   await site.startNodes(['r1'], ['n1'], OPTIONS);
