@@ -64,7 +64,7 @@ encryption_problem() (
   used=$(grep -ahos '"masterKey":"[0-9a-f]\{16\}"' "$2/KEYS" "$2/KEYS.copy" | cut -d '"' -f 4 | uniq)
   advice='or follow docs/operate/encrypted-deployments.md'
   if ! grep -qF -e --master-key- "$1"; then
-    [ -z "$used" ] || echo "$2 is encrypted, but would get no master key: correct the section encryption, $advice"
+    [ -z "$used" ] && [ ! -f "$2/topology.encrypted" ] || echo "$2 is encrypted, but would get no master key: correct the section encryption, $advice"
   elif [ -z "$used" ]; then
     [ ! -f "$2/FORMAT" ] || echo "$2 is not encrypted, or has lost its file KEYS: add the host to encryption.plainHosts, $advice"
   elif [ -n "$3" ] && ! echo "$3" | grep -qF "$used"; then

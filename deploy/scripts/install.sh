@@ -288,6 +288,12 @@ for name in $services; do
   activate
 done
 for file in node/master.key node/master-key.command router/master.key router/master-key.command; do
-  has "$files" $file || rm -f $etc/$file
+  if has "$files" $file || [ ! -f $etc/$file ]; then continue; fi
+  # This may be the only copy of the key, so it stays until the services run without it.
+  for name in $services; do
+    select_service "$name"
+    case $name in node | node-* | router) is_ready || continue 2 ;; esac
+  done
+  rm -f $etc/$file
 done
 echo "$host: up to date"

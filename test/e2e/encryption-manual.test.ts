@@ -73,7 +73,7 @@ async function readExamples() {
     },
   });
   await followPage('docs/operate/encryption.md', [
-    keep('createKey', '(umask 077 && openssl rand -hex 32 >'),
+    keep('createKey', '(umask 077 && set -C && openssl rand -hex 32 >'),
     { begins: 'ringkeep up', runBy: 'test/e2e/up-encrypted.test.ts' },
     keep('rotate', '(umask 077 && openssl rand -hex 32 |'),
     keep('node', 'ringkeep node --id n4'),

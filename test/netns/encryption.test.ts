@@ -50,6 +50,7 @@ describe('a running host', { timeout: 400_000 }, () => {
     await renderWith({ keyFile, plainHosts });
     await expect(push('--skip-checks')).rejects.toThrow('node is not encrypted');
     expect(await filesWithMarker()).not.toBe('');
+    await soon(() => hosts.sh('ringkeep status --check'), POLLING);
     await hosts.sh(EMPTY_DB1!);
     await hosts.sh('ringkeep upgrade check db2 --wait');
     expect(await filesWithMarker()).toBe('');

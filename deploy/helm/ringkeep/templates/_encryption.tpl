@@ -69,6 +69,9 @@ open their volumes after a restart. One zone at a time may be in that state, whi
 {{- end }}
 {{- end }}
 {{- end }}
+{{- if and $switched (lt (int .Values.replicationFactor) 3) }}
+{{- fail "turning encryption on or off replaces the volumes of a zone, which needs a replicationFactor of at least 3" }}
+{{- end }}
 {{- if gt (len $switched) 1 }}
 {{- fail (printf "this turns encryption on or off in the zones %s, whose nodes could not open their volumes: list the zones that are not encrypted in encryption.plainZones, and change one at a time" (join ", " $switched)) }}
 {{- end }}
