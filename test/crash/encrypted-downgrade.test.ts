@@ -44,9 +44,7 @@ describe.each(RELEASES)('the release $commit', ({ packed, version }) => {
     return run(cluster.node('n1'), 'node', '--id', 'n1', '--router', cluster.router.address);
   }
 
-  // A known defect: 0.1.0 and 0.2.0 decode TOPOLOGY before FORMAT. Its checksum is right, so they end with INTERNAL.
-  const itNamesFormat = version === null ? it : it.fails;
-  itNamesFormat("says that the format of a node's encrypted directory is too new", async () => {
+  it("says that the format of a node's encrypted directory is too new", async () => {
     expect(await runNode(await unpacked())).toMatchObject(TOO_NEW);
   });
 

@@ -79,6 +79,10 @@ it.each([100, VALUE_BYTES])('reports a value of %i bytes with an unknown data ke
   const fixture = await new ValueLogFixture().open(encrypted(2));
   await fixture.put([0], () => randomBytes(bytes));
   await fixture.open(encrypted(1));
-  await expect(fixture.get(0)).rejects.toMatchObject({ code: 'EIO' });
+  await fixture.put([1], () => Buffer.of(7));
+  expect(await Promise.allSettled([fixture.get(0), fixture.get(1)])).toMatchObject([
+    { reason: { code: 'EIO' } },
+    { value: Buffer.of(7) },
+  ]);
   await expect(fixture.store.page(ALL)).rejects.toMatchObject({ code: 'EIO' });
 });

@@ -5,6 +5,8 @@
  * promises. A damaged file is ignored, and is rewritten at the next topology change.
  *
  *   u32 LE CRC32C of the rest | msgpack Topology, which is encrypted if the directory is
+ *
+ * An encrypted file has its checksum inverted, so that older builds ignore it, and go on to refuse the directory's format.
  */
 
 import { Packr } from 'msgpackr';
@@ -25,14 +27,19 @@ const TEMPORARY_NAME = 'TOPOLOGY.tmp';
 const PAUSE_MS = 500;
 const packr = new Packr({ useRecords: false, copyBuffers: true, moreTypes: false });
 
+function checksumOf(bytes: Uint8Array, isEncrypted: boolean): number {
+  return isEncrypted ? ~crc32c(bytes) >>> 0 : crc32c(bytes);
+}
+
 /** Reads the saved topology. Returns null if the file is missing or damaged. */
 export function readTopology(disk: Disk, cipher?: Pick<RecordCipher, 'decrypt'>): Topology | null {
   const bytes = asBuffer(tryReadFile(disk, TOPOLOGY_NAME) ?? NO_BYTES);
-  if (bytes.byteLength <= 4 || crc32c(bytes.subarray(4)) !== bytes.readUInt32LE(0)) return null;
+  if (bytes.byteLength <= 4 || checksumOf(bytes.subarray(4), cipher !== undefined) !== bytes.readUInt32LE(0))
+    return null;
   try {
     return packr.unpack(cipher?.decrypt(bytes.subarray(4)) ?? bytes.subarray(4)) as Topology;
   } catch {
-    // The file is from a directory with other keys, or without any.
+    // The file is from a directory with other keys.
     return null;
   }
 }
@@ -82,7 +89,7 @@ export class TopologyFile {
     this.#writing = true;
     const bytes = Buffer.allocUnsafe(4 + packed.byteLength);
     bytes.set(packed, 4);
-    bytes.writeUInt32LE(crc32c(packed), 0);
+    bytes.writeUInt32LE(checksumOf(packed, this.#cipher !== undefined), 0);
     writeSyncedFile(this.#disk, TEMPORARY_NAME, bytes, (error) => {
       if (error !== null || this.#onClosed !== null) this.#finishWrite(error);
       else this.#disk.rename(TEMPORARY_NAME, TOPOLOGY_NAME, (renameError) => this.#finishWrite(renameError));

@@ -40,6 +40,7 @@ import {
 import { type InspectionResult, inspectStore } from './inspection.ts';
 import { asDamage, bytesOfBatches, LevelWriter } from './level-writer.ts';
 import { LEVEL_STORE_DEFAULTS, type LevelStoreOptions } from './options.ts';
+import { PendingGets } from './pending-gets.ts';
 import { closedError } from './range-removal.ts';
 import { StoreReader } from './reader.ts';
 import { Reclaimer } from './reclaimer.ts';
@@ -61,11 +62,6 @@ export interface LevelStoreStats extends LevelStats, BatchStats, ViewStats {
   readonly valueLogFiles: number;
   /** False if it is certain that no pointer has a head or leads to a compressed record (values/format.ts). */
   readonly mayHaveLongPointers: boolean;
-}
-
-interface PendingGet {
-  readonly key: Uint8Array;
-  readonly done: Callback<Uint8Array | undefined>;
 }
 
 /**
@@ -191,8 +187,7 @@ export class LevelStore implements Store {
    * is flushed while that range is being compacted.
    */
   readonly #steps = new TaskQueue();
-  /** The gets requested during the current event loop callback. They are served together in a microtask. */
-  #pendingGets: PendingGet[] = [];
+  readonly #gets: PendingGets;
 
   /** The result of verifying the store's files when it was opened. */
   checked: StartupCheck;
@@ -206,6 +201,7 @@ export class LevelStore implements Store {
     this.#reader = reader;
     this.#options = options;
     this.checked = checked;
+    this.#gets = new PendingGets(reader, options.cipher);
     this.#queue = new WriteQueue(options.mergeBytesMax, (batches, bytes, done) =>
       this.#startWrite(batches, bytes, done),
     );
@@ -281,24 +277,7 @@ export class LevelStore implements Store {
   }
 
   get(key: Uint8Array, done: Callback<Uint8Array | undefined>): void {
-    this.#pendingGets.push({ key, done });
-    if (this.#pendingGets.length > 1) return;
-    queueMicrotask(() => {
-      const reads = this.#pendingGets;
-      this.#pendingGets = [];
-      for (const read of reads) this.#serveGet(read);
-    });
-  }
-
-  #serveGet({ key, done }: PendingGet): void {
-    let value: ReturnType<StoreReader['get']>;
-    try {
-      value = this.#reader.get(key, false);
-    } catch (error) {
-      return done(toDiskError(error, 'get'));
-    }
-    if (value instanceof Promise) settle(value, 'get', done);
-    else done(null, value);
+    this.#gets.add(key, done);
   }
 
   getSync(key: Uint8Array): Uint8Array | undefined {

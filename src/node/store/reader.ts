@@ -86,8 +86,16 @@ export class StoreReader {
    * no disk wait is needed, and otherwise a promise.
    */
   get(key: Uint8Array, blocking: boolean): Buffer | undefined | Promise<Buffer | undefined> {
+    return this.toValue(key, this.getStored(key, blocking), blocking);
+  }
+
+  /** Completes a `get`. Call it directly after the `getStored` that has returned `stored`. */
+  toValue(
+    key: Uint8Array,
+    stored: ReturnType<StoreReader['getStored']>,
+    blocking: boolean,
+  ): ReturnType<StoreReader['get']> {
     const { set } = this.values;
-    const stored = this.getStored(key, blocking);
     if (!(stored instanceof Promise)) return stored && this.#resolve(key, stored, set, blocking);
     return set.refs.retainDuring(stored.then((found) => found && this.#resolve(key, found, set, false)));
   }
