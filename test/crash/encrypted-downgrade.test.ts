@@ -27,7 +27,7 @@ async function unpacked(): Promise<ProcessCluster> {
   return cluster;
 }
 
-describe.each(RELEASES)('the release $commit', ({ packed, version }) => {
+describe.each(RELEASES)('the release $commit', ({ packed }) => {
   let project: string;
   beforeAll(async () => {
     project = await makeProject(packed);
