@@ -3,6 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
 import { durationIn, integerParser, sizeParser } from '#src/cli/shared/index.ts';
 import { mapBounded } from '#src/client/features/index.ts';
@@ -31,7 +32,7 @@ interface Flags {
 const VARIANTS = ['plain', 'encrypted', 'control'] as const;
 type Variant = (typeof VARIANTS)[number];
 const SECTIONS = ['small', 'large', 'space'];
-const CHECKOUT = resolve(import.meta.dirname, '../../..');
+const CHECKOUT = fileURLToPath(new URL('../../..', import.meta.url));
 const SETTLE_SECONDS_MAX = 10;
 /** The first windows of a load run before V8 has optimized it, and are not counted. */
 const WARM_UP_WINDOWS = 3;
