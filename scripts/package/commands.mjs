@@ -13,7 +13,7 @@ const DIST = join(import.meta.dirname, '../../dist');
 const OUT = join(DIST, 'quick');
 const FILES = ['main', 'servers'];
 /** Of the libraries that we import, those that main.cjs contains. Others are loaded by every short command, which a test finds. */
-const CONTAINED = /^(commander|msgpackr|protobufjs|@grpc\/grpc-js)(\/|$)/;
+const CONTAINED = /^(commander|croner|msgpackr|protobufjs|@grpc\/grpc-js)(\/|$)/;
 
 /** Libraries that servers load from node_modules: they have add-ons, or few servers ever need them. */
 const APART = /^(#aws-sdk$|#x509$|@node-rs\/|@grpc\/proto-loader$|@fastify\/|(ajv|fastify|level|snappy)$)/;
