@@ -6,6 +6,7 @@
  * INVARIANT: no first data key is created beside data.
  */
 import { RingkeepError } from '../../common/errors.ts';
+import type { MasterKey, MasterKeys } from '../../common/master-key.ts';
 import { type Disk, tryReadFile } from '../disk.ts';
 import { RecordCipher } from './cipher.ts';
 import {
@@ -16,7 +17,6 @@ import {
   type StoredKey,
   unwrapKeys,
 } from './keys-file.ts';
-import type { MasterKey, MasterKeys } from './master-key.ts';
 
 /** The two copies of the data keys, in the order in which they are written. */
 export const KEYS_NAMES: readonly string[] = ['KEYS', 'KEYS.copy'];

@@ -9,9 +9,9 @@
 import { createSecretKey, randomBytes } from 'node:crypto';
 import { RingkeepError } from '../../common/errors.ts';
 import { isCount, isFields, isListOf, parseFields } from '../../common/json-shape.ts';
+import { KEY_BYTES, type MasterKey } from '../../common/master-key.ts';
 import { encodeCheckedLine, readCheckedLine } from '../checked-line.ts';
 import type { DataKey } from './cipher.ts';
-import { KEY_BYTES, type MasterKey } from './master-key.ts';
 
 const KEYS_FORMAT = 1;
 const ID = /^[0-9a-f]{16}$/;

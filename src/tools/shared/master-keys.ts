@@ -8,7 +8,7 @@ import { existsSync, realpathSync } from 'node:fs';
 import { join, sep } from 'node:path';
 import { isTransientPath, secretFile } from '../../access/credentials/index.ts';
 import { CREDENTIAL_BYTES_MAX, MASTER_KEY_COMMAND_MS } from '../../common/limits.ts';
-import { type MasterKeys, parseMasterKeys } from '../../disk/encryption/index.ts';
+import { type MasterKeys, parseMasterKeys } from '../../common/master-key.ts';
 import { invalidArgument } from './errors.ts';
 
 /** The environment variable with the keys themselves. */

@@ -3,9 +3,9 @@
  * INVARIANT: no error quotes the input, and a `MasterKey` shows only its fingerprint when it is logged or serialized.
  */
 import { createCipheriv, createDecipheriv, hkdfSync, randomBytes } from 'node:crypto';
-import { RingkeepError } from '../../common/errors.ts';
-import { MASTER_KEYS_MAX } from '../../common/limits.ts';
-import { decodeText } from '../../common/text-encoding.ts';
+import { RingkeepError } from './errors.ts';
+import { MASTER_KEYS_MAX } from './limits.ts';
+import { decodeText } from './text-encoding.ts';
 
 /** The length of master keys and data keys. */
 export const KEY_BYTES = 32;
