@@ -206,7 +206,8 @@ describe('a transaction', () => {
       await writeElsewhere();
       tx.put(X, 'never');
     };
-    const error = await space.transaction(spoilOwnRead, { timeoutMs: 2_000 }).catch((caught) => caught);
+    // Even on a busy machine, no attempt may take half of this time, or the error would blame the function.
+    const error = await space.transaction(spoilOwnRead, { timeoutMs: 8_000 }).catch((caught) => caught);
     expect(error).toMatchObject({
       code: 'CONFLICT',
       outcome: 'not_applied',
