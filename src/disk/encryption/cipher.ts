@@ -24,7 +24,7 @@ export const STREAM_BYTES = 16 * 1024 * 1024;
 const PIECE_BYTES = 64 * 1024;
 /** Up to this length, applying a key stream in JavaScript is faster than passing the record to Node's cipher. */
 const SHORT_RECORD_BYTES = 1024;
-/** Short records are decrypted together up to this size. Each keeps the buffer of all in memory. */
+/** Short records are decrypted together up to this size. The results share one buffer, which each of them keeps in memory. */
 const SHARED_BYTES_MAX = 16 * 1024;
 
 /** A key that encrypts records, and the number by which they name it. */
@@ -82,6 +82,7 @@ class KeyStream {
   encryptLong(plain: Uint8Array): Buffer {
     const bytes = toWholeBlocks(plain.length);
     const encrypted = this.#cipher.update(plain);
+    // Skip the rest of the last block, because the next record begins at a new one.
     if (bytes > plain.length) this.#cipher.update(this.#zeroes.subarray(0, bytes - plain.length));
     this.usedBytes += bytes;
     return encrypted;
@@ -119,6 +120,7 @@ export class RecordCipher {
   constructor(keys: readonly DataKey[]) {
     assert(keys.length > 0, 'a cipher has a data key');
     this.#newest = keys.at(-1)!;
+    // ECB only encrypts counter blocks, which yields the key stream of CTR. It never sees a record's data.
     for (const { number, secret } of keys)
       this.#keys.set(number, { number, secret, blocks: createCipheriv('aes-256-ecb', secret, null) });
   }

@@ -78,7 +78,7 @@ export interface LevelStoreOptions extends Numbers<typeof LEVEL_STORE_DEFAULTS> 
   readonly disk: Pick<Disk, 'listSync' | 'openSync' | 'removeSync'>;
   /** The path of the store's directory, relative to the root of `disk`. */
   readonly path: string;
-  /** Encrypts all values, after their compression. A store has it from its creation, or never. */
+  /** Encrypts all values, after their compression. A store is encrypted from its creation, or never. */
   readonly cipher?: RecordCipher | undefined;
   /**
    * If true, opening the store repairs damage or drops the damaged rows instead of failing. The caller must
