@@ -61,12 +61,15 @@ export interface DirectoryKeys {
   activate(): Encryption;
 }
 
-/** Returns the error for encrypted data whose data keys are not in its directory. */
-export function lostKeysError(path: string): RingkeepError {
-  return refusal(
-    `the data keys of ${path} are lost: KEYS and KEYS.copy are missing, damaged, outdated or from another directory. ` +
-      'Put its own KEYS back, or empty the directory so that the cluster fills it again',
-  );
+/** The data keys of encrypted data are not in its directory, so no master key can open it. */
+export class LostKeysError extends RingkeepError {
+  constructor(path: string) {
+    super(
+      'INVALID_ARGUMENT',
+      `the data keys of ${path} are lost: KEYS and KEYS.copy are missing, damaged, outdated or from another directory. ` +
+        `Put its own KEYS back, or empty the directory so that the cluster fills it again; ${MANUAL}`,
+    );
+  }
 }
 
 function refusal(text: string): RingkeepError {
@@ -84,7 +87,7 @@ function unlock(
   path: string,
 ): { keys: StoredKey[]; masterKey: MasterKey } {
   const [file, other] = files.toSorted((a, b) => b.dataKeys.length - a.dataKeys.length);
-  if (file === undefined) throw lostKeysError(path);
+  if (file === undefined) throw new LostKeysError(path);
   if (other !== undefined && !hasKey(file, other.dataKeys.at(-1)!.id))
     throw refusal(
       `KEYS and KEYS.copy in ${path} have different data keys. Remove the one that is from another directory`,
@@ -102,7 +105,7 @@ function unlock(
     );
   }
   const keys = unwrapKeys(file, masterKey);
-  if (keys === null) throw lostKeysError(path);
+  if (keys === null) throw new LostKeysError(path);
   return { keys, masterKey };
 }
 

@@ -8,6 +8,6 @@ export {
   type Encryption,
   type EncryptionReport,
   KEYS_NAMES,
-  lostKeysError,
+  LostKeysError,
   readKeys,
 } from './directory-keys.ts';

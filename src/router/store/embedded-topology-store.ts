@@ -22,7 +22,7 @@ import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { WRITE_STALL_WARNING_MS } from '../../common/limits.ts';
 import { hashBytes } from '../../common/native-hash.ts';
 import { type DiskErrorCode, expectDiskError } from '../../disk/disk.ts';
-import { lostKeysError, type RecordCipher } from '../../disk/encryption/index.ts';
+import { LostKeysError, type RecordCipher } from '../../disk/encryption/index.ts';
 import { withPath } from '../../disk/error-path.ts';
 import { isCorruption, type LevelDatabase, openLevel, toDiskError } from '../../disk/leveldb.ts';
 import { openDirectory } from '../../disk/node-disk.ts';
@@ -120,7 +120,7 @@ function decryptRow(key: string, row: Buffer, cipher: RecordCipher | undefined, 
   } catch (error) {
     expectDiskError(error);
   }
-  throw lostKeysError(dirname(resolve(directory)));
+  throw new LostKeysError(dirname(resolve(directory)));
 }
 
 function decodeRow(key: string, row: Buffer): { revision: number; value: unknown } {

@@ -10,7 +10,7 @@ import { expectDiskError } from '../../disk/disk.ts';
 import {
   type DirectoryKeys,
   KEYS_NAMES,
-  lostKeysError,
+  LostKeysError,
   type MasterKeys,
 } from '../../disk/encryption/index.ts';
 import { NodeDisk } from '../../disk/node-disk.ts';
@@ -29,13 +29,13 @@ export function keyReminder(isEncrypted: boolean): string {
   return isEncrypted ? ' with the master key' : '';
 }
 
-/** Returns null if the files at `path` are unusable. Their process reports that, and the cluster may run without it. */
-function unlessDamaged(path: string, read: () => DirectoryKeys | null): DirectoryKeys | null {
+/** Returns null if a directory's files are unusable. Their process reports that, and the cluster may run without it. */
+function unlessDamaged(read: () => DirectoryKeys | null): DirectoryKeys | null {
   try {
     return read();
   } catch (error) {
     if (!(error instanceof RingkeepError)) expectDiskError(error);
-    else if (error.code === 'INVALID_ARGUMENT' && error.message !== lostKeysError(path).message) throw error;
+    else if (error.code === 'INVALID_ARGUMENT' && !(error instanceof LostKeysError)) throw error;
     return null;
   }
 }
@@ -45,7 +45,7 @@ function unlessDamaged(path: string, read: () => DirectoryKeys | null): Director
  * @throws RingkeepError INVALID_ARGUMENT if the master keys do not fit
  */
 export function unlockNode(path: string, masterKeys: MasterKeys): DirectoryKeys | null {
-  return unlessDamaged(path, () => readNodeKeys(new NodeDisk(path), masterKeys, path));
+  return unlessDamaged(() => readNodeKeys(new NodeDisk(path), masterKeys, path));
 }
 
 /** Rejects with RingkeepError INVALID_ARGUMENT unless the keys fit every process that `up` is about to start. */
@@ -62,7 +62,7 @@ export async function checkMasterKeys(
     // Loading the router's code would delay every start of a plain cluster.
     if (masterKeys === undefined && !KEYS_NAMES.some((name) => existsSync(join(path, name)))) continue;
     const { readRouterKeys } = await import('../../router/index.ts');
-    unlessDamaged(path, () => readRouterKeys(path, masterKeys));
+    unlessDamaged(() => readRouterKeys(path, masterKeys));
   }
   // The directories of all processes may have been deleted, and must not come back without encryption.
   if (saved.encrypted && saved.formed && masterKeys === undefined)
