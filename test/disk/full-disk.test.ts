@@ -10,6 +10,7 @@ import { missingTracing } from '../../lab/chaos/os/tools.ts';
 import { DISK_RESERVE_BYTES } from '../../src/common/limits.ts';
 import { StoreFiles } from '../../src/disk/tables/index.ts';
 import { temporaryDirectory } from '../contract/callbacks.ts';
+import { keyText } from '../support/encryption.ts';
 import { faultTest } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { startUp } from '../support/up-cluster.ts';
@@ -185,6 +186,35 @@ faultTest(
       'router restarted',
     ]);
     expect(await second.end('SIGINT')).toBe(0);
+  },
+  480_000,
+);
+
+faultTest(
+  missingTmpfsDisk(),
+  'rotates the master key of nodes and a router on a full disk',
+  async () => {
+    const { path, remove } = temporaryDirectory();
+    onTestFinished(remove);
+    const disk = await mount(path, 1_024 * MIB);
+    const startWith = (...names: string[]) =>
+      startUp(['--data', join(path, 'data'), '--master-key-command', `echo ${names.map(keyText).join()}`]);
+    let up = await startWith('old');
+    await store(connectTo(up.ready.url));
+    for (const names of [['new', 'old'], ['new']]) {
+      expect(await up.end('SIGINT')).toBe(0);
+      await disk.fill();
+      up = await startWith(...names);
+      await expectStored(connectTo(up.ready.url));
+    }
+    await disk.fill();
+    process.kill(up.ready.routers[0]!.pid, 'SIGKILL');
+    await eventually('the restart of the router', (say) => up.events.length >= 2 || say('it is down'));
+    expect(up.events.map(({ id, event }) => `${id} ${event}`)).toEqual(['router ended', 'router restarted']);
+    await expectStored(connectTo(up.ready.url));
+    await disk.release();
+    await whenWritable(connectTo(up.ready.url));
+    expect(await up.end('SIGINT')).toBe(0);
   },
   480_000,
 );

@@ -132,6 +132,13 @@ it('refuses a key for a plain cluster', async () => {
   await expectRefusal(keyFlags('a'), 'has data that is not encrypted');
 });
 
+it('refuses a repeated key option, which would drop a key', async () => {
+  expect(await failedStart(...keyFlags('new'), ...keyFlags('old'))).toContain(
+    '--master-key-file is repeated',
+  );
+  expect(existsSync(data)).toBe(false);
+});
+
 it('creates no file if the key command fails', async () => {
   expect(await failedStart('--master-key-command', 'exit 3')).toContain('has ended with status 3');
   expect(existsSync(data)).toBe(false);

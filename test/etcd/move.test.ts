@@ -5,16 +5,18 @@
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
+import type { RouterOptions } from '../../src/router/index.ts';
 import { runCommand } from '../support/command.ts';
+import { filesWith, masterKeysOf } from '../support/encryption.ts';
 import { TestEtcd } from '../support/etcd.ts';
 import { InProcessCluster } from '../support/in-process-cluster.ts';
 import { soon } from '../support/wait.ts';
 
 let etcd: TestEtcd;
 
-async function startSite(): Promise<InProcessCluster> {
+async function startSite(options: Partial<RouterOptions> = {}): Promise<InProcessCluster> {
   const site = new InProcessCluster();
-  await site.router('r1');
+  await site.router('r1', options);
   await site.startNodes(['r1']);
   await site.waitUntilSettled('r1');
   await site.waitUntilBalanced('r1');
@@ -85,6 +87,27 @@ describe('topology move', () => {
     await site.kill('n1');
     await site.waitUntilSettled('r1', 'n1');
   });
+
+  it.each([false, true])(
+    'stores a topology from etcd encrypted only with a master key (key: %s)',
+    async (hasKey) => {
+      const keys = (...names: string[]) => (hasKey ? { masterKeys: masterKeysOf(...names) } : {});
+      const [site, url] = [await startSite(keys('old')), etcd.freshUrl()];
+      const { records, nodes } = (await site.status('r1')).topology!;
+      const restartWith = async (...names: string[]): Promise<void> => {
+        await site.routers.get('r1')!.stop();
+        expect(filesWith(join(site.directory, 'r1'), nodes[0]!.incarnation).length > 0).toBe(!hasKey);
+        await site.router('r1', keys(...names));
+        await site.waitUntilSettled('r1');
+      };
+      expect(await move(site, 'r1', url)).toMatchObject({ state: 'moved' });
+      await restartWith('new', 'old');
+      expect(await move(site, 'r1', 'embedded')).toMatchObject({ state: 'moved', from: url });
+      await restartWith('new');
+      expect((await site.status('r1')).topology!.records).toEqual(records);
+      expect(site.logged('record_rebuilt')).toEqual([]);
+    },
+  );
 
   it('is refused before it begins, with the cause', async () => {
     const [site, taken] = [await startSite(), etcd.freshUrl()];

@@ -64,6 +64,9 @@ it('encrypts the last zones of a running cluster, and rotates its key', { timeou
   expect(NODES.map((pod) => existsSync(keysOf(pod)))).toEqual([true, false, false]);
 
   await expect(helm('upgrade --no-hooks', secret)).rejects.toThrow('on or off in the zones b, c');
+  await expect(
+    helm('upgrade --no-hooks --set replicationFactor=1', { ...secret, plainZones: ['c'] }),
+  ).rejects.toThrow('replicationFactor of at least 3');
   await expect(helm('upgrade', { ...secret, plainZones: ['c'] })).rejects.toThrow('check-scaling');
   expect(kubelet.describe()).toContain('on or off for node-b-0.');
 

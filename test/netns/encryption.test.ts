@@ -82,7 +82,35 @@ describe('a running host', { timeout: 400_000 }, () => {
     await hosts.on(DB1, 'cp -a /etc/ringkeep /var/lib/etc && mount --bind /var/lib/etc /etc/ringkeep');
     expect(await push()).toMatch(/is on the same disk.*restarted ringkeep-node.*restarted ringkeep-router/s);
     await hosts.sh('ringkeep upgrade check db2 --wait');
-    await hosts.lose(DB2);
+    await hosts.on(DB2, 'systemctl stop ringkeep-node');
     expect(await soon(() => hosts.sh('ringkeep get colour'), POLLING)).toContain(MARKER);
+    await hosts.on(DB2, 'systemctl start ringkeep-node');
+  });
+
+  it('keeps its key files while a service does not start with the command that replaces them', async () => {
+    await renderWith({ keyCommand: 'exit 1', plainHosts });
+    // The script does not wait for a service that it has never seen ready.
+    await hosts.on(
+      DB1,
+      `systemctl stop ringkeep-node; systemctl stop ringkeep-router; find /etc/ringkeep /var/lib/ringkeep -name '*.ready' -delete`,
+    );
+    await push('--skip-checks');
+    expect(await hosts.on(DB1, 'cat /etc/ringkeep/*/master.key')).toBe(`${keyText('new')}\n`.repeat(2));
+    await renderWith({ keyFile, plainHosts });
+    await push('--skip-checks');
+  });
+
+  it('turns encryption off again', async () => {
+    await renderWith({ keyFile, plainHosts: ['db1', ...plainHosts] });
+    await soon(() => hosts.sh('ringkeep status --check'), POLLING);
+    await hosts.sh(EMPTY_DB1!);
+    await soon(() => hosts.sh('ringkeep status --check'), POLLING);
+    await renderWith(null);
+    await hosts.on(DB1, 'cd /var/lib/ringkeep/router && rm KEYS* topology.encrypted');
+    await push();
+    expect(
+      await hosts.on(DB1, `find /etc/ringkeep /var/lib/ringkeep -name master.key -o -name 'KEYS*'`),
+    ).toBe('');
+    expect(await filesWithMarker()).not.toBe('');
   });
 });

@@ -13,11 +13,15 @@ const NEW = ['10.0.0.11', '10.0.0.12', '10.0.0.13'] as const;
 const PASSWORD = 'the password of the administrator';
 const HELM_BLOCKS = ['helm get', 'kubectl create', '-  to: s3', 'restore:', 'helm install', 'helm upgrade'];
 
+const CREATE_KEY = '(umask 077 && mkdir -p private && openssl rand -hex 32 >private/master.keys)';
+const ENCRYPT = `${CREATE_KEY}; echo 'encryption: { keyFile: private/master.keys }' >>ringkeep.yaml`;
+
 const POLLING = { timeout: 180_000, interval: 2_000 };
 
 /** Sets a cluster up as docs/operate/production.md does, and waits until its target has an application's data and token. */
-async function runOldCluster(hosts: Hosts): Promise<void> {
+async function runOldCluster(hosts: Hosts, isEncrypted: boolean): Promise<void> {
   await hosts.sh(`ringkeep deploy init db1=${OLD[0]}@a db2=${OLD[1]}@b db3=${OLD[2]}@c --backup-to /mnt/backups
+    ${isEncrypted ? ENCRYPT : ''}
     ringkeep deploy render; sh hosts/push.sh; ringkeep context use prod`);
   await soon(() => hosts.sh('ringkeep put colour blue --keyspace shop'), POLLING);
   await hosts.sh(`ringkeep role add shop; ringkeep role allow shop read,write --keyspace shop
@@ -35,7 +39,7 @@ async function runOldCluster(hosts: Hosts): Promise<void> {
   }, POLLING);
 }
 
-it('restores a cluster of `deploy` as docs/operate/total-loss.md says', { timeout: 1_200_000 }, async () => {
+async function followDrill(isEncrypted: boolean): Promise<void> {
   requireFault(Namespaces.unsupportedReason());
   requirePackages('etcd-server', 'etcd-client', 'passwd', 'util-linux');
   const hosts = new Hosts();
@@ -46,13 +50,15 @@ it('restores a cluster of `deploy` as docs/operate/total-loss.md says', { timeou
     await hosts.close();
   });
   await hosts.start([...OLD, ...NEW]);
-  await runOldCluster(hosts);
+  await runOldCluster(hosts, isEncrypted);
   for (const address of OLD) await hosts.lose(address);
   // The old files belong to a user whom the new host lacks, and the copy of `private` has no hidden file.
   const oldTarget = `"$TEST_HOSTS/${NEW[0]}/mnt/backups"`;
   await hosts.sh(`mv "$TEST_HOSTS/${OLD[0]}/mnt/backups" ${oldTarget}; chown -R 4321:4321 ${oldTarget}
     cp hosts/db1/backup/user-backup.crt hosts/db1/backup/user-backup.key .
     rm -r hosts monitoring private/.gitignore "$RINGKEEP_CONFIG"`);
+  // The old master key is lost too.
+  if (isEncrypted) await hosts.sh(CREATE_KEY);
   const listOldTarget = () => hosts.sh(`find ${oldTarget} -printf '%p %s %U %T@\n' | sort`);
   const before = await listOldTarget();
   const description = join(hosts.directory, 'ringkeep.yaml');
@@ -107,4 +113,12 @@ it('restores a cluster of `deploy` as docs/operate/total-loss.md says', { timeou
   await soon(async () => expect(JSON.parse(await hosts.sh(list)).backups[0].keys).toBe(2), POLLING);
   expect(await listOldTarget()).toBe(before);
   expect(await hosts.on(NEW[0], 'ls /etc/ringkeep/backup')).not.toContain('old-target.sh');
-});
+  for (const address of NEW)
+    expect((await hosts.on(address, 'ls /var/lib/ringkeep/node')).includes('KEYS')).toBe(isEncrypted);
+}
+
+it.each([false, true])(
+  'restores a cluster of `deploy` as docs/operate/total-loss.md says (encrypted: %s)',
+  { timeout: 1_200_000 },
+  followDrill,
+);
