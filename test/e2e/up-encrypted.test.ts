@@ -1,4 +1,5 @@
 /** `ringkeep up` with a master key: its sources, who gets it, rotation, and the starts that are refused. */
+import { execFileSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -125,6 +126,18 @@ it('rebuilds a deleted node with encryption, and assesses greater losses from th
   remove('up.json');
   await expectRefusal([], 'no key was given');
   await expectRefusal(keyFlags('a'), '"nodes":3,"replicationFactor":3,"partitions":2');
+});
+
+it('checks the key and starts without a node whose files hang', async () => {
+  const args = ['--partitions', '2', '--no-gateway', '--data', data, ...keyFlags('a')];
+  await (await startUp(args)).end('SIGTERM');
+  // Reading a pipe without a writer never ends.
+  remove('n1/KEYS');
+  execFileSync('mkfifo', [join(data, 'n1/KEYS')]);
+  await expectRefusal(keyFlags('b'), 'not among the given keys');
+  const up = await startUp(args);
+  expect(up.ready).toMatchObject({ absent: [{ id: 'n1' }] });
+  expect(await up.end('SIGTERM')).toBe(0);
 });
 
 it('refuses a key for a plain cluster', async () => {

@@ -1,8 +1,9 @@
 /**
  * Checks the master keys of `up` against the directories of its processes, and passes the keys on.
- * INVARIANT: the checks change no file.
+ * INVARIANT: the checks change no file, and skip a directory whose files hang. Every process also checks its own.
  * INVARIANT: keys reach another process only through its environment, never through arguments or files.
  */
+import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { RingkeepError } from '../../common/errors.ts';
@@ -19,6 +20,12 @@ import { invalidArgument, MASTER_KEY_VARIABLE } from '../shared/index.ts';
 import { routerNames } from './routers.ts';
 import { nodeNames, type RequestedShape, type UpFile } from './settings.ts';
 
+const PROBE_MS = 5_000;
+/** Reads the files that the check of a directory's keys needs. */
+const PROBE_SCRIPT = `const [, directory] = process.argv;
+for (const name of fs.readdirSync(directory))
+  if (/^(FORMAT|KEYS|topology.encrypted)/.test(name)) fs.readFile(path.join(directory, name), () => {});`;
+
 /** Returns the environment variables that give a child process these keys. */
 export function keyEnvironment(masterKeys: MasterKeys): NodeJS.ProcessEnv {
   return { [MASTER_KEY_VARIABLE]: masterKeys?.map((key) => key.reveal()).join() };
@@ -27,6 +34,18 @@ export function keyEnvironment(masterKeys: MasterKeys): NodeJS.ProcessEnv {
 /** Returns the words that follow `ringkeep up` in advice. The source of the key is never recorded, so they name none. */
 export function keyReminder(isEncrypted: boolean): string {
   return isEncrypted ? ' with the master key' : '';
+}
+
+/** Returns whether reads in a directory hang. A child process tries them, because a hung read cannot be cancelled. */
+function hangs(path: string): boolean {
+  const env = { ...process.env, NODE_OPTIONS: '' };
+  const options = { env, stdio: 'ignore', timeout: PROBE_MS, killSignal: 'SIGKILL' } as const;
+  return spawnSync(process.execPath, ['-e', PROBE_SCRIPT, path], options).signal !== null;
+}
+
+function shouldReadKeys(path: string, masterKeys: MasterKeys): boolean {
+  const isPlain = masterKeys === undefined && !KEYS_NAMES.some((name) => existsSync(join(path, name)));
+  return !isPlain && !hangs(path);
 }
 
 /** Returns null if a directory's files are unusable. Their process reports that, and the cluster may run without it. */
@@ -41,10 +60,11 @@ function unlessDamaged(read: () => DirectoryKeys | null): DirectoryKeys | null {
 }
 
 /**
- * Returns the keys of a node's directory, or null if it is plain or damaged.
+ * Returns the keys of a node's directory, or null if it is plain, damaged or hung.
  * @throws RingkeepError INVALID_ARGUMENT if the master keys do not fit
  */
 export function unlockNode(path: string, masterKeys: MasterKeys): DirectoryKeys | null {
+  if (!shouldReadKeys(path, masterKeys)) return null;
   return unlessDamaged(() => readNodeKeys(new NodeDisk(path), masterKeys, path));
 }
 
@@ -60,7 +80,7 @@ export async function checkMasterKeys(
   for (const path of pathsOf(nodeNames(requested.nodes ?? saved.nodes))) unlockNode(path, masterKeys);
   for (const path of pathsOf(routerNames(requested.routers ?? saved.routers ?? 1))) {
     // Loading the router's code would delay every start of a plain cluster.
-    if (masterKeys === undefined && !KEYS_NAMES.some((name) => existsSync(join(path, name)))) continue;
+    if (!shouldReadKeys(path, masterKeys)) continue;
     const { readRouterKeys } = await import('../../router/index.ts');
     unlessDamaged(() => readRouterKeys(path, masterKeys));
   }
