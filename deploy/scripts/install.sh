@@ -133,6 +133,7 @@ await_ready() {
     sleep 1
   done
   : >"$started/$unit.ready"
+  became_ready="${became_ready:-} $service"
 }
 
 # activate: the first hosts of a new cluster cannot become ready alone, so they wait only for a service that has been
@@ -292,7 +293,10 @@ for file in node/master.key node/master-key.command router/master.key router/mas
   # This may be the only copy of the key, so it stays until the services run without it.
   for name in $services; do
     select_service "$name"
-    case $name in node | node-* | router) is_ready || continue 2 ;; esac
+    case $name in node | node-* | router) ;; *) continue ;; esac
+    if has "${became_ready:-}" "$name" || is_ready; then continue; fi
+    echo "warning: $host: $etc/$file is unused, but stays because $unit is not ready: push again when it is" >&2
+    continue 2
   done
   rm -f $etc/$file
 done

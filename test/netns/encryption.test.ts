@@ -94,7 +94,7 @@ describe('a running host', { timeout: 400_000 }, () => {
       DB1,
       `systemctl stop ringkeep-node; systemctl stop ringkeep-router; find /etc/ringkeep /var/lib/ringkeep -name '*.ready' -delete`,
     );
-    await push('--skip-checks');
+    expect(await push('--skip-checks')).toContain('master.key is unused, but stays');
     expect(await hosts.on(DB1, 'cat /etc/ringkeep/*/master.key')).toBe(`${keyText('new')}\n`.repeat(2));
     await renderWith({ keyFile, plainHosts });
     await push('--skip-checks');
