@@ -14,7 +14,7 @@ import {
   whenSpread,
 } from '../support/processes.ts';
 import { openSlowLink, type SlowLink } from '../support/slow-link.ts';
-import { eventually } from '../support/wait.ts';
+import { eventually, soon } from '../support/wait.ts';
 
 const KEYS = Array.from({ length: 30 }, (_, n) => `key:${n}`);
 const MEGABITS = 1_000;
@@ -87,7 +87,8 @@ it('serves through two routers that each miss another node', async () => {
   const clients = await Promise.all([cluster.router, standby].map((at) => clientOf(at, { discover: false })));
   setCut(true);
   await Promise.all(clients.map(writeAll));
-  expect(partitionsLedBy(await cluster.topology(), 'n3')).toHaveLength(6);
+  // A partition may first pass through the other missed node, and so serve both routers before its last move.
+  await soon(async () => expect(partitionsLedBy(await cluster.topology(), 'n3')).toHaveLength(6));
 });
 
 it.each([
