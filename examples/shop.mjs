@@ -57,7 +57,7 @@ const saga = {
   },
 };
 
-/** Stores an order's event and sends its next step. The {tag} keeps the order's events in one partition, and so in order. */
+/** Stores an order's event and sends its next step. The {tag} keeps the order's events in one partition. */
 function record(tx, order, number, [type, step]) {
   tx.put(`event:{${order.id}}:${number}`, { type, order, isLast: step === undefined });
   if (step !== undefined) tx.queue(STEPS).send({ step, order, number: number + 1 });
@@ -79,6 +79,8 @@ async function runStep({ value: { step, order, number }, attempt, complete }) {
   }
   await complete(async (transaction) => {
     const tx = transaction.keyspace(shop.name);
+    // A message can arrive before its transaction's event is applied. This read waits for it, which keeps the events in order.
+    await tx.get(`event:{${order.id}}:${number - 1}`);
     record(tx, order, number, await saga[step](tx, order));
   });
 }

@@ -56,6 +56,17 @@ describe('a read of a key whose transaction has committed but not finished', () 
     expect(outcomeOf(get())).toBe('new');
   });
 
+  it('keeps a write of another key from overtaking the transaction in the log', () => {
+    const finish = commitWithoutFinish();
+    const blind = scene.put(N, 'blind');
+    const get = scene.get(Y, { tracked: true });
+    expect([blind(), get()].map(outcomeOf)).toEqual(['ok', 'unanswered']);
+    finish.release();
+    const { version } = get()!.value!;
+    expect(blind()!.receipt!.version).toBeLessThan(version);
+    expect(scene.put(N, 'after the read')()!.receipt!.version).toBeGreaterThan(version);
+  });
+
   it('leaves the locked key out of a coalesced request', () => {
     commitWithoutFinish();
     const gets = scene.send(Y, { operation: 'gets', gets: { keys: [Buffer.from(Y)] } });
