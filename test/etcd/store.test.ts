@@ -205,25 +205,46 @@ describe('EtcdTopologyStore', () => {
     expect((await soon(() => load(store))).entries.size).toBe(3);
   });
 
+  const elect = async (client: EtcdClient, router: string, lease: number) => {
+    await client.grant(lease, 600, TIMEOUT_MS);
+    const success = [put(`${client.url.prefix}/seat/controller`, router, lease)];
+    return { createRevision: (await client.txn({ success }, TIMEOUT_MS)).revision, lease };
+  };
+
   it('refuses the writes of a controller whose term a restored etcd has given to another router', async () => {
     const client = clientOf();
-    const elect = async (router: string, lease: number) => {
-      await client.grant(lease, 600, TIMEOUT_MS);
-      const success = [put(`${client.url.prefix}/seat/controller`, router, lease)];
-      return { createRevision: (await client.txn({ success }, TIMEOUT_MS)).revision, lease };
-    };
     const reader = await open(client);
     const restore = await etcd.backup();
-    const first = await elect('r1', 2 ** 46 + 1);
+    const first = await elect(client, 'r1', 2 ** 46 + 1);
     const lost: string[] = [];
     const deposed = await open(client, { fence: first, onLost: ({ message }) => lost.push(message) });
     await restore();
     await soon(() => load(reader));
-    const second = await elect('r2', 2 ** 46 + 2);
+    const second = await elect(client, 'r2', 2 ** 46 + 2);
     expect(second.createRevision).toBe(first.createRevision);
     expect(await cas(deposed, node('a', 0))).toMatchObject({ status: 'unknown' });
     expect(lost).toEqual([`UNAVAILABLE: term ${first.createRevision} is over`]);
     expect(await cas(await open(client, { fence: second }), node('a', 0))).toMatchObject({ status: 'ok' });
+  });
+
+  it('stops a controller when a second restore brings a newer snapshot of its own term', async () => {
+    const client = clientOf();
+    const options = { fence: await elect(client, 'r1', 2 ** 46 + 3), timeoutMs: 10_000 };
+    const first = await open(client, options);
+    const restoreOlder = await etcd.backup();
+    for (const id of ['a', 'b']) await cas(first, node(id, 0));
+    const restoreNewer = await etcd.backup();
+    await restoreOlder();
+    const lost: string[] = [];
+    const second = await soon(() =>
+      open(client, { ...options, onLost: ({ message }) => lost.push(message) }),
+    );
+    await soon(() => second.rewriteHead());
+    await restoreNewer();
+    await soon(async () => {
+      expect(await cas(second, node('c', 0))).toMatchObject({ status: 'unknown' });
+      expect(lost).toEqual(['UNAVAILABLE: the topology in etcd was replaced by one of revision 2']);
+    });
   });
 
   it('notices that etcd was restored, and writes nothing on top of it', async () => {

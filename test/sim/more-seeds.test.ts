@@ -8,3 +8,7 @@ const range = (first: number, last: number): number[] =>
 it.each([...range(3, 10), ...range(502, 510)])('the simulation passes with seed %i', (seed) => {
   expect(() => simulate(seed)).not.toThrow();
 });
+
+it('a paused controller notices that etcd was restored to an older and then to a newer snapshot', () => {
+  expect(() => simulate(5_731_730)).not.toThrow();
+});

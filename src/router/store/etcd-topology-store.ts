@@ -7,6 +7,8 @@
  * INVARIANT: a store opened with the `fence` option writes only while the controller's election key in etcd
  * has the term and lease given in that option. Once the key differs, or etcd holds a different store or an
  * older revision than was seen, every call fails.
+ * INVARIANT: from its first write on, such a store is the only writer. Any other head comes from a restore, even if its revision
+ * is higher, and also makes every call fail.
  */
 import { randomBytes } from 'node:crypto';
 import { assert, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
@@ -92,6 +94,8 @@ export class EtcdTopologyStore extends QueuedStore {
   readonly #keys: EtcdKeys;
   readonly #options: EtcdTopologyStoreOptions;
   #head: StoreHead;
+  /** The heads that this instance has sent since its last confirmed write. Null unless it is the only writer. */
+  #sentHeads: Set<string> | null = null;
   #state: StoreState;
   /**
    * Commits found in etcd that watchers have not been notified of yet: other writers' commits, or our own
@@ -189,7 +193,10 @@ export class EtcdTopologyStore extends QueuedStore {
         hasLease(keys.controller, fence.lease),
       );
     const success = newestEntries(commits).map((entry) => keys.putEntry(entry));
-    if (head !== null) success.push(put(keys.head, head.text));
+    if (head !== null) {
+      success.push(put(keys.head, head.text));
+      this.#sentHeads?.add(head.text);
+    }
     const failure = [readPrefix(keys.store), range(keys.controller)];
     const { succeeded, found } = await this.#client
       .txn({ compare, success, failure }, timeoutMs)
@@ -199,6 +206,7 @@ export class EtcdTopologyStore extends QueuedStore {
         // cannot write to the store.
         throw error.code === 'UNAVAILABLE' ? error : this.#fail(messageWithoutCode(error));
       });
+    if (succeeded && head !== null && fence !== undefined) this.#sentHeads = new Set();
     if (succeeded) this.#head = head ?? this.#head;
     else this.#catchUp(found);
     return succeeded;
@@ -219,6 +227,8 @@ export class EtcdTopologyStore extends QueuedStore {
       this.#fail(
         `the topology in etcd was rolled back from revision ${this.#head.revision} to ${head.revision}`,
       );
+    if (this.#sentHeads?.has(head.text) === false)
+      this.#fail(`the topology in etcd was replaced by one of revision ${head.revision}`);
     assert(head.text !== this.#head.text, 'the key store/head has changed if a transaction failed');
     const state = this.#keys.parseState(head, found);
     const entries = [...state.entries.values()].filter(

@@ -3,8 +3,8 @@
  * src/router/store/etcd-topology-store.ts. Calls are sent in groups, one at a time. Each is conditional on
  * the controller key having its term and lease, and on the head being the known one. Equal heads mean equal
  * entries, so it needs no copy of them.
- * INVARIANT: once its term is over, or etcd holds another store or an older one than was seen, every call
- * fails.
+ * INVARIANT: once its term is over, or etcd holds another store, an older one than was seen or another writer's
+ * head, every call fails.
  */
 import { RingkeepError } from '../../../src/common/errors.ts';
 import type { StoreChange, StoreEntry, StoreKey } from '../../../src/router/controller/index.ts';
@@ -36,6 +36,8 @@ export class TermStore {
   private readonly deps: EtcdDeps;
   private readonly onLost: (reason: string) => void;
   private readonly waiting: Job[] = [];
+  /** The heads that it has written since its last confirmed write. Null before the first. */
+  private sentHeads: Set<EtcdKeys['head']['text']> | null = null;
   private isBusy = false;
   private lost: RingkeepError | null = null;
 
@@ -89,9 +91,11 @@ export class TermStore {
         if (!isInTerm) world.count('call of a term that is over refused');
         const done = isInTerm && etcd.keys.head.text === head.text ? { result: effect() } : null;
         if (etcd.topology.state().revision !== etcd.keys.head.revision) etcd.moveHead();
+        if (done !== null) this.sentHeads?.add(etcd.keys.head.text);
         return { done, keys: etcd.keys };
       });
       if (done === null) this.catchUp(keys);
+      else if (keys.head.text !== head.text) this.sentHeads = new Set();
       this.head = keys.head;
       if (done !== null) return done.result;
     }
@@ -110,6 +114,7 @@ export class TermStore {
     if (!this.isInTerm(keys)) this.lose('its term is over');
     if (keys.head.storeId !== this.storeId) this.lose('etcd holds another topology');
     if (keys.head.revision < this.head.revision) this.lose('the topology has gone back');
+    if (this.sentHeads?.has(keys.head.text) === false) this.lose('the topology was replaced');
     this.deps.world.count('write without an answer found in etcd');
   }
 
