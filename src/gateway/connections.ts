@@ -12,6 +12,8 @@ import { hasBody } from './http/index.ts';
 const QUIET_MS = 500;
 /** How often a closing server looks for connections that it can close. */
 const CHECK_MS = 50;
+/** The longest turn of the event loop after which the port is closed, as a share of the time since the stop began. */
+const TURN_SHARE = 0.01;
 
 function keepWhileOpen(sockets: Set<Socket>, socket: Socket): void {
   sockets.add(socket.once('close', () => sockets.delete(socket)));
@@ -80,9 +82,7 @@ export class Connections {
   async close(server: Server, graceMs: number, endWaits: () => void): Promise<void> {
     const startedAt = performance.now();
     const isWithin = (share: number): boolean => performance.now() - startedAt < share * graceMs;
-    // libuv accepts one connection in each turn of the event loop, so a whole turn without one shows that none waits.
-    await nextTurn();
-    for (let seen = -1; seen !== this.#accepted && isWithin(0.25); await nextTurn()) seen = this.#accepted;
+    await this.#acceptWaiting(graceMs / 4);
     NetServer.prototype.close.call(server);
     this.#isClosing = true;
     while (this.size > 0 && isWithin(1)) {
@@ -96,6 +96,21 @@ export class Connections {
     endWaits();
     for (const socket of this.#sockets) socket.destroy();
     server.close();
+  }
+
+  /**
+   * Resolves when no connection waits to be accepted, or after `limitMs`. libuv accepts one in each turn of the event loop, so a
+   * turn without one shows that none waited at its poll. The turn must also be short, because more can arrive after the poll. A
+   * busy process may have no short turns, so the allowed length grows with the wait.
+   */
+  async #acceptWaiting(limitMs: number): Promise<void> {
+    const startedAt = performance.now();
+    await nextTurn();
+    for (let now = performance.now(); now - startedAt < limitMs; now = performance.now()) {
+      const accepted = this.#accepted;
+      await nextTurn();
+      if (accepted === this.#accepted && performance.now() - now <= (now - startedAt) * TURN_SHARE) return;
+    }
   }
 
   #closeIdle(server: Server): void {

@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { initCa, issue } from '../../src/tools/certs/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
@@ -41,6 +42,20 @@ describe('a gateway that stops', () => {
     for (const socket of sockets) socket.write('GET /livez HTTP/1.0\r\n\r\n');
     const [responses] = await Promise.all([Promise.all(sockets.map(text)), stop(60_000)]);
     expect(responses.filter((response) => !response.startsWith('HTTP/1.1 200'))).toEqual([]);
+  });
+
+  it('serves a connection that opens during a long turn of the event loop', async () => {
+    const { url, stop } = await openGateway(cluster.url);
+    // This runs after the poll of the first turn in which the gateway could close its port.
+    const response = nextTurn()
+      .then(nextTurn)
+      .then(() => {
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200);
+        const socket = dial(url);
+        socket.write('GET /livez HTTP/1.0\r\n\r\n');
+        return text(socket);
+      });
+    expect((await Promise.all([response, stop(60_000)]))[0]).toMatch(/^HTTP\/1.1 200/);
   });
 
   it('serves a busy connection until it has announced its end', async () => {
