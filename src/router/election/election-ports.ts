@@ -48,11 +48,10 @@ export interface ElectionReading {
  */
 export interface TenureStore {
   readonly storeId: string;
-  /**
-   * The topology store's id and revision, as this instance last read them from or wrote them to the etcd key
-   * `store/head`.
-   */
-  readonly head: Pick<StoreHead, 'storeId' | 'revision'>;
+  /** The value of the etcd key `store/head`, as this instance last read or wrote it. */
+  readonly head: Pick<StoreHead, 'storeId' | 'revision' | 'text'>;
+  /** A read of no keys makes the instance compare its head with etcd's. */
+  read(keys: [], done: () => void): void;
   /** Makes every call fail that has not been sent to etcd yet. */
   abandon(): void;
 }

@@ -47,7 +47,7 @@ export class Election<Call, Store extends TenureStore> {
    * instance is being opened, and after etcd was rolled back.
    */
   #store: Store | null = null;
-  /** The term and the topology store instance with which this router last started a controller. */
+  /** The term and the topology store instance with which this router was last able to write. */
   #lastTenure: { readonly term: number; readonly store: Store } | null = null;
   #tenureId = 0;
   #isMigrating = false;
@@ -150,6 +150,7 @@ export class Election<Call, Store extends TenureStore> {
     const reading = yield* this.#etcd.read(this.#timeoutMs);
     if (this.#isStopped) return;
     const { head, controllerKey } = reading;
+    this.#checkUnknownHead(head);
     this.#checkRollback(head, known);
     if (head?.move?.state === 'left') return host.onMigratedOut(head.move);
     const step = this.#chooseStep(reading, renewSentAt);
@@ -181,6 +182,15 @@ export class Election<Call, Store extends TenureStore> {
       leaseMs = yield* etcd.grant(this.#lease, this.#timeoutMs);
     }
     this.#leaseMs = leaseMs;
+  }
+
+  /**
+   * Makes the store examine a head that two polls have found, and that it does not know. An idle controller would otherwise miss a
+   * restore that has not lowered the revision. In a single poll, the head is usually that of a write in flight.
+   */
+  #checkUnknownHead(head: StoreHead | null): void {
+    if (this.#term !== 0 && head?.text === this.#head?.text && head?.text !== this.#store?.head.text)
+      this.#store?.read([], () => {});
   }
 
   #checkRollback(head: StoreHead | null, known: readonly (TenureStore['head'] | null | undefined)[]): void {
@@ -272,6 +282,8 @@ export class Election<Call, Store extends TenureStore> {
       // router ran in the same term. Stop that instance's unsent writes here. The `rewriteHead` call below
       // invalidates those already in flight.
       this.#lastTenure?.store.abandon();
+      // That call is itself a write, which the next instance must be able to stop.
+      if (term === this.#lastTenure?.term) this.#lastTenure = { term, store };
       const state = yield* term === this.#lastTenure?.term ? etcd.rewriteHead(store) : etcd.loadStore(store);
       if (!mayAct()) return;
       this.#store = store;

@@ -9,7 +9,7 @@ import { silentLog } from '../../common/log.ts';
 import type { RouterRecord } from '../../common/topology.ts';
 import type { EtcdClient, KeyValue, Transaction, TransactionResult } from '../../wire/etcd/index.ts';
 import type { ControlService } from '../shell/index.ts';
-import { EtcdKeys, type EtcdTopologyStore, loadStore } from '../store/index.ts';
+import { EtcdKeys, type EtcdTopologyStore, loadStore, makeStoreHead } from '../store/index.ts';
 import { EtcdElection } from './etcd-election.ts';
 
 const KEYS = new EtcdKeys('/test');
@@ -21,10 +21,17 @@ class MemoryEtcd {
   readonly rows = new Map<string, KeyValue>();
   /** The next run that opens the store has its answer only after this. */
   opening: Promise<void> | null = null;
+  /** The next write of the head reaches etcd only after this. */
+  rewriting: Promise<void> | null = null;
   notifyWatch = (): void => {};
   #revision = 0;
 
   async txn({ compare = [], success, failure = [] }: Transaction): Promise<TransactionResult> {
+    const [{ rewriting }, [first]] = [this, success];
+    if (rewriting !== null && success.length === 1 && 'put' in first! && first.put.key === KEYS.head) {
+      this.rewriting = null;
+      await rewriting;
+    }
     const succeeded = compare.every((condition) => {
       const row = this.rows.get(condition.key);
       if ('lease' in condition) return (row?.lease ?? 0) === condition.lease;
@@ -48,6 +55,14 @@ class MemoryEtcd {
       await opening;
     }
     return { succeeded, revision: this.#revision, found };
+  }
+
+  restoreHead(storeId: string, revision: number): void {
+    this.rows.set(KEYS.head, {
+      ...this.rows.get(KEYS.head)!,
+      value: makeStoreHead({ storeId, revision }).text,
+    });
+    this.notifyWatch();
   }
 
   grant = async () => LEASE_SECONDS;
@@ -110,3 +125,40 @@ it('keeps out the late writes of an earlier controller in the same term', async 
   await expect(loadStore(stores[0]!)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   await expect(loadStore(stores[1]!)).resolves.toMatchObject({ revision: 0 });
 });
+
+it('ignores the late answer to a rewrite of the head whose tenure has ended', async () => {
+  const etcd = new MemoryEtcd();
+  const { seat: election, stores } = await start(etcd);
+  await soon(() => expect(stores).toHaveLength(1));
+  let deliver = (): void => {};
+  etcd.rewriting = new Promise((resolve) => {
+    deliver = resolve;
+  });
+  await election.withControllerStopped(async () => {});
+  await soon(() => expect(etcd.rewriting).toBeNull());
+  // A rollback ends that tenure, and the next one starts in the same term.
+  for (const revision of [1, 0]) {
+    etcd.restoreHead(stores[0]!.storeId, revision);
+    await nextTurn();
+  }
+  await soon(() => expect(stores).toHaveLength(2));
+
+  deliver();
+  await nextTurn();
+  await expect(loadStore(stores[1]!)).resolves.toMatchObject({ revision: 0 });
+});
+
+it.each([0, 5])(
+  'restarts an idle controller after a restore to another head of revision %i',
+  async (revision) => {
+    const etcd = new MemoryEtcd();
+    const { stores } = await start(etcd);
+    await soon(() => expect(stores).toHaveLength(1));
+    await stores[0]!.rewriteHead();
+    etcd.restoreHead(stores[0]!.storeId, revision);
+    await soon(() => {
+      etcd.notifyWatch();
+      expect(stores[1]?.head).toMatchObject({ revision });
+    });
+  },
+);
