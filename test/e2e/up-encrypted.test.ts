@@ -132,8 +132,8 @@ it('checks the key and starts without a node whose files hang', async () => {
   const args = ['--partitions', '2', '--no-gateway', '--data', data, ...keyFlags('a')];
   await (await startUp(args)).end('SIGTERM');
   // Reading a pipe without a writer never ends.
-  remove('n1/KEYS');
-  execFileSync('mkfifo', [join(data, 'n1/KEYS')]);
+  remove('n1/KEYS', 'n1/TOPOLOGY', 'router');
+  execFileSync('mkfifo', ['KEYS', 'TOPOLOGY'], { cwd: join(data, 'n1') });
   await expectRefusal(keyFlags('b'), 'not among the given keys');
   const up = await startUp(args);
   expect(up.ready).toMatchObject({ absent: [{ id: 'n1' }] });

@@ -49,7 +49,10 @@ export function newestStoredTopology(
   return names
     .map((name) => join(directory, name))
     .filter((path) => existsSync(join(path, TOPOLOGY_NAME)))
-    .flatMap((path) => readTopology(new NodeDisk(path), unlockNode(path, masterKeys)?.decipher) ?? [])
+    .flatMap((path) => {
+      const keys = unlockNode(path, masterKeys);
+      return keys === 'hung' ? [] : (readTopology(new NodeDisk(path), keys?.decipher) ?? []);
+    })
     .sort((a, b) => b.revision - a.revision)[0];
 }
 

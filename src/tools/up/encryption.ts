@@ -1,6 +1,6 @@
 /**
  * Checks the master keys of `up` against the directories of its processes, and passes the keys on.
- * INVARIANT: the checks change no file, and skip a directory whose files hang. Every process also checks its own.
+ * INVARIANT: the checks change no file, and skip a directory whose reads hang, if a signal can end those reads. Every process also checks its own.
  * INVARIANT: keys reach another process only through its environment, never through arguments or files.
  */
 import { spawnSync } from 'node:child_process';
@@ -21,10 +21,10 @@ import { routerNames } from './routers.ts';
 import { nodeNames, type RequestedShape, type UpFile } from './settings.ts';
 
 const PROBE_MS = 5_000;
-/** Reads the files that the check of a directory's keys needs. */
+/** Reads the files that `up` needs from an encrypted directory. */
 const PROBE_SCRIPT = `const [, directory] = process.argv;
 for (const name of fs.readdirSync(directory))
-  if (/^(FORMAT|KEYS|topology.encrypted)/.test(name)) fs.readFile(path.join(directory, name), () => {});`;
+  if (/^(FORMAT|KEYS|TOPOLOGY|topology.encrypted)/.test(name)) fs.readFile(path.join(directory, name), () => {});`;
 
 /** Returns the environment variables that give a child process these keys. */
 export function keyEnvironment(masterKeys: MasterKeys): NodeJS.ProcessEnv {
@@ -43,9 +43,8 @@ function hangs(path: string): boolean {
   return spawnSync(process.execPath, ['-e', PROBE_SCRIPT, path], options).signal !== null;
 }
 
-function shouldReadKeys(path: string, masterKeys: MasterKeys): boolean {
-  const isPlain = masterKeys === undefined && !KEYS_NAMES.some((name) => existsSync(join(path, name)));
-  return !isPlain && !hangs(path);
+function isPlain(path: string, masterKeys: MasterKeys): boolean {
+  return masterKeys === undefined && !KEYS_NAMES.some((name) => existsSync(join(path, name)));
 }
 
 /** Returns null if a directory's files are unusable. Their process reports that, and the cluster may run without it. */
@@ -60,11 +59,12 @@ function unlessDamaged(read: () => DirectoryKeys | null): DirectoryKeys | null {
 }
 
 /**
- * Returns the keys of a node's directory, or null if it is plain, damaged or hung.
+ * Returns the keys of a node's directory, null if it is plain or damaged, or `hung` if it must not be read.
  * @throws RingkeepError INVALID_ARGUMENT if the master keys do not fit
  */
-export function unlockNode(path: string, masterKeys: MasterKeys): DirectoryKeys | null {
-  if (!shouldReadKeys(path, masterKeys)) return null;
+export function unlockNode(path: string, masterKeys: MasterKeys): DirectoryKeys | 'hung' | null {
+  if (isPlain(path, masterKeys)) return null;
+  if (hangs(path)) return 'hung';
   return unlessDamaged(() => readNodeKeys(new NodeDisk(path), masterKeys, path));
 }
 
@@ -80,7 +80,7 @@ export async function checkMasterKeys(
   for (const path of pathsOf(nodeNames(requested.nodes ?? saved.nodes))) unlockNode(path, masterKeys);
   for (const path of pathsOf(routerNames(requested.routers ?? saved.routers ?? 1))) {
     // Loading the router's code would delay every start of a plain cluster.
-    if (!shouldReadKeys(path, masterKeys)) continue;
+    if (isPlain(path, masterKeys) || hangs(path)) continue;
     const { readRouterKeys } = await import('../../router/index.ts');
     unlessDamaged(() => readRouterKeys(path, masterKeys));
   }
