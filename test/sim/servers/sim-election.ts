@@ -125,7 +125,7 @@ export class SimElection {
       const { electionKey, routerKeys, head } = yield* call(timeoutMs, () => this.deps.etcd.keys);
       this.holder = electionKey?.router ?? null;
       return {
-        head: { ...head, text: String(head.text) },
+        head,
         controllerKey: electionKey,
         readRegistrations: () =>
           [...routerKeys].map(([lease, reachableNodes]) => ({ lease, reachableNodes })),

@@ -33,7 +33,7 @@ export interface EtcdKeys {
   /** The number of nodes that each router reaches, by lease. */
   readonly routerKeys: ReadonlyMap<number, number>;
   /** `text` is another one after every write of entries, and never comes again. */
-  readonly head: Pick<StoreState, 'storeId' | 'revision'> & { readonly text: number };
+  readonly head: Pick<StoreState, 'storeId' | 'revision'> & { readonly text: string };
 }
 
 /** All of it at one moment. */
@@ -157,12 +157,12 @@ export class SimEtcd {
   /** Ends a transaction that has written entries of the topology store. */
   moveHead(): void {
     const { storeId, revision } = this.topology.state();
-    this.write({ head: { storeId, revision, text: this.newId() } });
+    this.write({ head: { storeId, revision, text: String(this.newId()) } });
   }
 
   /** The state of an etcd that has never been written to. */
   emptyBackup(storeId: string): EtcdBackup {
-    const head = { storeId, revision: 0, text: this.newId() };
+    const head = { storeId, revision: 0, text: String(this.newId()) };
     const keys = { revision: 1, electionKey: null, routerKeys: new Map(), head };
     return { keys, leases: [], topology: { storeId, revision: 0, entries: new Map() } };
   }

@@ -37,7 +37,7 @@ export class TermStore {
   private readonly onLost: (reason: string) => void;
   private readonly waiting: Job[] = [];
   /** The heads that it has written since its last confirmed write. Null before the first. */
-  private sentHeads: Set<EtcdKeys['head']['text']> | null = null;
+  private sentHeads: Set<string> | null = null;
   private isBusy = false;
   private lost: RingkeepError | null = null;
 
