@@ -128,6 +128,13 @@ class Run implements World {
     }
   }
 
+  /** Returns the actions that must still succeed. */
+  #lacking(): string[] {
+    return this.#actions
+      .map(([name]) => name)
+      .filter((name) => (this.successes.get(name) ?? 0) < SUCCESSES_MIN);
+  }
+
   async play(actions: number): Promise<void> {
     const clients = [this.connect(), this.connect({ mode: 'direct' }), this.connect({ codec: 'json' })];
     const root = new Actor(this, 'a', this.seed, clients[0]!);
@@ -138,8 +145,7 @@ class Run implements World {
       scripts === 0 &&
       [...this.successes.values()].reduce((sum, count) => sum + count, 0) >= actions &&
       // An action that keeps failing is among the findings.
-      (this.history.findings.length > 0 ||
-        this.#actions.every(([name]) => (this.successes.get(name) ?? 0) >= SUCCESSES_MIN));
+      (this.history.findings.length > 0 || this.#lacking().length === 0);
     await Promise.all([
       ...Object.keys(FEATURES).map((name, at) =>
         this.#do(name, () => this.features[at]!.script?.(root.fork())).then(() => scripts--),
@@ -159,7 +165,8 @@ class Run implements World {
   }
 
   reportHang(): void {
-    this.history.expect(false, 'hang', `the run has not ended; under way: ${this.#running.join(', ')}`);
+    const text = `under way: ${this.#running.join(', ')}; too few successes: ${this.#lacking().join(', ')}`;
+    this.history.expect(false, 'hang', `the run has not ended; ${text}`);
   }
 
   end(): void {
