@@ -118,7 +118,7 @@ class Run implements World {
   async #act(actor: Actor, isEnough: () => boolean): Promise<void> {
     // Each actor has its favourites, so that different seeds stress different pairs of features.
     const tickets = this.#actions.flatMap((entry) =>
-      Array.from({ length: 2 * entry[1].weight * actor.pick([1, 1, 1, 4]) }, () => entry),
+      Array.from({ length: Math.ceil(2 * entry[1].weight * actor.pick([1, 1, 1, 4])) }, () => entry),
     );
     while (!this.#isOver && !isEnough()) {
       const [name, action] = actor.pick(tickets);
