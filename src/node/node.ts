@@ -501,6 +501,7 @@ class NodeShell {
       Math.max(store.workingBytes, limits.DISK_FLOOR_BYTES_MIN),
       reserve * FLOOR_SHARE_MAX,
     );
+    if (free < reserve) store.onDiskFull();
     // Space that a compaction is about to give back delays writes, but does not make them fail.
     this.#runner.setSpaceLow(free + store.borrowedBytes < reserve, free < floor);
     this.#runner.run((core) => {

@@ -52,6 +52,7 @@ export class MemoryStore implements NodeStore {
   readonly heldBytes = 0;
   readonly workingBytes = 0;
   readonly borrowedBytes = 0;
+  readonly onDiskFull = (): void => {};
   readonly #clearing = new Set<ClearedRange>();
   readonly #sorted: Rows;
   /**

@@ -54,6 +54,15 @@ describe('the tables of a store on a full disk', () => {
     await soon(() => expect(tableBytes(fixture)).toBeLessThan(600 * KIB));
   });
 
+  it('shrink if the disk was full only between two passes', async () => {
+    const fixture = await new ValueLogFixture().open();
+    await fixture.put(KEYS, smallValue);
+    await fixture.delete(KEYS);
+    await reopen(fixture, { freeBytes: RESERVE_BYTES + KIB });
+    fixture.store.onDiskFull();
+    await soon(() => expect(tableBytes(fixture)).toBeLessThan(600 * KIB));
+  });
+
   it.each([
     ['the disk has room', RESERVE_BYTES, KEYS],
     ['a compaction would not fit', 24 * KIB * KIB, KEYS],

@@ -400,6 +400,11 @@ export class LevelStore implements Store {
     return this.#reclaimer.borrowedBytes;
   }
 
+  /** Notes that the node has found its disk full. The store then gives the space of deleted rows back. */
+  onDiskFull(): void {
+    this.#reclaimer.onDiskFull();
+  }
+
   /** Returns the number of key ranges that are being deleted or are waiting to be deleted. */
   get clearing(): number {
     return this.#clearing.size;

@@ -99,6 +99,11 @@ export class Reclaimer {
     return freeBytes - this.workingBytes >= (this.#host.hasSnapshot() ? reserveBytes : 0);
   }
 
+  /** Starts the passes. The disk may have a little room again before the next `step`, because the WAL shrinks first. */
+  onDiskFull(): void {
+    this.#activeUntil = performance.now() + ACTIVE_MS;
+  }
+
   /** Returns the time until `step` should be called again. Each pass flushes the memtable, so they are rarer during writes. */
   pauseMs(): number {
     const isRelaxed = performance.now() < this.#activeUntil && !this.#isDiskFull;
