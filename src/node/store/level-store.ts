@@ -161,6 +161,7 @@ export type NodeStore = Store &
     | 'clearing'
     | 'forgetLost'
     | 'heldBytes'
+    | 'onDiskFull'
     | 'page'
     | 'sizeOf'
     | 'stats'
