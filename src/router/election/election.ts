@@ -282,7 +282,7 @@ export class Election<Call, Store extends TenureStore> {
       // router ran in the same term. Stop that instance's unsent writes here. The `rewriteHead` call below
       // invalidates those already in flight.
       this.#lastTenure?.store.abandon();
-      // That call is itself a write, which the next instance must be able to stop.
+      // `rewriteHead` is itself a write, which the next instance must be able to stop.
       if (term === this.#lastTenure?.term) this.#lastTenure = { term, store };
       const state = yield* term === this.#lastTenure?.term ? etcd.rewriteHead(store) : etcd.loadStore(store);
       if (!mayAct()) return;
