@@ -1,4 +1,7 @@
 /** Every way of removing data works on full disks, and nothing that stores a value does. */
+import { randomBytes } from 'node:crypto';
+import { readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { openCluster } from '../support/cluster.ts';
 import { soon } from '../support/wait.ts';
@@ -85,6 +88,25 @@ describe('on full disks', () => {
     await db.admin.unsalt('hits');
     await db.delete('hits');
     expect(await db.get('hits')).toBeUndefined();
+  });
+
+  it('deleted rows give their space back, even if the disk was full only for a moment', async () => {
+    const cluster = await openCluster({ nodes: 1, partitions: 1, storage: 'disk' });
+    const node = cluster.node('n1');
+    const folder = join(node.directory!, 'store');
+    const storeBytes = (): number =>
+      readdirSync(folder).reduce(
+        (sum, name) => sum + (statSync(join(folder, name), { throwIfNoEntry: false })?.size ?? 0),
+        0,
+      );
+    const db = cluster.connect();
+    const keys = Array.from({ length: 4_000 }, (_, at) => `row:${at}`);
+    await db.putMany(keys.map((key) => [key, randomBytes(500)]));
+    await soon(() => expect(storeBytes()).toBeGreaterThan(2e6));
+    await db.deleteMany(keys);
+    await node.fillDisk();
+    await node.freeDisk();
+    await soon(() => expect(storeBytes()).toBeLessThan(1e6));
   });
 
   it('deletes fail too once the reserve is used up', async () => {

@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { describe, expect, it, vi } from 'vitest';
+import { DiskError } from '../../src/disk/disk.ts';
 import { soon } from '../support/wait.ts';
 import { span, ValueLogFixture } from './value-log-fixture.ts';
 
@@ -60,6 +61,24 @@ describe('the tables of a store on a full disk', () => {
     await fixture.delete(KEYS);
     await reopen(fixture, { freeBytes: RESERVE_BYTES + KIB });
     fixture.store.onDiskFull();
+    await soon(() => expect(tableBytes(fixture)).toBeLessThan(600 * KIB));
+  });
+
+  it('shrink after a time in which the free space could not be read', async () => {
+    const fixture = await new ValueLogFixture().open();
+    await fixture.put(KEYS, smallValue);
+    let isReadable = true;
+    const awaitPasses = await reopen(fixture, {
+      get freeBytes(): number {
+        if (isReadable) return RESERVE_BYTES - 1;
+        throw new DiskError('ENOENT', 'statfs');
+      },
+    });
+    await awaitPasses();
+    isReadable = false;
+    await awaitPasses();
+    isReadable = true;
+    await fixture.delete(KEYS);
     await soon(() => expect(tableBytes(fixture)).toBeLessThan(600 * KIB));
   });
 

@@ -251,7 +251,10 @@ export class StoreReader {
     return this.#options.refreshMs * (isIdle ? IDLE_REFRESH_FACTOR : 1);
   }
 
-  /** Runs a task after each pause, until the store is closed or damaged. */
+  /**
+   * Runs a task after each pause, until the store is closed or damaged. `pauseMs` must not use the disk: nothing handles
+   * its errors, and it may be called after the store is closed.
+   */
   async repeat(pauseMs: () => number, task: () => Promise<void>): Promise<void> {
     while (await this.#pause(pauseMs())) {
       // Disk errors can be ignored here. Damage has already been reported. A lack of space or file

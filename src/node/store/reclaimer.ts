@@ -58,6 +58,8 @@ export class Reclaimer {
   #checkedSequence = -1;
   /** The free space when the current compaction began, or 0 if there is none. */
   #freeBytesBefore = 0;
+  /** Whether the disk was full at the latest `onDiskFull` or `step`. */
+  #wasDiskFull = false;
   readonly #compactions = new TaskQueue();
   #working: { readonly set: TableSet; readonly bytes: number } | null = null;
 
@@ -101,12 +103,13 @@ export class Reclaimer {
 
   /** Starts the passes. The disk may have a little room again before the next `step`, because the WAL shrinks first. */
   onDiskFull(): void {
+    this.#wasDiskFull = true;
     this.#activeUntil = performance.now() + ACTIVE_MS;
   }
 
   /** Returns the time until `step` should be called again. Each pass flushes the memtable, so they are rarer during writes. */
   pauseMs(): number {
-    const isRelaxed = performance.now() < this.#activeUntil && !this.#isDiskFull;
+    const isRelaxed = performance.now() < this.#activeUntil && !this.#wasDiskFull;
     return this.#options.reclaimPauseMs * (isRelaxed ? PAUSE_FACTOR_WITH_ROOM : 1);
   }
 
@@ -114,6 +117,7 @@ export class Reclaimer {
   async step(): Promise<void> {
     const { recent, tables } = this.#reader;
     const { freeBytes, reserveBytes } = this.#diskSpace();
+    this.#wasDiskFull = freeBytes < reserveBytes;
     const now = performance.now();
     const hasBeenFull = this.#activeUntil > 0;
     if (freeBytes < reserveBytes * (hasBeenFull ? 2 : 1)) this.#activeUntil = now + ACTIVE_MS;
