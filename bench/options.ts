@@ -15,6 +15,7 @@ import {
   withCluster,
 } from '#src/cli/shared/index.ts';
 import type { Ack, ReadLevel } from '#src/client/index.ts';
+import { pushAll } from '#src/common/arrays.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { PARTITIONS_MAX, REPLICATION_FACTOR_MAX } from '#src/common/limits.ts';
 import { parseDurationMs } from '#src/common/units.ts';
@@ -214,7 +215,7 @@ function collectProperties(flags: BenchFlags): {
   for (const file of flags.properties) {
     const { known, other } = splitKnown(parseProperties(readFileSync(file, 'utf8')));
     Object.assign(properties, known);
-    ignored.push(...other);
+    pushAll(ignored, other);
   }
   for (const text of flags.property) {
     const property = parseProperty(text);

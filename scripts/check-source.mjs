@@ -1,6 +1,7 @@
 /**
  * Checks the source rules that Biome does not cover: every file has a head comment, pure files use no clock,
- * randomness or asynchrony, no object literal is spread, and test files with fake timers have the right suffix.
+ * randomness or asynchrony, no object literal is spread, no list of unbounded length is spread into a call, and
+ * test files with fake timers have the right suffix.
  * Purity is checked here because biome.json cannot import the list of pure files from .dependency-cruiser.mjs.
  * Prints every violation, and exits with status 1 if there is one.
  */
@@ -8,6 +9,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import ts from 'typescript';
 import { PURE } from '../.dependency-cruiser.mjs';
+import { findUnboundedArguments } from './spread-arguments.mjs';
 
 const BANNED_IN_PURE = new Set([
   'Date',
@@ -103,6 +105,13 @@ for (const file of files) {
   if (!/^(#!.*\n)?\/\*\*/.test(text)) say(file, 1, 'a file without a head comment');
   if (isPure(file)) checkPurity(file, ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true));
 }
+
+for (const { file, line } of findUnboundedArguments(files.filter((file) => !file.startsWith('console'))))
+  say(
+    file,
+    line,
+    'a list of unbounded length as arguments: pass the list itself, or use src/common/arrays.ts',
+  );
 
 for (const problem of problems) console.error(problem);
 console.error(

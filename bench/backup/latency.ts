@@ -6,6 +6,7 @@ import { existsSync, mkdtempSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseSegmentName } from '#src/backup/index.ts';
+import { maxOf } from '#src/common/arrays.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { BackgroundTask } from '../experiment.ts';
 import { measuredLatencyOf } from '../load/histogram.ts';
@@ -59,7 +60,7 @@ function readLagSeconds(target: string): number {
   const ends = readdirSync(join(target, 'archive')).map(
     (name) => parseSegmentName(`archive/${name}`)?.until ?? 0,
   );
-  return (Date.now() - Math.max(...ends)) / 1_000;
+  return (Date.now() - maxOf(ends)) / 1_000;
 }
 
 /** Measures one window beside a new service, once that has taken its base backup. */

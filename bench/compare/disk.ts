@@ -5,6 +5,7 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { maxOf } from '#src/common/arrays.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 
 /** The process and the data directory of a node. */
@@ -79,8 +80,8 @@ export async function watchDisk(
   const written = meanOver(nodes, readWrittenBytes) - before;
   return {
     writtenBytes: written > 0 ? written : null,
-    allBytes: Math.max(...samples.map(({ allBytes }) => allBytes)),
-    storeBytes: Math.max(...samples.map(({ storeBytes }) => storeBytes)),
+    allBytes: maxOf(samples.map(({ allBytes }) => allBytes)),
+    storeBytes: maxOf(samples.map(({ storeBytes }) => storeBytes)),
   };
 }
 

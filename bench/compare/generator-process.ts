@@ -45,7 +45,7 @@ export type Commands = typeof commands;
 /** The answer to a call. */
 export type Answer = { readonly result: unknown } | { readonly error: string };
 
-process.on('message', ([name, args]: [keyof Commands, unknown[]]) => {
+process.on('message', ([name, args]: [keyof Commands, Parameters<Commands[keyof Commands]>]) => {
   const answer = (message: Answer) => process.connected && process.send!(message, () => {});
   (commands[name] as (...args: unknown[]) => Promise<unknown>)(...args).then(
     (result) => answer({ result }),

@@ -2,6 +2,8 @@
  * Computes the statistics that the growth study reports for one benchmark run: CPU cost, latency and peak
  * node memory. All functions are pure.
  */
+
+import { maxOf } from '#src/common/arrays.ts';
 import { measuredLatencyOf } from '../load/histogram.ts';
 import type { RunResult } from '../report/run-result.ts';
 import type { ServerSample } from '../servers/sample.ts';
@@ -42,13 +44,13 @@ export function worstOf(nodes: readonly WorstStorage[]): WorstStorage | null {
   if (nodes.length === 0) return null;
   const ratio = (pick: (node: WorstStorage) => number | null): number | null => {
     const reported = nodes.flatMap((node) => pick(node) ?? []);
-    return reported.length === 0 ? null : Math.max(...reported);
+    return reported.length === 0 ? null : maxOf(reported);
   };
   return {
     writeAmplification: ratio((node) => node.writeAmplification),
     spaceAmplification: ratio((node) => node.spaceAmplification),
-    slowBatches: Math.max(...nodes.map(({ slowBatches }) => slowBatches)),
-    slowBatchMs: Math.max(...nodes.map(({ slowBatchMs }) => slowBatchMs)),
+    slowBatches: maxOf(nodes.map(({ slowBatches }) => slowBatches)),
+    slowBatchMs: maxOf(nodes.map(({ slowBatchMs }) => slowBatchMs)),
   };
 }
 
@@ -90,6 +92,6 @@ export function computeRunStats({ throughput, all, counts, clients, servers }: R
     errors: counts.failed + counts.abandoned,
     serverCpuUs: perOperation(serversCpuPercent(servers)),
     clientCpuUs: perOperation(clients.reduce((sum, { cpuPercent }) => sum + cpuPercent, 0)),
-    nodeRssAnonBytes: memory.length === 0 ? null : Math.max(...memory),
+    nodeRssAnonBytes: memory.length === 0 ? null : maxOf(memory),
   };
 }

@@ -2,6 +2,8 @@
  * Analyzes the memory samples of a long run: each node's peak usage, and whether usage is still growing. All
  * functions are pure.
  */
+
+import { maxOf } from '#src/common/arrays.ts';
 import type { ServerSample } from '../servers/sample.ts';
 import { isNode } from './figures.ts';
 
@@ -55,7 +57,7 @@ export function memoryOf(samples: readonly ServerSample[]): NodeMemory[] {
     return {
       node,
       samples: series.length,
-      maxBytes: Math.max(...series.map(([, bytes]) => bytes)),
+      maxBytes: maxOf(series.map(([, bytes]) => bytes)),
       slopeMiBPerMinute: slope === null ? null : (slope * SECONDS_PER_MINUTE) / MEBIBYTE,
       series,
     };

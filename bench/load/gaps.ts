@@ -5,6 +5,7 @@
  * INVARIANT: the overlap of the gaps is exact: it does not depend on how operations were distributed among
  * the processes.
  */
+import { maxOf, minOf } from '#src/common/arrays.ts';
 
 /**
  * A period without a successful operation on a partition, in ms. It is bounded by successes, or by the start
@@ -105,7 +106,7 @@ export function longestGapMs(
   const parts = [...gaps.values()].flatMap((list) =>
     list.map(({ from, to }) => Math.min(to, run.to) - Math.max(from, run.from)),
   );
-  return Math.max(0, ...parts);
+  return maxOf(parts, 0);
 }
 
 /** The effect of killing a node on the partitions that it led. Times are monotonic ms. */
@@ -156,8 +157,8 @@ export function computeOutage(
   const finite = (time: number) => (Number.isFinite(time) ? time : null);
   return {
     partitions: used,
-    firstSuccess: finite(Math.min(...ends)),
-    allServed: ends.length === 0 ? null : finite(Math.max(...ends)),
+    firstSuccess: finite(minOf(ends)),
+    allServed: ends.length === 0 ? null : finite(maxOf(ends)),
     longestGapMs: longest === null ? 0 : longest.to - longest.from,
     longestGapPartition: longest?.partition ?? null,
   };

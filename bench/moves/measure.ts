@@ -11,6 +11,7 @@ import type { MovesSummary } from '#src/admin/reports/index.ts';
 import { statusAt } from '#src/cli/shared/index.ts';
 import { scaleTo } from '#src/cli/up/scale.ts';
 import { connect } from '#src/client/index.ts';
+import { minOf } from '#src/common/arrays.ts';
 import { assert, RingkeepError } from '#src/common/errors.ts';
 import { curveOf, measuredLatencyOf, percentileMs } from '../load/histogram.ts';
 import { monotonicMs } from '../load/monotonic.ts';
@@ -124,7 +125,7 @@ export class PhaseRunner {
         `highest sustained rates: ${knees.map(({ nodes, rate }) => `${rate}/s with ${nodes} nodes`).join(', ')}`,
       );
     }
-    const rate = options.rate ?? Math.round(Math.min(...knees.map((knee) => knee.rate)) / 2);
+    const rate = options.rate ?? Math.round(minOf(knees.map((knee) => knee.rate)) / 2);
     return { rate, knees };
   }
 

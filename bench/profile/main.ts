@@ -9,6 +9,7 @@ import { mkdtempSync, readdirSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { EXIT, print, printNote } from '#src/cli/shared/index.ts';
+import { maxOf } from '#src/common/arrays.ts';
 import type { BenchmarkDocument, RunJson } from '../report/document.ts';
 import { findRoot } from '../servers/machine.ts';
 import { type CpuProfile, computeShares, detectProcessKind, type ProcessKind } from './cpu-shares.ts';
@@ -62,7 +63,7 @@ function cpuPerOperation({ throughput, servers, clients }: RunJson): Map<string,
 }
 
 function table(title: string, rows: readonly (readonly [string, string])[]): string {
-  const width = Math.max(...rows.map(([, value]) => value.length));
+  const width = maxOf(rows.map(([, value]) => value.length));
   return [title, ...rows.map(([name, value]) => `  ${value.padStart(width)}  ${name}`), ''].join('\n');
 }
 
@@ -77,7 +78,7 @@ async function main(): Promise<number> {
   );
   const byKind = (kind: ProcessKind): CpuProfile[] =>
     profiles.filter((profile) => detectProcessKind(profile) === kind);
-  const to = Math.max(...byKind('client').map(({ endTime }) => endTime)) - AFTER_RUN_US;
+  const to = maxOf(byKind('client').map(({ endTime }) => endTime)) - AFTER_RUN_US;
   const from = to - run.elapsedSeconds * 1e6 + AFTER_RUN_US;
   const cpu = [...cpuPerOperation(run)].map(([name, us]) => [name, us.toFixed(1)] as const);
   await print(table(`${Math.round(run.throughput)} operations/s; µs of CPU per operation:`, cpu));

@@ -3,6 +3,8 @@
  * Three queues in one cluster take turns, so that each round compares them under the same conditions.
  * INVARIANT: every message that a measurement takes is replaced, so each worker starts at its queue's full depth.
  */
+
+import { maxOf } from '#src/common/arrays.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import { spreadOf } from '../report/spread.ts';
 import { type Measurement, type Metric, rotateForRound, type SectionContext } from '../study/index.ts';
@@ -89,7 +91,7 @@ class DepthQueue {
 /** Returns the mean and the longest interval between at least two ascending times. The mean hides no pause. */
 export function summarizePace(times: readonly number[]): { messageMs: number; longestMs: number } {
   const intervals = times.slice(1).map((time, at) => time - times[at]!);
-  return { messageMs: (times.at(-1)! - times[0]!) / intervals.length, longestMs: Math.max(...intervals) };
+  return { messageMs: (times.at(-1)! - times[0]!) / intervals.length, longestMs: maxOf(intervals) };
 }
 
 /** Runs `work`, which changes the backlog of `queue`, and logs its progress and its rate. */

@@ -7,6 +7,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type RingkeepClient } from '#src/client/index.ts';
+import { pushAll } from '#src/common/arrays.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import { describeFailure } from '../load/target.ts';
 import { PENDING_KEYS } from './conditions.ts';
@@ -87,7 +88,10 @@ export class PendingKeys {
     };
     for (let startAt = from; startAt < from + READ_DURATION_MS; startAt += READ_INTERVAL_MS) {
       await delay(Math.max(0, startAt - monotonicMs()));
-      reads.push(...KEYS.map((key) => read(key, startAt)));
+      pushAll(
+        reads,
+        KEYS.map((key) => read(key, startAt)),
+      );
     }
     await Promise.all(reads);
     return { latenciesMs, errors };

@@ -3,6 +3,7 @@
  * throughput-latency curve, which is the highest sustained rate. A rate is within the limits if the cluster
  * keeps up with it and the p99 latency is acceptable.
  */
+import { minOf } from '#src/common/arrays.ts';
 
 /** The throughput and latency measured at one request rate of a rate sweep. */
 export interface SweepPoint {
@@ -49,7 +50,7 @@ export function isWithinLimits(point: SweepPoint, limits: SweepLimits): boolean 
 
 function lowestRateBeyondLimits(points: readonly SweepPoint[], limits: SweepLimits): number {
   const beyond = points.filter((point) => !isWithinLimits(point, limits)).map(({ rate }) => rate);
-  return Math.min(Number.POSITIVE_INFINITY, ...beyond);
+  return minOf(beyond, Number.POSITIVE_INFINITY);
 }
 
 /**

@@ -4,6 +4,8 @@
  * INVARIANT: every reported operation is counted exactly once in each of three places: the total of its
  * operation kind, the total of all kinds, and the second in which it completed.
  */
+
+import { maxOf } from '#src/common/arrays.ts';
 import { commonGaps, type Gap } from '../load/gaps.ts';
 import {
   addEncoded,
@@ -192,7 +194,7 @@ export class RunCollector {
   ): RunResult {
     const sum = (pick: (report: ClientReport) => number) =>
       reports.reduce((all, report) => all + pick(report), 0);
-    const lastEnd = Math.max(...reports.map(({ totals }) => totals.lastEnd));
+    const lastEnd = maxOf(reports.map(({ totals }) => totals.lastEnd));
     const counts: Counts = {
       started: sum(({ totals }) => totals.started),
       succeeded: sum(({ totals }) => totals.succeeded),

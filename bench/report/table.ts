@@ -1,5 +1,6 @@
 /** Formats the result of a benchmark as text tables for a terminal. */
 
+import { maxOf } from '#src/common/arrays.ts';
 import { formatColumns } from '#src/common/text-table.ts';
 import type { Latency } from '../load/histogram.ts';
 import type { BenchmarkDocument, RunJson, StepJson } from './document.ts';
@@ -8,7 +9,10 @@ import { explainedStep, formatMs, tailRows, tailSentences } from './tail.ts';
 
 /** Formats rows as a text table. The first column is left-aligned and the others are right-aligned. */
 export function textTable(rows: readonly (readonly string[])[]): string {
-  const columns = Math.max(0, ...rows.map((row) => row.length));
+  const columns = maxOf(
+    rows.map((row) => row.length),
+    0,
+  );
   return formatColumns(rows, '<'.padEnd(columns, '>')).join('\n');
 }
 
@@ -75,8 +79,8 @@ function processRows(runs: readonly RunJson[]): string[][] {
     return [
       name,
       `${mean(own.map(({ cpuPercent }) => cpuPercent)).toFixed(0)} %`,
-      formatMebibytes(Math.max(...own.map(({ rssBytes }) => rssBytes))),
-      anonymous.length === 0 ? '–' : formatMebibytes(Math.max(...anonymous)),
+      formatMebibytes(maxOf(own.map(({ rssBytes }) => rssBytes))),
+      anonymous.length === 0 ? '–' : formatMebibytes(maxOf(anonymous)),
       '',
     ];
   });
@@ -85,7 +89,7 @@ function processRows(runs: readonly RunJson[]): string[][] {
     return [
       `client ${at + 1}`,
       `${mean(own.map(({ cpuPercent }) => cpuPercent)).toFixed(0)} %`,
-      formatMebibytes(Math.max(...own.map(({ rssBytes }) => rssBytes))),
+      formatMebibytes(maxOf(own.map(({ rssBytes }) => rssBytes))),
       '–',
       `${(100 * mean(own.map(({ busy }) => busy))).toFixed(0)} %`,
     ];

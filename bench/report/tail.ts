@@ -3,6 +3,7 @@
  * text and the HTML report share, and as the section of the HTML report.
  */
 import { escapeHtml } from '#lab/report/index.ts';
+import { maxOf } from '#src/common/arrays.ts';
 import { formatLatency } from '#src/common/format.ts';
 import { type Breakdown, PARTS, type Part, type Tail } from '../load/tail.ts';
 import type { BenchmarkDocument, StepJson } from './document.ts';
@@ -97,7 +98,7 @@ function barHtml(ms: number, longestMs: number, name: 'typical' | 'slowest'): st
 export function tailHtml(title: string, tail: Tail): string[] {
   const rows = tailRows(tail);
   const times = rows.slice(0, -1).flatMap(({ typicalMs, slowestMs }) => [typicalMs, slowestMs]);
-  const longestMs = Math.max(Number.MIN_VALUE, ...times);
+  const longestMs = maxOf(times, Number.MIN_VALUE);
   const body = rows.map(({ part, typicalMs, slowestMs, share, meaning }) => {
     const numbers = [formatMs(typicalMs), formatMs(slowestMs), share];
     const bars = barHtml(typicalMs, longestMs, 'typical') + barHtml(slowestMs, longestMs, 'slowest');

@@ -2,6 +2,8 @@
  * Detects conditions that make benchmark results unreliable, such as a client bottleneck, data stored in
  * memory instead of on disk, or reads that found no value.
  */
+
+import { maxOf } from '#src/common/arrays.ts';
 import type { ClusterInfo } from '../experiment.ts';
 import { latencyOf } from '../load/histogram.ts';
 import type { Environment, Machine } from '../servers/machine.ts';
@@ -29,7 +31,7 @@ function runWarnings(run: RunResult, rate: number | null, settings: Settings): s
   const { counts, clients } = run;
   const startDelay = run.startDelay === null ? null : latencyOf(run.startDelay);
   const warnings: string[] = [];
-  const busiest = Math.max(...clients.map(({ busy }) => busy));
+  const busiest = maxOf(clients.map(({ busy }) => busy));
   if (!settings.spin && busiest > BUSY_MAX) {
     const share = `${Math.round(100 * busiest)} %`;
     warnings.push(

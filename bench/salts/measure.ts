@@ -7,6 +7,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type RingkeepClient } from '#src/client/index.ts';
+import { maxOf } from '#src/common/arrays.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { createHistogram, curveOf, measuredLatencyOf, recordMs } from '../load/histogram.ts';
 import { monotonicMs } from '../load/monotonic.ts';
@@ -71,7 +72,10 @@ export function variationOf(values: readonly number[]): number {
 export function summarizeWindow(name: string, run: RunResult, byNode: readonly NodeUsage[]): Measurement {
   const { p50: p50Ms, p99: p99Ms, max: maxMs } = measuredLatencyOf(run.all);
   const { errors, failures } = errorsOf([run]);
-  const busiestMs = Math.max(0, ...byNode.map(({ cpuMs }) => cpuMs));
+  const busiestMs = maxOf(
+    byNode.map(({ cpuMs }) => cpuMs),
+    0,
+  );
   return {
     values: {
       throughput: run.throughput,

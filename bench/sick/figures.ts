@@ -2,6 +2,8 @@
  * Computes the figures of one case from the record of its puts.
  * INVARIANT: a failed put never improves a figure. It counts as slow, and as having taken the whole timeout.
  */
+
+import { maxOf } from '#src/common/arrays.ts';
 import { groupBy } from '#src/common/group-by.ts';
 
 /** One put. Times are in ms since the fault began. */
@@ -96,5 +98,5 @@ export function notesOf(puts: readonly Put[]): string[] {
 /** Returns the longest latency among the puts that started in each second, as [second, ms] points for a chart. */
 export function slowestBySecond(puts: readonly Put[]): [number, number][] {
   const seconds = groupBy(puts, ({ start }) => Math.floor(start / 1_000));
-  return [...seconds].map(([second, own]) => [second, Math.max(...own.map(latencyOf))]);
+  return [...seconds].map(([second, own]) => [second, maxOf(own.map(latencyOf))]);
 }

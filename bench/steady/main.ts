@@ -6,6 +6,7 @@
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { durationIn, print } from '#src/cli/shared/index.ts';
+import { pushAll } from '#src/common/arrays.ts';
 import { assert, RingkeepError } from '#src/common/errors.ts';
 import { entryText, type LogEntry } from '#src/tools/up/log-lines.ts';
 import { ClusterLogs } from '#src/tools/up/logs.ts';
@@ -76,8 +77,8 @@ class ControllerLog {
     const { sickness, otherChanges } = findingsIn(entries);
     const format = (entry: LogEntry): string => `${phase}: ${entryText(entry)}`;
     const added = { sickness: sickness.map(format), otherChanges: otherChanges.map(format) };
-    this.found.sickness.push(...added.sickness);
-    this.found.otherChanges.push(...added.otherChanges);
+    pushAll(this.found.sickness, added.sickness);
+    pushAll(this.found.otherChanges, added.otherChanges);
     return added;
   }
 }

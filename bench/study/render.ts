@@ -1,5 +1,6 @@
 /** Renders a study's report (report.ts) as text tables and as an HTML page. */
 import { type Chart, escapeHtml, formatNumber, renderPage } from '#lab/report/index.ts';
+import { maxOf } from '#src/common/arrays.ts';
 import { environmentHtml, htmlFigure, htmlTable, machineHtml, paragraph } from '../report/html.ts';
 import { formatSpread, type Spread } from '../report/spread.ts';
 import { textTable } from '../report/table.ts';
@@ -51,7 +52,10 @@ function missingOf(
 }
 
 function notesOf({ tables, cases, warnings, notes: sectionNotes = [] }: Section): string[] {
-  const rounds = Math.max(0, ...cases.map(({ samples }) => samples.length));
+  const rounds = maxOf(
+    cases.map(({ samples }) => samples.length),
+    0,
+  );
   const notes = cases.flatMap((result) =>
     result.samples.flatMap(({ round, values, notes = [] }) =>
       [...notes, ...missingOf(tables, result, values)].map(

@@ -9,6 +9,7 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Ack, connect, type RingkeepClient } from '#src/client/index.ts';
+import { pushAll } from '#src/common/arrays.ts';
 import { partitionOf } from '#src/common/hash.ts';
 import { createRandom, hexId } from '#src/common/random.ts';
 import type { Measurement } from '../study/index.ts';
@@ -142,7 +143,7 @@ export async function measureRound(round: Round): Promise<void> {
   const operator = new Operator(round.program, join(round.directory, 'cluster'), round.stopped);
   const timed: Timed = async (step, work) => {
     const memory: number[] = [];
-    const sampleMemory = () => memory.push(...[operator.memoryBytes() ?? []].flat());
+    const sampleMemory = () => pushAll(memory, [operator.memoryBytes() ?? []].flat());
     const memoryTimer = setInterval(sampleMemory, MEMORY_SAMPLE_INTERVAL_MS);
     const startedAt = performance.now();
     await work().finally(() => clearInterval(memoryTimer));

@@ -8,6 +8,7 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
+import { maxOf } from '#src/common/arrays.ts';
 import { WAL_DEFAULTS } from '#src/node/wal/index.ts';
 import type { ReadyCluster } from '#src/tools/up/cluster.ts';
 import { readProcessStats } from '../servers/sampler.ts';
@@ -105,7 +106,7 @@ export class Operator {
   memoryBytes(): number | null {
     const pids = [...this.#pids.values(), ...[...this.#children].flatMap(({ pid }) => pid ?? [])];
     const known = pids.flatMap((pid) => readProcessStats(pid)?.rssAnonBytes ?? []);
-    return known.length === 0 ? null : Math.max(...known);
+    return known.length === 0 ? null : maxOf(known);
   }
 
   /**

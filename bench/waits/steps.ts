@@ -1,4 +1,6 @@
 /** Defines the steps that the command-duration study times, and the table that shows them. */
+
+import { maxOf } from '#src/common/arrays.ts';
 import type { Measurement, Table } from '../study/index.ts';
 
 /** The name of each step in the report, in the order in which the steps run. */
@@ -42,7 +44,7 @@ export function measurementOf(
     values: {
       seconds,
       ...(STEPS_WITH_RATE.includes(step) && { recordsPerSecond: records / seconds }),
-      peakMiB: memoryBytes.length === 0 ? null : Math.max(...memoryBytes) / 1024 ** 2,
+      peakMiB: memoryBytes.length === 0 ? null : maxOf(memoryBytes) / 1024 ** 2,
     },
   };
 }

@@ -2,6 +2,8 @@
  * Checks that all replicas hold the same data, by comparing the hashes of their rows at the same applied
  * index. If the hashes differ, it searches for the keys that differ.
  */
+
+import { pushAll } from '#src/common/arrays.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { ownerOf } from '#src/common/partition-map.ts';
 import type { HashReply } from '#src/wire/protocol/index.ts';
@@ -93,7 +95,7 @@ export async function compareReplicas(
   let waitMs = timeoutMs;
   for (const [partition, partitionKeys] of keysByPartition.entries()) {
     try {
-      differences.push(...(await comparePartition(cluster, partition, waitMs, partitionKeys)));
+      pushAll(differences, await comparePartition(cluster, partition, waitMs, partitionKeys));
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
       differences.push({ key: null, text: error.message });

@@ -3,6 +3,7 @@
  * them, and waits until the cluster has recovered. `plan.ts` chooses the faults; `run.ts` runs the workloads.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { pushAll } from '#src/common/arrays.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { createRandom } from '#src/common/random.ts';
 import type { FaultRequirements } from './bounds.ts';
@@ -345,7 +346,7 @@ export class Rounds<C extends ChaosCluster> {
   #judgeAbuse(stats: AbuseStats): void {
     this.floodRequests += stats.sent;
     this.floodRefused += stats.refused;
-    this.refusedKeys.push(...stats.refusedKeys);
+    pushAll(this.refusedKeys, stats.refusedKeys);
     if (stats.wrong > 0)
       this.#harness.addViolation(
         'G9',

@@ -5,6 +5,7 @@
  * violation names a key that demonstrates it.
  */
 
+import { maxOf } from '#src/common/arrays.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { ownerOf } from '#src/common/partition-map.ts';
 import { toJson } from '#src/common/text.ts';
@@ -130,7 +131,7 @@ function findUnservedInWindow(
   const from = window.from + ROUTER_DOWN_US.from;
   const to = window.from + ROUTER_DOWN_US.to;
   const counts = leaderChanges.filter(({ at }) => at < from).map(({ partition }) => partition + 1);
-  const map = { basePartitions: basePartitions || partitions, partitions: Math.max(partitions, ...counts) };
+  const map = { basePartitions: basePartitions || partitions, partitions: maxOf(counts, partitions) };
   const requested = new Map<number, { readonly key: string; readonly count: number }>();
   const answered = new Set<number>();
   for (const { client, call, return: end, output, key } of history) {

@@ -7,6 +7,7 @@
  */
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
+import { pushAll } from '#src/common/arrays.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { AnyHistoryEvent, HistoryEvent, TransactionEvent } from '#src/common/history.ts';
 import { describeKey } from './describe.ts';
@@ -113,7 +114,7 @@ function nextJob(work: Work): Job | null {
 }
 
 function finish(work: Work, reports: JobResult): void {
-  work.reports.push(...reports);
+  pushAll(work.reports, reports);
   work.illegal += reports.filter(({ result }) => result === 'illegal').length;
 }
 

@@ -20,6 +20,7 @@ import {
   requireWritable,
   withJson,
 } from '#src/cli/shared/index.ts';
+import { minOf, pushAll } from '#src/common/arrays.ts';
 import type { AnyHistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
 import { formatColumns } from '#src/common/text-table.ts';
@@ -64,7 +65,7 @@ async function readEvents(file: string): Promise<AnyHistoryEvent[]> {
 }
 
 function formatIllegal({ events, order, stuck, reason }: Counterexample): string[] {
-  const start = Math.min(...events.map(({ call }) => call));
+  const start = minOf(events.map(({ call }) => call));
   const rows = events.map((event, position) => {
     const rank = order.indexOf(position);
     const mark = position === stuck ? '✗' : rank >= 0 ? `${rank + 1}` : '';
@@ -87,7 +88,10 @@ export function formatReport({ result, keys, operations, transactions, elapsedMs
   for (const kind of ['illegal', 'unknown', 'ok'] as const) {
     const matching = keys.filter((key) => key.result === kind);
     for (const key of matching.slice(0, LISTED_KEYS_MAX)) {
-      lines.push(formatKeyReport(key), ...(key.illegal === undefined ? [] : formatIllegal(key.illegal)));
+      pushAll(lines, [
+        formatKeyReport(key),
+        ...(key.illegal === undefined ? [] : formatIllegal(key.illegal)),
+      ]);
     }
     const more = matching.length - LISTED_KEYS_MAX;
     if (more > 0) lines.push(`… and ${describeCount(more, 'more key')}: ${kind}`);

@@ -4,6 +4,8 @@
  * spaced evenly in their order, not to scale, because only the overlaps matter and real intervals differ by
  * orders of magnitude. The tooltips and the table have the details. Anomalies of transactions appear as text.
  */
+
+import { minOf } from '#src/common/arrays.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { escapeHtml, renderPage } from '../report/index.ts';
 import type { CheckReport } from './check.ts';
@@ -195,7 +197,7 @@ function renderTable(illegal: Counterexample, start: number): string {
 
 function renderIllegalSection({ keyspace, key, operations, illegal }: KeyReport): string {
   const { events, reason } = illegal!;
-  const start = Math.min(...events.map(({ call }) => call));
+  const start = minOf(events.map(({ call }) => call));
   const kept = `${events.length} of ${describeCount(operations, 'operation')} are enough to show it.`;
   return [
     `<h2><span class="illegal">illegal</span> ${escapeHtml(describeKey(keyspace, key))}</h2>`,
@@ -239,7 +241,7 @@ export interface KeyOperations {
 /** Renders the operations on a key as an HTML drawing and table. */
 export function renderOperations({ keyspace, key, reason, events, earlier }: KeyOperations): string {
   const drawn: Counterexample = { events, order: [], stuck: UNORDERED, reason };
-  const start = Math.min(...events.map(({ call }) => call));
+  const start = minOf(events.map(({ call }) => call));
   const left =
     earlier === 0
       ? ''

@@ -2,6 +2,8 @@
  * Chooses the backups and segments that `prune` keeps. The rules name moments. Where the backup of such a moment is
  * damaged, an intact older one is kept too, with the archive that leads from it to that moment.
  */
+
+import { minOf } from '../common/arrays.ts';
 import {
   chainOf,
   filesOf,
@@ -96,7 +98,7 @@ async function keptByRules(
 ): Promise<{ kept: Manifest[]; archiveFrom: number }> {
   const { backups, segments } = inspection.catalog;
   const newest = Math.min(now, Math.max(backups.at(-1)?.time ?? 0, segments.at(-1)?.until ?? 0));
-  const windowStart = newest - Math.min(...keep.map(({ count, unitMs }) => count * unitMs));
+  const windowStart = newest - minOf(keep.map(({ count, unitMs }) => count * unitMs));
   // The last backup before the window need not be the one whose archive reaches furthest into it.
   const older = rightlyDated(backups).filter(({ time }) => time <= windowStart);
   const base = await findFurthest(inspection, older, windowStart);
@@ -149,7 +151,7 @@ export async function chooseRetention(
 ): Promise<Retention> {
   const { backups } = inspection.catalog;
   const { kept, archiveFrom } = await keptByRules(inspection, keep, now);
-  const keepFrom = Math.min(...kept.filter(({ time }) => time >= archiveFrom).map(archiveStart));
+  const keepFrom = minOf(kept.filter(({ time }) => time >= archiveFrom).map(archiveStart));
   const archive: Period[] = [{ from: kept.length > 0 ? keepFrom : 0, until: Number.POSITIVE_INFINITY }];
   const losing = backups.filter(
     (backup) =>

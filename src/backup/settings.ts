@@ -13,6 +13,7 @@ import {
   type PolicyResponse,
 } from '../access/policy/index.ts';
 import type { RingkeepClient } from '../client/index.ts';
+import { pushAll } from '../common/arrays.ts';
 import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
 import { isCount, isFields, isListOf } from '../common/json-shape.ts';
 import * as limits from '../common/limits.ts';
@@ -255,7 +256,7 @@ async function planAccess(draft: Draft, saved: Policy): Promise<void> {
     return { ...merged, basedOn: revision };
   };
   const planned = await merge();
-  draft.lines.push(...planned.lines);
+  pushAll(draft.lines, planned.lines);
   draft.changes += planned.changes;
   if (planned.changes === 0) return;
   draft.steps.push(async () => {

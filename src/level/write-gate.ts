@@ -5,6 +5,8 @@
  * or snapshot has fixed its point in time.
  * INVARIANT: writes wait for reads, but reads never wait for anything here, so there can be no deadlock.
  */
+
+import { pushAll } from '../common/arrays.ts';
 import { toLatin1 } from '../common/bytes.ts';
 
 /** Delays the writes of one database until they can no longer affect the results of earlier reads. */
@@ -37,8 +39,8 @@ export class WriteGate {
   pendingReads(keys?: readonly Uint8Array[]): Promise<unknown> | null {
     const reads = [...this.#reads];
     if (this.#readsByKey.size > 0) {
-      if (keys === undefined) for (const keyReads of this.#readsByKey.values()) reads.push(...keyReads);
-      else for (const key of keys) reads.push(...(this.#readsByKey.get(toLatin1(key)) ?? []));
+      if (keys === undefined) for (const keyReads of this.#readsByKey.values()) pushAll(reads, keyReads);
+      else for (const key of keys) pushAll(reads, this.#readsByKey.get(toLatin1(key)) ?? []);
     }
     return reads.length === 0 ? null : Promise.allSettled(reads);
   }

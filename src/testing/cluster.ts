@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promises';
 import { ACKS, checkOptionNames, encodeKey } from '../client/calls/index.ts';
 import { type ConnectOptions, connect, type Key, type RingkeepClient } from '../client/index.ts';
+import { maxOf } from '../common/arrays.ts';
 import { isReadOnly } from '../common/cluster-role.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { REQUEST_TIMEOUT_MS_MAX, TTL_MS_MAX } from '../common/limits.ts';
@@ -136,7 +137,7 @@ export class LocalCluster implements TestCluster {
     const sides = new Map(groups.flatMap((group, side) => group.map((member) => [this.#idOf(member), side])));
     if (sides.size < groups.flat().length) throwInvalid('a node is named twice in a split');
     const sizes = groups.map(({ length }) => length);
-    if (!sides.has(ROUTER)) sides.set(ROUTER, sizes.indexOf(Math.max(...sizes)));
+    if (!sides.has(ROUTER)) sides.set(ROUTER, sizes.indexOf(maxOf(sizes)));
     await this.#enqueue(() => this.#network.split(sides));
   }
 

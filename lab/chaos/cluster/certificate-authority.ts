@@ -12,6 +12,7 @@ import { connect } from 'node:tls';
 import type { ChangeResult, Grant, PolicyRequest } from '#src/access/policy/index.ts';
 import { credentialsOf } from '#src/client/api/index.ts';
 import type { AccessOptions } from '#src/client/index.ts';
+import { minOf } from '#src/common/arrays.ts';
 import {
   type CertificateFiles,
   type CertificateRole,
@@ -121,7 +122,7 @@ export class CertificateAuthority {
 
   /** Renews all certificates. Resolves with the earliest expiry time, in ms since 1970. */
   async renew(): Promise<number> {
-    return Math.min(...(await renew(this.directory)).map(({ expiresAt }) => expiresAt));
+    return minOf((await renew(this.directory)).map(({ expiresAt }) => expiresAt));
   }
 
   /**

@@ -6,6 +6,7 @@
  * affected processes.
  */
 
+import { pushAll } from '#src/common/arrays.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { PartitionMap } from '#src/common/partition-map.ts';
 import type { Random } from '#src/common/random.ts';
@@ -223,7 +224,7 @@ export function pickSome<T>(random: Random, list: readonly T[], count: number): 
   const rest = [...list];
   const picked: T[] = [];
   while (picked.length < count && rest.length > 0)
-    picked.push(...rest.splice(random.integer(rest.length), 1));
+    pushAll(picked, rest.splice(random.integer(rest.length), 1));
   return picked;
 }
 

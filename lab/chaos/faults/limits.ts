@@ -5,6 +5,7 @@
  */
 import { readdir, readFile } from 'node:fs/promises';
 import { connect, type Socket } from 'node:net';
+import { maxOf } from '#src/common/arrays.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { parseAddress } from '#src/wire/dial/index.ts';
 import { type ClusterProcess, eventually } from '../cluster/index.ts';
@@ -47,7 +48,7 @@ const descriptors: FaultDriver = {
     if (pid === 0) throw new RingkeepError('NOT_READY', `${node.name} is not running`);
     const before = await getLimit(pid, 'nofile');
     const open = (await readdir(`/proc/${pid}/fd`)).map(Number);
-    const limit = Math.max(...open) + 1 + SPARE_DESCRIPTORS;
+    const limit = maxOf(open) + 1 + SPARE_DESCRIPTORS;
     await setLimit(pid, 'nofile', `${limit}`);
     const idleSockets: Socket[] = [];
     let undone = false;

@@ -4,6 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type RingkeepClient } from '#src/client/index.ts';
+import { pushAll } from '#src/common/arrays.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { firstModulusOf, parentOf, partitionMapOf, partitionsMaxOf } from '#src/common/partition-map.ts';
 import { eventually, type ProcessCluster } from '../cluster/index.ts';
@@ -97,8 +98,9 @@ async function inject(context: FaultContext): Promise<ActiveFault> {
   const split = (): Promise<void> => splitTo(cluster, child + 1);
   const run = async (): Promise<string> => {
     if (isAlone)
-      requirements.push(
-        ...(await measurePauses(context, { parent: keyIn(parent), child: keyIn(child) }, split)),
+      pushAll(
+        requirements,
+        await measurePauses(context, { parent: keyIn(parent), child: keyIn(child) }, split),
       );
     else await split();
     return `partition ${child} has taken over half of the keys of partition ${parent}`;

@@ -7,6 +7,7 @@
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
+import { maxOf } from '#src/common/arrays.ts';
 import type { PartitionRecord } from '#src/common/topology.ts';
 import {
   type ClusterProcess,
@@ -116,7 +117,10 @@ function countAttachments({ cluster }: ZoneFaultContext, router: ClusterProcess)
 
 /** Resolves with the highest term in which a router has been the controller; 0 if there is none. */
 async function lastTermOf(router: ClusterProcess): Promise<number> {
-  return Math.max(0, ...(await router.logged('controller_started')).map(({ term }) => Number(term)));
+  return maxOf(
+    (await router.logged('controller_started')).map(({ term }) => Number(term)),
+    0,
+  );
 }
 
 async function planControllerPause(context: ZoneFaultContext): Promise<FaultScript> {

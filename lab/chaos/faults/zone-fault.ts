@@ -6,6 +6,7 @@
  * reported as unconfirmed (without evidence of its effect) only if one of its own steps fails.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { maxOf, minOf, pushAll } from '#src/common/arrays.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { Random } from '#src/common/random.ts';
 import type { PartitionRecord } from '#src/common/topology.ts';
@@ -80,8 +81,7 @@ export async function waitForStableLeaders(cluster: ProcessCluster): Promise<voi
     if (epochs !== last.epochs) last = { epochs, since: performance.now() };
     const counts = cluster.nodes.map(({ name }) => partitionsLedBy(topology, name).length);
     const least = topology.partitions < counts.length ? 0 : 1;
-    const isSpread =
-      Math.min(...counts) >= Math.max(least, Math.floor(topology.partitions / counts.length / 2));
+    const isSpread = minOf(counts) >= Math.max(least, Math.floor(topology.partitions / counts.length / 2));
     const isAnyAvoided = topology.nodes.some(({ avoided }) => avoided);
     return (isSpread || isAnyAvoided) && performance.now() - last.since >= STABLE_MS
       ? true
@@ -137,7 +137,7 @@ export class ZoneFaultContext {
   /** Blocks all traffic of `flows` until `heal` is called or the fault is undone. */
   cut(flows: readonly Flow[]): void {
     for (const flow of flows) flow.set({ cut: true });
-    this.#cuts.push(...flows);
+    pushAll(this.#cuts, flows);
   }
 
   heal(): void {
@@ -148,7 +148,7 @@ export class ZoneFaultContext {
   async pickBusiestNode(): Promise<ClusterProcess> {
     const topology = await this.cluster.topology();
     const led = ({ name }: ClusterProcess): number => partitionsLedBy(topology, name).length;
-    const most = Math.max(...this.cluster.nodes.map(led));
+    const most = maxOf(this.cluster.nodes.map(led));
     return pick(
       this.random,
       this.cluster.nodes.filter((node) => led(node) === most),

@@ -6,6 +6,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
+import { maxOf } from '#src/common/arrays.ts';
 import type { HistoryOutput } from '#src/common/history.ts';
 import { CLIENT_ID_BYTES } from '#src/common/limits.ts';
 import type { Receipt, Reply } from '#src/wire/protocol/index.ts';
@@ -72,7 +73,7 @@ class Duplicator {
     const sequence = this.#sequence;
     const sessions = this.#addresses.map((address) => this.#session(address));
     // Only the parent's leader reveals a split, and another node may lead the child.
-    const modulus = Math.max(...sessions.map((session) => session.modulusFor(key)));
+    const modulus = maxOf(sessions.map((session) => session.modulusFor(key)));
     for (const session of sessions) {
       const part = { sequence, lowWater: sequence, sessionTime: this.#logTimes.get(key) ?? 0, attempt };
       const increment = { delta: 1, ttlMs: 0 };

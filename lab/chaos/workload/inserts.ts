@@ -4,6 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { PutOptions } from '#src/client/index.ts';
+import { pushAll } from '#src/common/arrays.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './harness.ts';
 import { describeReplicaValue, readFromNodes } from './node-client.ts';
@@ -200,8 +201,11 @@ export class LeaderAckWrites implements Workload {
     }
     this.#unchecked.splice(0, keys.length);
     const lost = new Set(gone);
-    this.#seen.push(...keys.filter((key) => !lost.has(key)));
-    this.lost.push(...gone);
+    pushAll(
+      this.#seen,
+      keys.filter((key) => !lost.has(key)),
+    );
+    pushAll(this.lost, gone);
     return gone;
   }
 

@@ -4,6 +4,7 @@
  * settings. A file with a root and an intermediate therefore does not trust the root's other intermediates.
  */
 import type { X509Certificate } from 'node:crypto';
+import { minOf } from '../../common/arrays.ts';
 import { type Certificate, formatPem } from './pem.ts';
 
 /** The extended key usages serverAuth and clientAuth, each with the DER of its object identifier. */
@@ -67,7 +68,7 @@ export function formatAnchors(
     const { x509 } = anchor;
     if (anchor.trustSettings.length > 0 || isRoot(x509)) return formatPem(anchor);
     const changes = [x509.validFrom, x509.validTo].map(Date.parse).filter((time) => time > now);
-    refreshAt = Math.min(refreshAt, ...changes);
+    refreshAt = minOf(changes, refreshAt);
     return formatPem({ x509, trustSettings: trustSettingsFor(x509, now) });
   });
   return { pem: blocks.join(''), refreshAt };

@@ -1,4 +1,6 @@
 /** Finds the problems of individual nodes: liveness, sickness, reachability, replication lag, disks, clocks and damage. */
+
+import { minOf } from '../../common/arrays.ts';
 import { durationText, formatBytes } from '../../common/format.ts';
 import {
   DAMAGE_NOTICE_MS,
@@ -87,7 +89,7 @@ function followerProblems(facts: ClusterFacts, { id }: NodeFacts): HealthProblem
   const silent = reports.filter(({ silentMs }) => silentMs >= FOLLOWER_SILENCE_WARNING_MS);
   if (silent.length > 0) {
     const leaders = listText(silent.map(({ leader }) => leader));
-    const duration = durationText(Math.min(...silent.map(({ silentMs }) => silentMs)));
+    const duration = durationText(minOf(silent.map(({ silentMs }) => silentMs)));
     const message = `Node ${id} is running, but has not answered ${leaders} for ${duration}.`;
     const action = `Check the network between these nodes, and the log of ${id}.`;
     return [{ ...base, kind: 'follower_unreachable', message, action }];

@@ -4,6 +4,7 @@
  * The controller only notices the loss of a leader, so the quorum of each partition is counted here.
  */
 
+import { maxOf } from '../../common/arrays.ts';
 import { durationText } from '../../common/format.ts';
 import {
   FOLLOWER_SILENCE_WARNING_MS,
@@ -139,7 +140,7 @@ function transactionProblems(facts: ClusterFacts, unavailable: ReadonlyMap<numbe
   );
   if (locks.length === 0) return [];
   const partitions = [...new Set(locks.map(({ partition }) => partition))].sort((a, b) => a - b);
-  const duration = durationText(Math.max(...locks.map(({ ageMs }) => ageMs)));
+  const duration = durationText(maxOf(locks.map(({ ageMs }) => ageMs)));
   const message = `Transactions have locked keys of ${partitionsText(partitions)} for up to ${duration}, so requests for those keys fail.`;
   const action =
     '`ringkeep transactions` lists the keys, and the partitions for which the transactions wait. ' +

@@ -2,6 +2,8 @@
  * Summarizes the controller's report about replica moves, and estimates how long they take. Commands print the
  * summary as JSON, so fields may be added but never renamed or removed.
  */
+
+import { maxOf } from '../../common/arrays.ts';
 import { MOVE_SETTINGS, type MoveSettings } from '../../common/topology.ts';
 import type { Move, MovesReply, OverfullNode, StuckVoter } from '../../wire/protocol/index.ts';
 
@@ -71,7 +73,7 @@ export function estimateSeconds(moves: readonly Move[], { bytesPerSecond, perNod
     for (const node of [sender, to])
       if (node !== '') seconds.set(node, (seconds.get(node) ?? 0) + moveSeconds);
   }
-  return Math.max(0, ...seconds.values());
+  return maxOf(seconds.values(), 0);
 }
 
 /**

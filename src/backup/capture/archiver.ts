@@ -6,6 +6,7 @@
  * INVARIANT: at most one segment is kept in memory. While the target fails, the nodes keep the rest.
  */
 import { randomBytes } from 'node:crypto';
+import { minOf } from '../../common/arrays.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import {
   DESCRIPTOR_FILE,
@@ -232,7 +233,7 @@ export class Archiver {
     const ends = await this.#reader.logEnds({ signal, timeoutMs });
     if (loss !== null) onHistoryLost(loss.reason, loss.until);
     // The new chain must sort after the old one, even if a leader's clock is behind.
-    const until = Math.max(Math.min(...ends.map(({ time }) => time)), (loss?.until ?? 0) + 1);
+    const until = Math.max(minOf(ends.map(({ time }) => time)), (loss?.until ?? 0) + 1);
     const follower = LogFollower.atEnds(this.#reader, ends, until, targetId);
     const name = nameSegment(until, 1, randomId(), this.#writer);
     const segment = follower.take();

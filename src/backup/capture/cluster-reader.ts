@@ -3,6 +3,7 @@
 import { createSpec, throwUnexpectedReply } from '../../client/calls/index.ts';
 import { isSplit, type KeyspaceContext, mapBounded } from '../../client/features/index.ts';
 import { sendToViews, takeSnapshot } from '../../client/transactions/index.ts';
+import { maxOf } from '../../common/arrays.ts';
 import { fromLatin1, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { type PartitionMap, partitionMapOf, type Slice, slicesOf } from '../../common/partition-map.ts';
@@ -46,7 +47,7 @@ export interface LogPage {
 
 /** Returns the time of the fastest clock among the leaders that have sent these ends of their logs, in Unix ms. */
 export function clusterTimeOf(ends: readonly LogPage[]): number {
-  return Math.max(...ends.map(({ clock, time }) => clock?.time ?? time));
+  return maxOf(ends.map(({ clock, time }) => clock?.time ?? time));
 }
 
 function tooOldForBackups(partition: number): RingkeepError {
@@ -159,6 +160,6 @@ export class ClusterReader {
       return { index, patches: packBackupRows(rows).toString('base64') };
     });
     // All partitions are paused at the moment when the last one is.
-    return { cut, time: Math.max(...[...views.values()].map(({ time }) => time)) };
+    return { cut, time: maxOf([...views.values()].map(({ time }) => time)) };
   }
 }

@@ -9,6 +9,7 @@
  */
 
 import { isSplit, mapBounded } from '../../client/features/index.ts';
+import { maxOf, minOf } from '../../common/arrays.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { BACKUP_FILE_BYTES, LOG_AHEAD_MS_MIN, SCAN_BYTES_MAX } from '../../common/limits.ts';
 import { type PartitionMap, parentOf, type Slice, sliceOf, slicesOf } from '../../common/partition-map.ts';
@@ -186,7 +187,7 @@ export class LogFollower {
   /** The time of the fastest leader's clock, in Unix ms. Null if no leader has reported its clock. */
   get clusterTime(): number | null {
     const offsets = this.#progress.flatMap(({ offsetMs }) => offsetMs ?? []);
-    return offsets.length > 0 ? performance.now() + Math.max(...offsets) : null;
+    return offsets.length > 0 ? performance.now() + maxOf(offsets) : null;
   }
 
   /** How far each partition has been read. */
@@ -377,7 +378,7 @@ export class LogFollower {
       Object.assign(progress, { after: progress.position.index, entries: [] });
     this.#bytes = 0;
     this.clockChange = null;
-    this.#takenUntil = Math.min(...this.#progress.map(({ time }) => time));
+    this.#takenUntil = minOf(this.#progress.map(({ time }) => time));
     const leads = this.#hasOldServer ? {} : { logAheadMs: leadsOf(this.#progress) };
     this.#hasOldServer = false;
     const entryTimes = this.#progress.map(({ position }) => position.entryTime);

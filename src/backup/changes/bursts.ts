@@ -7,6 +7,8 @@
  * INVARIANT: every change is counted in one burst, or is reported as a single change.
  * INVARIANT: in doubt, a burst begins too early. A moment in the middle of a mistake would restore only a part.
  */
+
+import { maxOf } from '../../common/arrays.ts';
 import type { Change } from './reader.ts';
 
 /** The fewest changes of a burst. */
@@ -135,7 +137,7 @@ class Run {
   #closeSlot(): void {
     const slot = this.#slot!;
     const { count, until } = slot.summary;
-    const usual = Math.max(...this.#counts);
+    const usual = maxOf(this.#counts);
     const hasHistory = this.#steady !== null && until - this.#steady.summary.from >= WARM_UP_MS;
     const isHigh =
       this.#surge === null

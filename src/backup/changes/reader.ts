@@ -4,6 +4,8 @@
  * INVARIANT: each change is yielded once, also if the segments of two services overlap.
  * INVARIANT: a restore of any moment before a change's `time` leaves that change out.
  */
+
+import { maxOf } from '../../common/arrays.ts';
 import { CLOCK_DIFFERENCE_ERROR_MS } from '../../common/limits.ts';
 import type { BackupEntry, BackupRow } from '../../wire/protocol/index.ts';
 import {
@@ -134,7 +136,10 @@ export class ArchiveReader {
   #endAfter(time: number): number {
     const { segments, clockChanges } = this.inspection.catalog;
     // After a clock was set back, segments have changes that are earlier than the names of their predecessors.
-    const end = Math.max(time, ...clockChanges.filter(({ from }) => from <= time).map(({ until }) => until));
+    const end = maxOf(
+      clockChanges.filter(({ from }) => from <= time).map(({ until }) => until),
+      time,
+    );
     return segments.findLastIndex(({ until }) => until <= end + CLOCK_DIFFERENCE_ERROR_MS) + 2;
   }
 

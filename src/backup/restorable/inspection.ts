@@ -4,6 +4,8 @@
  * to be intact.
  * INVARIANT: once all files have been read, exactly the intact backups and `periods` can be restored completely.
  */
+
+import { maxOf } from '../../common/arrays.ts';
 import { CLOCK_DIFFERENCE_ERROR_MS } from '../../common/limits.ts';
 import { unpackBackupRows } from '../../wire/protocol/index.ts';
 import {
@@ -233,7 +235,7 @@ export class Inspection {
   get newestTime(): number {
     const { backups, segments, damagedManifests } = this.catalog;
     const begun = damagedManifests.map(({ file }) => startOfBackup(file));
-    return Math.max(rightlyDated(backups).at(-1)?.time ?? 0, segments.at(-1)?.until ?? 0, ...begun);
+    return maxOf([rightlyDated(backups).at(-1)?.time ?? 0, segments.at(-1)?.until ?? 0, ...begun]);
   }
 
   /** The files that are known to be damaged or missing, sorted by name. */

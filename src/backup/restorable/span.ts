@@ -3,6 +3,8 @@
  * at or before the backup's cut or has a predecessor that continues the backup. So where two services have forked a
  * chain, either fork is enough. A segment that has not been read is taken to be intact, and its name tells its predecessor.
  */
+
+import { maxOf } from '../../common/arrays.ts';
 import {
   type DamagedFileError,
   type Manifest,
@@ -71,7 +73,7 @@ function toSpan(backup: Manifest, segments: readonly StoredSegment[]): Span {
 
 /** Returns the span that ends last. Of several, it is the last in the list. */
 export function reachingFurthest<T extends Span>(spans: readonly T[]): T | undefined {
-  const end = Math.max(...spans.map(({ until }) => until));
+  const end = maxOf(spans.map(({ until }) => until));
   return spans.findLast(({ until }) => until === end);
 }
 

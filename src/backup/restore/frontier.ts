@@ -8,6 +8,8 @@
  * entry has written them.
  * INVARIANT: the included entries hold every transaction whole, with all that it read or overwrote, whatever the clocks.
  */
+
+import { minOf } from '../../common/arrays.ts';
 import type { BackupEntry, EntryLink } from '../../wire/protocol/index.ts';
 import { voteName } from '../restorable/index.ts';
 
@@ -127,7 +129,7 @@ export class Frontier {
     const times = this.#partitions.flatMap(({ waiting: [next] }) =>
       next && this.#lacksFinish(next) ? next.timestamp : [],
     );
-    return times.length > 0 ? Math.min(...times) : null;
+    return times.length > 0 ? minOf(times) : null;
   }
 
   /** Includes all entries that are not too late, whatever they depend on. A salvage calls it at a gap in the archive. */

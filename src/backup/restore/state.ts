@@ -5,6 +5,8 @@
  * over the image gives the state at the cut. The changes of a child go to the image of its ancestor, after those of its parent.
  * INVARIANT: a damaged or missing file is either thrown or listed in `losses`. It is never skipped silently.
  */
+
+import { maxOf } from '../../common/arrays.ts';
 import { type PartitionMap, parentOf } from '../../common/partition-map.ts';
 import { type BackupEntry, type BackupRow, unpackBackupRows } from '../../wire/protocol/index.ts';
 import {
@@ -122,7 +124,7 @@ export class RestoredState {
 
   /** The highest log index, and so the highest version, that the backup or the archive has seen. */
   get highestIndex(): number {
-    return Math.max(...this.#positions);
+    return maxOf(this.#positions);
   }
 
   /**

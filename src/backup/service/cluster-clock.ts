@@ -5,6 +5,7 @@
 
 import { clockDifferenceText } from '../../admin/health/index.ts';
 import { mapBounded } from '../../client/features/index.ts';
+import { maxOf } from '../../common/arrays.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CLOCK_DIFFERENCE_ERROR_MS } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
@@ -89,7 +90,7 @@ export class ClusterClock {
       }
     };
     const offsets = (await mapBounded(slicesOf(this.#reader.map), askLeader, LOG_REQUESTS_AT_A_TIME)).flat();
-    return offsets.length === 0 ? null : performance.now() + Math.max(...offsets);
+    return offsets.length === 0 ? null : performance.now() + maxOf(offsets);
   }
 
   #compare(): void {

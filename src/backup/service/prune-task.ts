@@ -4,6 +4,7 @@
  * INVARIANT: it removes nothing after the cluster's clock has leapt forward, which makes all backups look old.
  */
 
+import { minOf } from '../../common/arrays.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { durationText } from '../../common/format.ts';
 import { prune } from '../prune.ts';
@@ -53,7 +54,7 @@ export class PruneTask implements Task {
     const { repository, options, clock } = this.#context;
     const keep = options.keep!;
     await clock.read();
-    if (clock.leapMs > LEAP_SHARE * Math.min(...keep.map(({ count, unitMs }) => count * unitMs)))
+    if (clock.leapMs > LEAP_SHARE * minOf(keep.map(({ count, unitMs }) => count * unitMs)))
       throw new RingkeepError(
         'NOT_READY',
         `pruning is postponed, because the cluster's clock has leapt ${durationText(clock.leapMs)} forward and the ` +

@@ -1,5 +1,6 @@
 /** Tells the cluster what the service's target can restore, and how its tasks fare. */
 import { BACKUP_TASKS } from '../../admin/health/index.ts';
+import { maxOf } from '../../common/arrays.ts';
 import { BACKUP_ARCHIVE_INTERVAL_MS } from '../../common/limits.ts';
 import type { BackupFindings, BackupServiceState } from '../../wire/protocol/index.ts';
 import type { BackupTask } from './backup-task.ts';
@@ -28,7 +29,10 @@ export class ReportTask implements Task {
     const { targetId: target, everyMs, intervalMs = BACKUP_ARCHIVE_INTERVAL_MS } = options;
     const { base, view } = this.#inspector;
     const times = [view?.archivedUntil ?? 0, ...(base === undefined ? [] : [archiver.until, base.time])];
-    const archivedUntil = Math.max(0, ...times.filter((time) => !clock.isFuture(time)));
+    const archivedUntil = maxOf(
+      times.filter((time) => !clock.isFuture(time)),
+      0,
+    );
     await client.admin.reportBackup(
       {
         target,

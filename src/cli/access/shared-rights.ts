@@ -1,6 +1,7 @@
 /** Parses the option `--shared`, and answers `ringkeep can` for a shared keyspace, whose calls use several keys. */
 import { InvalidArgumentError } from 'commander';
 import { EVERY_REGION, type Explanation, type OperationName, RIGHTS } from '../../access/policy/index.ts';
+import { pushAll } from '../../common/arrays.ts';
 import { MEMBERSHIP_KEY, REGIONS_KEYSPACE, SEPARATORS, SHARED_NAME } from '../../common/managed-keyspaces.ts';
 import { invalidArgument } from '../shared/index.ts';
 import { type RequestFlags, sendPolicyRequest } from './requests.ts';
@@ -48,7 +49,7 @@ export async function explainShared(
   ];
   const all: Explanation['needs'][number][] = [];
   for (const question of questions)
-    all.push(...(await sendPolicyRequest(flags, { order: 'can', user, ...question })).needs);
+    pushAll(all, (await sendPolicyRequest(flags, { order: 'can', user, ...question })).needs);
   const needs = RIGHTS.flatMap((right) => {
     const answers = all.filter((need) => need.right === right);
     return answers.find(({ role }) => role === null) ?? answers.slice(0, 1);

@@ -6,6 +6,7 @@
 
 import { type Command, Option } from 'commander';
 import { type HealthState, judgeUnanswered } from '../../admin/health/index.ts';
+import { pushAll } from '../../common/arrays.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { SLOW_BATCH_MS } from '../../common/limits.ts';
 import { maskSecrets } from '../../common/secrets.ts';
@@ -75,10 +76,10 @@ async function printStatus(givenFlags: StatusFlags): Promise<HealthState> {
     fetchTransactions(flags, CONFLICT_KEYS_SHOWN),
   ]);
   const lines = [statusText(status, givenFlags.partitions)];
-  if (damage.length > 0) lines.push('', ...damage);
+  if (damage.length > 0) pushAll(lines, ['', ...damage]);
   if (salts.length > 0) lines.push('', saltsTable(salts));
-  if (figures !== null) lines.push(...transactionLines(figures));
-  if (moves !== null) lines.push(...movesLines(moves));
+  if (figures !== null) pushAll(lines, transactionLines(figures));
+  if (moves !== null) pushAll(lines, movesLines(moves));
   const transactions = figures && summarizeTransactions(figures);
   await printResult(
     flags,

@@ -9,6 +9,7 @@ import {
   type Selection,
   splitName,
 } from '../../backup/index.ts';
+import { pushAll } from '../../common/arrays.ts';
 import { durationText, formatBytes } from '../../common/format.ts';
 import { keyText } from '../../common/text.ts';
 import { escapeText, plural } from '../shared/index.ts';
@@ -125,7 +126,7 @@ export function describePlan(
   if (expired > 0) lines.push(`Expired since then, and left out: ${formatKeys(expired)}.`);
   if (existing !== undefined && occupied.length > 0)
     lines.push(`${EXISTING_TEXT[existing]}, in ${describeOccupied(occupied)}.`);
-  lines.push(
+  pushAll(lines, [
     ...VERSIONS_TEXT[versions],
     ...(settings ?? ['Users and settings are not restored.']),
     ...avoided.map(
@@ -133,6 +134,6 @@ export function describePlan(
     ),
     ...state.losses.map(describeLoss),
     ...warnings,
-  );
+  ]);
   return lines.join('\n');
 }

@@ -7,6 +7,7 @@
 
 import type { Figures, Frame as MonitorFrame } from '../../client/api/index.ts';
 import type { CallRates, ClusterRates, NodeSample, ProcessRates, ProcessSample } from '../../client/index.ts';
+import { maxOf } from '../../common/arrays.ts';
 import { formatLatency } from '../../common/format.ts';
 import { keyJson } from '../../common/text.ts';
 import { formatColumns } from '../../common/text-table.ts';
@@ -84,7 +85,10 @@ function trendLine(
   columns: number,
 ): Line {
   const shown = values.slice(-Math.max(1, columns - 2 * TREND_WIDTH + 2));
-  const highest = Math.max(0, ...shown.map((value) => value ?? 0));
+  const highest = maxOf(
+    shown.map((value) => value ?? 0),
+    0,
+  );
   const bar = (value: number | null) =>
     value === null ? ' ' : BARS[Math.round((value / (highest || 1)) * (BARS.length - 1))];
   const latest = values.at(-1) ?? null;

@@ -8,6 +8,7 @@
  * blocker.
  */
 import type { NodeSelfReport, RouterSummary } from '../../admin/model/index.ts';
+import { pushAll } from '../../common/arrays.ts';
 import {
   type Avoidance,
   type NodeRecord,
@@ -329,12 +330,15 @@ export function decideRouterStop(
   const waits: Blocker[] = [];
   if (!isAlone && !hasSuccessor) {
     const advice = others.length === 0 ? ': start one, or accept a pause with --single-router' : '';
-    waits.push(...routerBlockers(survey, router.id), {
-      kind: 'router',
-      text: `no other router can take over from ${router.id}${advice}`,
-    });
+    pushAll(waits, [
+      ...routerBlockers(survey, router.id),
+      {
+        kind: 'router',
+        text: `no other router can take over from ${router.id}${advice}`,
+      },
+    ]);
   }
   if (router.controller)
-    waits.push(...leaderBlockers(survey, survey.topology?.records ?? []), ...moveBlockers(survey));
+    pushAll(waits, [...leaderBlockers(survey, survey.topology?.records ?? []), ...moveBlockers(survey)]);
   return { waits, warnings };
 }

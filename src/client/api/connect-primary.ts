@@ -4,6 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { isRefusedLogin } from '../../admin/survey/index.ts';
+import { maxOf } from '../../common/arrays.ts';
 import { type ClusterRole, isReadOnly, NO_ROLE } from '../../common/cluster-role.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import type { Topology } from '../../common/topology.ts';
@@ -44,7 +45,7 @@ async function ask(options: ResolvedOptions): Promise<Answer | RingkeepError> {
 }
 
 function choose(answers: readonly Answer[]): Answer | undefined {
-  const term = Math.max(...answers.map(({ role }) => role.term));
+  const term = maxOf(answers.map(({ role }) => role.term));
   const [chosen, ...others] = answers.filter(({ role }) => role.term === term && !isReadOnly(role));
   const rival = others.find(({ clusterId }) => clusterId !== chosen!.clusterId);
   if (rival === undefined) return chosen;

@@ -5,6 +5,7 @@
  * INVARIANT: an index becomes ready only after a pass that met no duplicate and no unindexable document.
  */
 
+import { pushAll } from '../../common/arrays.ts';
 import type { RingkeepError } from '../../common/errors.ts';
 import { invalid } from '../calls/index.ts';
 import { batchesOf, splitOnFailure } from './batches.ts';
@@ -92,7 +93,7 @@ async function buildIndex(store: DirectStore, index: StoredIndex): Promise<Ringk
       const obstacles = await store.transaction((tx) => backfill(tx, index, keys, count === 0));
       isReady ||= obstacles === null;
       count += obstacles?.length ?? 0;
-      described.push(...(obstacles ?? []).slice(0, PROBLEMS_DESCRIBED - described.length));
+      pushAll(described, (obstacles ?? []).slice(0, PROBLEMS_DESCRIBED - described.length));
     });
     if (isReady) return null;
   }

@@ -9,6 +9,7 @@
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { pushAll } from '../../common/arrays.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { managedIn } from '../../common/managed-keyspaces.ts';
 import { escapeText, keyText } from '../../common/text.ts';
@@ -99,7 +100,7 @@ export class SideWrites {
       this.#hasWritten = true;
       if (cluster !== this.#client.cluster) return null;
       if (this.#cause !== undefined) refusal ??= this.#refusalFor(this.#cause);
-      else this.#written.push(...keys);
+      else pushAll(this.#written, keys);
       return refusal;
     };
     const outer = currentRun.getStore();

@@ -4,6 +4,7 @@
  * INVARIANT: the pages so far contain exactly the rows before the last page's cursor.
  */
 
+import { spliceAll } from '../../common/arrays.ts';
 import { bytesEqual, NO_BYTES } from '../../common/bytes.ts';
 import { assert } from '../../common/errors.ts';
 import { KEYSPACE_BYTES_MAX, PARTITIONS_MAX, SCAN_BYTES_MAX } from '../../common/limits.ts';
@@ -115,7 +116,7 @@ async function* mergeParts(parts: Part[], read: PartReader): AsyncGenerator<Scan
     const { slice, page } = parts[0]!;
     yield parts.length === 1 ? page : { ...page, rows: takeRowsBefore(parts, page.cursor) };
     if (page.cursor.length === 0) return;
-    parts.splice(0, 1, ...(await read(slice, page.cursor)));
+    spliceAll(parts, 0, 1, await read(slice, page.cursor));
   }
 }
 

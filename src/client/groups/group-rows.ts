@@ -104,13 +104,8 @@ export function packOffset(
   { cluster }: KeyspaceContext,
   { origin, position, attempts, gaps, modulus }: Offset,
 ): unknown[] {
-  return withFormat(
-    origin,
-    position,
-    attempts,
-    gaps,
-    ...(modulus === cluster.basePartitions ? [] : [modulus]),
-  );
+  const row = withFormat(origin, position, attempts, gaps);
+  return modulus === cluster.basePartitions ? row : [...row, modulus];
 }
 
 /** Resolves with the offset of a partition and the version of its row. A missing offset has an empty `origin`. */

@@ -5,6 +5,7 @@
  * INVARIANT: a transaction has at most one step for each guard, because it can require a key's state only once.
  */
 
+import { spliceAll } from '../../common/arrays.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { BATCH_DEPENDENT_MAX } from '../../common/limits.ts';
 import type { Receipt } from '../../wire/protocol/index.ts';
@@ -167,6 +168,6 @@ export class StepBatcher {
       else others.push(pending);
     }
     assert(others.length < batch.length, 'a failed requirement belongs to a step');
-    this.#waiting.unshift(...this.#sendHome(others));
+    spliceAll(this.#waiting, 0, 0, this.#sendHome(others));
   }
 }

@@ -5,6 +5,7 @@
  * INVARIANT: the error of one schedule stops neither the other schedules nor a worker.
  */
 
+import { pushAll } from '../../common/arrays.ts';
 import { asBuffer } from '../../common/bytes.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { SCHEDULE_MISSED_MS } from '../../common/limits.ts';
@@ -114,7 +115,7 @@ export class Scheduler {
     this.#reading = leaps === clock.leaps ? { time: now, at: clock.now() } : null;
     const due = [...this.#timers.values()].filter(({ at }) => at <= now);
     // Processes that begin at different schedules share the work instead of conflicting over each one.
-    due.push(...due.splice(0, Math.floor(Math.random() * due.length)));
+    pushAll(due, due.splice(0, Math.floor(Math.random() * due.length)));
     await mapBounded(due, (timer) => this.#fire(timer, now), SCHEDULES_AT_A_TIME);
   }
 

@@ -3,6 +3,8 @@
  * so that many readers would starve its writers.
  * INVARIANT: rows are returned only if their partition had all of them at one log index.
  */
+
+import { minOf } from '../../common/arrays.ts';
 import type { CallOptions, StoredEntry } from '../calls/index.ts';
 import { getStored } from '../features/index.ts';
 import { distinctRows, rowsIn } from './entries.ts';
@@ -14,7 +16,7 @@ const TRIES_MAX = 3;
 
 /** A row has existed from its version to the index of its read. An absence is known only at that index. */
 function showOneState(replies: readonly StoredEntry[]): boolean {
-  const index = Math.min(...replies.map(({ seenIndex }) => seenIndex));
+  const index = minOf(replies.map(({ seenIndex }) => seenIndex));
   return replies.every(
     ({ found, version, seenIndex, partition }) =>
       partition === replies[0]!.partition && (found ? version : seenIndex) <= index,

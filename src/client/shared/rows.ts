@@ -6,6 +6,8 @@
  *
  * INVARIANT: only `seen` decides what a write replaces. Times only rank the values that remain.
  */
+
+import { maxOf } from '../../common/arrays.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { isCount, isListOf } from '../../common/json-shape.ts';
 import { CODEC_TAGS, decodeOrBytes, encodeValue } from '../calls/index.ts';
@@ -98,9 +100,9 @@ export function nextRow(
     for (const [region, id] of row.seen) note(region, id);
   }
   // The index falls short in a transaction that reads its own write, and in a region that was rolled back.
-  const id = Math.max(
+  const id = maxOf(
+    rows.map((row) => (row.region === write.region ? row.id : (row.seen.get(write.region) ?? 0) + 1)),
     readIndex + 1,
-    ...rows.map((row) => (row.region === write.region ? row.id : (row.seen.get(write.region) ?? 0) + 1)),
   );
   seen.delete(write.region);
   return { ...write, id, seen };

@@ -5,6 +5,7 @@
  * gives the same result.
  */
 
+import { pushAll } from '../../common/arrays.ts';
 import { COALESCED_BYTES_TARGET, COALESCED_OPERATIONS_MAX } from '../../common/limits.ts';
 import { ownerOf, type PartitionMap } from '../../common/partition-map.ts';
 import {
@@ -98,8 +99,8 @@ export class CoalescedCommit<M extends Member = Member> {
 
   #add(member: M): void {
     this.members.push(member);
-    this.items.push(...member.items);
-    this.reads.push(...member.reads);
+    pushAll(this.items, member.items);
+    pushAll(this.reads, member.reads);
     for (const name of member.written) this.#written.add(name);
     for (const name of member.read) this.#read.add(name);
     this.#bytes += member.bytes;

@@ -6,6 +6,7 @@
  * releases vouch for every partition, with moduli that divide the keys without gap or overlap.
  */
 
+import { maxOf } from '../../common/arrays.ts';
 import { backoff } from '../../common/backoff.ts';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
@@ -183,7 +184,7 @@ class SnapshotTaker {
     const counts = [...captured.values()].map(({ partition, modulus = 0 }) =>
       impliedCount({ partition, modulus }, basePartitions),
     );
-    const map = { basePartitions, partitions: Math.max(basePartitions, ...counts) };
+    const map = { basePartitions, partitions: maxOf(counts, basePartitions) };
     for (const { partition, modulus } of slicesOf(map)) {
       const found = captured.get(partition);
       if (found !== undefined && (found.modulus || basePartitions) === modulus) continue;

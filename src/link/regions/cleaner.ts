@@ -13,6 +13,7 @@ import {
   type Membership,
   type SharedRow,
 } from '../../client/shared/index.ts';
+import { minOf } from '../../common/arrays.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { REGION_PREFIX } from '../../common/managed-keyspaces.ts';
 import { type Member, READS_AT_A_TIME } from '../stream/index.ts';
@@ -48,7 +49,7 @@ class CleaningPass {
     const { regions, self } = this.#membership;
     this.#copies = await this.#identifyCopies();
     const ends = await this.#local.logEnds(this.#signal);
-    const now = Math.min(...ends.map(({ time }) => time));
+    const now = minOf(ends.map(({ time }) => time));
     for (const { name } of regions.filter(({ source }) => source === self))
       for (const partition of ends.keys()) await this.#cleanPartition(name, partition, ends.length, now);
     await this.#deleteObsolete();

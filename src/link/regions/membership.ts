@@ -13,6 +13,7 @@ import {
   regionNamed,
   writeMembership,
 } from '../../client/shared/index.ts';
+import { pushAll } from '../../common/arrays.ts';
 import type { LinkedCluster } from '../../common/cluster-role.ts';
 import { REGIONS_MAX } from '../../common/limits.ts';
 import { REGION_PREFIX, REGIONS_KEYSPACE } from '../../common/managed-keyspaces.ts';
@@ -113,7 +114,11 @@ export async function join(
       await local.client
         .keyspace(REGIONS_KEYSPACE)
         .delete(scopeOf(region).positionKey, { signal, ack: 'quorum' });
-    if (awaitsSuccessor(known)) regions.push(...known.regions.map((region) => ({ ...region, source: name })));
+    if (awaitsSuccessor(known))
+      pushAll(
+        regions,
+        known.regions.map((region) => ({ ...region, source: name })),
+      );
   }
   const isJoining = (known !== null && known.regions.length > 1 && !awaitsSuccessor(known)) || undefined;
   return writeMembership(

@@ -4,6 +4,7 @@
  * logs before the first client can write.
  */
 import { invalid } from '../../client/calls/index.ts';
+import { maxOf, minOf } from '../../common/arrays.ts';
 import { TERM_VERSION_GAP } from '../../common/limits.ts';
 import type { LinkPosition } from '../../common/link-position.ts';
 import { type Member, positionAt, Target } from '../stream/index.ts';
@@ -26,8 +27,7 @@ interface PromoteOptions {
 
 function resultOf({ promotion, indexes, time }: LinkPosition): Promotion {
   const { term, start } = promotion!;
-  const areVersionsHigher =
-    start !== null && Math.min(...start.indexes) > Math.max(...indexes) + TERM_VERSION_GAP;
+  const areVersionsHigher = start !== null && minOf(start.indexes) > maxOf(indexes) + TERM_VERSION_GAP;
   return { term, completeBefore: start && time, areVersionsHigher };
 }
 

@@ -1,5 +1,6 @@
 /** Keeps a standby's versions far above its primary's, so that fencing tokens go on rising after a promotion. */
 import { partitionsText } from '../../admin/health/index.ts';
+import { maxOf } from '../../common/arrays.ts';
 import type { Member } from '../stream/index.ts';
 
 /**
@@ -10,7 +11,7 @@ export async function raiseVersions(
   standby: Member,
   primaryIndexes: readonly number[],
 ): Promise<string | null> {
-  const above = Math.max(...primaryIndexes);
+  const above = maxOf(primaryIndexes);
   const send = (apply: boolean) =>
     standby.client.admin.callRouter('versions', (transport, at, hello, ms) =>
       transport.raiseVersions(at, hello, { above, apply }, ms),

@@ -13,6 +13,7 @@ import {
   type LogPosition,
 } from '../../backup/index.ts';
 import { mapBounded, unlessSplit } from '../../client/features/index.ts';
+import { minOf } from '../../common/arrays.ts';
 import { messageWithoutCode } from '../../common/errors.ts';
 import { SCAN_BYTES_MAX } from '../../common/limits.ts';
 import type { LinkPosition } from '../../common/link-position.ts';
@@ -46,7 +47,7 @@ export function positionAt(source: Member, ends: readonly LogPage[]): LinkPositi
     source: source.id,
     indexes: indexesOf(ends),
     marks: ends.map(({ index, stamp }) => [index, stamp?.entryTime ?? 0]),
-    time: Math.min(...ends.map(({ time }) => time)),
+    time: minOf(ends.map(({ time }) => time)),
   };
 }
 

@@ -5,6 +5,8 @@
  * clocks. Timestamps order only unrelated writes.
  * INVARIANT: the units of a partition keep the order of its log, and children begin in the order of their numbers.
  */
+
+import { pushAll } from '../../common/arrays.ts';
 import { Fifo } from '../../common/fifo.ts';
 import { LINK_ORDER_WAIT_MS } from '../../common/limits.ts';
 import {
@@ -252,7 +254,7 @@ export class Sequencer {
     const rows = [...entry.rows];
     for (const vote of entry.links) {
       const { finishes } = this.#queues[vote.partition]!;
-      rows.push(...(finishes.get(vote.index) ?? NO_ROWS));
+      pushAll(rows, finishes.get(vote.index) ?? NO_ROWS);
       finishes.delete(vote.index);
     }
     return { partition, index: entry.index, rows };

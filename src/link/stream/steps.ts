@@ -2,6 +2,8 @@
  * Collects units and copied rows into steps, and keeps the position that the next step will store.
  * INVARIANT: a unit is never divided, and the position of a step describes exactly the rows up to that step.
  */
+
+import { minOf } from '../../common/arrays.ts';
 import { LINK_STEP_ROWS_MAX, TRANSACTION_KEY_BYTES_MAX } from '../../common/limits.ts';
 import type { Copy, LinkPosition } from '../../common/link-position.ts';
 import { isCopied, type Row, readRow } from './rows.ts';
@@ -47,7 +49,7 @@ export class Steps {
       ...this.#target.position!,
       indexes: [...this.#indexes],
       marks,
-      time: Math.min(...this.#times),
+      time: minOf(this.#times),
       copy,
     };
   }

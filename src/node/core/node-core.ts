@@ -5,6 +5,7 @@
  * INVARIANT: every output of the node is decided by the core; the shell makes no decisions.
  */
 
+import { pushAll } from '../../common/arrays.ts';
 import { assert, type RingkeepError } from '../../common/errors.ts';
 import { STORE_READS_MAX, WAL_READS_MAX } from '../../common/limits.ts';
 import type { PartitionMap } from '../../common/partition-map.ts';
@@ -385,7 +386,7 @@ export class NodeCore implements Host {
   onDurable(lsn: number): void {
     if (lsn > this.durableLsn) this.condition.onDurable(lsn < this.#lastLsn);
     this.durableLsn = lsn;
-    if (this.replicas.pendingDrops.length > 0) this.#effects.reports.push(...this.replicas.onDurable());
+    if (this.replicas.pendingDrops.length > 0) pushAll(this.#effects.reports, this.replicas.onDurable());
     for (const partition of this.#awaitingDurable.take()) {
       const driver = this.replicas.drivers.get(partition);
       driver?.onDurable();

@@ -3,6 +3,7 @@
  * demand. Byte counters are cumulative since process start.
  */
 
+import { maxOf } from '../../common/arrays.ts';
 import type { Leadership } from './leadership.ts';
 import type { TransactionStats } from './transactions/index.ts';
 
@@ -64,6 +65,9 @@ export function collectLeaderStats(leaderships: readonly Leadership[]) {
     keyCopies: sum(({ salting }) => salting.heldCopies.count),
     writesWaiting: sum(({ salting }) => salting.keyCopies.waitingCount + salting.counters.waitingCount),
     slowedPartitions: sum(({ writes }) => (writes.throttle === null ? 0 : 1)),
-    expiryLatenessMs: Math.max(0, ...leaderships.map(({ expiry }) => expiry.latenessMs)),
+    expiryLatenessMs: maxOf(
+      leaderships.map(({ expiry }) => expiry.latenessMs),
+      0,
+    ),
   };
 }

@@ -9,6 +9,7 @@
  * 3. A window predicts at most HORIZON_WINDOWS times its own length. One minute of samples can only say that the
  *    disk will be full within 12 minutes, and a prediction for tomorrow takes two hours of steady growth.
  */
+import { minOf } from '../../common/arrays.ts';
 
 const BUCKET_MS = 5_000;
 /** The lengths of the windows, shortest first. Each is a multiple of four buckets. */
@@ -55,7 +56,7 @@ export class DiskTrend {
       const quarterMs = windowMs / 4;
       const falls = this.#fallsPerQuarter(quarterMs / BUCKET_MS);
       if (falls === null) return null;
-      const slowest = Math.min(...falls);
+      const slowest = minOf(falls);
       if (slowest <= 0 || (usableBytes / slowest) * quarterMs > HORIZON_WINDOWS * windowMs) continue;
       const bytesPerMs = falls.toSorted((a, b) => a - b)[1]! / quarterMs;
       return {

@@ -6,6 +6,7 @@
 
 import { damageVitals } from '../../admin/model/index.ts';
 import type { PartitionLag } from '../../admin/samples/index.ts';
+import { maxOf } from '../../common/arrays.ts';
 import type { DamageReport } from '../../common/damage.ts';
 import { expose, type MetricSeries, type Registry } from '../../common/metrics.ts';
 import type { FollowerLag, NodeVitals } from '../../wire/protocol/index.ts';
@@ -70,7 +71,10 @@ export class VitalsSampler {
       ...this.#progress.sample(now, core, leaders),
       clockAheadMs: Math.max(0, core.clock.errorMs),
       clockBehindMs: Math.max(0, -core.clock.errorMs),
-      logAheadMs: Math.max(0, ...leaders.map(({ replica }) => replica.logTime.aheadMs())),
+      logAheadMs: maxOf(
+        leaders.map(({ replica }) => replica.logTime.aheadMs()),
+        0,
+      ),
       oldLocks: core.transactions.oldLocks(),
       ...damageVitals(damage()),
     };

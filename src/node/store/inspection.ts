@@ -7,6 +7,7 @@
  * damaged bytes are deleted.
  */
 
+import { maxOf } from '../../common/arrays.ts';
 import {
   CHECKED_NAME,
   type CheckedList,
@@ -208,7 +209,7 @@ class Inspection {
     old: TableList,
     lostBefore: readonly RowRange[],
   ): Promise<Pick<InspectionResult, 'list' | 'lost'>> {
-    let highest = Math.max(highestFileNumber(this.#names, old), ...this.#damaged.keys());
+    let highest = maxOf(this.#damaged.keys(), highestFileNumber(this.#names, old));
     if (this.#damaged.size > 0)
       await this.#files.remove([...this.#names].filter((name) => name.endsWith('.damaged')));
     const tables: TableEntry[] = [];

@@ -17,6 +17,7 @@
 
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';
+import { maxOf } from '../../common/arrays.ts';
 import { assert } from '../../common/errors.ts';
 import { RowBatch } from '../../common/row-batch.ts';
 import { type Callback, DiskError } from '../../disk/disk.ts';
@@ -560,7 +561,7 @@ export class LevelStore implements Store {
     const { recent } = this.#reader;
     const { sequence } = recent;
     recent.endSlab();
-    const newest = Math.max(...listLogs(this.#options).keys());
+    const newest = maxOf(listLogs(this.#options).keys());
     let remainingLogs = await this.#compactLogs();
     if (remainingLogs.length > 0) remainingLogs = await this.#queue.runExclusively(() => this.#compactLogs());
     if (remainingLogs.length > 0) {

@@ -7,6 +7,7 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
+import { maxOf } from '../../common/arrays.ts';
 import { keyAfter } from '../../common/bytes.ts';
 import { flushRoomBytes, type LevelStoreOptions } from './options.ts';
 import type { StoreReader } from './reader.ts';
@@ -43,7 +44,7 @@ function compactionBytes({ list }: TableSet, tableBytesMax: number): number {
   const levels: number[] = [];
   for (const { level, bytes } of list.tables) levels[level] = (levels[level] ?? 0) + bytes;
   const [first = 0, second = 0, ...deeper] = Array.from(levels, (bytes = 0) => bytes);
-  const deepBytes = Math.min(Math.max(0, ...deeper), OVERLAPPED_TABLES_MAX * tableBytesMax);
+  const deepBytes = Math.min(maxOf(deeper, 0), OVERLAPPED_TABLES_MAX * tableBytesMax);
   return Math.max(first + second, deepBytes + tableBytesMax);
 }
 

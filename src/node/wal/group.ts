@@ -5,6 +5,8 @@
  * INVARIANT: `absorb` leaves the group's existing bytes unchanged. A group that is written again after the
  * disk was full therefore overwrites any remains of the first attempt with identical bytes.
  */
+
+import { pushAll } from '../../common/arrays.ts';
 import { assert } from '../../common/errors.ts';
 import { finishHeader, putRecord, recordLength, recordLengthAt } from './record.ts';
 import type { Slab, SlabPool } from './slab-pool.ts';
@@ -69,7 +71,7 @@ export class Group {
 
   /** Moves the records of the group `later` to the end of this group. */
   absorb(later: Group): void {
-    this.#slabs.push(...later.#slabs);
+    pushAll(this.#slabs, later.#slabs);
     later.#slabs = [];
     for (const run of later.runs) {
       run.offset += this.bytes;

@@ -13,6 +13,7 @@
  */
 
 import { dirname } from 'node:path';
+import { maxOf } from '../../common/arrays.ts';
 import { bytesEqual } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { type Disk, DiskError, tryReadFile } from '../../disk/disk.ts';
@@ -359,7 +360,7 @@ export function recover(
   const { manifest, numbers, problem } = readDirectory(disk, directory, newSalt);
   const manifestPath = `${directory}/${MANIFEST_NAME}`;
   const baseLsn = manifest.segments.at(-1)?.baseLsn ?? 1;
-  const number = Math.max(0, ...numbers, ...manifest.segments.map((segment) => segment.number)) + 1;
+  const number = maxOf([0, ...numbers, ...manifest.segments.map((segment) => segment.number)]) + 1;
   const canUseSummaries = checkpointOf !== undefined && problem === null;
   const fromSummaries = canUseSummaries
     ? replaySummaries(disk, directory, manifest, number, checkpointOf)

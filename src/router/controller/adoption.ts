@@ -6,6 +6,7 @@
  * held in the past are kept separately, and serve only to detect and repair a store that has lost writes.
  */
 
+import { maxOf } from '../../common/arrays.ts';
 import { laterRole } from '../../common/cluster-role.ts';
 import { laterAccess, type PartitionRecord, type Topology } from '../../common/topology.ts';
 import type { ReplicaReport } from '../../wire/protocol/index.ts';
@@ -48,7 +49,7 @@ export function adoptCount(context: Context, now: number): void {
   context.basePartitions ||= cluster.basePartitions ?? cluster.partitions;
   // A plan can be stored just before the count that it was made for.
   const planned = (cluster.rebalance?.moves ?? []).map(({ partition }) => partition + 1);
-  raiseCount(context, Math.max(cluster.partitions, ...planned), now);
+  raiseCount(context, maxOf(planned, cluster.partitions), now);
   if (cluster.newestChild) adoptOrigin(context, cluster.newestChild, now);
 }
 

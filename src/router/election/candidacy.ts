@@ -7,6 +7,8 @@
  * request to renew its lease, and only if a linearizable read after that renewal showed the controller's
  * election key on this lease. etcd measures the lease from a later moment.
  */
+
+import { maxOf } from '../../common/arrays.ts';
 import type { StoreState } from '../store/index.ts';
 
 /** The result of one poll of the election state in etcd. */
@@ -72,7 +74,7 @@ export function detectRollback(
   const revisions = known.map((each) =>
     each && (head ?? each).storeId === each.storeId ? each.revision : 0,
   );
-  const [from, to] = [Math.max(...revisions), head?.revision ?? 0];
+  const [from, to] = [maxOf(revisions), head?.revision ?? 0];
   return to < from ? { from, to } : null;
 }
 

@@ -9,6 +9,8 @@
  * again.
  * INVARIANT: while nothing changes, nothing is written.
  */
+
+import { maxOf } from '../../common/arrays.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { StoreHead } from '../store/index.ts';
 import { Candidacy, detectRollback, type ElectionStep, electionTimings } from './candidacy.ts';
@@ -216,7 +218,10 @@ export class Election<Call, Store extends TenureStore> {
             : 'heldByOther',
       isElectionOpen: head?.move === undefined,
       reachableNodes: this.#host.reachableNodes(),
-      reachableByOthers: Math.max(0, ...others.map(({ reachableNodes }) => reachableNodes)),
+      reachableByOthers: maxOf(
+        others.map(({ reachableNodes }) => reachableNodes),
+        0,
+      ),
     });
   }
 

@@ -8,6 +8,7 @@
  */
 
 import { byId } from '../../admin/samples/index.ts';
+import { maxOf } from '../../common/arrays.ts';
 import { type ClusterEvent, EVENT_SEVERITIES } from '../../common/cluster-event.ts';
 import { plural } from '../../common/format.ts';
 import { EVENTS_KEPT, EVENTS_REPORTED_DEFAULT } from '../../common/limits.ts';
@@ -54,7 +55,7 @@ function describe(kind: SummaryKind, { partitions }: Summary): Incident {
     return { kind, subject: '', partitionCount, message };
   }
   if (kind === 'partitions_split') {
-    const message = `Splits added ${count}. The cluster now has ${Math.max(...partitions.keys()) + 1}.`;
+    const message = `Splits added ${count}. The cluster now has ${maxOf(partitions.keys()) + 1}.`;
     return { kind, subject: '', partitionCount, message };
   }
   if (kind === 'partitions_recovered') {

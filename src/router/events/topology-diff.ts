@@ -3,6 +3,8 @@
  * topology, so every router derives the same events, whether or not it is the controller.
  * INVARIANT: the work is proportional to the size of the change, except when a node fails.
  */
+
+import { pushAll } from '../../common/arrays.ts';
 import type { ClusterEventKind } from '../../common/cluster-event.ts';
 import { type ClusterRole, describeRoleState, laterRole, NO_ROLE } from '../../common/cluster-role.ts';
 import { plural } from '../../common/format.ts';
@@ -154,7 +156,7 @@ export class TopologyDiff {
     if (routers.length > 0) this.#observeRouters(routers, findings);
     const formerRole = this.#role;
     this.#role = laterRole(formerRole, role);
-    findings.incidents.push(...roleIncidents(formerRole, this.#role));
+    pushAll(findings.incidents, roleIncidents(formerRole, this.#role));
     if (this.#hasTopology) return findings;
     this.#hasTopology = true;
     const message = `${routerName(this.#self)} started. It knows no earlier events.`;
@@ -166,7 +168,7 @@ export class TopologyDiff {
     const { id } = node;
     const before = this.#nodes.get(id);
     applyNodeRecord(this.#nodes, node);
-    findings.incidents.push(...nodeIncidents(before, node), ...avoidanceIncidents(before, node));
+    pushAll(findings.incidents, [...nodeIncidents(before, node), ...avoidanceIncidents(before, node)]);
     if (before === undefined) return;
     if (hasRestarted(before, node) || (before.alive && !node.alive)) {
       const lost = [...this.#leaders].filter(([, leader]) => leader.node === id);

@@ -6,6 +6,7 @@
  * reads fail with the outcome `not_applied`.
  */
 
+import { maxOf } from '../../common/arrays.ts';
 import type { ErrorCode } from '../../common/errors.ts';
 import { VALUE_BYTES_CEILING } from '../../common/limits.ts';
 import type { PartitionMap } from '../../common/partition-map.ts';
@@ -176,7 +177,7 @@ export class Dispatcher {
     const advertised = [...this.#pipelines.values()]
       .map((pipeline) => pipeline.valueBytesMax)
       .filter((bytes) => bytes > 0);
-    return advertised.length === 0 ? VALUE_BYTES_CEILING : Math.max(...advertised);
+    return advertised.length === 0 ? VALUE_BYTES_CEILING : maxOf(advertised);
   }
 
   /** Returns, for each node, whether it has shown a sign of life since the previous call. */

@@ -5,6 +5,8 @@
  * INVARIANT: `count` is the number of added requests that are still in the state `held`. Finished requests
  * stay in the lists until the next call of `compact`.
  */
+
+import { pushAll } from '../../common/arrays.ts';
 import { copyBuffers, type ForwardedRequest } from './forwarded-request.ts';
 
 /** The requests that are waiting for their partition to get a leader. */
@@ -37,7 +39,10 @@ export class HeldRequests {
     for (const [partition, list] of this.#lists) {
       if (!hasLeader(partition)) continue;
       this.#lists.delete(partition);
-      released.push(...list.filter(({ state }) => state === 'held'));
+      pushAll(
+        released,
+        list.filter(({ state }) => state === 'held'),
+      );
     }
     this.#count -= released.length;
     return released;

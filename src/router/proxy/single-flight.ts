@@ -7,6 +7,8 @@
  * INVARIANT: the gets in a shared get may come from different users. They request exactly the same key, and
  * no other part of one user's request determines the result for the others.
  */
+
+import { maxOf } from '../../common/arrays.ts';
 import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { goesToLeader } from '../../common/replica-choice.ts';
 import { combineTraceParents } from '../../common/trace-parent.ts';
@@ -95,7 +97,7 @@ export class SingleFlight {
  * refusal of another user's get.
  */
 export function sharedRequest(waiters: readonly ForwardedRequest[], now: number): Request {
-  const timeLeftMs = Math.max(...waiters.map(({ deadline }) => deadline)) - now;
+  const timeLeftMs = maxOf(waiters.map(({ deadline }) => deadline)) - now;
   const { keyspace, key, get, attempt, modulus } = waiters[0]!.request;
   const { user } = waiters[0]!;
   return {

@@ -6,6 +6,7 @@
  */
 
 import type { ConflictReason, TransactionTotals, WaitReason } from '../../admin/reports/index.ts';
+import { maxOf } from '../../common/arrays.ts';
 import { toLatin1 } from '../../common/bytes.ts';
 import { LOCKED_KEYS_LISTED_MAX, TRANSACTIONS_LISTED_MAX } from '../../common/limits.ts';
 import { quorumSize, type Topology } from '../../common/topology.ts';
@@ -118,7 +119,10 @@ export class TransactionSurvey {
     return {
       id,
       home,
-      ageMs: Math.max(decision?.ageMs ?? 0, ...locks.map(({ ageMs }) => ageMs)),
+      ageMs: maxOf(
+        locks.map(({ ageMs }) => ageMs),
+        decision?.ageMs ?? 0,
+      ),
       isCommitted: decision !== undefined,
       written,
       participants,

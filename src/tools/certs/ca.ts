@@ -11,6 +11,7 @@ import { isIP } from 'node:net';
 import { join } from 'node:path';
 import type { Extension, X509Certificate } from '@peculiar/x509';
 import { parsePrivateKey, pemSource } from '../../access/credentials/index.ts';
+import { maxOf } from '../../common/arrays.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { type CertificateRole, certificateFiles } from '../../disk/certificate-files.ts';
 import { PRIVATE_MODE, replaceFile } from '../shared/index.ts';
@@ -144,7 +145,7 @@ async function openCa(
 export async function caExpiry(directory: string): Promise<number> {
   const { all, own } = await openCa(directory);
   const editions = all.filter(({ subject }) => subject === own.subject);
-  return Math.max(...editions.map(({ notAfter }) => notAfter.getTime()));
+  return maxOf(editions.map(({ notAfter }) => notAfter.getTime()));
 }
 
 /**

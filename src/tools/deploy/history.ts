@@ -4,6 +4,8 @@
  * INVARIANT: The founders never change, so a change of the hosts does not change the units of other hosts' nodes
  * and etcd members, and does not restart them.
  */
+
+import { pushAll } from '../../common/arrays.ts';
 import { type Description, type Host, hostsWith, type Role } from './description.ts';
 import { etcdMembers, idOf } from './names.ts';
 import type { Mistake } from './yaml-reader.ts';
@@ -49,7 +51,7 @@ export function placementId({ host, role, number }: Placement): string {
 function placementsOf({ name: host, roles, nodes }: Host, retired: readonly Placement[]): Placement[] {
   const further: Placement[] = [];
   for (let number = 2; further.length < nodes - 1; number += 1)
-    further.push(...without([{ host, role: 'node', number }], retired));
+    pushAll(further, without([{ host, role: 'node', number }], retired));
   return [...roles.map((role) => ({ host, role })), ...further];
 }
 

@@ -17,7 +17,7 @@ export interface HostFolder {
 }
 
 /** Returns a short hash of some texts. */
-export function digestOf(...texts: string[]): string {
+export function digestOf(texts: readonly string[]): string {
   return createHash('sha256').update(JSON.stringify(texts)).digest('hex').slice(0, 16);
 }
 
@@ -25,7 +25,7 @@ function startDigest(service: Service): string {
   const { readAtStart, files, program, variables = {} } = service;
   const texts = readAtStart.map((name) => files[name]!);
   // Of a server's variables, none affects the running process.
-  return digestOf(unitOf(service), ...texts, ...(program === null ? [formatSettings(variables)] : []));
+  return digestOf([unitOf(service), ...texts, ...(program === null ? [formatSettings(variables)] : [])]);
 }
 
 /** Returns the variables of a host's scripts. `files` are the paths of the files to install for its roles. */

@@ -150,7 +150,7 @@ export async function render({ file, renew, newCluster }: RenderOptions): Promis
     const host = description.hosts.find((one) => one.name === name)!;
     const { files, digests } = hostFolder({ description, history, keys, host, linkFiles, keySource });
     writeHostFolder(join(root, 'hosts', name), files);
-    return { name, digest: digestOf(...Object.entries(files).flat()), units: digests };
+    return { name, digest: digestOf(Object.entries(files).flat()), units: digests };
   });
   for (const { host } of retired.filter((one) => !history.order.includes(one.host)))
     rmSync(join(root, 'hosts', host), { recursive: true, force: true });

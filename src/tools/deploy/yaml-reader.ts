@@ -14,6 +14,7 @@ import {
   visit,
   type YAMLMap,
 } from 'yaml';
+import { pushAll } from '../../common/arrays.ts';
 import { escapeText } from '../shared/index.ts';
 
 /** A mistake in a file. The text says what to do. */
@@ -139,7 +140,7 @@ export class YamlReader {
     for (const pair of mapping.items) {
       const [key, line] = [textOf(this.#resolve(pair.key)) ?? '', this.#lineOf(pair.key)];
       const [entry, first] = [{ key, line, node: this.#resolve(pair.value) }, entries.get(key)];
-      if (key === MERGE_KEY) sources.push(...this.#itemsOf(entry));
+      if (key === MERGE_KEY) pushAll(sources, this.#itemsOf(entry));
       else if (first === undefined) entries.set(key, entry);
       else this.report(line, `${quote(key)} is already on line ${first.line}: keep one`);
     }

@@ -19,6 +19,7 @@ import type {
   PartitionSummary,
   ProcessEncryption,
 } from '../../admin/model/index.ts';
+import { minOf } from '../../common/arrays.ts';
 import { durationText, formatBytes, formatElapsed, plural } from '../../common/format.ts';
 import { BACKUP_AGE_WARNING_MS } from '../../common/limits.ts';
 import { quorumSize } from '../../common/topology.ts';
@@ -102,7 +103,7 @@ function judgeCertificates({ now, nodes, routers }: ClusterObservations): Findin
   return expiries.length === 0
     ? notChecked('No process reports a certificate.', action)
     : ok(
-        `The first of ${plural(expiries.length, 'certificate')} expires in ${durationText(Math.min(...expiries) - now)}.`,
+        `The first of ${plural(expiries.length, 'certificate')} expires in ${durationText(minOf(expiries) - now)}.`,
       );
 }
 

@@ -6,6 +6,7 @@
  */
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { maxOf } from '../../common/arrays.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { quorumSize, type Topology } from '../../common/topology.ts';
 import type { MasterKeys } from '../../disk/encryption/index.ts';
@@ -135,7 +136,10 @@ export function formatMissingUpFile(
   const nodes = topology.nodes.filter(({ membership }) => membership !== 'NODE_GONE').length;
   // Include the router count in the suggested up.json, because a router other than the first (router2,
   // router3, ...) may hold the topology.
-  const routers = Math.max(1, ...names.filter(isRouter).map((name) => Number(name.slice('router'.length))));
+  const routers = maxOf(
+    names.filter(isRouter).map((name) => Number(name.slice('router'.length))),
+    1,
+  );
   const more = routers > 1 ? { routers } : {};
   const kind = existsSync(join(directory, CERTS_NAME)) ? { format: 2, secure: true } : { format: 1 };
   const shape = JSON.stringify({ ...kind, nodes, replicationFactor, partitions, ...more });

@@ -31,6 +31,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { pushAll } from '../../common/arrays.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { makeDirectories } from '../../disk/directories.ts';
 import type { MasterKeys } from '../../disk/encryption/index.ts';
@@ -448,10 +449,10 @@ export async function openLayout(
     // left for it. Those commands are no longer waiting.
     for (const name of [SCALE_NAME, STOP_NAME, PID_NAME, LINK_NAME])
       rmSync(join(directory, name), { force: true });
-    layout.warnings.push(
+    pushAll(layout.warnings, [
       ...layout.routers.warnings,
       ...checkDeletedData(layout, requested.forRecovery === true),
-    );
+    ]);
     if (
       saved?.secure &&
       saved.formed &&

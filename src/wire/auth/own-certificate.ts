@@ -17,6 +17,7 @@ import {
   Reloadable,
   type TlsMaterial,
 } from '../../access/credentials/index.ts';
+import { maxOf } from '../../common/arrays.ts';
 import type { CertificateTimes, CertificateWarnings } from '../../common/certificate-warnings.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import type { Log } from '../../common/log.ts';
@@ -101,7 +102,10 @@ function chainExpiry(
   );
   return Math.min(
     expiresAt,
-    Math.max(0, ...issuers.map((issuer) => chainExpiry(issuer, intermediates, anchors, moment, depth + 1))),
+    maxOf(
+      issuers.map((issuer) => chainExpiry(issuer, intermediates, anchors, moment, depth + 1)),
+      0,
+    ),
   );
 }
 

@@ -7,7 +7,7 @@
 /** Returns the cursor from which a scan of all keyspaces continues with the first key of `keyspace`. */
 export function keyspaceStart(keyspace: string): Buffer {
   const name = Buffer.from(keyspace);
-  return Buffer.of(name.length, ...name);
+  return Buffer.from([name.length, ...name]);
 }
 
 /**

@@ -4,6 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { S3Client } from '#aws-sdk';
+import { pushAll } from '../../../common/arrays.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import type { S3Location } from '../location.ts';
 import { assertFolder, assertName, isValidName, sortByName } from '../names.ts';
@@ -109,7 +110,10 @@ class S3Target implements Target {
       const isBeyond = ({ name }: ListedFile): boolean => end !== undefined && name > end;
       for (let paging: Paging = start; ; ) {
         const page = await readPage(paging);
-        files.push(...page.files.filter((file) => file.name > after && !isBeyond(file)));
+        pushAll(
+          files,
+          page.files.filter((file) => file.name > after && !isBeyond(file)),
+        );
         if (page.next === undefined || page.files.some(isBeyond)) return;
         paging = { ContinuationToken: page.next };
       }

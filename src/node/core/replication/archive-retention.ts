@@ -4,6 +4,8 @@
  * INVARIANT: at most `walArchiveBytes` are kept beyond `walRetentionBytes`, and none while the disk is low on space.
  * INVARIANT: without a backup service, nothing is kept or measured.
  */
+
+import { minOf } from '../../../common/arrays.ts';
 import type { WantedEntries } from '../../wal/index.ts';
 import type { Host } from '../host/index.ts';
 import type { Checkpoints } from './checkpoints.ts';
@@ -47,8 +49,8 @@ export class LeaderArchive {
     const { archiveTargets } = replica.host;
     if (!archiveTargets.includes(target) || index > replica.machine.decidedIndex) return;
     this.#archivedIndexes.set(target, index);
-    replica.archivedIndex = Math.min(
-      ...archiveTargets.map((id) => this.#archivedIndexes.get(id) ?? replica.archivedIndex),
+    replica.archivedIndex = minOf(
+      archiveTargets.map((id) => this.#archivedIndexes.get(id) ?? replica.archivedIndex),
     );
     replica.markDirty();
   }

@@ -6,6 +6,7 @@
  * (`Leader.serving`).
  */
 
+import { spliceAll } from '../../../common/arrays.ts';
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
 import type { ConfirmReply } from '../../../wire/protocol/index.ts';
 import { type Host, markAwaitingQuorum, markReplicated, type RequestHandle } from '../host/index.ts';
@@ -206,7 +207,7 @@ export class ReadIndex {
     for (const [number, round] of this.#rounds) {
       const reads = this.#expire(round.reads, now);
       if (reads.length === 0) this.#rounds.delete(number);
-      else if (reads.length < round.reads.length) round.reads.splice(0, round.reads.length, ...reads);
+      else if (reads.length < round.reads.length) spliceAll(round.reads, 0, round.reads.length, reads);
     }
     this.#confirmed = this.#confirmed.map(({ readIndex, reads }) => ({
       readIndex,

@@ -4,6 +4,8 @@
  * INVARIANT: when a parent appends `split`, all earlier entries are decided, leave no key locked, and are durable on
  * every replica that the entry names. The leader then stays paused until its epoch ends.
  */
+
+import { minOf } from '../../../common/arrays.ts';
 import { modulusOf } from '../../../common/partition-map.ts';
 import { SPLIT_PROTOCOL } from '../../../common/protocol-versions.ts';
 import type { Leader } from './leader.ts';
@@ -56,7 +58,7 @@ export class Splitter {
     if (machine.decidedIndex < this.#lastLockIndex || machine.transactions.locks.size > 0) return;
     if (leader.child === null || host.protocolGate < SPLIT_PROTOCOL || meta.lost !== undefined) return;
     const { partition, replicas: voters } = leader.child;
-    const copiedIndex = Math.min(...voters.map(({ id }) => leader.progress.get(id)!.match));
+    const copiedIndex = minOf(voters.map(({ id }) => leader.progress.get(id)!.match));
     // Writes go on while a copy works off its backlog.
     if (copiedIndex < this.#lastLockIndex) return;
     if (!leader.isPaused) leader.pause();

@@ -7,6 +7,7 @@
  * INVARIANT: only one round runs at a time. A request made during a round receives that round's status.
  */
 
+import { maxOf } from '../../../common/arrays.ts';
 import { SCRUB_PROTOCOL } from '../../../common/protocol-versions.ts';
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
 import {
@@ -253,7 +254,7 @@ export class ScrubRound {
    */
   #retryDamageNotice(): void {
     const lastSeenTimes = this.#diverged.map(({ id }) => this.#leader.progress.get(id)?.lastSeenAt ?? 0);
-    if (Math.max(...lastSeenTimes) > this.#noticeDeadline) {
+    if (maxOf(lastSeenTimes) > this.#noticeDeadline) {
       this.#diverged = [];
       this.#nextAt = this.#host.now;
     } else if (this.#host.now >= this.#noticeRetryAt) this.#sendDamageNotices();

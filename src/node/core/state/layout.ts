@@ -84,7 +84,7 @@ let lastKeyspace = { keyspace: '', prefix: Uint8Array.of(0) };
 export function userKey(keyspace: string, key: Uint8Array): Uint8Array {
   if (keyspace !== lastKeyspace.keyspace) {
     const name = Buffer.from(keyspace);
-    lastKeyspace = { keyspace, prefix: Uint8Array.of(name.length, ...name) };
+    lastKeyspace = { keyspace, prefix: new Uint8Array([name.length, ...name]) };
   }
   const { prefix } = lastKeyspace;
   const buffer = Buffer.allocUnsafe(prefix.length + key.length);

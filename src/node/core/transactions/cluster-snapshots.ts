@@ -9,6 +9,7 @@
  * `CLUSTER_SNAPSHOT_HOLD_MS_MAX`.
  */
 
+import { maxOf } from '../../../common/arrays.ts';
 import { fromLatin1 } from '../../../common/bytes.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import { CLUSTER_SNAPSHOT_HOLD_MS, CLUSTER_SNAPSHOT_HOLD_MS_MAX } from '../../../common/limits.ts';
@@ -156,9 +157,9 @@ export class ClusterSnapshots {
     if (refusal !== null) return this.#host.fail(handle, refusal);
     const leaderships = this.#leaderships().filter(({ leader }) => leader.serving);
     const id = this.#views.newId();
-    const time = Math.max(
+    const time = maxOf(
+      leaderships.map(({ leader }) => leader.clock - leader.replica.logTime.aheadMs()),
       0,
-      ...leaderships.map(({ leader }) => leader.clock - leader.replica.logTime.aheadMs()),
     );
     const resumeCommits = leaderships.map(({ leader }) => leader.holdCommits());
     const state = { time, isPaused: true, resumeCommits, captured: null, isOpen: false, release: null };

@@ -5,6 +5,7 @@
  * jumping wall clock can therefore neither hide a transaction nor make a running one look stuck.
  */
 
+import { maxOf } from '../../../common/arrays.ts';
 import { fromLatin1 } from '../../../common/bytes.ts';
 import {
   LOCKED_KEYS_LISTED_MAX,
@@ -130,7 +131,10 @@ export class TransactionInspector {
       transactionCommits: this.#counters.commits,
       transactionConflicts: { ...this.#counters.conflicts },
       transactionLocks: sum(({ control }) => control.locks.size),
-      oldestLockMs: Math.max(0, ...led.map(({ leader }) => this.#oldestLockMs(leader.replica))),
+      oldestLockMs: maxOf(
+        led.map(({ leader }) => this.#oldestLockMs(leader.replica)),
+        0,
+      ),
       lockWaiters: sum(({ control }) => control.waiters.size),
       reservations: sum(({ control }) => control.reservations.size),
       undeliveredDecisions: sum(({ coordinator }) => coordinator.decisions.undelivered),

@@ -6,6 +6,7 @@
  * not throttle writes.
  */
 
+import { minOf } from '../../../common/arrays.ts';
 import type { WalHold } from './wal-holds.ts';
 
 /**
@@ -65,7 +66,7 @@ export class WriteThrottle {
 
   /** The current limit in writes per second. Infinity if writes are not throttled. */
   get limit(): number {
-    return this.#limits.size === 0 ? this.#holdLimit : Math.min(this.#holdLimit, ...this.#limits.values());
+    return this.#limits.size === 0 ? this.#holdLimit : minOf(this.#limits.values(), this.#holdLimit);
   }
 
   get isThrottled(): boolean {

@@ -4,6 +4,8 @@
  * repair cannot make it look absent.
  * INVARIANT: afterwards, every pointer leads to an intact record within the listed length of an intact file.
  */
+
+import { pushAll } from '../../../common/arrays.ts';
 import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
 import { catchDamage, lowerBound, StoreDamage } from '../../../disk/tables/index.ts';
 import type { FileRepair, RowRange, StoreRow, StoreWrite } from '../contract.ts';
@@ -163,7 +165,7 @@ class Repair {
         .filter(({ key, value }) => value === null && !covers(lost, key))
         .map(({ key }) => ({ from: Buffer.from(key), to: keyAfter(key) }));
       if (unrecorded.length > 0) await this.#host.recordLost(unrecorded);
-      lostSince.push(...unrecorded);
+      pushAll(lostSince, unrecorded);
       if (writes.length > 0) await this.#host.rewrite(async () => writes);
     }
     await this.#host.rewrite(async () => [
@@ -203,7 +205,7 @@ export async function openValueLog(
     const { lost, damage } = await repair.findLost();
     if (lost.length > 0) await host.recordLost(lost);
     if (lost.length > 0 || log.set.byNumber.size + found.length > 0)
-      lost.push(...(await repair.rewrite(lost)));
+      pushAll(lost, await repair.rewrite(lost));
     const action =
       lost.length > 0 ? 'replaced without the values that cannot be read' : 'replaced, with all its values';
     for (const { file, problem } of found.length === 0 && damage !== null ? [damage] : found)

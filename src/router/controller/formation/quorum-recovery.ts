@@ -9,6 +9,7 @@
  */
 
 import { partitionsText } from '../../../admin/health/index.ts';
+import { maxOf } from '../../../common/arrays.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import { RECOVERY_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { parseReplicaId } from '../../../common/replica-id.ts';
@@ -218,7 +219,10 @@ function describeLoss(context: Context, loss: Loss): LostPartition {
   const survivors = loss.survivors.filter(hasData);
   const best = survivors[0];
   const isOneOfTwo = record.voters.length === 2 && record.previousVoters.length === 0;
-  const committed = Math.max(0, ...allReports(context, loss).map(({ commitIndex }) => commitIndex));
+  const committed = maxOf(
+    allReports(context, loss).map(({ commitIndex }) => commitIndex),
+    0,
+  );
   const isComplete =
     best !== undefined &&
     !state.rebuilding &&
@@ -274,7 +278,10 @@ function recover(context: Context, loss: Loss, declared: ReadonlySet<string>): v
   const { id, node } =
     survivor ?? context.nodes.allocateReplica(hosts[partition % hosts.length]!, context.random);
   const reports = allReports(context, loss);
-  const highestIndex = Math.max(record.jump?.floor ?? 0, ...reports.map(({ lastIndex }) => lastIndex));
+  const highestIndex = maxOf(
+    reports.map(({ lastIndex }) => lastIndex),
+    record.jump?.floor ?? 0,
+  );
   const epoch = Math.max(record.epoch, state.highestPromise) + (state.rebuilding ? UNKNOWN_EPOCHS : 1);
   const formerNodes = [...record.voters.map((voter) => voter.node), ...(record.jump?.refillNodes ?? [])];
   const floor = highestIndex + context.options.indexJumpGap;
@@ -283,7 +290,11 @@ function recover(context: Context, loss: Loss, declared: ReadonlySet<string>): v
     revision: unreachedRevision(context, state),
     epoch,
     reservationId: context.random.id(),
-    configuration: Math.max(record.configuration, ...reports.map(({ configuration }) => configuration)) + 1,
+    configuration:
+      maxOf(
+        reports.map(({ configuration }) => configuration),
+        record.configuration,
+      ) + 1,
     voters: [{ id, node }],
     previousVoters: [],
     // A node creates an empty voter only for a record that never had a leader.

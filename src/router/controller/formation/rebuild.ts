@@ -7,6 +7,8 @@
  * INVARIANT: the rebuilt record marks its voters as having had a leader (`led`), so neither its voters nor
  * its previous voters can be dropped without being sealed.
  */
+
+import { maxOf } from '../../../common/arrays.ts';
 import { type PartitionRecord, quorumSize, type Replica } from '../../../common/topology.ts';
 import { isNewer } from '../../../common/topology-cache.ts';
 import type { ReplicaReport } from '../../../wire/protocol/index.ts';
@@ -128,7 +130,7 @@ function findVoterSets(
 ): RebuiltSets | string {
   const known = evidence.filter(({ voters }) => voters.length > 0);
   if (known.length === 0) return 'no node has reported this partition';
-  const epoch = Math.max(...known.map((one) => one.epoch));
+  const epoch = maxOf(known.map((one) => one.epoch));
   const resolved = resolveEvidence(
     known.filter((one) => one.epoch === epoch),
     (set) => unreportedReplicas(set, reports).filter((replica) => !isLost(replica)),
@@ -182,7 +184,7 @@ export function newestRecord(state: PartitionState): PartitionRecord | null {
 /** Returns a revision for a partition's record that no write of an earlier controller can expect. */
 export function unreachedRevision({ store }: Context, state: PartitionState): number {
   const revisions = knownRecords(state).map((record) => record.revision);
-  return Math.max(store.revisionOf(`partition/${state.partition}`), ...revisions) + REVISION_JUMP;
+  return maxOf(revisions, store.revisionOf(`partition/${state.partition}`)) + REVISION_JUMP;
 }
 
 /**
@@ -209,7 +211,11 @@ export function stepRebuild(context: Context, state: PartitionState, now: number
     return emit(context, 'error', 'partition_fenced', { partition, reason: result });
   }
   state.fenced = null;
-  const epoch = Math.max(state.highestPromise, ...evidence.map((one) => one.epoch)) + 1;
+  const epoch =
+    maxOf(
+      evidence.map((one) => one.epoch),
+      state.highestPromise,
+    ) + 1;
   const { jump } = newestRecord(state) ?? {};
   const next: PartitionRecord = {
     partition,

@@ -6,6 +6,7 @@
  * because they may share no partition. Handovers are therefore found as shortest paths in the graph whose
  * edges mean "leads a partition of which the other node is a voter", like augmenting paths in a flow network.
  */
+import { minOf } from '../../../common/arrays.ts';
 
 /** A partition that may be handed over: its leader's node and the nodes that could lead it instead. */
 export interface Leadership {
@@ -59,7 +60,7 @@ export function balanceByCount(
     }
   }
   const sources = [...counts].sort((a, b) => b[1] - a[1] || (a[0] < b[0] ? -1 : 1));
-  const fewest = Math.min(...counts.values());
+  const fewest = minOf(counts.values());
   for (const [source, count] of sources) {
     if (count < fewest + 2) break;
     const path = shortestPath(source, count - 2, counts, edges);

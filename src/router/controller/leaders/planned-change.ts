@@ -8,6 +8,7 @@
  * until then.
  */
 
+import { maxOf } from '../../../common/arrays.ts';
 import { backoff } from '../../../common/backoff.ts';
 import type { Replica } from '../../../common/topology.ts';
 import { FITNESS } from '../sickness/index.ts';
@@ -168,7 +169,7 @@ export function bestTarget(context: Context, state: PartitionState): Replica | n
   if (candidates.length === 0) return null;
   const lastIndex = (replica: Replica): number =>
     context.nodes.reportOf(state.partition, replica)?.lastIndex ?? 0;
-  const highest = Math.max(...candidates.map(lastIndex));
+  const highest = maxOf(candidates.map(lastIndex));
   const behind = (replica: Replica): number => (highest - lastIndex(replica) > TARGET_LAG_MAX ? 1 : 0);
   const leaders = (replica: Replica): number => context.leaderCounts.get(replica.node) ?? 0;
   const outside = (replica: Replica): number => (isInLeaderZone(context, replica.node) ? 0 : 1);

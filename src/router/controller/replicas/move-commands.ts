@@ -5,6 +5,8 @@
  * INVARIANT: a node cannot be forgotten while it is attached or while any record lists it as a voter,
  * previous voter or learner.
  */
+
+import { maxOf } from '../../../common/arrays.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import {
   LOST_AFTER_S_MAX,
@@ -249,7 +251,13 @@ export class MoveCommands {
     const sender = leader?.node ?? '';
     // Estimate the bytes to transfer as the largest replica size that any voter reports. No single voter is
     // reliable: there is no leader during a handover, and a new voter has not measured its replica yet.
-    const bytes = to === null ? 0 : Math.max(0, ...voters.map(({ node }) => sizes.bytesOf(partition, node)));
+    const bytes =
+      to === null
+        ? 0
+        : maxOf(
+            voters.map(({ node }) => sizes.bytesOf(partition, node)),
+            0,
+          );
     // Cap the copied bytes at the replica's size. They count uncompressed rows, whereas the size is that of
     // the compressed LevelDB tables.
     const copied =

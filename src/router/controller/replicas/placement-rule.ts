@@ -9,6 +9,8 @@
  * INVARIANT: a host never gets a second voter of a partition, even if the partition then has too few voters.
  * Source: Mirrokni, Thorup, Zadimoghaddam, Consistent Hashing with Bounded Loads, 2016.
  */
+
+import { pushAll } from '../../../common/arrays.ts';
 import { assert } from '../../../common/errors.ts';
 import type { OverfullNode, StuckVoter } from '../../../wire/protocol/index.ts';
 import { spreadLeaders } from '../leaders/index.ts';
@@ -215,8 +217,8 @@ export function planMoves(current: readonly (readonly string[])[], input: Placem
   for (const [partition, voters] of current.entries()) {
     const gone = voters.filter((id) => !listed.has(id));
     const resized = resize(layout, partition, gone, input.replicationFactor, host);
-    moves.push(...resized.moves);
-    stuck.push(...resized.stuck);
+    pushAll(moves, resized.moves);
+    pushAll(stuck, resized.stuck);
     spreadOverHosts(layout, partition, onMove);
     spreadOverZones(layout, partition, onMove);
   }

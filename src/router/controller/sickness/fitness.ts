@@ -3,6 +3,8 @@
  * it is itself, and as the best quorum that it can form: a sick follower or a bad link matters only if every quorum
  * needs it. The controller moves a leadership only to a voter that is strictly fitter, so it never moves in a circle.
  */
+
+import { minOf } from '../../../common/arrays.ts';
 import { type Avoidance, quorumSize } from '../../../common/topology.ts';
 import type { LinkSymptom } from './symptoms.ts';
 
@@ -90,7 +92,7 @@ export function blameLinks(
 ): Map<string, Avoidance> {
   const blamed = new Map<string, Avoidance>();
   for (const voters of voterSets) {
-    const best = Math.min(...voters.map((voter) => leaderFitness(diagnosis, voter, voters)));
+    const best = minOf(voters.map((voter) => leaderFitness(diagnosis, voter, voters)));
     for (const node of voters) {
       const grade = quorumFitness(diagnosis, node, voters);
       if (!diagnosis.live.has(node) || grade <= best || blamed.get(node)?.reason === 'links_cut') continue;

@@ -1,5 +1,6 @@
 /** Derives the progress of splits from the records and the replicas' reports, so that any controller can report it. */
 import type { SplitStatus } from '../../../admin/model/index.ts';
+import { maxOf } from '../../../common/arrays.ts';
 import { modulusOf, type PartitionMap, parentOf } from '../../../common/partition-map.ts';
 import type { TransferSizes } from '../replicas/index.ts';
 import type { Context, PartitionState } from '../state/index.ts';
@@ -11,9 +12,9 @@ export type SplitProgress = Omit<SplitStatus, 'settings' | 'recommendation'>;
 /** Returns the bytes of each partition: the most that a voter reports, because a new one has not measured itself yet. */
 export function partitionSizes({ store, partitions }: Context, sizes: TransferSizes): number[] {
   return Array.from({ length: partitions.size }, (_, partition) =>
-    Math.max(
+    maxOf(
+      (store.partition(partition)?.voters ?? []).map(({ node }) => sizes.bytesOf(partition, node)),
       0,
-      ...(store.partition(partition)?.voters ?? []).map(({ node }) => sizes.bytesOf(partition, node)),
     ),
   );
 }

@@ -8,6 +8,7 @@
  */
 
 import type { BackupService, BackupStatus } from '../../../admin/health/index.ts';
+import { pushAll } from '../../../common/arrays.ts';
 import { followersOf, NO_ROLE } from '../../../common/cluster-role.ts';
 import {
   ARCHIVE_LAG_WARNING_MS,
@@ -104,7 +105,7 @@ function checkReport(report: BackupTargetReport, wallMs: number): void {
 function evictFor(context: Context, location: string, records: readonly BackupRecord[]): void {
   const evictable = records.filter((record) => !hasService(record));
   const replaced = evictable.filter((record) => record.location === location);
-  if (replaced.length === 0 && records.length >= BACKUP_TARGETS_MAX) replaced.push(...evictable.slice(-1));
+  if (replaced.length === 0 && records.length >= BACKUP_TARGETS_MAX) pushAll(replaced, evictable.slice(-1));
   for (const { target } of replaced) context.pending.backups.set(target, null);
 }
 

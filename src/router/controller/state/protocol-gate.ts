@@ -10,6 +10,8 @@
  * linked. This takes precedence, and older processes stop.
  * INVARIANT: a node whose protocol version is below the gate is not attached.
  */
+
+import { minOf } from '../../../common/arrays.ts';
 import { isLinked } from '../../../common/cluster-role.ts';
 import { LINK_PROTOCOL, SPLIT_PROTOCOL, UNGATED_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { type Context, emit } from './context.ts';
@@ -25,7 +27,7 @@ export function supportedProtocol(context: Context): number {
   const { options, nodes, store } = context;
   const stored = store.nodes().filter((node) => !isGone(node));
   const versions = [...stored, ...nodes.attached()].map(({ protocol = 0 }) => protocol);
-  return Math.max(lowestGate(context), Math.min(options.protocolMax, ...versions));
+  return Math.max(lowestGate(context), minOf(versions, options.protocolMax));
 }
 
 function lowestGate({ store }: Context): number {
