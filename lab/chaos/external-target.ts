@@ -130,6 +130,12 @@ class ExternalTarget implements Target<ExternalCluster> {
   }
 
   async start(): Promise<void> {
+    const [active] = (await this.cluster.faults?.list()) ?? [];
+    if (active !== undefined)
+      throw new RingkeepError(
+        'NOT_READY',
+        `the cluster has the fault ${active.kind}; end it with \`ringkeep fault heal\``,
+      );
     try {
       await this.recovery.waitUntilHealthy(START_TIMEOUT_MS);
     } catch (error) {

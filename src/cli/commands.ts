@@ -112,6 +112,7 @@ export const COMMANDS: readonly GroupedRow[] = [
     unbundled('doctor', async () => (await import('./doctor/command.ts')).addDoctorCommand),
     quick('slow', async () => (await import('./admin/slow.ts')).addSlowCommand),
     unbundled('waldump', async () => (await import('./services/waldump.ts')).addWaldumpCommand),
+    server('fault', async () => (await import('./up/fault.ts')).addFaultCommand),
     unbundled('chaos', loadExternal('#lab/chaos/command.ts', 'addChaosCommand')),
     unbundled('check-history', loadExternal('#lab/check/command.ts', 'addCheckHistoryCommand')),
     unbundled('bench', loadExternal('#bench/main.ts', 'addBenchCommand')),

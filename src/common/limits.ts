@@ -938,7 +938,7 @@ export const PLAYGROUND_HOT_KEY_RATE = 1_000;
 export const PLAYGROUND_PENDING_MAX = 1_024;
 /** The timeout of the load's checked writes and reads. */
 export const PLAYGROUND_TIMEOUT_MS = 10_000;
-/** The time after which the last check of a load gives up. It exceeds the longest fault. */
+/** The time after which the last check of a load gives up. It exceeds the longest fault of the console. */
 export const PLAYGROUND_LAST_CHECK_MS = 2 * 60_000;
 /** Maximum number of keys of missing writes that the playground names. */
 export const PLAYGROUND_MISSING_KEYS_MAX = 10;
@@ -952,6 +952,14 @@ export const PLAYGROUND_DISK_FAULT_MS = { ...PLAYGROUND_FAULT_MS, default: 20_00
 export const PLAYGROUND_SYNC_DELAY_MS = { min: 1, default: 400, max: 10_000 } as const;
 /** Maximum number of requests that a gateway has relayed to `up`, and that `up` has not answered. */
 export const PLAYGROUND_REQUESTS_MAX = 64;
+/** The time for which a gateway or a command waits for an answer of `up`. A login may wait for slow nodes. */
+export const PLAYGROUND_REPLY_MS = 30_000;
+/** The default delay of `ringkeep fault delay`, in each direction. */
+export const LINK_DELAY_MS = 200;
+/** The most hours that `ringkeep fault --for` accepts. */
+export const LOCAL_FAULT_HOURS_MAX = 24;
+/** Maximum number of active faults of one `up`. */
+export const LOCAL_FAULTS_MAX = 256;
 
 // ------------------------------------------------------------ Health and monitoring
 

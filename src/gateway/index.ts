@@ -9,5 +9,6 @@ export type {
   PlaygroundNode,
   PlaygroundReply,
   PlaygroundRequest,
+  PlaygroundResult,
   PlaygroundState,
 } from './schemas/index.ts';

@@ -3,13 +3,10 @@
  * INVARIANT: at most PLAYGROUND_REQUESTS_MAX requests are unanswered, so callers without the token cannot flood `up`.
  */
 import { type ErrorCode, type Outcome, RingkeepError } from '../common/errors.ts';
-import { PLAYGROUND_REQUESTS_MAX } from '../common/limits.ts';
+import { PLAYGROUND_REPLY_MS, PLAYGROUND_REQUESTS_MAX } from '../common/limits.ts';
 import { Problem, type UpRelay } from './http/index.ts';
 import type { UpChannel } from './options.ts';
 import type { PlaygroundReply } from './schemas/index.ts';
-
-/** The time for which a gateway waits for an answer of `up`. A login may wait for slow nodes. */
-const PLAYGROUND_REPLY_MS = 30_000;
 
 function resultOf(reply: PlaygroundReply): unknown {
   if ('result' in reply) return reply.result;

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
+import type { UpReport } from '../common/local-faults.ts';
 import type { Log, LogLevel } from '../common/log.ts';
 import { PROTOCOL_MAX } from '../common/protocol-versions.ts';
 import { ACK_DEFAULTS, type AckLevel, type Topology } from '../common/topology.ts';
@@ -67,6 +68,8 @@ export interface RouterOptions {
   readonly log?: Log;
   /** Samples requests and receives their spans. If absent, no spans are recorded. */
   readonly tracer?: Tracer | undefined;
+  /** Returns the field `up` of the status. Set only if `ringkeep up` has started this process. */
+  readonly upReport?: (() => UpReport | undefined) | undefined;
   /** Overrides for the controller's timeouts and limits, for tests and experiments. */
   readonly controller?: Partial<Omit<ControllerOptions, 'bootstrap'>>;
   readonly limits?: Partial<ProxyLimits>;

@@ -570,6 +570,7 @@ class Router {
         watchers: this.#watchers.watchers,
         security: securityStatus(this.#guard, isExposed({ ...this.#options, listen })),
         host: host(),
+        up: this.#options.upReport?.(),
         encryption: this.#source.encryption,
         oldClients: this.#server?.oldClients(),
       }),

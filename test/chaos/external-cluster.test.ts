@@ -10,6 +10,7 @@ import type { ChaosEvent } from '../../lab/chaos/run-result.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
 import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { connect } from '../../src/client/index.ts';
+import { LOCAL_FAULT_KINDS } from '../../src/common/local-faults.ts';
 import { forceFloodRefusal, startChaos } from '../support/chaos-run.ts';
 import { runCommand } from '../support/command.ts';
 import { startCluster } from '../support/processes.ts';
@@ -120,6 +121,34 @@ describe('an existing cluster', () => {
     expect(up.ended).toBe(false);
   });
 
+  it('is split and given a hung disk by its `up`, and keeps no fault', { timeout: TIMEOUT_MS }, async () => {
+    const up = await clusterOfOthers();
+    const args = [
+      '--faults',
+      'split-one,split-ring,delay,hung-disk',
+      '--mixed',
+      '0',
+      '--rounds',
+      '4',
+      '--seconds',
+      '150',
+    ];
+    const { status, stdout, stderr } = await runCommand(['chaos', '--url', up.ready.url, ...args, '--json'], {
+      timeoutMs: TIMEOUT_MS,
+    });
+    expect(status, stderr + stdout).toBe(0);
+    const { rulings, faults } = JSON.parse(stdout) as ChaosSummary;
+    expect(rulings.find(({ guarantee }) => guarantee === 'G6')?.result).toBe('held');
+    expect(faults.map(({ proof }) => proof)).toEqual(Array(4).fill(expect.stringContaining('held back')));
+    expect(await statusOf(up)).toMatchObject({ faults: [] });
+  });
+
+  it('cannot be split unless `up` runs it', async () => {
+    const cluster = await startCluster({ partitions: 4 });
+    const { status, stderr } = await runCommand(['chaos', '--url', cluster.url, '--scenario', 'splits']);
+    expect([status, stderr]).toEqual([2, expect.stringContaining('that you run here with `ringkeep up`')]);
+  });
+
   it('has its nodes resumed when the run is killed while one is paused', {
     timeout: TIMEOUT_MS,
   }, async () => {
@@ -220,24 +249,18 @@ describe('an existing cluster', () => {
     expect(status).toBe(0);
     const lines = stdout.split('\n\n')[0]!.split('\n');
     const possible = lines.filter((line) => !line.includes('[unavailable:'));
-    expect(possible.map((line) => line.split(/ +/)[1])).toEqual([
-      'kill',
-      'kill-router',
-      'terminate',
-      'pause',
-      'flood',
-      'slow-reader',
-      'half-open-clients',
-    ]);
+    expect(possible.map((line) => line.split(/ +/)[1]).sort()).toEqual(
+      [...LOCAL_FAULT_KINDS, 'kill-router', 'terminate', 'flood', 'slow-reader', 'half-open-clients'].sort(),
+    );
     expect(lines.find((line) => line.includes('wipe'))).toContain('[unavailable: not supported with --url]');
 
     const refused = await chaos('--faults', 'pause,wipe');
     expect(refused.status).toBe(2);
     expect(refused.stderr).toContain('cannot inject: wipe [unavailable: not supported with --url]');
-    const scenario = await chaos('--scenario', 'splits');
+    const scenario = await chaos('--scenario', 'recovery');
     expect(scenario.status).toBe(2);
     expect(scenario.stderr).toContain(
-      'no fault can be injected: split-one [unavailable: not supported with --url]',
+      'no fault can be injected: lost-quorum [unavailable: not supported with --url]',
     );
     expect((await rowsOf(up)).size).toBe(USERS.length + 1);
 

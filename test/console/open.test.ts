@@ -5,6 +5,7 @@ import { promote } from '../../src/link/index.ts';
 import { memberOf, Pair, signal, temporaryCluster } from '../support/linked-pair.ts';
 import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
 import {
+  button,
   card,
   expectAccessible,
   expectNoMarkup,
@@ -26,6 +27,26 @@ it('shows every page while a node is killed, and finds no write missing', async 
   expect(page.url()).toBe(`${up.ready.http}/#/`);
   await tourWhileNodeIsKilled(page);
   expect(up.events).toContainEqual(expect.objectContaining({ event: 'ended', id: 'n2' }));
+});
+
+it('splits the network, and draws and heals the faults of the command too', async () => {
+  const up = await startUp(['--ephemeral']);
+  const page = await openConsole(up.link);
+  await goTo(page, 'Playground');
+  const network = card(page, 'Split the network');
+  const expectLinks = (text: string) => network.getByRole('img', { name: `6 links: ${text}` }).waitFor();
+  await up.run(['fault', 'delay', 'n3', '--delay', '5', '--data', up.ready.data]);
+  await expectLinks('0 cut, 3 slow');
+  await expectAccessible(page);
+  await network.getByLabel('Fault', { exact: true }).selectOption('split-peers');
+  await network.getByLabel('Node', { exact: true }).selectOption('n2');
+  await button(network, 'Inject').click();
+  await expectLinks('2 cut, 2 slow');
+  await button(network, /^Heal split-peers/).click();
+  await expectLinks('0 cut, 3 slow');
+  await button(network, /^Heal delay/).click();
+  await expectText(network, 'No link has a fault');
+  await expectText(card(page, 'What happened'), /split-peers ended[\s\S]*split-peers began: n2 \| n1 n3/);
 });
 
 it('lists the backup targets, and marks one whose archive is behind', async () => {

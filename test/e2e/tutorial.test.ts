@@ -116,6 +116,13 @@ it('the tutorial works as written, and prints the output that it shows', { timeo
     ...reader.runs('node count.mjs', () => ({ PID: pid })),
     ...reader.runs('npx ringkeep backup create'),
     ...reader.runs('npx ringkeep backup restore'),
+    {
+      begins: 'node node_modules/ringkeep/examples/apt-catalogue.mjs',
+      // As the page advises for a system without a catalogue. catalogue.test.ts imports the real one.
+      run: (code) => reader.type(code, { [code.split(' >')[0]!]: `printf '{"id":"%s"}\\n' $(seq 100)` }),
+    },
+    reader.saves('downloads.mjs'),
+    ...reader.runs('node downloads.mjs', () => ({ '/path/to/ringkeep': reader.home })),
   ]);
   await soon(() => expect(up.output()).toContain('n2 has restarted'), WAIT);
   await up.end('SIGINT');

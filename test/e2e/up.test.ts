@@ -85,6 +85,8 @@ describe('ringkeep up', () => {
     expect((await askWith(token.slice(1))).status).toBe(403);
     expect(await (await askWith(token)).json()).toEqual({
       load: null,
+      routers: ['router'],
+      faults: [],
       nodes: [
         {
           id: 'n1',

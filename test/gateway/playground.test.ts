@@ -58,6 +58,9 @@ it.each([
   ['slow-disk', { node: 'n1', delayMs: 0 }],
   ['hang-disk', { node: 'n1', delayMs: 400 }],
   ['resume', {}],
+  ['faults', { kind: 'wipe' }],
+  ['faults', { kind: 'split-one', node: 'n1' }],
+  ['faults', { kind: 'delay', durationMs: 2 ** 31 }],
 ])('refuses %s with %j, without asking `up`', async (path, json) => {
   const { http, requests } = await openWithUp(() => null);
   expect((await http.send('POST', `/v1/playground/${path}`, { json })).status).toBe(400);

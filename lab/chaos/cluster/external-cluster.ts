@@ -10,7 +10,9 @@ import { askEndpoints } from '#src/admin/survey/index.ts';
 import type { ClusterEndpoint } from '#src/cli/shared/index.ts';
 import type { AccessOptions } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
+import type { FaultControl } from '#src/common/local-faults.ts';
 import type { NodeRecord, Topology } from '#src/common/topology.ts';
+import { findFaultControl } from '#src/tools/up/faults/index.ts';
 import { formatAddress, parseClusterUrl } from '#src/wire/dial/index.ts';
 import {
   type Connector,
@@ -125,6 +127,11 @@ export class ExternalCluster implements ChaosCluster {
   readonly logs = null;
   readonly nodeAddresses: readonly string[];
   readonly isSingleMachine: boolean;
+  readonly replicationFactor: number;
+  /** All routers of the cluster, also those that the URL does not name. */
+  readonly routers: readonly { readonly name: string }[];
+  /** Null unless this user runs the cluster on this machine with `ringkeep up`. */
+  readonly faults: FaultControl | null;
   readonly #clusterId: string;
   readonly #connector: Connector;
   #watchdog: ResumeWatchdog | null = null;
@@ -141,6 +148,9 @@ export class ExternalCluster implements ChaosCluster {
     this.#clusterId = discovery.topology.clusterId;
     this.router = discovery.router;
     this.nodes = discovery.nodes;
+    this.replicationFactor = discovery.topology.replicationFactor;
+    this.routers = discovery.routers;
+    this.faults = discovery.faults;
     this.nodeAddresses = discovery.reached
       ? discovery.topology.nodes.map(({ clientAddress }) => clientAddress)
       : [];
@@ -169,7 +179,17 @@ export class ExternalCluster implements ChaosCluster {
       ),
     );
     for (const [at, record] of topology.nodes.entries()) await updateNode(nodes[at]!, record);
-    const found = { connector, topology, router, nodes, reached: reached.every((reply) => reply !== null) };
+    const routers = (parseStatus(status).routers ?? [{ id }]).map((record) => ({ name: record.id }));
+    const faults = await findFaultControl(status);
+    const found = {
+      connector,
+      topology,
+      router,
+      routers,
+      faults,
+      nodes,
+      reached: reached.every((reply) => reply !== null),
+    };
     return new ExternalCluster({ url, access }, addresses, found);
   }
 
@@ -321,7 +341,7 @@ export class ExternalCluster implements ChaosCluster {
 }
 
 /** The information about a cluster that `attach` collects. */
-interface Discovery {
+interface Discovery extends Pick<ExternalCluster, 'routers' | 'faults'> {
   readonly connector: Connector;
   readonly topology: Topology;
   readonly router: ExternalMember;

@@ -9,6 +9,7 @@ import { CLOCK_FAULTS } from './clocks.ts';
 import { DIRECTORY_FAULTS } from './directories.ts';
 import { DISK_CALL_FAULTS } from './disk-calls.ts';
 import { EXTERNAL_PROCESS_FAULTS, type ExternalDriver } from './external-processes.ts';
+import { EXTERNAL_UP_FAULTS } from './external-up.ts';
 import type { FaultDriver } from './fault.ts';
 import { LIMIT_FAULTS } from './limits.ts';
 import { LOST_QUORUM_FAULT } from './lost-quorum.ts';
@@ -43,4 +44,8 @@ export const ZONE_DRIVERS: readonly FaultDriver[] = [...AVAILABILITY_FAULTS, ...
  * The faults that work in an already running, external cluster. Each has a counterpart of the same kind in
  * DRIVERS.
  */
-export const EXTERNAL_DRIVERS: readonly ExternalDriver[] = [...EXTERNAL_PROCESS_FAULTS, ...CLIENT_FAULTS];
+export const EXTERNAL_DRIVERS: readonly ExternalDriver[] = [
+  ...EXTERNAL_UP_FAULTS,
+  ...EXTERNAL_PROCESS_FAULTS,
+  ...CLIENT_FAULTS,
+];

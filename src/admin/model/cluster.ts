@@ -5,6 +5,7 @@
  * removed.
  */
 
+import type { UpReport } from '../../common/local-faults.ts';
 import type { RouterRecord, Topology } from '../../common/topology.ts';
 import type { StatusReply } from '../../wire/protocol/index.ts';
 import {
@@ -45,6 +46,8 @@ export interface ClusterModel extends HealthReport, ControlSummary {
   readonly splits: SplitStatus | null;
   /** The role and the links to other clusters. Null if there are none, or no controller has reported them. */
   readonly links: LinksStatus | null;
+  /** The injected faults. Null unless `ringkeep up` runs the cluster. */
+  readonly up: UpReport | null;
   /** True if a router has answered that there is no controller. `topology` is then the last one that it knew. */
   readonly lacksController: boolean;
   readonly topology: Topology | null;
@@ -94,6 +97,7 @@ export function buildModel(status: StatusReply, direct: DirectReplies, now: numb
     backups: facts.backups ?? null,
     links: json.links ?? null,
     splits: json.splits ?? null,
+    up: json.up ?? null,
     lacksController: lacksController(status),
     topology,
     routerRecords: json.routers ?? topology?.routers ?? [],

@@ -5,6 +5,7 @@
  */
 
 import type { DamageReport } from '../../common/damage.ts';
+import type { UpReport } from '../../common/local-faults.ts';
 import type { RouterRecord } from '../../common/topology.ts';
 import type { EncryptionReport } from '../../disk/encryption/index.ts';
 import type { HostReport } from '../../disk/host-report.ts';
@@ -31,6 +32,8 @@ export interface OwnRouterJson {
   readonly security?: Security | undefined;
   /** The router's clock and limits, for `ringkeep doctor`. Since protocol 7. */
   readonly host?: HostReport;
+  /** The injected faults. Absent unless `ringkeep up` has started the process. */
+  readonly up?: UpReport | undefined;
   /** Absent if the process's data directory is not encrypted, and null for a router that has none. */
   readonly encryption?: EncryptionReport | null | undefined;
   /** Up to 100 connected clients that a split would disconnect. Absent if there are none. Since protocol 8. */
@@ -77,7 +80,7 @@ export interface RouterJson extends OwnRouterJson, RouterHealthStats {
 
 /** The status JSON of a node, apart from the counters that are read only as metrics. */
 export interface NodeJson
-  extends Pick<OwnRouterJson, 'pid' | 'version' | 'protocol' | 'host' | 'encryption' | 'oldClients'> {
+  extends Pick<OwnRouterJson, 'pid' | 'version' | 'protocol' | 'host' | 'up' | 'encryption' | 'oldClients'> {
   /** True while the node is connected to the controller. */
   readonly controllerAttached: boolean;
   /** True while the node refuses writes for lack of space. */

@@ -3,7 +3,9 @@
 import { partitionsWith } from '../../admin/health/index.ts';
 import { listEncryption, type NodeSummary, type PartitionSummary } from '../../admin/model/index.ts';
 import { formatBytes, plural } from '../../common/format.ts';
+import { describeFault, type UpReport } from '../../common/local-faults.ts';
 import type { StorageStats } from '../../disk/storage-stats.ts';
+import { commandFor } from '../../tools/up/data-directory.ts';
 import { formatTable } from '../shared/index.ts';
 import { backupsText } from './format-backups.ts';
 import { encryptionText } from './format-encryption.ts';
@@ -102,8 +104,19 @@ function summaryLine(status: StatusSummary): string {
   return `Cluster ${clusterId}: ${ready} of ${partitions.length} partitions take writes${replicas}.${waits}`;
 }
 
+/** Names the injected faults, which explain the problems above them. Returns no text if there are none. */
+function faultsText(up: UpReport | null): string {
+  if (up === null || up.faults.length === 0) return '';
+  const heading = `Injected faults, which \`${commandFor('fault heal', up.directory)}\` ends:`;
+  return [heading, ...up.faults.map((fault) => `  ${describeFault(fault, Date.now())}`)].join('\n');
+}
+
 /** Formats the cluster summary as the readable text of `ringkeep status`. */
-export function statusText(status: StatusSummary, withPartitions: boolean): string {
+export function statusText(
+  status: StatusSummary,
+  withPartitions: boolean,
+  up: UpReport | null = null,
+): string {
   const { clusterId, nodes, partitions } = status;
   const security = securityLines([...status.routers, ...nodes]);
   if (clusterId === '') return [healthText(status), ...security].join('\n');
@@ -112,6 +125,7 @@ export function statusText(status: StatusSummary, withPartitions: boolean): stri
   const isMultiRouter = isMultiRouterSetup(status) || status.missingRouters.length > 0;
   const parts = [
     healthText(status),
+    faultsText(up),
     [summaryLine(status), ...(isMultiRouter ? [storeText(status)] : []), protocolText(status)].join('\n'),
     linksText(status.links),
     splitStatusText(status.splits),

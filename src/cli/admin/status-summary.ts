@@ -5,9 +5,9 @@
 import type { ClusterModel, NodeModel } from '../../admin/model/index.ts';
 import { type AcksSummary, summarizeAcks } from './ack.ts';
 
-/** The output of `status --json`, except for the replica moves, salted keys and transactions, which status.ts adds. */
+/** The output of `status --json`, except for the faults, replica moves, salted keys and transactions, which status.ts adds. */
 export interface StatusSummary
-  extends Omit<ClusterModel, 'nodes' | 'lacksController' | 'topology' | 'routerRecords' | 'facts'> {
+  extends Omit<ClusterModel, 'nodes' | 'up' | 'lacksController' | 'topology' | 'routerRecords' | 'facts'> {
   /** The default acknowledgement levels, for writes that do not specify one. */
   readonly acks: AcksSummary;
   readonly nodes: readonly Omit<NodeModel, 'selfReport' | 'observed'>[];

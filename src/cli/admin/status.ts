@@ -75,7 +75,7 @@ async function printStatus(givenFlags: StatusFlags): Promise<HealthState> {
     fetchSalts(flags),
     fetchTransactions(flags, CONFLICT_KEYS_SHOWN),
   ]);
-  const lines = [statusText(status, givenFlags.partitions)];
+  const lines = [statusText(status, givenFlags.partitions, model.up)];
   if (damage.length > 0) pushAll(lines, ['', ...damage]);
   if (salts.length > 0) lines.push('', saltsTable(salts));
   if (figures !== null) pushAll(lines, transactionLines(figures));
@@ -83,7 +83,7 @@ async function printStatus(givenFlags: StatusFlags): Promise<HealthState> {
   const transactions = figures && summarizeTransactions(figures);
   await printResult(
     flags,
-    { ...status, moves, salts: summarizeSalts(salts), transactions },
+    { ...status, moves, salts: summarizeSalts(salts), transactions, faults: model.up?.faults ?? [] },
     lines.join('\n'),
   );
   return status.health;

@@ -17,7 +17,6 @@ import {
 import type { Log } from '../../common/log.ts';
 import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../common/protocol-versions.ts';
 import type { Tracer } from '../../common/tracer.ts';
-import type { SyncDelay } from '../../disk/sync-delay.ts';
 import type { NodeOptions } from '../../node/shell/index.ts';
 import type { RouterOptions } from '../../router/index.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
@@ -37,6 +36,7 @@ import {
   withJson,
   withMasterKey,
 } from '../shared/index.ts';
+import type { InjectedFaults } from './injected-faults.ts';
 import { type ProcessFlags, parseProcessId, runService, withProcessOptions } from './process.ts';
 import { type SecurityFlags, securityFromFlags, startWithPrivateFiles, withSecurity } from './security.ts';
 
@@ -189,13 +189,14 @@ export function addNodeCommand(program: Command, setStatus: SetStatus): void {
         security: securityFromFlags(flags),
       };
       // Import the node's code only when it starts, so that `router` and the help do not load it.
-      const start = async (log: Log, tracer: Tracer | undefined, syncDelay: SyncDelay | undefined) =>
+      const start = async (log: Log, tracer: Tracer | undefined, faults: InjectedFaults | undefined) =>
         startWithPrivateFiles((await import('../../node/node.ts')).startNode, {
           ...options,
           masterKeys: await readMasterKeys(flags, data),
           log,
           tracer,
-          syncDelay,
+          syncDelay: faults?.syncDelay,
+          upReport: faults?.report,
         });
       setStatus(await runService('node', flags, start));
     });
@@ -274,12 +275,13 @@ export function addRouterCommand(program: Command, setStatus: SetStatus): void {
         peers: peer,
         security: securityFromFlags(flags),
       };
-      const start = async (log: Log, tracer: Tracer | undefined) =>
+      const start = async (log: Log, tracer: Tracer | undefined, faults: InjectedFaults | undefined) =>
         startWithPrivateFiles((await import('../../router/index.ts')).startRouter, {
           ...options,
           masterKeys: await readMasterKeys(flags, data),
           log,
           tracer,
+          upReport: faults?.report,
         });
       setStatus(await runService('router', flags, start));
     });

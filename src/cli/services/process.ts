@@ -4,18 +4,18 @@
  * it.
  *
  * `up` controls its children through their stdin. The line `stop MS\n` requests a stop with a grace period of
- * MS milliseconds, and end of file means that `up` has exited, for whatever reason. For the playground,
- * `delay-syncs MS\n` delays a node's fsyncs, where MS may be `Infinity`. Ctrl-C in a terminal also reaches the
- * children, but they ignore the signal and let `up` handle it.
+ * MS milliseconds, and end of file means that `up` has exited, for whatever reason. The line `faults JSON\n` carries a
+ * `FaultOrder`, which the child confirms on stdout. Ctrl-C in a terminal also reaches the children, but they ignore
+ * the signal and let `up` handle it.
  * INVARIANT: After the first stop request and a gateway's drain, the process exits within the grace period plus STOP_SLACK_MS.
  */
+import { createInterface } from 'node:readline';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
 import { DRAIN_MS } from '../../common/limits.ts';
 import { createLog, LOG_LEVELS, type Log, type LogLevel } from '../../common/log.ts';
 import { onSlowTick } from '../../common/slow-tick.ts';
 import type { Tracer } from '../../common/tracer.ts';
-import { SyncDelay } from '../../disk/sync-delay.ts';
 import { type ProcessTracing, startTracing } from '../../telemetry/server/index.ts';
 import {
   asError,
@@ -24,9 +24,11 @@ import {
   integerParser,
   omitUndefined,
   printError,
+  printJson,
   printNote,
   printResult,
 } from '../shared/index.ts';
+import { InjectedFaults } from './injected-faults.ts';
 
 /** A started node, router or gateway. */
 interface Service {
@@ -64,7 +66,6 @@ export interface ProcessFlags {
 const STOP_SLACK_MS = 1_500;
 /** The last export of spans ends this long before the forced exit, so that the stop still counts as clean. */
 const FLUSH_MARGIN_MS = 100;
-const COMMAND_BYTES_MAX = 1024;
 
 /** Parses the option `--id`. */
 export function parseProcessId(text: string): string {
@@ -83,32 +84,28 @@ export function withProcessOptions(command: Command): Command {
 
 /**
  * Exits this process when its parent is gone, and calls `stop` when the parent requests a stop through stdin.
- * Returns the delay of fsyncs that the parent controls.
+ * Returns the faults that the parent controls.
  */
-function watchParent(parentPid: number, log: () => Log, stop: (graceMs: number) => void): SyncDelay {
-  const syncDelay = new SyncDelay();
+function watchParent(parentPid: number, log: () => Log, stop: (graceMs: number) => void): InjectedFaults {
+  const faults = new InjectedFaults();
   const onParentGone = (how: string) => {
     log().warn('parent_gone', { parentPid, how });
     process.exit(EXIT.OK);
   };
-  let text = '';
-  process.stdin.setEncoding('utf8');
-  process.stdin.on('data', (chunk) => {
-    const lines = (text + chunk).split('\n');
-    text = lines.pop()!.slice(-COMMAND_BYTES_MAX);
-    for (const line of lines) {
-      const ms = Number(line.split(' ')[1]);
-      if (/^stop \d{1,6}$/.test(line)) stop(ms);
-      else if (/^delay-syncs (\d{1,6}|Infinity)$/.test(line)) syncDelay.set(ms);
-    }
-  });
-  process.stdin.on('end', () => onParentGone('its pipe is closed'));
-  process.stdin.on('error', () => onParentGone('its pipe is broken'));
+  createInterface({ input: process.stdin })
+    .on('line', (line) => {
+      const argument = line.slice(line.indexOf(' ') + 1);
+      if (/^stop \d{1,6}$/.test(line)) stop(Number(argument));
+      else if (line.startsWith('faults '))
+        void printJson({ event: 'faults', ...faults.apply(JSON.parse(argument)) });
+    })
+    .on('close', () => onParentGone('its pipe is closed'))
+    .on('error', () => onParentGone('its pipe is broken'));
   // Also poll the parent pid: stdin does not close if another process still holds the pipe's write end.
   onSlowTick(() => {
     if (process.ppid !== parentPid) onParentGone('it has ended');
   });
-  return syncDelay;
+  return faults;
 }
 
 function exitOnBugs(log: () => Log): void {
@@ -127,9 +124,9 @@ function exitOnBugs(log: () => Log): void {
 export async function runService(
   kind: 'node' | 'router' | 'gateway',
   { json, id: instance, logLevel, parentPid, certs, tlsCert }: ProcessFlags,
-  start: (log: Log, tracer: Tracer | undefined, syncDelay: SyncDelay | undefined) => Promise<Service>,
+  start: (log: Log, tracer: Tracer | undefined, faults: InjectedFaults | undefined) => Promise<Service>,
 ): Promise<number> {
-  // Log to stderr, because stdout carries only the one line that announces that the process is ready. Writes
+  // Log to stderr, because stdout carries only the ready line and the replies to `up`. Writes
   // to stderr are synchronous here if it is a pipe or a file.
   const destination = { write: (line: string) => process.stderr.write(line) };
   let log = createLog({ process: kind, instance, ...omitUndefined({ level: logLevel }), destination });
@@ -177,9 +174,9 @@ export async function runService(
   ignoreClosedOutput();
   exitOnBugs(() => log);
   process.on('SIGTERM', onSignal).on('SIGHUP', onSignal).on('SIGINT', onSignal);
-  const syncDelay = parentPid === undefined ? undefined : watchParent(parentPid, () => log, stop);
+  const faults = parentPid === undefined ? undefined : watchParent(parentPid, () => log, stop);
   tracing = await startTracing(kind, log);
-  service = await start(log, tracing?.tracer, syncDelay);
+  service = await start(log, tracing?.tracer, faults);
   tracing?.setInstanceId(service.id);
   const { id, address, httpAddress: http } = service;
   log = log.with({ instance: id });

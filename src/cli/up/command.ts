@@ -16,6 +16,7 @@ import { Cluster, type ReadyCluster } from '../../tools/up/cluster.ts';
 import { DATA_DEFAULT, GATEWAY_NAME, shortPath } from '../../tools/up/data-directory.ts';
 import { LocalGateway, type ReadyGateway } from '../../tools/up/gateway.ts';
 import { type Layout, openLayout } from '../../tools/up/layout.ts';
+import { PlaygroundChannel } from '../../tools/up/playground-channel.ts';
 import { ROUTERS_MAX } from '../../tools/up/routers.ts';
 import { makePrivate, publishCredentials, scheduleRenewal } from '../../tools/up/secure.ts';
 import { NODES_MAX, type RequestedShape } from '../../tools/up/settings.ts';
@@ -104,6 +105,7 @@ function showWaiting(cluster: Cluster): () => void {
 function createGateway(
   layout: Layout,
   cluster: Cluster,
+  channel: PlaygroundChannel,
   flags: UpFlags,
   report: UpReporter,
 ): LocalGateway | null {
@@ -114,6 +116,7 @@ function createGateway(
   return new LocalGateway(
     layout,
     cluster,
+    channel,
     { port, isRequired: httpPort !== undefined, logLevel, startMs },
     report,
   );
@@ -160,7 +163,8 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
     },
     report,
   );
-  const gateway = createGateway(layout, cluster, flags, report);
+  const channel = new PlaygroundChannel(layout, cluster);
+  const gateway = createGateway(layout, cluster, channel, flags, report);
   const kill = (): void => {
     cluster.kill();
     gateway?.kill();
@@ -192,6 +196,7 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
         scheduleRenewal(layout.directory, warn);
       } else registerOpenCluster(readyCluster.url);
       if (readyGateway !== null) gateway?.saveLink(readyGateway);
+      await channel.listen(warn);
       await report.ready(readyCluster, readyGateway);
     }
     const by = await stopRequested;
@@ -204,6 +209,7 @@ async function run(layout: Layout, flags: UpFlags): Promise<void> {
     throw addPortAdvice(error);
   } finally {
     watchdog.stop();
+    channel.close();
     setTimeout(() => process.exit(EXIT.FAILED), STOP_MS_MAX).unref();
     await Promise.all([gateway?.stop(), cluster.stop()]);
   }

@@ -1,4 +1,4 @@
-/** Defines the option with which `down`, `logs` and `scale` find their cluster. */
+/** Defines the option with which `down`, `fault`, `logs` and `scale` find their cluster. */
 import type { Command } from 'commander';
 import { DATA_DEFAULT } from '../../tools/up/data-directory.ts';
 

@@ -7,6 +7,7 @@
  * first line.
  */
 import { join } from 'node:path';
+import { describeFault, type LocalFault } from '../../common/local-faults.ts';
 import { createLog, type Log, type LogFields } from '../../common/log.ts';
 import { RotatingFile } from '../../disk/rotating-file.ts';
 import type { ChildExit, ReadyLine } from '../../tools/up/child.ts';
@@ -171,8 +172,9 @@ export class UpReporter implements ProcessReporter {
     this.#emit('warn', 'warning', { message }, `warning: ${message}`);
   }
 
-  ended(id: string, pid: number, { reason, isClean }: ChildExit, restartInMs: number): void {
-    const text = `${id} ${reason}; starting it again in ${restartInMs / 1_000} s`;
+  ended(id: string, pid: number, { reason, isClean }: ChildExit, restartInMs: number | null): void {
+    const when = restartInMs === null ? 'when its fault is healed' : `in ${restartInMs / 1_000} s`;
+    const text = `${id} ${reason}; starting it again ${when}`;
     this.#emit(isClean ? 'info' : 'warn', 'ended', { id, pid, reason, restartInMs }, text);
   }
 
@@ -191,6 +193,15 @@ export class UpReporter implements ProcessReporter {
 
   failed(id: string, reason: string): void {
     this.#emit('warn', 'failed', { id, reason }, `${id} failed to start: ${reason}`);
+  }
+
+  /** Faults are not among the JSON events: whoever injects one gets its description. */
+  faulted(fault: LocalFault, change: 'injected' | 'healed'): void {
+    const { kind, nodes, text, startedAt } = fault;
+    this.log.info(`fault_${change}`, { kind, text });
+    this.note(
+      `${change} ${change === 'healed' ? `${kind} of ${nodes.join(', ')}` : describeFault(fault, startedAt)}`,
+    );
   }
 
   #emit(level: 'info' | 'warn', event: string, fields: LogFields, text: string): void {

@@ -2,8 +2,7 @@
 import type { Command } from 'commander';
 import type { MovesSummary } from '../../admin/reports/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { findCluster } from '../../tools/up/data-directory.ts';
-import { formatStartCommand, isInUse, readRunning } from '../../tools/up/layout.ts';
+import { findRunning, readRunning } from '../../tools/up/layout.ts';
 import { type ScaledCluster, scaleCluster } from '../../tools/up/scale.ts';
 import { routerEndpoint } from '../../tools/up/secure.ts';
 import { NODES_MAX } from '../../tools/up/settings.ts';
@@ -87,13 +86,7 @@ export function addScaleCommand(program: Command): void {
       '\nExamples:\n  ringkeep scale --nodes 5\n  ringkeep scale --nodes 3 --data ./five\n',
     )
     .action(async (flags: ScaleFlags) => {
-      const directory = findCluster(flags.data);
-      // Check that an `up` holds the data directory's lock before connecting: if this cluster has stopped,
-      // another cluster may now use its address.
-      if (!(await isInUse(directory))) {
-        const text = `the cluster in ${directory} is not running; start it with ${formatStartCommand(directory)}`;
-        throw new RingkeepError('UNAVAILABLE', text, 'not_applied');
-      }
+      const directory = await findRunning(flags.data);
       announceCluster(flags.json, () => readRunning(directory));
       const { nodes } = flags;
       const { nodes: before } = readRunning(directory);

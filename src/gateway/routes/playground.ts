@@ -8,10 +8,14 @@ import {
   PLAYGROUND_FAULT_MS,
   PLAYGROUND_SYNC_DELAY_MS,
 } from '../../common/limits.ts';
+import type { FaultRequest } from '../../common/local-faults.ts';
 import { type Call, defineOperation, type Operation, Problem, schema } from '../http/index.ts';
 import {
   ADMIN_TOKEN,
   bounded,
+  FAULT,
+  FAULT_REQUEST,
+  HEALED_FAULTS,
   LOAD_SETTINGS,
   type LoadSettings,
   PLAYGROUND_STATE,
@@ -50,7 +54,7 @@ const GET_STATE = defineOperation({
   id: 'getPlayground',
   method: 'GET',
   path: '/playground',
-  summary: 'Describe the load, its check and the processes of the nodes',
+  summary: 'Describe the load, its check, the nodes and their faults',
   problems: [404],
   handle: (call) => relay(call, { action: 'state' }),
 });
@@ -76,7 +80,7 @@ const STOP_LOAD = defineOperation({
   handle: (call) => relay(call, { action: 'stopLoad' }),
 });
 
-const FAULT = {
+const NODE_FAULT = {
   ...COMMON,
   method: 'POST',
   description: 'The status is 409 unless the node is running.',
@@ -85,7 +89,7 @@ const FAULT = {
 function faultOperation(action: 'kill' | 'pause', summary: string): Operation {
   const durationMs = bounded('The time after which `up` brings the node back.', PLAYGROUND_FAULT_MS);
   return defineOperation<object, { node: string; durationMs: number }>({
-    ...FAULT,
+    ...NODE_FAULT,
     id: `${action}Node`,
     path: `/playground/${action}`,
     summary,
@@ -97,7 +101,7 @@ function faultOperation(action: 'kill' | 'pause', summary: string): Operation {
 const DISK_FAULT_MS = bounded('The time after which `up` heals the disk.', PLAYGROUND_DISK_FAULT_MS);
 
 const SLOW_DISK = defineOperation<object, { node: string; durationMs: number; delayMs: number }>({
-  ...FAULT,
+  ...NODE_FAULT,
   id: 'slowDisk',
   path: '/playground/slow-disk',
   summary: "Make a node's disk slow",
@@ -111,7 +115,7 @@ const SLOW_DISK = defineOperation<object, { node: string; durationMs: number; de
 });
 
 const HANG_DISK = defineOperation<object, { node: string; durationMs: number }>({
-  ...FAULT,
+  ...NODE_FAULT,
   id: 'hangDisk',
   path: '/playground/hang-disk',
   summary: "Make a node's disk hang",
@@ -128,6 +132,32 @@ const RESUME = defineOperation<object, { node: string }>({
   body: { json: schema.closedObject('NodeChoice', NODE_ID) },
   problems: [404],
   handle: (call) => relay(call, { action: 'resume', ...call.body }),
+});
+
+const INJECT_FAULT = defineOperation<object, FaultRequest>({
+  ...COMMON,
+  id: 'injectFault',
+  method: 'POST',
+  path: '/playground/faults',
+  summary: 'Split the network, or inject any other fault of `ringkeep fault`',
+  description: 'The status is 409 if the fault of a process or a disk needs a node that is not running.',
+  body: { json: FAULT_REQUEST },
+  responses: { 200: { description: 'The fault is in effect.', content: { 'application/json': FAULT } } },
+  handle: (call) => relay(call, { action: 'injectFault', fault: call.body }),
+});
+
+const HEAL_FAULTS = defineOperation<{ id?: number }>({
+  ...COMMON,
+  id: 'healFaults',
+  method: 'DELETE',
+  path: '/playground/faults',
+  summary: 'Heal one fault, or all',
+  query: { id: schema.integer('The id of the fault. By default, all are healed.') },
+  responses: {
+    200: { description: 'The faults have ended.', content: { 'application/json': HEALED_FAULTS } },
+  },
+  problems: [404],
+  handle: (call) => relay(call, { action: 'healFaults', which: call.query.id }),
 });
 
 const LOGIN = defineOperation({
@@ -155,5 +185,7 @@ export const PLAYGROUND_OPERATIONS: readonly Operation[] = [
   SLOW_DISK,
   HANG_DISK,
   RESUME,
+  INJECT_FAULT,
+  HEAL_FAULTS,
   LOGIN,
 ];

@@ -1,5 +1,17 @@
 /** Describes the bodies of the operations below `/v1/playground`, and how the gateway relays them to `ringkeep up`. */
-import { PLAYGROUND_LOAD_MS, PLAYGROUND_RATE } from '../../common/limits.ts';
+import {
+  LOCAL_FAULT_HOURS_MAX,
+  PLAYGROUND_LOAD_MS,
+  PLAYGROUND_RATE,
+  PLAYGROUND_SYNC_DELAY_MS,
+} from '../../common/limits.ts';
+import {
+  type FaultRequest,
+  LOCAL_FAULT_KINDS,
+  type LocalFault,
+  type LocalFaultKind,
+  type ObservedFault,
+} from '../../common/local-faults.ts';
 import {
   choice,
   closedObject,
@@ -48,9 +60,50 @@ const NODE = object('PlaygroundNode', {
   diskHealsInMs: orNull(integer('The time until `up` heals the disk.')),
 });
 
+export const FAULT: Schema<LocalFault> = object('Fault', {
+  id: integer("The fault's id."),
+  kind: text<LocalFaultKind>('Its name in `ringkeep fault`.'),
+  nodes: list('The nodes that it was given.', STRING),
+  text: text('What it does.'),
+  links: list(
+    'The directions that are cut or, if there is a `delayMs`, delayed.',
+    object('FaultLink', { from: text('The sending process.'), to: text('The receiving process.') }),
+  ),
+  delayMs: orNull(integer('The delay of the links or of the disk.')),
+  startedAt: integer('When it began, in ms since 1970.'),
+  endsAt: orNull(integer('When it ends, in ms since 1970. Null if it lasts until it is healed.')),
+});
+
+export const FAULT_REQUEST: Schema<FaultRequest> = closedObject(
+  'FaultRequest',
+  { kind: choice("The fault's name in `ringkeep fault`.", LOCAL_FAULT_KINDS) },
+  {
+    nodes: list(
+      'The node that gets the fault, by default the first. Some splits take several.',
+      text('An id.', { maxLength: 16 }),
+      { maxItems: 128 },
+    ),
+    durationMs: integer(
+      'The time after which it ends. By default, it lasts until it is healed.',
+      1,
+      LOCAL_FAULT_HOURS_MAX * 3_600_000,
+    ),
+    delayMs: integer(
+      'The delay of a link each way, or of an fsync.',
+      PLAYGROUND_SYNC_DELAY_MS.min,
+      PLAYGROUND_SYNC_DELAY_MS.max,
+    ),
+    inbound: flag('Whether a one-way split blocks what the node receives, instead of what it sends.'),
+  },
+);
+
+export const HEALED_FAULTS = object('HealedFaults', { healed: list('The faults that have ended.', FAULT) });
+
 export const PLAYGROUND_STATE = object('Playground', {
   load: orNull(LOAD),
   nodes: list('The nodes that `up` runs.', NODE),
+  routers: list('The ids of its routers.', STRING),
+  faults: list('The active faults, the oldest first.', FAULT),
 });
 
 /** Describes a whole number in a range, with a default. */
@@ -85,7 +138,9 @@ export type PlaygroundLogin = Infer<typeof ADMIN_TOKEN>;
 
 /** An action that `up` carries out. */
 export type PlaygroundAction =
-  | { readonly action: 'state' | 'stopLoad' | 'login' }
+  | { readonly action: 'state' | 'stopLoad' | 'login' | 'listFaults' }
+  | { readonly action: 'injectFault'; readonly fault: FaultRequest }
+  | { readonly action: 'healFaults'; readonly which: number | string | undefined }
   | ({ readonly action: 'startLoad' } & LoadSettings)
   | { readonly action: 'kill' | 'pause' | 'hangDisk'; readonly node: string; readonly durationMs: number }
   | {
@@ -96,12 +151,20 @@ export type PlaygroundAction =
     }
   | { readonly action: 'resume'; readonly node: string };
 
-/** What a gateway sends to `up`. `token` is the caller's header `Ringkeep-Up-Token`. */
+/** The result of an action. */
+export type PlaygroundResult =
+  | PlaygroundState
+  | PlaygroundLogin
+  | LocalFault
+  | Infer<typeof HEALED_FAULTS>
+  | { readonly faults: readonly ObservedFault[] };
+
+/** What a gateway or a command sends to `up`. `token` is the caller's header `Ringkeep-Up-Token`. */
 export type PlaygroundRequest = PlaygroundAction & { readonly id: number; readonly token: string };
 
 /** What `up` answers. A conflict is an action that the current state forbids. */
 export type PlaygroundReply = { readonly id: number } & (
-  | { readonly result: PlaygroundState | PlaygroundLogin }
+  | { readonly result: PlaygroundResult }
   | { readonly conflict: string }
   | { readonly error: { readonly code: string; readonly message: string; readonly outcome: string } }
 );

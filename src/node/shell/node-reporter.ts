@@ -183,6 +183,7 @@ export class NodeReporter {
       encryption: this.#parts.directory.encryption?.report,
       oldClients: this.#parts.oldClients(),
       host: { ...this.#host(), fsync: runner.latency.writeStages.fsync.toData() },
+      up: this.#parts.options.upReport?.(),
     } satisfies NodeJson;
   }
 

@@ -5,6 +5,7 @@
 
 import { randomBytes } from 'node:crypto';
 import * as limits from '../../common/limits.ts';
+import type { UpReport } from '../../common/local-faults.ts';
 import type { Log, LogLevel } from '../../common/log.ts';
 import { createRandom } from '../../common/random.ts';
 import type { Tracer } from '../../common/tracer.ts';
@@ -99,6 +100,8 @@ export interface NodeOptions {
   readonly log?: Log;
   /** Samples requests and receives their spans. If absent, no spans are recorded. */
   readonly tracer?: Tracer | undefined;
+  /** Returns the field `up` of the status. Set only if `ringkeep up` has started this process. */
+  readonly upReport?: (() => UpReport | undefined) | undefined;
   /** Lets a test cluster or the playground delay the node's fsyncs. */
   readonly syncDelay?: SyncDelay | undefined;
   readonly hooks?: NodeTestHooks;

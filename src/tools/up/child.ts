@@ -8,8 +8,10 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { RingkeepError } from '../../common/errors.ts';
 import { parseJson } from '../../common/json-source.ts';
+import type { FaultOrder, FaultReceipt } from '../../common/local-faults.ts';
 import type { RotatingFile } from '../../disk/rotating-file.ts';
 import { isErrorCode } from '../../wire/protocol/index.ts';
+import { FaultOrders } from './fault-orders.ts';
 import { suspend } from './suspend.ts';
 
 /** The path of the `ringkeep` executable script. */
@@ -53,8 +55,8 @@ export interface Child {
   kill(): void;
   /** Suspends the child until the returned function is called. */
   suspend(): () => void;
-  /** Delays each fsync of a node by `ms`, which may be `Infinity`. */
-  delaySyncs(ms: number): void;
+  /** Sends the child its faults. See `FaultOrders.send`. */
+  orderFaults(order: FaultOrder): Promise<FaultReceipt | null>;
 }
 
 /** Calls `onLine` for every line of the stream. A line longer than LINE_BYTES_MAX may lose its beginning. */
@@ -141,10 +143,12 @@ export function startChild(
   });
   // Ignore write errors: the child may already have exited, which the `close` event reports.
   child.stdin.on('error', () => {});
+  const orders = new FaultOrders((order) => child.stdin.write(`faults ${JSON.stringify(order)}\n`));
   const ready = new Promise<ReadyLine>((resolve) => {
     eachLine(child.stdout, (line) => {
-      const event = parse<ReadyLine & { readonly event?: string }>(line);
+      const event = parse<ReadyLine & FaultReceipt & { readonly event?: string }>(line);
       if (event?.event === 'ready') resolve(event);
+      if (event?.event === 'faults') orders.confirm(event);
     });
   });
   const exited = new Promise<ChildExit>((resolve) => {
@@ -155,6 +159,7 @@ export function startChild(
     });
     child.on('close', (code, signal) => {
       log.close();
+      orders.close();
       resolve({ reason: reasonOf(code, signal, lastText), error: lastError, isClean: code === 0 });
     });
   });
@@ -165,6 +170,6 @@ export function startChild(
     stop: (graceMs) => child.stdin.write(`stop ${graceMs}\n`),
     kill: () => child.kill('SIGKILL'),
     suspend: () => suspend(child),
-    delaySyncs: (ms) => child.stdin.write(`delay-syncs ${ms}\n`),
+    orderFaults: (order) => orders.send(order),
   };
 }

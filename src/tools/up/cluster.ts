@@ -18,12 +18,18 @@ import type { ReadyLine } from './child.ts';
 import { commandFor } from './data-directory.ts';
 import { requireEmptyEtcd } from './empty-etcd.ts';
 import { keyEnvironment } from './encryption.ts';
+import { ActiveFaults } from './faults/index.ts';
 import { type Layout, makeRoom } from './layout.ts';
 import { attachedBoots, lacksQuorum, notReadyReason, pendingRouters } from './readiness.ts';
 import { isRouter } from './routers.ts';
 import { certsIn, ensureCertificates, routerEndpoint } from './secure.ts';
 import { urlOf } from './settings.ts';
-import { ANY_ADDRESS, type ProcessReporter, SupervisedProcess } from './supervised-process.ts';
+import {
+  ANY_ADDRESS,
+  type ProcessReporter,
+  type ProcessSpec,
+  SupervisedProcess,
+} from './supervised-process.ts';
 
 export interface ClusterFlags {
   /** The port of the first router. 0 selects a free port. */
@@ -126,6 +132,7 @@ export async function stopAll(
 
 /** Starts, scales and stops the routers and nodes of `ringkeep up` as supervised child processes. */
 export class Cluster {
+  readonly faults: ActiveFaults;
   readonly #layout: Layout;
   readonly #flags: ClusterFlags;
   readonly #routers: readonly SupervisedProcess[];
@@ -146,6 +153,7 @@ export class Cluster {
     this.#flags = flags;
     this.#reporter = reporter;
     this.#routers = layout.routers.names.map((name) => this.#newRouter(name));
+    this.faults = new ActiveFaults(layout.directory, () => [...this.#nodes, ...this.#routers], reporter);
   }
 
   /** The URL that lists all routers. It is valid once they have started. */
@@ -321,6 +329,7 @@ export class Cluster {
     const added = names.slice(shape.nodes).map((name) => this.#newNode(name, '--join'));
     const removed = this.#nodes.filter(({ spec }) => !names.includes(spec.name));
     this.#nodes = [...this.#nodes.filter((node) => !removed.includes(node)), ...added];
+    this.faults.refresh();
     await stopAll(removed, NODE_GRACE_MS, NODES_STOP_MS);
     for (const { spec } of removed) this.#reporter.left(spec.name);
     const add = async (node: SupervisedProcess): Promise<void> => {
@@ -358,6 +367,7 @@ export class Cluster {
     // Disable router restarts now: a signal to the whole process group may stop the routers while the nodes
     // are still stopping.
     for (const router of this.#routers) router.disableRestart();
+    this.faults.close();
     await stopAll(this.#nodes, NODE_GRACE_MS, NODES_STOP_MS);
     await stopAll(this.#routers, ROUTER_GRACE_MS, ROUTER_STOP_MS);
   }
@@ -404,8 +414,10 @@ export class Cluster {
     // Unlike a node, a router has no reserve of its own.
     const beforeStart = (): void => makeRoom(directory, command === 'router' ? this.#layout.shape.nodes : 0);
     const env = keyEnvironment(this.#layout.masterKeys);
+    const onChange: ProcessSpec['onChange'] = (change) =>
+      change === 'exited' ? this.faults.onExit(name) : this.faults.refresh();
     return new SupervisedProcess(
-      { name, listen, portChanges, logPath, args, env, beforeStart },
+      { name, listen, portChanges, logPath, args, env, beforeStart, onChange },
       this.#reporter,
     );
   }

@@ -1,5 +1,5 @@
 /**
- * Lets `down`, `logs` and `scale` find an `up` cluster by its data directory, relative to the working
+ * Lets `down`, `fault`, `logs` and `scale` find an `up` cluster by its data directory, relative to the working
  * directory. If the directory holds no cluster, the error suggests a cluster in a child, sibling or ancestor
  * directory, but that cluster is never used automatically.
  */
@@ -18,6 +18,8 @@ export const CERTS_NAME = 'certs';
 export const ENV_NAME = 'ringkeep.env';
 /** The name of the file with the console's link, which holds the token of the running `up`. */
 export const LINK_NAME = 'console-link';
+/** The name of the file through which commands reach the running `up`. It holds the same token. */
+export const CONTROL_NAME = 'control.json';
 /** The name of the gateway's process, log and certificate. */
 export const GATEWAY_NAME = 'gateway';
 /** Matches the name of a log file. The capture group is the name of the process that wrote it. */

@@ -1,20 +1,13 @@
-/**
- * Runs the gateway of `up` as a supervised child, and answers the playground requests that the gateway relays.
- * INVARIANT: A request has no effect unless it carries this run's token.
- * INVARIANT: The token leaves this process only in the console's link, which is printed and saved in a private file.
- */
-import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
-import { rmSync } from 'node:fs';
-import { join } from 'node:path';
-import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+/** Runs the gateway of `up` as a supervised child, and passes on the playground requests that the gateway relays. */
+import { RingkeepError } from '../../common/errors.ts';
 import type { LogLevel } from '../../common/log.ts';
-import type { PlaygroundReply, PlaygroundRequest } from '../../gateway/index.ts';
-import { asError, PRIVATE_MODE, replaceFile } from '../shared/index.ts';
+import type { PlaygroundRequest } from '../../gateway/index.ts';
+import { asError } from '../shared/index.ts';
 import type { ReadyLine } from './child.ts';
 import { type Cluster, stopAll, withTimeout } from './cluster.ts';
 import { GATEWAY_NAME, LINK_NAME } from './data-directory.ts';
 import type { Layout } from './layout.ts';
-import type { Playground } from './playground/index.ts';
+import type { PlaygroundChannel } from './playground-channel.ts';
 import { certsIn, ensureCertificates } from './secure.ts';
 import { type ProcessReporter, SupervisedProcess } from './supervised-process.ts';
 
@@ -36,33 +29,28 @@ export interface ReadyGateway {
   readonly process: Omit<ReadyLine, 'http'>;
 }
 
-const TOKEN_BYTES = 24;
 const GRACE_MS = 300;
 const STOP_MS = 2_000;
-
-const digestOf = (text: string): Buffer => createHash('sha256').update(text).digest();
-
-function refusalOf(error: unknown): { code: string; message: string; outcome: string } {
-  if (!(error instanceof RingkeepError))
-    return { code: 'INTERNAL', message: asError(error).message, outcome: 'unknown' };
-  return { code: error.code, message: messageWithoutCode(error), outcome: error.outcome };
-}
 
 /** The gateway that `up` runs beside its cluster. */
 export class LocalGateway {
   readonly #layout: Layout;
-  readonly #cluster: Cluster;
   readonly #flags: LocalGatewayFlags;
   readonly #reporter: ProcessReporter;
   readonly #process: SupervisedProcess;
-  readonly #token = randomBytes(TOKEN_BYTES).toString('base64url');
-  #playground: Promise<Playground> | null = null;
+  readonly #token: string;
   #isStopped = false;
 
-  constructor(layout: Layout, cluster: Cluster, flags: LocalGatewayFlags, reporter: ProcessReporter) {
+  constructor(
+    layout: Layout,
+    cluster: Cluster,
+    channel: PlaygroundChannel,
+    flags: LocalGatewayFlags,
+    reporter: ProcessReporter,
+  ) {
     const { port, isRequired, logLevel } = flags;
     this.#layout = layout;
-    this.#cluster = cluster;
+    this.#token = channel.token;
     this.#flags = flags;
     this.#reporter = reporter;
     this.#process = new SupervisedProcess(
@@ -86,7 +74,7 @@ export class LocalGateway {
           ...(layout.secure ? ['--certs', certsIn(layout.directory)] : []),
           ...(logLevel === undefined ? [] : ['--log-level', logLevel]),
         ],
-        onMessage: (message) => this.answer(message as PlaygroundRequest),
+        onMessage: (message) => channel.answer(message as PlaygroundRequest),
       },
       reporter,
     );
@@ -116,43 +104,16 @@ export class LocalGateway {
 
   /** Saves the console's link in a file that only this user can read. A failure only causes a warning. */
   saveLink({ link }: ReadyGateway): void {
-    const path = join(this.#layout.directory, LINK_NAME);
     try {
-      // An existing file would pass on its mode, or lead elsewhere.
-      rmSync(path, { force: true });
-      replaceFile(path, link, { mode: PRIVATE_MODE, flush: false });
+      this.#layout.savePrivate(LINK_NAME, link);
     } catch (error) {
       this.#reporter.warn(`the console's link is not saved: ${asError(error).message}`);
     }
   }
 
-  /** Carries out a request if it has the token, and returns the reply. Never rejects. */
-  async answer({ id, token, ...action }: PlaygroundRequest): Promise<PlaygroundReply> {
-    try {
-      if (!timingSafeEqual(digestOf(`${token}`), digestOf(this.#token)))
-        throw new RingkeepError(
-          'PERMISSION_DENIED',
-          'the header Ringkeep-Up-Token must have the token of the running `ringkeep up`: open the link that it ' +
-            `has printed, which is also in the file ${LINK_NAME} of its data directory`,
-        );
-      this.#playground ??= import('./playground/index.ts').then(
-        ({ Playground }) => new Playground(this.#cluster, this.#layout),
-      );
-      const playground = await this.#playground;
-      if (this.#isStopped) throw new RingkeepError('SHUTTING_DOWN', '`ringkeep up` is stopping');
-      return { id, ...(await playground.perform(action)) };
-    } catch (error) {
-      return { id, error: refusalOf(error) };
-    }
-  }
-
-  /** Ends the playground's load and stops the gateway. Never rejects. */
+  /** Stops the gateway. Never rejects. */
   async stop(): Promise<void> {
     this.#isStopped = true;
-    this.#playground?.then(
-      (playground) => playground.close(),
-      () => {},
-    );
     await stopAll([this.#process], GRACE_MS, STOP_MS);
   }
 

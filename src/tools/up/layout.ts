@@ -6,6 +6,7 @@
  *     DIR/stop        created by `ringkeep down` to ask the running `up` to stop
  *     DIR/up.pid      the pid of the running `up`; left behind if that process is killed
  *     DIR/console-link     the console's link with the token of the running `up`; see gateway.ts
+ *     DIR/control.json     the control port and the token of the running `up`; see control-port.ts
  *     DIR/lock/       the lock held by the running `up`
  *     DIR/router/ DIR/router2/ ... DIR/n1/ DIR/n2/ ...     one data directory per process
  *     DIR/certs/ DIR/ringkeep.env     the credentials of a secure cluster; see secure.ts
@@ -37,9 +38,10 @@ import { makeDirectories } from '../../disk/directories.ts';
 import type { MasterKeys } from '../../disk/encryption/index.ts';
 import { type DirectoryLock, LOCK_NAME, lockDirectory, NodeDisk } from '../../disk/node-disk.ts';
 import { makeRoomToStart } from '../../node/wal/index.ts';
-import { invalidArgument, nullIfMissing, replaceFile } from '../shared/index.ts';
+import { invalidArgument, nullIfMissing, PRIVATE_MODE, replaceFile } from '../shared/index.ts';
 import {
   CERTS_NAME,
+  CONTROL_NAME,
   commandFor,
   ENV_NAME,
   findCluster,
@@ -84,7 +86,8 @@ function isDisposable(directory: string, name: string): boolean {
   if (name === CERTS_NAME) return existsSync(join(directory, name, 'ca.crt'));
   // A crash in `replaceFile` leaves a temporary file, whose name includes a process id and a time.
   if (name.startsWith(`${UP_FILE_NAME}.`) && name.endsWith('.tmp')) return true;
-  if (name !== LOGS_NAME) return [LOCK_NAME, PID_NAME, ENV_NAME, LINK_NAME, 'lost+found'].includes(name);
+  if (name !== LOGS_NAME)
+    return [LOCK_NAME, PID_NAME, ENV_NAME, LINK_NAME, CONTROL_NAME, 'lost+found'].includes(name);
   const logs = join(directory, name);
   return statSync(logs).isDirectory() && readdirSync(logs).every((file) => LOG_FILE.test(file));
 }
@@ -285,13 +288,21 @@ export class Layout {
     this.#saved = saved;
   }
 
+  /** Writes a file of this run that only this user can read. Throws the operating system's errors. */
+  savePrivate(name: string, text: string): void {
+    const path = join(this.directory, name);
+    // An existing file would pass on its mode, or lead elsewhere.
+    rmSync(path, { force: true });
+    replaceFile(path, text, { mode: PRIVATE_MODE, flush: false });
+  }
+
   /**
    * Unlocks the directory, and removes it if it is ephemeral. All of the cluster's processes must have
    * exited.
    */
   async close(): Promise<void> {
     if (this.isLockHeld())
-      for (const name of [PID_NAME, STOP_NAME, LINK_NAME])
+      for (const name of [PID_NAME, STOP_NAME, LINK_NAME, CONTROL_NAME])
         ignoreErrors(() => rmSync(join(this.directory, name)));
     await this.#lock.release();
     if (this.ephemeral) rmSync(this.directory, { recursive: true, force: true, maxRetries: 3 });
@@ -362,6 +373,17 @@ export async function isInUse(directory: string): Promise<boolean> {
     if (isInUseError(error)) return true;
     throw error;
   }
+}
+
+/**
+ * Resolves with the absolute path of the data directory `data`. Rejects with RingkeepError unless an `up` holds its
+ * lock, because another cluster may now use the addresses of one that has stopped.
+ */
+export async function findRunning(data: string): Promise<string> {
+  const directory = findCluster(data);
+  if (await isInUse(directory)) return directory;
+  const text = `the cluster in ${directory} is not running; start it with ${formatStartCommand(directory)}`;
+  throw new RingkeepError('UNAVAILABLE', text, 'not_applied');
 }
 
 async function acquireDirectory(directory: string): Promise<DirectoryLock> {
@@ -447,7 +469,7 @@ export async function openLayout(
     const layout = new Layout(directory, data === null, requested, saved, lock, masterKeys);
     // Remove the pid and link of an earlier `up`, and any request files that `ringkeep scale` or `ringkeep down`
     // left for it. Those commands are no longer waiting.
-    for (const name of [SCALE_NAME, STOP_NAME, PID_NAME, LINK_NAME])
+    for (const name of [SCALE_NAME, STOP_NAME, PID_NAME, LINK_NAME, CONTROL_NAME])
       rmSync(join(directory, name), { force: true });
     pushAll(layout.warnings, [
       ...layout.routers.warnings,

@@ -5,6 +5,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../../common/errors.ts';
+import type { FaultOrder, FaultReceipt, LocalFault } from '../../common/local-faults.ts';
 import { RotatingFile } from '../../disk/rotating-file.ts';
 import { type Child, type ChildExit, type ReadyLine, startChild } from './child.ts';
 
@@ -22,6 +23,8 @@ export interface ProcessSpec {
   readonly env?: NodeJS.ProcessEnv;
   /** Called before each start of the process. */
   readonly beforeStart?: () => void;
+  /** Called when a child has been spawned, when it is ready and its address is known, and when it has exited. */
+  readonly onChange?: (change: 'spawned' | 'ready' | 'exited') => void;
   /** Answers the messages that the process sends over IPC. Never rejects. */
   readonly onMessage?: (message: unknown) => Promise<object>;
 }
@@ -30,19 +33,17 @@ export interface ProcessSpec {
 export interface ProcessStatus {
   readonly state: 'running' | 'paused' | 'down' | 'starting';
   readonly pid: number | null;
-  /** The time until a paused process is resumed, or one that is down is restarted. */
+  /** The time until a paused process is resumed, or one that is down is restarted. Null if none is planned. */
   readonly resumesInMs: number | null;
-  readonly disk: 'healthy' | 'slow' | 'hung';
-  /** The time until a slow or hung disk is healthy again. */
-  readonly diskHealsInMs: number | null;
 }
 
-/** A time during which a process, or its disk, is in a faulty state. */
-interface Outage<State> {
-  readonly state: State;
-  readonly durationMs: number;
-  /** The planned end, on the `performance.now()` clock. */
-  readonly endsAt: number;
+/** A time during which a process does not run. */
+interface Outage {
+  readonly state: 'paused' | 'down';
+  /** Null if it lasts until `end` is called. */
+  readonly durationMs: number | null;
+  /** On the `performance.now()` clock. */
+  readonly startedAt: number;
   /** Resolves at the planned end, or when `end` is called. */
   readonly ended: Promise<void>;
   end(): void;
@@ -51,7 +52,7 @@ interface Outage<State> {
 /** Receives notifications when supervised processes exit, restart, join or leave. */
 export interface ProcessReporter {
   warn(message: string): void;
-  ended(name: string, pid: number, exit: ChildExit, restartMs: number): void;
+  ended(name: string, pid: number, exit: ChildExit, restartMs: number | null): void;
   restarted(name: string, ready: ReadyLine, reason: string): void;
   /**
    * `joined`, `left` and `failed` report that a node was added, was removed, or could not be added, usually
@@ -60,6 +61,7 @@ export interface ProcessReporter {
   joined(name: string, ready: ReadyLine): void;
   left(name: string): void;
   failed(name: string, reason: string): void;
+  faulted?(fault: LocalFault, change: 'injected' | 'healed'): void;
 }
 
 /** The listen address that selects any free loopback port. */
@@ -83,14 +85,21 @@ const EXITS_MAX = 3;
 /** The error codes with which the cluster rejects a process permanently. Retrying does not help. */
 const PERMANENT_ERRORS: ReadonlySet<string> = new Set(['WRONG_CLUSTER', 'WRONG_NODE', 'VERSION_MISMATCH']);
 
-function remainingMs(outage: Outage<unknown> | null): number | null {
-  return outage && Math.max(0, Math.round(outage.endsAt - performance.now()));
+function remainingMs(outage: Outage | null): number | null {
+  if (outage === null || outage.durationMs === null) return null;
+  return Math.max(0, Math.round(outage.startedAt + outage.durationMs - performance.now()));
 }
 
-function startOutage<const State>(state: State, durationMs: number): Outage<State> {
-  const early = new AbortController();
-  const ended = delay(durationMs, undefined, { signal: early.signal }).catch(() => {});
-  return { state, durationMs, endsAt: performance.now() + durationMs, ended, end: () => early.abort() };
+function startOutage(state: Outage['state'], durationMs: number | null): Outage {
+  let end = (): void => {};
+  const ended = new Promise<void>((resolve) => {
+    const timer = durationMs === null ? undefined : setTimeout(resolve, durationMs);
+    end = () => {
+      clearTimeout(timer);
+      resolve();
+    };
+  });
+  return { state, durationMs, startedAt: performance.now(), ended, end };
 }
 
 /** A node, router or gateway that runs as a child process and is restarted whenever it exits. */
@@ -105,8 +114,7 @@ export class SupervisedProcess {
   #restartMs = RESTART_MS_MIN;
   #supervision: Promise<void> = Promise.resolve();
   #exits = 0;
-  #outage: Outage<'paused' | 'down'> | null = null;
-  #diskFault: Outage<'slow' | 'hung'> | null = null;
+  #outage: Outage | null = null;
   #failure: RingkeepError | null = null;
   /**
    * Resolves with the controller's error if the controller refuses to let this process join, for a reason
@@ -139,8 +147,6 @@ export class SupervisedProcess {
       state,
       pid: state === 'down' ? null : (this.#child?.pid ?? null),
       resumesInMs: remainingMs(this.#outage),
-      disk: this.#diskFault?.state ?? 'healthy',
-      diskHealsInMs: remainingMs(this.#diskFault),
     };
   }
 
@@ -217,14 +223,14 @@ export class SupervisedProcess {
     this.#child?.kill();
   }
 
-  /** Kills the running process, and restarts it after `ms`. This does not count as a failure of the process. */
-  killFor(ms: number): void {
+  /** Kills the running process, and restarts it after `ms` or at `resume`. This does not count as a failure. */
+  killFor(ms: number | null): void {
     this.#outage = startOutage('down', ms);
     this.#child?.kill();
   }
 
-  /** Suspends the running process for `ms`. */
-  pauseFor(ms: number): void {
+  /** Suspends the running process for `ms`, or until `resume`. */
+  pauseFor(ms: number | null): void {
     const resume = this.#child!.suspend();
     const outage = startOutage('paused', ms);
     this.#outage = outage;
@@ -234,27 +240,14 @@ export class SupervisedProcess {
     });
   }
 
-  /**
-   * Delays each fsync of the running node by `delayMs`, for `ms` or until the node exits. `Infinity` makes its
-   * disk hang. This replaces an earlier delay.
-   */
-  delaySyncsFor(delayMs: number, ms: number): void {
-    const child = this.#child!;
-    const fault = startOutage(Number.isFinite(delayMs) ? 'slow' : 'hung', ms);
-    this.#diskFault?.end();
-    this.#diskFault = fault;
-    child.delaySyncs(delayMs);
-    void fault.ended.then(() => {
-      if (this.#diskFault !== fault) return;
-      this.#diskFault = null;
-      child.delaySyncs(0);
-    });
+  /** Sends the current child its faults. Resolves with its receipt, or with null if it gives none. */
+  async orderFaults(order: FaultOrder): Promise<FaultReceipt | null> {
+    return this.#child?.orderFaults(order) ?? null;
   }
 
-  /** Resumes the process now if it is paused, restarts it now if it is down, and heals its disk. */
+  /** Resumes the process now if it is paused, and restarts it now if it is down. */
   resume(): void {
     this.#outage?.end();
-    this.#diskFault?.end();
   }
 
   /** Resolves when the process has exited and will not be restarted. Call it after `stop` or `kill`. */
@@ -272,6 +265,7 @@ export class SupervisedProcess {
     };
     beforeStart?.();
     this.#child = startChild(name, args(this.#listen), this.#log, onRefused, onMessage, env);
+    this.spec.onChange?.('spawned');
     return this.#child;
   }
 
@@ -282,6 +276,7 @@ export class SupervisedProcess {
   async #whenStarted(child: Child): Promise<ReadyLine | null> {
     this.#ready = await Promise.race([child.ready, child.exited.then(() => null)]);
     this.#listen = this.#ready?.address ?? this.#listen;
+    if (this.#ready !== null) this.spec.onChange?.('ready');
     return this.#ready;
   }
 
@@ -301,7 +296,7 @@ export class SupervisedProcess {
     let readyAt = performance.now();
     for (;;) {
       const exit = await child.exited;
-      this.#diskFault?.end();
+      this.spec.onChange?.('exited');
       const planned = this.#outage?.state === 'down' ? this.#outage : null;
       if (planned === null) {
         // The process may have been killed while it was paused.

@@ -14,6 +14,7 @@ import type { Inbound, Rpcs } from '../protocol/index.ts';
 import { parseAddress } from './address.ts';
 import { Channel } from './channel.ts';
 import { writeAtOnce } from './direct-writes.ts';
+import { type Link, LinkedSocket, linkTo } from './faulty-links.ts';
 import {
   encodeFrame,
   FrameReader,
@@ -89,9 +90,16 @@ export function openGrpcCall<Name extends StreamName>(options: OpenCallOptions<N
     duplex ?? channel.makeServerStreamRequest(path, requestSerialize, responseDeserialize, options.first);
   let hasMessage = false;
   let seenBytes = 0;
+  // The bytes of HTTP/2 cannot be held back, so a stream ends when it meets an injected fault. Its successor is framed.
+  const link = linkTo(options.address);
+  const endOnFault = (): boolean => {
+    if (link === null || link.isClear) return false;
+    options.onEnd(unavailableError('the connection broke'));
+    return true;
+  };
   call.on('data', (message: Received<Name>) => {
     hasMessage = true;
-    options.onMessage(message);
+    if (!endOnFault()) options.onMessage(message);
   });
   // The 'status' event reports the same error as the 'error' event. Without an 'error' listener, Node would
   // throw that error.
@@ -105,7 +113,9 @@ export function openGrpcCall<Name extends StreamName>(options: OpenCallOptions<N
   );
   duplex?.write(options.first, () => {});
   return {
-    write: (message, onWritten) => void duplex!.write(message, onWritten),
+    write: (message, onWritten) => {
+      if (!endOnFault()) duplex!.write(message, onWritten);
+    },
     recordWriter: null,
     pollInbound: () => {
       const hasPart = channel.bytesRead - seenBytes > GRPC_CONTROL_BYTES_MAX;
@@ -130,6 +140,10 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
   readonly #options: OpenCallOptions<Name>;
   readonly #method: Method<Sent<Name>, Received<Name>>;
   readonly #socket: Socket;
+  /** Null unless this process can be given faults. */
+  readonly #link: Link | null;
+  /** This side's end of the connection. It is the socket itself, unless there is a link in between. */
+  readonly #near: Socket | LinkedSocket;
   readonly #reader: FrameReader;
   readonly #writer = {
     write: (bytes: Buffer, onWritten: () => void) => this.#writeBytes(bytes, bytes.length, onWritten),
@@ -151,8 +165,11 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
     const onRecords: OnRecords = (bytes, start, end) => this.#passRecords(bytes, start, end);
     this.#reader = new FrameReader((bytes) => this.#decode(bytes), undefined, options.onRecords && onRecords);
     const buffer = sharedReadBuffer();
+    const link = linkTo(options.address);
+    this.#link = link;
     const callback = (count: number): boolean => {
-      this.#onData(buffer, count);
+      if (link === null || link.inbound.isClear) this.#onData(buffer, count);
+      else this.#receiveLater(link, Buffer.from(buffer.subarray(0, count)));
       return true;
     };
     const { address, credentials, expected } = options;
@@ -166,17 +183,21 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
     let hasSentPreface = false;
     const sendPreface = (): void => {
       hasSentPreface = true;
-      this.#socket.setNoDelay().write(Buffer.concat([Buffer.from(PREFACES[options.name]), first]));
+      this.#socket.setNoDelay();
+      this.#near.write(Buffer.concat([Buffer.from(PREFACES[options.name]), first]));
     };
     this.#socket = credentials
       ? connectTls(address, credentials, expected, connectOptions, sendPreface)
       : connect(connectOptions);
+    this.#near = link === null ? this.#socket : new LinkedSocket(link, this.#socket);
+    const onBroken = (error: RingkeepError): void =>
+      link === null ? this.#fail(error) : void link.inbound.pass(() => this.#fail(error));
     this.#socket.on('error', (error) => {
       const tlsError = hasSentPreface ? null : handshakeFailure(address, error);
       if (tlsError !== null) options.onEnd(tlsError);
-      else this.#fail(unavailableError(`the connection broke: ${error.message}`, error));
+      else onBroken(unavailableError(`the connection broke: ${error.message}`, error));
     });
-    this.#socket.on('end', () => this.#fail(unavailableError('the other side ended the stream')));
+    this.#socket.on('end', () => onBroken(unavailableError('the other side ended the stream')));
     if (credentials === null) sendPreface();
   }
 
@@ -203,6 +224,10 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
   }
 
   #writeBytes(bytes: Buffer, length: number, onWritten: () => void): void {
+    if (this.#link !== null && !this.#link.outbound.isClear) {
+      this.#near.write(bytes.subarray(0, length));
+      return onWritten();
+    }
     const written = writeAtOnce(this.#socket, bytes, length);
     if (written === length) onWritten();
     else this.#socket.write(bytes.subarray(written, length), onWritten);
@@ -228,8 +253,12 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
 
   cancel(): void {
     this.#isCancelled = true;
-    this.#socket.destroy();
+    this.#near.destroy();
     this.#grpcFallback?.cancel();
+  }
+
+  #receiveLater(link: Link, chunk: Buffer): void {
+    if (!this.#near.destroyed) link.inbound.pass(() => this.#onData(chunk, chunk.length));
   }
 
   #onData(chunk: Buffer, count: number): void {
@@ -247,6 +276,7 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
    * chunk, and returns the number of bytes consumed.
    */
   #readPreface(chunk: Buffer, count: number): number {
+    if (this.#near.destroyed) return count;
     const preface = PREFACES[this.#options.name];
     const consumed = Math.min(count, PREFACE_BYTES - this.#prefaceReceived.length);
     this.#prefaceReceived += chunk.toString('latin1', 0, consumed);
@@ -257,13 +287,13 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
       const onTimeout = () => this.#fail(unavailableError(`timeout: nothing received for ${timeoutMs} ms`));
       const shouldPing = (sinceSendMs: number, sinceReceiveMs: number) =>
         sinceReceiveMs > KEEPALIVE_MS || sinceSendMs >= SERVER_KEEPALIVE_MS / 2;
-      this.#keepalive = new Keepalive(this.#socket, { timeoutMs, onTimeout, shouldPing });
+      this.#keepalive = new Keepalive(this.#near, { timeoutMs, onTimeout, shouldPing });
     }
     return consumed;
   }
 
   #decode(bytes: Buffer): void {
-    if (this.#socket.destroyed) return;
+    if (this.#near.destroyed) return;
     let message: Received<Name>;
     try {
       message = this.#method.responseDeserialize(bytes);
@@ -275,13 +305,13 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
   }
 
   #passRecords(bytes: Buffer, start: number, end: number): void {
-    if (this.#socket.destroyed) return;
+    if (this.#near.destroyed) return;
     this.#inbound = 'messages';
     this.#options.onRecords!(bytes, start, end);
   }
 
   #fail(error: RingkeepError): void {
-    this.#socket.destroy();
+    this.#near.destroy();
     if (this.#keepalive !== null) this.#options.onEnd(error);
     else if (!this.#isCancelled) this.#grpcFallback ??= openGrpcCall(this.#options);
   }

@@ -18,6 +18,7 @@ import { HELLO_TIMEOUT_MS, MESSAGE_BYTES_MAX } from '../../common/limits.ts';
 import { failureCodec, type Method } from '../codecs/index.ts';
 import { fromFailure } from '../protocol/index.ts';
 import { CloseAwareCredentials } from './close-aware-credentials.ts';
+import { type Link, linkTo } from './faulty-links.ts';
 import { grpcTarget } from './grpc-target.ts';
 import { KEEPALIVE_MS, KEEPALIVE_TIMEOUT_MS, RECONNECT_MS_MAX, RECONNECT_MS_MIN } from './intervals.ts';
 import type { Route } from './route.ts';
@@ -146,6 +147,7 @@ class RouteCredentials extends ChannelCredentials {
 /** A gRPC connection to one address, opened by the first call. Cancel its calls before closing it. */
 export class Channel extends Client {
   readonly #credentials: RouteCredentials;
+  readonly #link: Link | null;
 
   /**
    * Unless `isPinged` is false, the channel pings the server and disconnects if it falls silent.
@@ -156,6 +158,7 @@ export class Channel extends Client {
     const options = isPinged ? CHANNEL_OPTIONS : UNPINGED_OPTIONS;
     super(grpcTarget(route.address), new CloseAwareCredentials(credentials), options);
     this.#credentials = credentials;
+    this.#link = linkTo(route.address);
   }
 
   /** The bytes that the channel's connection has received, including the framing and pings of HTTP/2. */
@@ -173,6 +176,15 @@ export class Channel extends Client {
    * is `unknown` if no reply arrived.
    */
   call<Request, Response>(
+    method: Method<Request, Response>,
+    request: Request,
+    deadline: number,
+  ): Promise<Response> {
+    const send = (): Promise<Response> => this.#send(method, request, deadline);
+    return this.#link === null ? send() : this.#link.call(deadline, send);
+  }
+
+  #send<Request, Response>(
     { path, requestSerialize, responseDeserialize }: Method<Request, Response>,
     request: Request,
     deadline: number,

@@ -49,6 +49,7 @@ import { type Call, FramedCall, openGrpcCall, type Received, type Sent } from '.
 import { callOnce } from './channel.ts';
 import { ChannelPool } from './channel-pool.ts';
 import type { Credentials } from './credentials.ts';
+import { linkTo } from './faulty-links.ts';
 import type { OnRecords, StreamName } from './frames.ts';
 import { Outbox, type OutboxOptions } from './outbox.ts';
 import { addAuthorization, type Route, routeOf } from './route.ts';
@@ -85,6 +86,8 @@ class Connection<Item = never> {
   readonly #handlers: Handlers;
   #timer: NodeJS.Timeout | undefined;
   #call: Call<StreamName> | undefined;
+  /** Stops waiting for a link with an injected fault. */
+  #cancelDial: (() => void) | undefined;
   #outbox: Outbox<Item> | undefined;
   #welcomed = false;
   #carriesRecords = false;
@@ -229,8 +232,13 @@ class Connection<Item = never> {
         this.#end(error);
       }
     };
-    if (route.credentials?.authorization === undefined) dial(this.#hello);
-    else addAuthorization(this.#hello, route).then(dial, onEnd);
+    const start = (): void => {
+      if (route.credentials?.authorization === undefined) dial(this.#hello);
+      else addAuthorization(this.#hello, route).then(dial, onEnd);
+    };
+    const link = linkTo(this.#address);
+    if (link === null) start();
+    else this.#cancelDial = link.connect(start);
   }
 
   #handleEnvelope({ failure, welcome }: ServerEnvelope): void {
@@ -256,6 +264,7 @@ class Connection<Item = never> {
     if (this.#ended) return;
     this.#ended = true;
     clearTimeout(this.#timer);
+    this.#cancelDial?.();
     this.#call?.cancel();
     this.#outbox?.close();
     const endError = this.#welcomed || error.outcome === 'not_applied' ? error : toNotApplied(error);

@@ -195,17 +195,23 @@ export interface KeepaliveOptions {
   shouldPing(sinceSendMs: number, sinceReceiveMs: number): boolean;
 }
 
+/** The part of a socket that a `Keepalive` uses. */
+interface PingedSocket extends Readonly<Pick<Socket, 'writable' | 'writableLength'>> {
+  write(bytes: Buffer): unknown;
+  once(event: 'close', listener: () => void): unknown;
+}
+
 /**
  * Sends pings and detects a silent peer on one connection until it closes. It measures time by counting the
  * firings of a periodic timer (`onSlowTick`) instead of reading a clock, so that a stall of this process does
  * not time out the peer.
  */
 export class Keepalive {
-  readonly #socket: Socket;
+  readonly #socket: PingedSocket;
   #sinceSendMs = 0;
   #sinceReceiveMs = 0;
 
-  constructor(socket: Socket, { timeoutMs, onTimeout, shouldPing }: KeepaliveOptions) {
+  constructor(socket: PingedSocket, { timeoutMs, onTimeout, shouldPing }: KeepaliveOptions) {
     this.#socket = socket;
     const stop = onSlowTick(() => {
       this.#sinceSendMs += SLOW_TICK_MS;

@@ -12,6 +12,7 @@ export { CloseAwareCredentials } from './close-aware-credentials.ts';
 export { createConnector, grpcConnector } from './connections.ts';
 export { type Credentials, checkListen } from './credentials.ts';
 export { writeAtOnce } from './direct-writes.ts';
+export { enableLinkFaults, linkTo } from './faulty-links.ts';
 export {
   encodeFrame,
   FrameReader,

@@ -11,6 +11,8 @@ const IDLE_MS = 3_000;
 /** While a load runs or a node is out. `up` answers from its memory, so no node or router notices these polls. */
 const ACTIVE_MS = 1_000;
 const DEEDS_KEPT = 100;
+/** The time after which `up` heals a link. A slow or partial fault takes several seconds to be noticed. */
+const LINK_FAULT_MS = 20_000;
 const NODE_ACTIONS = {
   kill: { path: '/kill', tone: 'bad', label: 'killed', deed: 'killed' },
   pause: { path: '/pause', tone: 'warning', label: 'paused', deed: 'paused' },
@@ -21,8 +23,9 @@ const NODE_ACTIONS = {
 } as const;
 
 export type NodeAction = keyof typeof NODE_ACTIONS;
+export type Fault = PlaygroundState['faults'][number];
 
-/** What the user has done in this tab. */
+/** What the user has done in this tab, and the faults of links, which may come from `ringkeep fault`. */
 export const deeds = createUserStore<readonly Moment[]>([]);
 
 function send(path: string, options: RequestOptions): Promise<PlaygroundState> {
@@ -33,7 +36,30 @@ function send(path: string, options: RequestOptions): Promise<PlaygroundState> {
 export type WatchedState = PlaygroundState & { readonly load: WatchedLoad | null };
 
 let isActive = false;
+let linkFaults: readonly Fault[] = [];
 let load: WatchedLoad | null = null;
+
+function note(deed: Moment): void {
+  deeds.set([...deeds.value, deed].slice(-DEEDS_KEPT));
+}
+
+/** Notes the faults of links that have begun or ended since the previous poll. */
+function noteLinkFaults({ faults }: PlaygroundState): void {
+  const before = linkFaults;
+  linkFaults = faults.filter(({ links }) => links.length > 0);
+  const missingIn = (others: readonly Fault[]) => (fault: Fault) => others.every(({ id }) => id !== fault.id);
+  for (const { kind, text, endsAt } of before.filter(missingIn(linkFaults))) {
+    const time = Math.min(endsAt ?? Infinity, serverNow());
+    note({ time, tone: 'neutral', label: 'healed', message: `The fault ${kind} ended: ${text}.` });
+  }
+  for (const { kind, text, delayMs, startedAt: time } of linkFaults.filter(missingIn(before)))
+    note({
+      time,
+      tone: delayMs === null ? 'bad' : 'warning',
+      label: kind,
+      message: `The fault ${kind} began: ${text}.`,
+    });
+}
 
 export const playgroundPoll = definePoll(
   () => (isActive ? ACTIVE_MS : IDLE_MS),
@@ -41,7 +67,9 @@ export const playgroundPoll = definePoll(
     const state = await send('', { signal });
     isActive =
       (state.load?.phase ?? 'stopped') !== 'stopped' ||
-      state.nodes.some(({ state, disk }) => state !== 'running' || disk !== 'healthy');
+      state.faults.length > 0 ||
+      state.nodes.some(({ state }) => state !== 'running');
+    noteLinkFaults(state);
     load = state.load && watchLoad(load, state.load, serverNow());
     return { ...state, load };
   },
@@ -50,7 +78,7 @@ export const playgroundPoll = definePoll(
 async function act(path: string, options: RequestOptions, deed: Omit<Moment, 'time'>): Promise<void> {
   const time = serverNow();
   await send(path, options);
-  deeds.set([...deeds.value, { ...deed, time }].slice(-DEEDS_KEPT));
+  note({ ...deed, time });
   playgroundPoll.refresh();
 }
 
@@ -67,6 +95,18 @@ export function stopLoad(): Promise<void> {
     { method: 'DELETE' },
     { tone: 'neutral', label: 'load stopped', message: 'You stopped the load.' },
   );
+}
+
+/** Cuts or delays the links of a node. */
+export async function breakLinks(kind: Fault['kind'], node: string): Promise<void> {
+  await send('/faults', { method: 'POST', json: { kind, nodes: [node], durationMs: LINK_FAULT_MS } });
+  playgroundPoll.refresh();
+}
+
+/** Ends a fault before its time. */
+export async function healFault({ id }: Fault): Promise<void> {
+  await send('/faults', { method: 'DELETE', query: { id } });
+  playgroundPoll.refresh();
 }
 
 /** Starts or ends a fault of a node. */

@@ -54,9 +54,11 @@ function NodeRow({
       <div>
         <NodeName id={id} nodes={nodes} /> <Badge tone={tone}>{word}</Badge>
         <small>
-          {resumesInMs === null
-            ? `leads ${formatCount(leads, 'partition')}${healing}`
-            : `back in ${Math.ceil(resumesInMs / 1_000)} s`}
+          {resumesInMs === null && (state === 'down' || state === 'paused')
+            ? 'until healed'
+            : resumesInMs === null
+              ? `leads ${formatCount(leads, 'partition')}${healing}`
+              : `back in ${Math.ceil(resumesInMs / 1_000)} s`}
         </small>
       </div>
       <span class="faults">

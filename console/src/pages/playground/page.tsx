@@ -14,9 +14,13 @@ import { momentOf, Timeline } from '../../ui/health.tsx';
 import { Card, Empty, ErrorNotice, Notice, PageHeader, Pending } from '../../ui/panels.tsx';
 import { deeds, playgroundPoll, startLoad, stopLoad, type WatchedState } from './actions.ts';
 import { Check } from './check.tsx';
+import { NetworkCard } from './network.tsx';
 import { NodesCard } from './nodes.tsx';
 
-const HEADER = { title: 'Playground', summary: 'Start a load, kill a node, and see that no write is lost.' };
+const HEADER = {
+  title: 'Playground',
+  summary: 'Start a load, break a node or a link, and see that no write is lost.',
+};
 const RATES = { 50: '50/s', 200: '200/s', 1000: '1,000/s' };
 const FAULT_EVENTS = ['node_down', 'node_stopped', 'leaders_lost'];
 const SPAN_MS = 30_000;
@@ -54,7 +58,8 @@ function LoadControls({ load, action }: { load: LoadState | null; action: Action
   );
 }
 
-function Stage({ state: { load, nodes } }: { state: WatchedState }) {
+function Stage({ state }: { state: WatchedState }) {
+  const { load, nodes } = state;
   const { points, events } = useStore(live);
   const own = useStore(deeds);
   // The formation of the cluster, before the page was opened, is not part of the experiment.
@@ -74,7 +79,8 @@ function Stage({ state: { load, nodes } }: { state: WatchedState }) {
         <Card title="Writes per second">
           <TimeChart kind={WRITES} points={points} moments={moments} spanMs={SPAN_MS} height={196} />
         </Card>
-        <Card title="What happened">
+        <NetworkCard state={state} />
+        <Card title="What happened" class="playground-events">
           <Timeline moments={moments} whenEmpty="Break a node, and the steps of the failover appear here." />
         </Card>
       </div>

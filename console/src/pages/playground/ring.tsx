@@ -17,7 +17,8 @@ interface Arc {
   readonly label: string;
 }
 
-function pointAt(turn: number, radius: number): [number, number] {
+/** Returns the point at a fraction of a turn from the top of a circle. */
+export function pointAt(turn: number, radius: number): [number, number] {
   const angle = 2 * Math.PI * turn;
   return [Math.round(10 * radius * Math.sin(angle)) / 10, Math.round(-10 * radius * Math.cos(angle)) / 10];
 }

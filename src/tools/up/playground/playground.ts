@@ -2,25 +2,27 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ADMIN } from '../../../access/policy/index.ts';
 import { createClient } from '../../../client/api/index.ts';
+import { RingkeepError } from '../../../common/errors.ts';
+import { LOCAL_FAULTS } from '../../../common/local-faults.ts';
 import { certificateFiles } from '../../../disk/certificate-files.ts';
 import type {
   LoadSettings,
   PlaygroundAction,
-  PlaygroundLogin,
   PlaygroundNode,
-  PlaygroundState,
+  PlaygroundResult,
 } from '../../../gateway/index.ts';
 import { formatAddress, parseClusterUrl } from '../../../wire/dial/index.ts';
 import { type ClusterEndpoint, invalidArgument, plainEndpoint, secureEndpoint } from '../../shared/index.ts';
 import type { Cluster } from '../cluster.ts';
+import { requireNode } from '../faults/index.ts';
 import type { Layout } from '../layout.ts';
 import { certsIn } from '../secure.ts';
 import type { SupervisedProcess } from '../supervised-process.ts';
 import { AdminLogin, policySender } from './admin-login.ts';
 import { Load } from './load.ts';
 
-/** The result of an action, or the reason why the current state forbids it. */
-type Answer = { result: PlaygroundState | PlaygroundLogin } | { conflict: string };
+/** The faults that have an operation of their own. */
+const NODE_FAULTS = { kill: 'kill', pause: 'pause', slowDisk: 'slow-disk', hangDisk: 'hung-disk' } as const;
 
 /** The playground of one `up`. It runs at most one load at a time. */
 export class Playground {
@@ -34,16 +36,17 @@ export class Playground {
     this.#layout = layout;
   }
 
-  /** Carries out an action. Rejects with RingkeepError. */
-  async perform(request: PlaygroundAction): Promise<Answer> {
+  /** Carries out an action. Rejects with RingkeepError, which is CONFLICT if the current state forbids it. */
+  async perform(request: PlaygroundAction): Promise<PlaygroundResult> {
+    const { faults } = this.#cluster;
     switch (request.action) {
       case 'login':
         if (!this.#layout.secure)
           throw invalidArgument('this cluster is open, so it has no users and needs no login');
-        return { result: await this.#login.logIn() };
+        return this.#login.logIn();
       case 'startLoad':
         if (this.#load !== null && this.#load.phase !== 'stopped')
-          return { conflict: `the previous load is still ${this.#load.phase}` };
+          throw new RingkeepError('CONFLICT', `the previous load is still ${this.#load.phase}`);
         this.#startLoad(request);
         break;
       case 'stopLoad':
@@ -53,28 +56,31 @@ export class Playground {
       case 'pause':
       case 'slowDisk':
       case 'hangDisk': {
-        const node = this.#node(request.node);
-        const { state } = node.status;
-        if (state !== 'running') return { conflict: `${request.node} is ${state}, not running` };
-        if (request.action === 'kill') node.killFor(request.durationMs);
-        else if (request.action === 'pause') node.pauseFor(request.durationMs);
-        else
-          node.delaySyncsFor(
-            request.action === 'slowDisk' ? request.delayMs : Number.POSITIVE_INFINITY,
-            request.durationMs,
-          );
+        const { action, node, ...settings } = request;
+        const { state } = this.#node(node).status;
+        if (state !== 'running') throw new RingkeepError('CONFLICT', `${node} is ${state}, not running`);
+        await faults.inject({ kind: NODE_FAULTS[action], nodes: [node], ...settings });
         this.#load?.observeNodes();
         break;
       }
+      case 'injectFault':
+        return faults.inject(request.fault).finally(() => this.#load?.observeNodes());
+      case 'healFaults':
+        return { healed: await faults.heal(request.which) };
+      case 'listFaults':
+        return { faults: await faults.list() };
       case 'resume':
         this.#node(request.node).resume();
+        for (const { id, kind, nodes } of faults.current)
+          if (nodes[0] === request.node && LOCAL_FAULTS[kind].family !== 'links') await faults.heal(id);
         // The node's state changes asynchronously, and the response should show the new one.
         await nextTurn();
         break;
       case 'state':
         break;
     }
-    return { result: { load: this.#load?.state() ?? null, nodes: this.#nodes() } };
+    const routers = this.#layout.routers.names;
+    return { load: this.#load?.state() ?? null, nodes: this.#nodes(), routers, faults: faults.current };
   }
 
   /** Ends the load immediately. */
@@ -83,16 +89,25 @@ export class Playground {
   }
 
   #nodes(): PlaygroundNode[] {
-    return this.#cluster.nodes.map(({ spec, status }) => ({ id: spec.name, ...status }));
+    const diskFaults = this.#cluster.faults.current.filter(
+      ({ kind }) => LOCAL_FAULTS[kind].family === 'disk',
+    );
+    return this.#cluster.nodes.map(({ spec, status }) => {
+      const fault = diskFaults.find(({ nodes }) => nodes[0] === spec.name);
+      return {
+        id: spec.name,
+        ...status,
+        disk: fault === undefined ? 'healthy' : fault.kind === 'slow-disk' ? 'slow' : 'hung',
+        diskHealsInMs: fault?.endsAt ? Math.max(0, fault.endsAt - Date.now()) : null,
+      };
+    });
   }
 
   #node(id: string): SupervisedProcess {
     const { nodes } = this.#cluster;
-    const node = nodes.find(({ spec }) => spec.name === id);
-    if (node !== undefined) return node;
-    throw invalidArgument(
-      `there is no node ${id}; the nodes are ${nodes.map(({ spec }) => spec.name).join(', ')}`,
-    );
+    const names = nodes.map(({ spec }) => spec.name);
+    requireNode(id, names);
+    return nodes[names.indexOf(id)]!;
   }
 
   /** Reads the admin user's certificate at each call, because it may have been renewed. */
@@ -108,9 +123,10 @@ export class Playground {
     const db = createClient(connector, { endpoints }, {}, connector);
     // A fault that did not come from the playground, such as `kill -9`, changes this text too.
     const describeNodes = () =>
-      this.#nodes()
-        .map(({ state, pid, disk }) => `${state} ${pid} ${disk}`)
-        .join();
+      [
+        ...this.#nodes().map(({ state, pid }) => `${state} ${pid}`),
+        ...this.#cluster.faults.current.map(({ id }) => id),
+      ].join();
     this.#load = new Load(db, { rate, hotKey, durationMs }, describeNodes);
   }
 }

@@ -1,0 +1,84 @@
+/**
+ * Answers the playground's requests, which come from the gateway or through the control port.
+ * INVARIANT: A request has no effect unless it carries this run's token.
+ * INVARIANT: The token leaves this process only in the console's link, which is printed, and in private files.
+ */
+import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
+import type { Server } from 'node:net';
+import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import type { PlaygroundReply, PlaygroundRequest } from '../../gateway/index.ts';
+import { asError } from '../shared/index.ts';
+import type { Cluster } from './cluster.ts';
+import { type ControlFile, openControlPort } from './control-port.ts';
+import { CONTROL_NAME, LINK_NAME } from './data-directory.ts';
+import type { Layout } from './layout.ts';
+import type { Playground } from './playground/index.ts';
+
+const TOKEN_BYTES = 24;
+
+const digestOf = (text: string): Buffer => createHash('sha256').update(text).digest();
+
+function refusalOf(id: number, error: unknown): PlaygroundReply {
+  if (!(error instanceof RingkeepError))
+    return { id, error: { code: 'INTERNAL', message: asError(error).message, outcome: 'unknown' } };
+  const message = messageWithoutCode(error);
+  if (error.code === 'CONFLICT') return { id, conflict: message };
+  return { id, error: { code: error.code, message, outcome: error.outcome } };
+}
+
+/** The entrance to the playground of one `up`. */
+export class PlaygroundChannel {
+  readonly token: string = randomBytes(TOKEN_BYTES).toString('base64url');
+  readonly #layout: Layout;
+  readonly #cluster: Cluster;
+  #playground: Promise<Playground> | null = null;
+  #server: Server | null = null;
+  #isClosed = false;
+
+  constructor(layout: Layout, cluster: Cluster) {
+    this.#layout = layout;
+    this.#cluster = cluster;
+  }
+
+  /** Opens the control port, and saves the file through which commands find it. A failure only causes a warning. */
+  async listen(warn: (text: string) => void): Promise<void> {
+    try {
+      const { server, port } = await openControlPort((request) => this.answer(request));
+      this.#server = server;
+      const file: ControlFile = { port, token: this.token, run: this.#cluster.faults.run };
+      this.#layout.savePrivate(CONTROL_NAME, JSON.stringify(file));
+    } catch (error) {
+      warn(`\`ringkeep fault\` cannot reach this cluster: ${asError(error).message}`);
+    }
+  }
+
+  /** Carries out a request if it has the token, and returns the reply. Never rejects. */
+  async answer({ id, token, ...action }: PlaygroundRequest): Promise<PlaygroundReply> {
+    try {
+      if (!timingSafeEqual(digestOf(`${token}`), digestOf(this.token)))
+        throw new RingkeepError(
+          'PERMISSION_DENIED',
+          'the header Ringkeep-Up-Token must have the token of the running `ringkeep up`: open the link that it ' +
+            `has printed, which is also in the file ${LINK_NAME} of its data directory`,
+        );
+      this.#playground ??= import('./playground/index.ts').then(
+        ({ Playground }) => new Playground(this.#cluster, this.#layout),
+      );
+      const playground = await this.#playground;
+      if (this.#isClosed) throw new RingkeepError('SHUTTING_DOWN', '`ringkeep up` is stopping');
+      return { id, result: await playground.perform(action) };
+    } catch (error) {
+      return refusalOf(id, error);
+    }
+  }
+
+  /** Ends the playground's load, and refuses further requests. */
+  close(): void {
+    this.#isClosed = true;
+    this.#server?.close();
+    this.#playground?.then(
+      (playground) => playground.close(),
+      () => {},
+    );
+  }
+}

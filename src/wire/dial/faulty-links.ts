@@ -1,0 +1,108 @@
+/**
+ * Cuts or delays the connections that a child process of `ringkeep up` opens. Each connection between two servers is
+ * opened by one of them, so that one applies the fault to both directions. As with TCP, a cut loses no bytes and
+ * reports nothing: data, pings and the end of a connection all wait until the link heals, and only timeouts notice.
+ * INVARIANT: a process that has not called `enableLinkFaults` has no links, and its traffic never passes through here.
+ */
+import { EventEmitter } from 'node:events';
+import type { Socket } from 'node:net';
+import { DelayLine } from '../../common/delay-line.ts';
+import { RingkeepError } from '../../common/errors.ts';
+
+/** The network path from this process to one address, and back. */
+export class Link {
+  readonly outbound = new DelayLine();
+  readonly inbound = new DelayLine();
+
+  /** True if the link has no fault, and holds nothing back from an earlier one. */
+  get isClear(): boolean {
+    return this.outbound.isClear && this.inbound.isClear;
+  }
+
+  /** Calls `dial` once a TCP handshake would have completed. Returns a function that gives up waiting. */
+  connect(dial: () => void): () => void {
+    let cancelReply: (() => void) | undefined;
+    const cancelRequest = this.outbound.pass(() => {
+      cancelReply = this.inbound.pass(dial);
+    });
+    return () => (cancelReply ?? cancelRequest)();
+  }
+
+  /**
+   * Makes a unary call across the link. Rejects with RingkeepError DEADLINE_EXCEEDED if the link holds back the
+   * request or its result until `deadline`, which is in ms since the Unix epoch.
+   */
+  async call<T>(deadline: number, send: () => Promise<T>): Promise<T> {
+    await cross(this.outbound, deadline);
+    return send().finally(() => cross(this.inbound, deadline));
+  }
+}
+
+async function cross(line: DelayLine, deadline: number): Promise<void> {
+  if (line.isClear) return;
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(
+      () => {
+        cancel();
+        reject(new RingkeepError('DEADLINE_EXCEEDED', 'no reply arrived before the deadline', 'unknown'));
+      },
+      Math.max(0, deadline - Date.now()),
+    );
+    const cancel = line.pass(() => {
+      clearTimeout(timer);
+      resolve();
+    });
+  });
+}
+
+/**
+ * The near end of a socket whose traffic crosses a link. It closes as soon as it is destroyed and no earlier, whereas
+ * the real socket closes when the other side may learn of that.
+ */
+export class LinkedSocket extends EventEmitter {
+  destroyed = false;
+  readonly #link: Link;
+  readonly #socket: Socket;
+
+  constructor(link: Link, socket: Socket) {
+    super();
+    this.#link = link;
+    this.#socket = socket;
+  }
+
+  get writable(): boolean {
+    return !this.destroyed;
+  }
+
+  get writableLength(): number {
+    return this.#socket.writableLength;
+  }
+
+  /** Sends a copy of the bytes, so the caller may reuse them. */
+  write(bytes: Buffer): void {
+    const copy = Buffer.from(bytes);
+    this.#link.outbound.pass(() => this.#socket.write(copy));
+  }
+
+  destroy(): void {
+    if (this.destroyed) return;
+    this.destroyed = true;
+    this.#link.outbound.pass(() => this.#socket.destroy());
+    this.emit('close');
+  }
+}
+
+let links: Map<string, Link> | null = null;
+
+/** Gives all later connections of this process a link, and returns the links by address. */
+export function enableLinkFaults(): ReadonlyMap<string, Link> {
+  links ??= new Map();
+  return links;
+}
+
+/** Returns the link to `address`, or null in a process that cannot be given faults. */
+export function linkTo(address: string): Link | null {
+  if (links === null) return null;
+  if (!links.has(address)) links.set(address, new Link());
+  return links.get(address)!;
+}
