@@ -30,8 +30,9 @@ function parseSeed(text: string): number {
 }
 
 const HELP = `
-The exit status is 0 if no guarantee was broken, 1 if one was, 2 after an error, and 3 if no guarantee was
-exercised. Without --url, the command starts a temporary cluster and stops it at the end.
+The exit status is 0 if no guarantee was broken, 1 if one was, 2 after an error, 3 if the run could not
+decide, and 70 if the tool itself failed. Ctrl-C ends a run early, with a report.
+Without --url, the command starts a temporary cluster and stops it at the end.
 docs/verify/chaos.md describes each fault and how to read the report.
 
 With --url, no process is started. While the cluster is flooded, it is slower for its other users and rejects

@@ -11,6 +11,7 @@ import { formatBoundCells, VERDICT_OF_RESULT } from './bounds.ts';
 import { describeUnjudged, formatSickNodeRows, SICK_NODE_COLUMNS } from './sick-node-verdict.ts';
 import type { PhaseStats } from './stats.ts';
 import type { ChaosSummary, Quantiles } from './summary.ts';
+import { describeFailure } from './text-report.ts';
 import { describeTransactions } from './verdict.ts';
 
 const COLOURS: Readonly<Record<string, number>> = {
@@ -239,6 +240,7 @@ export function renderChaos(
     `<p class="faint">seed ${seed}, ${seconds.toFixed(0)} s, ${nodes} nodes, ${partitions} partitions of ${replicationFactor} voters;
     ${totals.operations.toLocaleString('en')} operations on ${totals.histories} keys, ${totals.failed} not applied,
     ${totals.unknown} unknown; ${totals.faults} faults in ${totals.rounds} rounds; ${totals.leaderChanges} leader changes.</p>`,
+    ...summary.failures.map((failure) => `<p class="unknown">${escapeHtml(describeFailure(failure))}</p>`),
     renderVerdicts(summary),
     ...renderBounds(summary),
     ...renderSickNodes(summary),

@@ -3,7 +3,9 @@
  * writes the verdict as text, JSON or HTML.
  * INVARIANT: the exit status is 0 only if no guarantee was broken and at least one was shown to hold.
  */
+import { createWriteStream } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
+import { pipeline } from 'node:stream/promises';
 import {
   type AccessFlags,
   type ClusterEndpoint,
@@ -27,6 +29,7 @@ import {
 import { createExternalTarget } from './external-target.ts';
 import { DRIVERS, EXTERNAL_DRIVERS, type SupportedFault, ZONE_DRIVERS } from './faults/index.ts';
 import { renderChaos } from './html-report.ts';
+import { type Interruptions, withInterruptions } from './interruptions.ts';
 import { createManagedTarget } from './managed-target.ts';
 import { matchesName, SCENARIOS } from './plan.ts';
 import { runChaos } from './run.ts';
@@ -66,10 +69,7 @@ export interface ChaosFlags extends Omit<AccessFlags, 'url'> {
   readonly scenarioNamed: boolean;
 }
 
-/**
- * The mean pause between two operations of a workload loop, in ms. It gives a few hundred operations per
- * second in total, which leaves CPU time for recovering from the faults.
- */
+/** The mean pause between two operations of a workload loop at full load, in ms. load-fit.ts lengthens it. */
 const PACE_MS = 12;
 
 /**
@@ -236,6 +236,7 @@ async function externalEnvironment(endpoint: ClusterEndpoint): Promise<ChaosEnvi
 async function runFaults<C extends ChaosCluster>(
   environment: ChaosEnvironment<C>,
   flags: ChaosFlags,
+  interruptions: Interruptions,
 ): Promise<ChaosRun> {
   const scenario = SCENARIOS.find(({ name }) => name === flags.scenario)!;
   const defaultFaults = flags.scenarioNamed ? null : environment.defaultFaults;
@@ -244,32 +245,46 @@ async function runFaults<C extends ChaosCluster>(
   const mixed = named === null ? scenario.mixed : 0;
   const drivers = selectFaults(environment.entries, named ?? scenario.faults);
   const seed = flags.seed ?? Math.floor(Math.random() * 2 ** 32);
-  const stop = new AbortController();
-  const onInterrupt = (): void => stop.abort();
-  process.once('SIGINT', onInterrupt).once('SIGTERM', onInterrupt);
+  const options = {
+    seed,
+    seconds: flags.seconds,
+    ...(flags.rounds === undefined ? {} : { rounds: flags.rounds }),
+    drivers,
+    mixed: flags.mixed === undefined ? mixed : flags.mixed / 100,
+    ...(flags.together === undefined ? {} : { together: flags.together }),
+    clients: flags.clients,
+    paceMs: flags.etcd ? zonesPaceMs(flags.clients) : PACE_MS,
+    zones: flags.etcd,
+    tuning: {
+      slack: flags.slack ?? 1,
+      ...(flags.outageSeconds && { outageMs: flags.outageSeconds * 1_000 }),
+    },
+    ...interruptions,
+    on: (event: ChaosEvent) =>
+      void process.stderr.write(flags.json ? `${toJson(event)}\n` : `${formatEvent(event)}\n`),
+  };
+  return runChaos(options, await environment.prepare(seed, drivers));
+}
+
+/** Yields the lines of the history file, which can be longer than a string may be. */
+function* formatHistory({ history, harness }: ChaosRun): Generator<string> {
+  for (const events of [history, harness.watchEvents, harness.transactionEvents])
+    for (const event of events) yield `${toJson(event)}\n`;
+}
+
+/** Writes the reports, and resolves with the exit status. The verdict is printed even if a file cannot be written. */
+async function report(run: ChaosRun, flags: ChaosFlags): Promise<number> {
+  const summary = summarize(run);
   try {
-    const options = {
-      seed,
-      seconds: flags.seconds,
-      ...(flags.rounds === undefined ? {} : { rounds: flags.rounds }),
-      drivers,
-      mixed: flags.mixed === undefined ? mixed : flags.mixed / 100,
-      ...(flags.together === undefined ? {} : { together: flags.together }),
-      clients: flags.clients,
-      paceMs: flags.etcd ? zonesPaceMs(flags.clients) : (scenario.paceMs ?? PACE_MS),
-      zones: flags.etcd,
-      tuning: {
-        slack: flags.slack ?? 1,
-        ...(flags.outageSeconds && { outageMs: flags.outageSeconds * 1_000 }),
-      },
-      signal: stop.signal,
-      on: (event: ChaosEvent) =>
-        void process.stderr.write(flags.json ? `${toJson(event)}\n` : `${formatEvent(event)}\n`),
-    };
-    return await runChaos(options, await environment.prepare(seed, drivers));
+    if (flags.history !== undefined) await pipeline(formatHistory(run), createWriteStream(flags.history));
+    if (flags.html !== undefined) await writeFile(flags.html, renderChaos(summary, run.check));
   } finally {
-    process.off('SIGINT', onInterrupt).off('SIGTERM', onInterrupt);
+    const repeat = formatRepeatCommand(flags, summary);
+    await print(flags.json ? toJson({ ...summary, repeat }) : formatVerdict(summary, repeat).join('\n'));
   }
+  if (summary.verdict === 'broken') return EXIT.FAILED;
+  if (summary.failures.length > 0) return EXIT.BUG;
+  return summary.verdict === 'held' ? EXIT.OK : EXIT.UNDECIDED;
 }
 
 async function runCommand<C extends ChaosCluster>(
@@ -280,19 +295,9 @@ async function runCommand<C extends ChaosCluster>(
     await printFaults(environment.entries);
     return EXIT.OK;
   }
-  const run = await runFaults(environment, flags);
-  const summary = summarize(run);
-  if (flags.history !== undefined)
-    await writeFile(
-      flags.history,
-      [...run.history, ...run.harness.watchEvents, ...run.harness.transactionEvents]
-        .map((event) => `${toJson(event)}\n`)
-        .join(''),
-    );
-  if (flags.html !== undefined) await writeFile(flags.html, renderChaos(summary, run.check));
-  const repeat = formatRepeatCommand(flags, summary);
-  await print(flags.json ? toJson({ ...summary, repeat }) : formatVerdict(summary, repeat).join('\n'));
-  return { held: EXIT.OK, broken: EXIT.FAILED, 'not exercised': EXIT.UNDECIDED }[summary.verdict];
+  return withInterruptions(async (interruptions) =>
+    report(await runFaults(environment, flags, interruptions), flags),
+  );
 }
 
 /** Runs the `chaos` command with the given flags, and resolves with the exit status. */

@@ -150,7 +150,10 @@ export async function createManagedTarget(options: ManagedTargetOptions): Promis
   const cluster = await (options.etcd === true
     ? prepareZonedCluster({ ...clusterOptions, cutsClients })
     : prepareProcesses(clusterOptions));
-  for (const process of [...cluster.processes, ...cluster.spares])
+  for (const process of [...cluster.processes, ...cluster.spares]) {
+    // A terminal sends Ctrl-C to a whole process group, and the final checks need the servers.
+    process.isDetached = true;
     process.wrapLaunch(({ file, args, env }) => ({ file, args: ['--import', STALL_HOOK, ...args], env }));
+  }
   return new ManagedTarget(cluster, options);
 }

@@ -79,7 +79,8 @@ export class Monitor {
   #residentMax = 0;
   #unplanned = 0;
   #timer: NodeJS.Timeout | null = null;
-  #polling: Promise<void> = Promise.resolve();
+  #polling: Promise<void> | null = null;
+  #loggedLeaderAckLosses: number | null = null;
   #stallDetector: StallDetector | null = null;
 
   constructor(cluster: ChaosCluster) {
@@ -97,7 +98,10 @@ export class Monitor {
     this.#changes.length = 0;
     this.#unplanned = await this.#countLogged(UNPLANNED_EVENT);
     this.#timer = setInterval(() => {
-      this.#polling = this.#polling.then(() => this.#poll());
+      // Polls must not queue up behind a router that does not respond, because `stop` would wait for all of them.
+      this.#polling ??= this.#poll().finally(() => {
+        this.#polling = null;
+      });
     }, POLL_MS);
   }
 
@@ -148,21 +152,28 @@ export class Monitor {
     this.#stallDetector?.stop();
   }
 
+  /** Stops polling, and resolves with the final report. */
   async stop(): Promise<MonitorReport> {
     this.stopTimers();
     await this.#polling;
-    const { logs, isSingleMachine: oneMachine } = this.#cluster;
+    const { logs } = this.#cluster;
     let loggedLeaderAckLosses = 0;
     for (const log of logs ?? []) {
       for (const line of await log.logLines()) {
         if (line.event === WRITES_LOST_EVENT) loggedLeaderAckLosses += Number(line.lost ?? 0);
       }
     }
+    if (logs !== null) this.#loggedLeaderAckLosses = loggedLeaderAckLosses;
+    return this.report;
+  }
+
+  /** The observations so far. The logs are evaluated only by `stop`. */
+  get report(): MonitorReport {
     return {
-      residentMax: oneMachine ? this.#residentMax : null,
+      residentMax: this.#cluster.isSingleMachine ? this.#residentMax : null,
       leaderChanges: this.#changes,
       routerOutages: this.#routerOutages,
-      loggedLeaderAckLosses: logs === null ? null : loggedLeaderAckLosses,
+      loggedLeaderAckLosses: this.#loggedLeaderAckLosses,
       harnessStalls: this.harnessStalls,
     };
   }

@@ -11,6 +11,7 @@ export interface PlannedKind {
   readonly kind: string;
   readonly destroys?: boolean;
   readonly group?: string;
+  readonly conflicts?: readonly string[];
   readonly alone?: boolean;
 }
 
@@ -36,8 +37,6 @@ export interface Scenario {
   readonly faults: readonly string[];
   /** The fraction of rounds that have several concurrent faults. */
   readonly mixed: number;
-  /** The mean pause between two operations of a workload loop, in ms, if the scenario needs a lighter load than others. */
-  readonly paceMs?: number;
 }
 
 /** All scenarios. The first is the default. */
@@ -77,8 +76,6 @@ export const SCENARIOS: readonly Scenario[] = [
       ...['split-peers', 'split-peers-one-way', 'split-router', 'split-bridge', 'split-one-way'],
     ],
     mixed: 0.3,
-    // On two cores, the usual load makes normal writes as slow as a slow node does, and such rounds cannot be judged.
-    paceMs: 100,
   },
   {
     name: 'recovery',
@@ -157,9 +154,11 @@ function randomBetween(random: Random, [least, more]: readonly [number, number])
   return Math.round(least + random.next() * more);
 }
 
-function excludes(one: PlannedKind, other: PlannedKind): boolean {
+/** Returns whether two kinds of faults must not be in the same round. */
+export function excludes(one: PlannedKind, other: PlannedKind): boolean {
   if (one.alone === true || other.alone === true) return true;
   if (one.destroys === true && other.destroys === true) return true;
+  if (one.conflicts?.includes(other.kind) || other.conflicts?.includes(one.kind)) return true;
   return one.group !== undefined && one.group === other.group;
 }
 

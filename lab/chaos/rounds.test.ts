@@ -1,8 +1,9 @@
-/** Which rounds are checked for guarantee G7 (planned changes lose no write), and the recovery after a skipped fault. */
+/** Which rounds are checked for guarantee G7 (planned changes lose no write), skipped faults, and faults that block each other. */
 import { expect, it, vi } from 'vitest';
 import { RingkeepError } from '#src/common/errors.ts';
 import { Monitor } from './monitor.ts';
 import { Rounds, type RoundsContext } from './rounds.ts';
+import { Steps } from './steps.ts';
 import { Supervisor } from './supervision.ts';
 
 /** Runs one round per step. A write that was acknowledged at `leader` is lost before every round, and another during it. */
@@ -35,6 +36,7 @@ async function violationsOf(
       target: { cluster, recovery, heal: () => {} },
       harness,
       monitor,
+      steps: new Steps(),
       supervisor: new Supervisor(recovery as never, harness),
       leaderAckWrites: { findLost: async () => lost.splice(0) },
     } as unknown as RoundsContext<never>).run();
@@ -78,6 +80,7 @@ it('reports a cluster that does not recover from a failed injection in the last 
     options: { seed: 1, seconds: 600, rounds: 1, mixed: 0, drivers, timing },
     target: { cluster: { nodes: [] }, recovery },
     monitor: { countFailovers: async () => 0 },
+    steps: new Steps(),
     supervisor: new Supervisor(recovery as never, harness),
   } as unknown as RoundsContext<never>);
   await rounds.run();
@@ -85,4 +88,29 @@ it('reports a cluster that does not recover from a failed injection in the last 
   expect(harness.addViolation.mock.calls).toEqual([
     ['recovery', null, 'not recovered 60 s after a skipped fault: NOT_READY: n1 is dead'],
   ]);
+});
+
+it.each(['injection', 'evidence'])('ends a fault that blocks the %s of another', async (blocked) => {
+  let release = (): void => {};
+  const released = new Promise<string>((resolve) => {
+    release = () => resolve('done');
+  });
+  const active = { target: 'n1', cutOff: [], confirmed: Promise.resolve('done'), undo: async () => {} };
+  const drivers = [
+    { kind: 'blocking', inject: async () => ({ ...active, undo: async () => release() }) },
+    {
+      kind: 'blocked',
+      inject: async () =>
+        blocked === 'injection' ? released.then(() => active) : { ...active, confirmed: released },
+    },
+  ];
+  const rounds = new Rounds({
+    options: { drivers },
+    target: { cluster: { nodes: [] }, recovery: { onFault: () => {} }, heal: () => {} },
+    monitor: { countFailovers: async () => 0 },
+    steps: new Steps(),
+    supervisor: { recover: async () => 0, check: async () => true },
+  } as unknown as RoundsContext<never>);
+  await rounds.runRound({ kinds: ['blocking', 'blocked'], idleMs: 0, holdMs: 0, seed: 1 });
+  expect(rounds.faults).toMatchObject([{ proof: 'done' }, { proof: 'done' }]);
 });

@@ -1,6 +1,8 @@
 /**
  * The rounds of a chaos run. Each round injects its faults, waits for evidence that they took effect, undoes
  * them, and waits until the cluster has recovered. `plan.ts` chooses the faults; `run.ts` runs the workloads.
+ * INVARIANT: no fault stays active for the sake of another that it may block. A split ends although a move has not
+ * finished, and a hung disk although a restart still waits for the node to exit.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { pushAll } from '#src/common/arrays.ts';
@@ -12,39 +14,36 @@ import {
   type AbuseStats,
   type ActiveFault,
   type FaultContext,
-  type FaultDriver,
   type SupportedFault,
   UNDETECTED,
 } from './faults/index.ts';
+import { type FaultKind, InjectedFault } from './injected-fault.ts';
+import { fitLoad } from './load-fit.ts';
 import type { Monitor } from './monitor.ts';
 import { planRounds, type Round } from './plan.ts';
 import type { ChaosOptions } from './run-options.ts';
-import type { ChaosEvent, FaultRecord } from './run-result.ts';
+import type { FaultRecord } from './run-result.ts';
 import { SickNodeCheck, type SickNodeResult } from './sick-node-check.ts';
+import { STEP_DEADLINE_MS, type Steps, settlesWithin } from './steps.ts';
 import { RECOVERY_TIMEOUT_MS, type Supervisor } from './supervision.ts';
 import { type LeaderAckWrites, MinorityProbes, nowUs, type WorkloadHarness } from './workload/index.ts';
 
 /**
  * How long to wait for evidence of a fault's effect once the fault has been active for its planned duration,
- * in ms. Another fault may block that evidence forever, in which case the fault is reported as unconfirmed.
+ * in ms. Without evidence, the fault is reported as unconfirmed.
  */
 const PROOF_TIMEOUT_MS = 75_000;
+/** How long to wait for a fault's evidence if other faults, or a user who has pressed Ctrl-C, wait too. In ms. */
+const PROOF_GRACE_MS = 2_000;
+/** How long the load is fitted to the machine before the first round, in ms. */
+const FIRST_FIT_MS = 3_000;
+/** The deadline for undoing the faults of a round that was given up, in ms. */
+const ABANDON_DEADLINE_MS = 10_000;
 /**
  * The warm-up time per client before the first fault in a cluster with zones and etcd, in ms. Without it, the
  * latencies measured during the first fault would include JIT compilation.
  */
 const WARM_UP_MS = 100;
-
-/** The properties of a `FaultDriver` that are still needed once its fault has been injected. */
-type FaultKind = Pick<FaultDriver, 'kind' | 'family' | 'planned' | 'destroys' | 'damages'>;
-
-/** A fault that was injected in the current round. */
-interface InjectedFault {
-  readonly driver: FaultKind;
-  readonly active: ActiveFault;
-  readonly from: number;
-  probes: MinorityProbes | null;
-}
 
 /**
  * The result of the scrub after a round of faults: the number of bad replicas, and a text to append to each
@@ -58,30 +57,6 @@ interface ScrubResult {
 const NOT_SCRUBBED: ScrubResult = { bad: 0, text: '' };
 
 /**
- * Resolves with the evidence that a fault took effect (`proof`), or with the reason why there is none
- * (`problem`).
- */
-async function waitForProof({
-  confirmed,
-  extraDurationMs = 0,
-}: ActiveFault): Promise<{ proof: string; problem: string }> {
-  const settled = confirmed.then(
-    (proof) => ({ proof, problem: '' }),
-    (error: unknown) => ({ proof: '', problem: String(error) }),
-  );
-  const abort = new AbortController();
-  const timedOut = { proof: '', problem: `no confirmation within ${PROOF_TIMEOUT_MS + extraDurationMs} ms` };
-  const timeout = delay(PROOF_TIMEOUT_MS + extraDurationMs, timedOut, { signal: abort.signal }).catch(
-    () => timedOut,
-  );
-  try {
-    return await Promise.race([settled, timeout]);
-  } finally {
-    abort.abort();
-  }
-}
-
-/**
  * The objects of a chaos run that the class `Rounds` needs in order to inject faults and to check their
  * effects.
  */
@@ -91,6 +66,7 @@ export interface RoundsContext<C extends ChaosCluster> {
   readonly harness: WorkloadHarness;
   readonly monitor: Monitor;
   readonly supervisor: Supervisor;
+  readonly steps: Steps;
   readonly leaderAckWrites: LeaderAckWrites;
 }
 
@@ -103,6 +79,7 @@ export class Rounds<C extends ChaosCluster> {
   readonly #harness: WorkloadHarness;
   readonly #monitor: Monitor;
   readonly #supervisor: Supervisor;
+  readonly #steps: Steps;
   readonly #leaderAckWrites: LeaderAckWrites;
   readonly faults: FaultRecord[] = [];
   readonly faultRequirements: FaultRequirements[] = [];
@@ -117,16 +94,21 @@ export class Rounds<C extends ChaosCluster> {
    * end of the run.
    */
   readonly refusedKeys: string[] = [];
-  #injected: InjectedFault[] = [];
+  /** The number of the current round, from 1. */
+  #round = 0;
+  /** The faults of the current round that are not recorded in `faults` yet. */
+  readonly #injected: InjectedFault[] = [];
+  #isAbandoned = false;
   /** The number of failovers that had been logged when the last round began. */
   #failovers = 0;
 
-  constructor({ options, target, harness, monitor, supervisor, leaderAckWrites }: RoundsContext<C>) {
+  constructor({ options, target, harness, monitor, supervisor, steps, leaderAckWrites }: RoundsContext<C>) {
     this.#options = options;
     this.#target = target;
     this.#harness = harness;
     this.#monitor = monitor;
     this.#supervisor = supervisor;
+    this.#steps = steps;
     this.#leaderAckWrites = leaderAckWrites;
   }
 
@@ -134,37 +116,62 @@ export class Rounds<C extends ChaosCluster> {
     return this.#options.signal?.aborted === true;
   }
 
-  #emit(event: ChaosEvent): void {
-    this.#options.on?.(event);
-  }
-
-  /** Sleeps for `ms`, but returns early if the run is interrupted. */
-  async #sleep(ms: number): Promise<void> {
+  /** Sleeps for `ms` as the step `name`, but returns early if the run is interrupted. */
+  #sleep(name: string, ms: number): Promise<void> {
     const { signal } = this.#options;
-    await delay(ms, undefined, signal ? { signal } : {}).catch(() => {});
+    return this.#steps.run(name, () => delay(ms, undefined, { signal }).catch(() => {}));
   }
 
+  /** Lets `ms` pass without a fault. A cluster with zones has a fixed load; any other load is fitted meanwhile. */
+  #idle(ms: number): Promise<void> {
+    const { zones, signal } = this.#options;
+    const name = 'the next round';
+    return zones === true
+      ? this.#sleep(name, ms)
+      : this.#steps.run(name, () => fitLoad(this.#harness, ms, signal));
+  }
+
+  /** Lets the workloads run before the first round. */
+  warmUp(): Promise<void> {
+    const { zones, clients } = this.#options;
+    return this.#idle(zones === true ? clients * WARM_UP_MS : FIRST_FIT_MS);
+  }
+
+  /** Runs the planned rounds until the time is up, or the cluster does not recover. If it rejects, call `abandon`. */
   async run(): Promise<void> {
     const { seed, seconds, drivers, mixed, rounds = Number.POSITIVE_INFINITY } = this.#options;
-    if (this.#options.zones === true) await this.#sleep(this.#options.clients * WARM_UP_MS);
     const until = performance.now() + seconds * 1_000;
-    let number = 0;
     for (const round of planRounds(seed, drivers, mixed, this.#options)) {
-      if (number >= rounds || performance.now() >= until || this.#aborted) return;
-      number += 1;
-      const slack = this.#options.tuning?.slack ?? 1;
-      const check = new SickNodeCheck(number, { harness: this.#harness, monitor: this.#monitor, slack });
-      await this.#sleep(round.idleMs);
-      if (this.#aborted) return;
-      // Every round must start in a healthy cluster, so also recover from any process exit since the last
-      // round.
-      if ((await this.#supervisor.recover('the fault-free phase')) === null) return;
-      if (!(await this.#runRound(number, round, check).finally(() => check.stop()))) return;
+      if (this.#round >= rounds || performance.now() >= until || !(await this.runRound(round))) return;
     }
   }
 
-  /** Runs one round, and resolves with whether the cluster is healthy again afterwards. */
-  async #runRound(number: number, { kinds, holdMs, seed }: Round, check: SickNodeCheck): Promise<boolean> {
+  /** Runs one round. Resolves with false if the run was interrupted before it, or the cluster has not recovered. */
+  async runRound(round: Round): Promise<boolean> {
+    this.#round += 1;
+    const { tuning, signal } = this.#options;
+    const context = { harness: this.#harness, monitor: this.#monitor, slack: tuning?.slack ?? 1, signal };
+    const check = new SickNodeCheck(this.#round, context);
+    await this.#idle(round.idleMs);
+    if (this.#aborted) return false;
+    // Every round must start in a healthy cluster, so also recover from any process exit since the last round.
+    if ((await this.#supervisor.recover('the fault-free phase')) === null) return false;
+    try {
+      await this.#injectAll(round, check);
+      // A failed injection may have stopped a process.
+      if (this.#injected.length === 0) return (await this.#supervisor.recover('a skipped fault')) !== null;
+      await this.#sleep('the end of the round', round.holdMs);
+      await this.#judgeSickNodes(round.kinds, check);
+    } finally {
+      void check.stop();
+    }
+    await Promise.all(this.#injected.map((fault) => this.#endFault(fault)));
+    const hasRecovered = await this.#recover();
+    await this.#steps.run('the last timed writes', () => check.stop());
+    return hasRecovered;
+  }
+
+  async #injectAll({ kinds, holdMs, seed }: Round, check: SickNodeCheck): Promise<void> {
     const { cluster, keyspace } = this.#target;
     const random = createRandom(seed);
     const { tuning } = this.#options;
@@ -172,113 +179,134 @@ export class Rounds<C extends ChaosCluster> {
     const drivers = kinds.map((kind) => this.#options.drivers.find((driver) => driver.kind === kind)!);
     // A stall of the machine can cause a failover between two rounds, whose losses no planned change is to blame for.
     const failoversBefore = this.#failovers;
-    this.#failovers = await this.#monitor.countFailovers();
+    this.#failovers = await this.#steps.run('the count of failovers', () => this.#monitor.countFailovers());
     if (this.#failovers > failoversBefore && drivers.every(({ planned }) => planned === true))
       await this.#supervisor.check({
         name: 'the check of earlier writes acknowledged at leader',
         run: async () => void (await this.#leaderAckWrites.findLost(this.#harness)),
       });
-    try {
-      const prepared: SupportedFault<C>[] = [];
-      for (const driver of drivers) {
-        try {
-          await driver.prepare?.(context);
-          prepared.push(driver);
-        } catch (error) {
-          this.#skip(number, driver, error);
-        }
+    const prepared: SupportedFault<C>[] = [];
+    for (const driver of drivers) {
+      try {
+        await this.#steps.run(`the preparation of ${driver.kind}`, async () => driver.prepare?.(context));
+        prepared.push(driver);
+      } catch (error) {
+        this.#skip(driver, error);
       }
-      for (const driver of prepared) {
-        if (this.#injected.length > 0) await delay(random.next() * holdMs * 0.5);
-        await this.#inject(number, driver, context, check);
-      }
-      await delay(holdMs);
-    } catch (error) {
-      await this.undoAll();
-      throw error;
     }
-    return this.#endRound(number, kinds, check);
+    for (const driver of prepared) {
+      if (this.#injected.length > 0) await this.#waitForNextFault(random.next() * holdMs * 0.5);
+      if (this.#aborted) return;
+      await this.#inject(driver, context, check);
+    }
+  }
+
+  /** Waits for `ms`, and lets the faults so far impair their nodes before the next one may stop those. */
+  async #waitForNextFault(ms: number): Promise<void> {
+    const impairing = this.#injected.filter(({ active }) => active.impairment !== undefined);
+    const inEffect = settlesWithin(Promise.all(impairing.map(({ settled }) => settled)), PROOF_GRACE_MS);
+    await this.#steps.run('the next fault', () => Promise.all([delay(ms), inEffect]));
   }
 
   /** Records that a fault could not be injected. Throws `error` again unless it is a RingkeepError. */
-  #skip(number: number, { kind }: FaultKind, error: unknown): void {
+  #skip({ kind }: FaultKind, error: unknown): void {
     if (!(error instanceof RingkeepError)) throw error;
     this.skipped[kind] = (this.skipped[kind] ?? 0) + 1;
-    this.#emit({ event: 'skipped', round: number, kind, reason: error.message });
+    this.#steps.emit({ event: 'skipped', round: this.#round, kind, reason: error.message });
   }
 
-  async #inject(
-    number: number,
-    driver: SupportedFault<C>,
-    context: FaultContext<C>,
-    check: SickNodeCheck,
-  ): Promise<void> {
+  /** Starts a fault. If that takes as long as faults last, the earlier ones have had their time and are undone. */
+  async #start(driver: SupportedFault<C>, context: FaultContext<C>): Promise<ActiveFault> {
+    const injection = driver.inject(context);
+    if (!(await settlesWithin(injection, context.holdMs, this.#options.signal)))
+      // `#endFault` awaits the same promise, and gets its error.
+      for (const fault of this.#injected) fault.settled.then(() => fault.undo()).catch(() => {});
+    const active = await injection;
+    if (this.#isAbandoned) await active.undo();
+    return active;
+  }
+
+  async #inject(driver: SupportedFault<C>, context: FaultContext<C>, check: SickNodeCheck): Promise<void> {
+    const { kind, family } = driver;
+    const { cluster, recovery } = this.#target;
     const from = nowUs();
     let active: ActiveFault;
     try {
-      active = await driver.inject(context);
+      active = await this.#steps.run(`the injection of ${kind}`, () => this.#start(driver, context));
     } catch (error) {
-      // A concurrent fault can make the injection impossible, for example if the target node is down.
-      this.#skip(number, driver, error);
       // The failed injection may already have hit a node, so an exit of any node must not be reported as
       // unexpected. No data is damaged yet, so no node is marked as damaged.
-      const { nodes } = this.#target.cluster;
-      this.#target.recovery.onFault(nodes.map(({ name }) => name).join(' '), { family: driver.family });
+      recovery.onFault(cluster.nodes.map(({ name }) => name).join(' '), { family });
+      // A concurrent fault can make the injection impossible, for example if the target node is down.
+      this.#skip(driver, error);
       return;
     }
-    check.onFault({ kind: driver.kind, family: driver.family, impairment: active.impairment });
-    this.#emit({ event: 'fault', round: number, kind: driver.kind, target: active.target });
-    const injected: InjectedFault = { driver, active, from, probes: null };
-    this.#injected.push(injected);
-    this.#target.recovery.onFault(active.target, driver);
-    const isolated = this.#target.cluster.nodes.filter(({ name }) => active.cutOff.includes(name));
-    if (isolated.length === 0) return;
+    const isolated = cluster.nodes.filter(({ name }) => active.cutOff.includes(name));
     // Connect now, because an isolated leader refuses all requests after QUORUM_LOST_MS, even if it has a bug.
-    injected.probes = new MinorityProbes(this.#harness, isolated);
-    // Start probing the isolated nodes only once there is evidence that they are cut off, because messages
-    // sent before the cut may still arrive.
-    const isCut = await active.confirmed.then(
-      () => true,
-      () => false,
-    );
-    if (isCut) injected.probes.start();
+    const probes = isolated.length === 0 ? null : new MinorityProbes(this.#harness, isolated);
+    const fault = new InjectedFault(driver, active, from, probes);
+    this.#injected.push(fault);
+    recovery.onFault(active.target, driver);
+    check.onFault({ kind, family, impairment: active.impairment });
+    this.#steps.emit({ event: 'fault', round: this.#round, kind, target: active.target });
+    if (probes !== null) await this.#waitForProof(fault);
   }
 
-  /**
-   * Undoes all faults of the round, and waits until the cluster is healthy and free of damage. Resolves with
-   * whether the cluster recovered.
-   */
-  async #endRound(number: number, kinds: readonly string[], check: SickNodeCheck): Promise<boolean> {
-    const injected = this.#injected.splice(0);
-    // A failed injection may have stopped a process.
-    if (injected.length === 0) return (await this.#supervisor.recover('a skipped fault')) !== null;
-    for (const { probes } of injected) {
-      await probes?.stop();
-      this.minorityProbes += probes?.sentCount ?? 0;
-    }
-    const proofs = await Promise.all(injected.map(({ active }) => waitForProof(active)));
-    const confirmed = injected.filter((_, at) => proofs[at]!.proof !== '').map(({ driver }) => driver.kind);
-    const sickNodes = await check.finish(kinds.filter((kind) => !confirmed.includes(kind)));
-    if (sickNodes !== null) this.sickNodes.push(sickNodes);
-    await Promise.all(injected.map((fault) => this.#undoFault(fault)));
-    for (const [at, { active }] of injected.entries()) {
-      const stats = await active.abuse?.();
-      if (stats === null)
-        proofs[at] = { proof: '', problem: 'the client did not report the responses that it received' };
-      else if (stats !== undefined) this.#judgeAbuse(stats);
-    }
+  /** Waits until a fault has given its evidence or has failed to, or until the time for that is up. */
+  #waitForProof({ driver, active, settled }: InjectedFault, timeoutMs?: number): Promise<void> {
+    const ms = timeoutMs ?? PROOF_TIMEOUT_MS + (active.extraDurationMs ?? 0);
+    const wait = async (): Promise<void> => {
+      await settlesWithin(settled, ms, this.#options.signal);
+      if (this.#aborted) await settlesWithin(settled, PROOF_GRACE_MS);
+    };
+    const deadlineMs = STEP_DEADLINE_MS + (active.extraDurationMs ?? 0);
+    return this.#steps.run(`the effect of ${driver.kind}`, wait, deadlineMs);
+  }
+
+  /** Keeps the faults active until G13 is judged, if all of them are of a kind that it covers. */
+  async #judgeSickNodes(kinds: readonly string[], check: SickNodeCheck): Promise<void> {
+    const injected = this.#injected;
+    const timeoutMs = injected.length > 1 ? PROOF_GRACE_MS : undefined;
+    if (injected.every(({ active }) => active.impairment !== undefined))
+      await Promise.all(injected.map((fault) => this.#waitForProof(fault, timeoutMs)));
+    const inEffect = injected.filter(({ isInEffect }) => isInEffect).map(({ driver }) => driver.kind);
+    const result = await this.#steps.run(
+      'normal latency',
+      () => check.finish(kinds.filter((kind) => !inEffect.includes(kind))),
+      STEP_DEADLINE_MS + check.durationMsMax,
+    );
+    if (result !== null) this.sickNodes.push(result);
+  }
+
+  /** Undoes a fault as soon as it has given its own evidence. */
+  async #endFault(fault: InjectedFault): Promise<void> {
+    await this.#waitForProof(fault);
+    if (this.#isAbandoned) return;
+    const stats = await this.#steps.run(`the removal of ${fault.driver.kind}`, async () => {
+      await fault.undo();
+      return fault.active.abuse?.();
+    });
+    if (stats === null)
+      fault.evidence = { proof: '', problem: 'the client did not report the responses that it received' };
+    else if (stats !== undefined) this.#judgeAbuse(stats);
+  }
+
+  /** Waits until the cluster is healthy and free of damage, and records the round. Resolves with whether it recovered. */
+  async #recover(): Promise<boolean> {
+    const injected = [...this.#injected];
     this.#target.heal();
     const to = nowUs();
     const after = injected.map(({ driver }) => driver.kind).join(', ');
     const recoveryMs = await this.#supervisor.recover(after);
-    for (const [at, { driver, active }] of injected.entries()) {
-      const { finish } = active;
+    for (const fault of injected) {
+      const { finish, extraDurationMs = 0 } = fault.active;
       if (finish === undefined) continue;
-      proofs[at] = { proof: '', problem: 'it did not finish' };
+      fault.evidence = { proof: '', problem: 'it did not finish' };
       const run = async (): Promise<void> => {
-        proofs[at] = { proof: await finish(), problem: '' };
+        fault.evidence = { proof: await finish(), problem: '' };
       };
-      if (recoveryMs !== null) await this.#supervisor.check({ name: `the end of ${driver.kind}`, run });
+      if (recoveryMs !== null)
+        await this.#supervisor.check({ name: `the end of ${fault.driver.kind}`, run, extraDurationMs });
     }
     const scrubbed = recoveryMs === null ? NOT_SCRUBBED : await this.#scrub(injected, after);
     if (recoveryMs !== null)
@@ -286,10 +314,29 @@ export class Rounds<C extends ChaosCluster> {
         name: 'the check of writes acknowledged at leader',
         run: () => this.#checkLeaderAckWrites(injected),
       });
-    for (const [at, { driver, active, from }] of injected.entries()) {
-      const { proof, problem } = proofs[at]!;
-      const fault: FaultRecord = {
-        round: number,
+    for (const { driver, active, from } of injected) {
+      const { requirements } = active;
+      if (requirements !== undefined)
+        this.faultRequirements.push({
+          round: this.#round,
+          kind: driver.kind,
+          window: { from, to },
+          requirements,
+        });
+    }
+    for (const fault of this.#record(to, recoveryMs ?? RECOVERY_TIMEOUT_MS, scrubbed))
+      this.#steps.emit({ event: 'over', round: this.#round, fault });
+    return recoveryMs !== null;
+  }
+
+  /** Moves the faults of the round, which ended at `to`, into `faults`. Returns their records. */
+  #record(to: number, wholeMs: number, scrubbed: ScrubResult): FaultRecord[] {
+    const first = this.faults.length;
+    for (const { driver, active, from, probes, evidence } of this.#injected.splice(0)) {
+      const { proof, problem } = evidence;
+      this.minorityProbes += probes?.sentCount ?? 0;
+      this.faults.push({
+        round: this.#round,
         kind: driver.kind,
         family: driver.family,
         planned: driver.planned === true,
@@ -299,28 +346,12 @@ export class Rounds<C extends ChaosCluster> {
         damaged: driver.damages === true && proof !== '' && (!proof.endsWith(UNDETECTED) || scrubbed.bad > 0),
         proof: proof !== '' && driver.destroys === true ? proof + scrubbed.text : proof,
         problem,
-        wholeMs: recoveryMs ?? RECOVERY_TIMEOUT_MS,
+        wholeMs,
         writeGapMs: 0,
         readGapMs: 0,
-      };
-      this.faults.push(fault);
-      if (active.requirements !== undefined)
-        this.faultRequirements.push({ ...fault, requirements: active.requirements });
-      this.#emit({ event: 'over', round: number, fault });
+      });
     }
-    return recoveryMs !== null;
-  }
-
-  /**
-   * Undoes a fault. A failure to restart a process is ignored here, because the following wait for a healthy
-   * cluster reports it.
-   */
-  async #undoFault({ active }: InjectedFault): Promise<void> {
-    try {
-      await active.undo();
-    } catch (error) {
-      if (!(error instanceof RingkeepError)) throw error;
-    }
+    return this.faults.slice(first);
   }
 
   /**
@@ -335,7 +366,7 @@ export class Rounds<C extends ChaosCluster> {
       const text = bad === 0 ? 'no further damage' : `${bad} bad replicas, which are replaced`;
       found = { bad, text: `; the scrub finds ${text}` };
     };
-    await this.#supervisor.check({ name: `scrub after ${after}`, run });
+    await this.#supervisor.check({ name: `the scrub after ${after}`, run });
     return found;
   }
 
@@ -377,11 +408,12 @@ export class Rounds<C extends ChaosCluster> {
       );
   }
 
-  /** Undoes all faults that may still be active. */
-  async undoAll(): Promise<void> {
-    for (const { active, probes } of this.#injected.splice(0)) {
-      await probes?.stop();
-      await active.undo().catch(() => {});
-    }
+  /** Undoes and records the faults of a round that was given up, without waiting for the cluster. It never rejects. */
+  async abandon(): Promise<void> {
+    this.#isAbandoned = true;
+    const undone = Promise.allSettled(this.#injected.map((fault) => fault.undo()));
+    await this.#steps.run('the removal of all faults', () => undone, ABANDON_DEADLINE_MS).catch(() => {});
+    this.#target.heal();
+    this.#record(nowUs(), Number.NaN, NOT_SCRUBBED);
   }
 }

@@ -27,8 +27,28 @@ export interface ReportedOptions {
   readonly zones?: boolean;
 }
 
+/** A missed deadline or an error that ended a part of a run. */
+export interface RunFailure {
+  /** `cluster` if a step missed its deadline, and the cluster did not recover once the faults were undone. */
+  readonly blame: 'cluster' | 'tool';
+  readonly message: string;
+  /** The stack trace of an error. Empty for a missed deadline. */
+  readonly stack: string;
+}
+
 /** A progress event of a chaos run. */
 export type ChaosEvent =
+  | { readonly event: 'seed'; readonly seed: number }
+  /** Nothing has happened for a while, and the run is in this step. */
+  | {
+      readonly event: 'waiting';
+      readonly step: string;
+      readonly elapsedMs: number;
+      readonly deadlineMs: number;
+    }
+  | { readonly event: 'interrupted' }
+  /** A step has missed its deadline or has thrown an error, so the run ends early. */
+  | { readonly event: 'failed'; readonly message: string }
   | {
       readonly event: 'started';
       readonly url: string;
@@ -65,7 +85,7 @@ export interface FaultRecord {
   readonly proof: string;
   /** The reason why there is no evidence that the fault took effect. Empty if there is evidence. */
   readonly problem: string;
-  /** The time from the end of the fault until every replica was healthy again, in ms. */
+  /** The time from the end of the fault until every replica was healthy again, in ms. NaN if its round was given up. */
   readonly wholeMs: number;
   /**
    * The longest time, in ms, in which some partition acknowledged no write (`writeGapMs`), or answered no
@@ -80,6 +100,9 @@ export interface ChaosRun {
   readonly options: ReportedOptions & ClusterSize;
   /** The time span of the entire chaos run, in µs on the monotonic clock of `nowUs`. */
   readonly runWindow: Window;
+  readonly failures: readonly RunFailure[];
+  /** True if the run ended before it had read all data back and compared the replicas. */
+  readonly isUnverified: boolean;
   readonly faults: readonly FaultRecord[];
   readonly history: readonly HistoryEvent[];
   readonly check: CheckReport;

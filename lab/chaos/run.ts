@@ -5,12 +5,17 @@
  * text-report.ts.
  * INVARIANT: when `runChaos` ends, for whatever reason, all faults are undone and nothing of the run is left
  * in the cluster.
+ * INVARIANT: once the workloads have started, the run has a result, whichever step fails or hangs.
  */
+
+import { RingkeepError } from '#src/common/errors.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { createRandom } from '#src/common/random.ts';
-import { checkHistory } from '../check/index.ts';
+import { type CheckReport, checkHistory } from '../check/index.ts';
 import type { ChaosCluster, Target } from './cluster/index.ts';
+import { Failures, GivenUpError } from './failures.ts';
 import { LARGE_VALUE_KEY } from './faults/index.ts';
+import { SLOWDOWN_INITIAL } from './load-fit.ts';
 import { Monitor } from './monitor.ts';
 import { Rounds } from './rounds.ts';
 import type { ChaosOptions } from './run-options.ts';
@@ -22,6 +27,7 @@ import {
   SHORT_TIMEOUT_PREFIX,
   type Window,
 } from './stats.ts';
+import { DeadlineError, STEP_DEADLINE_MS, Steps } from './steps.ts';
 import { hasFailed } from './summary.ts';
 import { Supervisor } from './supervision.ts';
 import {
@@ -49,8 +55,9 @@ import {
 } from './workload/index.ts';
 
 const GAP_MS = 50;
-/** The timeout for checking all histories, in ms. A half-hour run has millions of operations. */
-const CHECK_TIMEOUT_MS = 900_000;
+/** The check of the history may take as long as the run, or this long if that is more, in ms. */
+const CHECK_TIMEOUT_MS_MIN = 60_000;
+const NOT_CHECKED: CheckReport = { result: 'unknown', operations: 0, elapsedMs: 0, keys: [] };
 /**
  * The timeout of one client operation, in ms. It outlasts a failover, so that the workload that measures
  * outages sees a failover as one period without responses.
@@ -68,7 +75,13 @@ class Run<C extends ChaosCluster> {
   readonly #transfers: Transfers;
   readonly workloads: readonly Workload[];
   readonly rounds: Rounds<C>;
+  readonly steps: Steps;
+  readonly failures: Failures;
+  /** For how long the workloads ran, in ms. The steps that handle all their data get this much extra time. */
+  durationMs = 0;
   uncompared = 0;
+  certificates: ChaosRun['certificates'] = null;
+  isUnverified = true;
 
   constructor(options: ChaosOptions<C>, target: Target<C>) {
     this.options = options;
@@ -91,7 +104,9 @@ class Run<C extends ChaosCluster> {
       timeoutMs: OPERATION_TIMEOUT_MS,
       random: createRandom(seed),
     });
-    this.supervisor = new Supervisor(target.recovery, this.harness);
+    if (options.zones !== true) this.harness.slowdown = SLOWDOWN_INITIAL;
+    this.steps = new Steps(options.on);
+    this.supervisor = new Supervisor(target.recovery, this.harness, this.steps);
     this.transactionClients = new TransactionClients(this.harness);
     this.#transfers = new Transfers(this.harness, this.transactionClients);
     this.workloads = [
@@ -111,6 +126,7 @@ class Run<C extends ChaosCluster> {
       ...(options.zones === true ? [new PerClientKeys()] : []),
     ];
     this.rounds = new Rounds(this);
+    this.failures = new Failures(this);
   }
 
   /**
@@ -136,15 +152,22 @@ class Run<C extends ChaosCluster> {
   }
 
   async verify(): Promise<void> {
-    await this.harness.stop();
-    await this.supervisor.runFinalChecks([
+    await this.steps.run('the end of the workloads', async () => {
+      this.certificates = (await this.target.stopRenewals?.()) ?? null;
+      await this.harness.stop();
+    });
+    const checks = [
       ...this.workloads.map((workload) => ({
-        name: workload.name,
+        name: `the check of ${workload.name}`,
         run: () => workload.verify(this.harness),
       })),
       { name: 'the check of rejected flood writes', run: () => this.#verifyRefused() },
       { name: 'the comparison of all replicas', run: () => this.#compareReplicas() },
-    ]);
+    ];
+    await this.supervisor.runFinalChecks(
+      checks.map((check) => ({ ...check, extraDurationMs: this.durationMs })),
+    );
+    this.isUnverified = false;
   }
 }
 
@@ -170,44 +193,62 @@ function addGaps(
   }));
 }
 
-/**
- * Runs the workloads and the fault rounds, then verifies the data. Resolves with the run's time span, the
- * monitor's report and the certificate renewal results.
- */
-async function executeRun<C extends ChaosCluster>(
-  run: Run<C>,
-): Promise<Pick<ChaosRun, 'runWindow' | 'monitor' | 'certificates'>> {
-  const { options, target } = run;
-  const { url } = target.cluster;
-  await target.start();
-  options.on?.({ event: 'started', url, directory: target.directory, keyspace: target.keyspace });
-  await run.harness.open();
-  run.transactionClients.open();
-  await run.monitor.start();
+/** Starts the cluster and connects the clients. Rejects with RingkeepError if they are not ready in time. */
+async function start<C extends ChaosCluster>(run: Run<C>): Promise<void> {
+  const { options, target, steps } = run;
+  const { cluster, directory, keyspace } = target;
+  steps.emit({ event: 'seed', seed: options.seed });
+  try {
+    await steps.run('the start of the cluster', () => target.start());
+    steps.emit({ event: 'started', url: cluster.url, directory, keyspace });
+    await steps.run('the start of the clients', async () => {
+      await run.harness.open();
+      run.transactionClients.open();
+      await run.monitor.start();
+      await run.prepare();
+    });
+  } catch (error) {
+    if (error instanceof GivenUpError) throw new RingkeepError('CANCELLED', error.message);
+    throw error instanceof DeadlineError ? new RingkeepError('NOT_READY', error.message) : error;
+  }
+}
+
+/** Runs the workloads and the fault rounds, then verifies the data. Resolves with the run's time span. */
+async function executeRun<C extends ChaosCluster>(run: Run<C>): Promise<Window> {
+  const { harness, rounds, failures } = run;
   const from = nowUs();
-  await run.prepare();
-  for (const workload of run.workloads) workload.start(run.harness);
-  await run.rounds.run();
-  const runWindow = { from, to: nowUs() };
-  const certificates = (await target.stopRenewals?.()) ?? null;
-  await run.verify();
-  return { runWindow, certificates, monitor: await run.monitor.stop() };
+  const canVerify = await failures.runOnCluster(async () => {
+    for (const workload of run.workloads) workload.start(harness);
+    await rounds.warmUp();
+    await rounds.run();
+  });
+  const to = nowUs();
+  run.durationMs = Math.round((to - from) / 1_000);
+  if (canVerify) await failures.runOnCluster(() => run.verify());
+  // This also records the pending operations of a run that ended early, without which the history would be illegal.
+  await failures.runStep('the end of the clients', () => harness.close());
+  return { from, to };
 }
 
 /** Executes a run and checks its history. */
 async function executeAndCheck<C extends ChaosCluster>(run: Run<C>): Promise<ChaosRun> {
-  const { options, target } = run;
-  const { runWindow, monitor, certificates } = await executeRun(run);
+  const { options, target, steps, failures } = run;
+  const runWindow = await executeRun(run);
+  await failures.runStep('the evaluation of the logs', () => run.monitor.stop());
+  const monitor = run.monitor.report;
   const history = relaxTtlsIfClocksDiffer(
     run.harness.history,
     run.rounds.faults,
     target.cluster.isSingleMachine,
   );
-  options.on?.({ event: 'checking', operations: history.length });
+  steps.emit({ event: 'checking', operations: history.length });
   const { watchEvents, transactionEvents } = run.harness;
-  const check = await checkHistory([...history, ...watchEvents, ...transactionEvents], {
-    timeoutMs: CHECK_TIMEOUT_MS,
-  });
+  const timeoutMs = Math.max(CHECK_TIMEOUT_MS_MIN, run.durationMs);
+  const check = await failures.runStep(
+    'the check of the history',
+    () => checkHistory([...history, ...watchEvents, ...transactionEvents], { timeoutMs }),
+    STEP_DEADLINE_MS + timeoutMs,
+  );
   const isUnconfirmed = (kind: string): boolean =>
     kind in run.rounds.skipped ||
     run.rounds.faults.some((fault) => fault.kind === kind && fault.proof === '');
@@ -216,7 +257,9 @@ async function executeAndCheck<C extends ChaosCluster>(run: Run<C>): Promise<Cha
     runWindow,
     faults: addGaps(run.rounds.faults, history, runWindow, monitor.harnessStalls),
     history,
-    check,
+    check: check ?? NOT_CHECKED,
+    failures: failures.all,
+    isUnverified: run.isUnverified,
     harness: run.harness,
     monitor,
     leaderAckWrites: run.leaderAckWrites,
@@ -232,14 +275,14 @@ async function executeAndCheck<C extends ChaosCluster>(run: Run<C>): Promise<Cha
     unconfirmedKinds: options.drivers
       .filter(({ alone, kind }) => alone && isUnconfirmed(kind))
       .map(({ kind }) => kind),
-    certificates,
+    certificates: run.certificates,
     isProbed: (key) => key.startsWith(`${WRITE_PROBE_PREFIX}-`) || key.startsWith(`${PER_CLIENT_PREFIX}-`),
   };
 }
 
 /**
  * Runs a chaos test on `target` and tears the target down afterwards. Resolves with the result, even if a
- * guarantee was broken. Rejects with RingkeepError if the run cannot start.
+ * guarantee was broken or the tool failed. Rejects with RingkeepError if the run cannot start.
  */
 export async function runChaos<C extends ChaosCluster>(
   options: ChaosOptions<C>,
@@ -248,14 +291,16 @@ export async function runChaos<C extends ChaosCluster>(
   const run = new Run(options, target);
   let isFailed = true;
   try {
+    await start(run);
     const result = await executeAndCheck(run);
     isFailed = hasFailed(result);
     return result;
   } finally {
-    await run.rounds.undoAll();
     run.monitor.stopTimers();
-    await run.harness.close();
-    const leftovers = await target.tearDown(isFailed);
-    if (leftovers !== '') options.on?.({ event: 'left', text: leftovers });
+    void run.harness.close();
+    const deadlineMs = STEP_DEADLINE_MS + run.durationMs;
+    const leftovers = await run.failures.runStep('the cleanup', () => target.tearDown(isFailed), deadlineMs);
+    if (leftovers) run.steps.emit({ event: 'left', text: leftovers });
+    run.steps.close();
   }
 }

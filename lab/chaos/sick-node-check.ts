@@ -49,6 +49,8 @@ export interface SickNodeContext {
   readonly monitor: Pick<Monitor, 'layout' | 'map' | 'harnessStalls'>;
   /** The factor by which both bounds are multiplied. */
   readonly slack: number;
+  /** Aborting it ends the check without a result. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** The state of the cluster when the round's first fault began, and the writes since then. */
@@ -94,6 +96,15 @@ export class SickNodeCheck {
   constructor(round: number, context: SickNodeContext) {
     this.#round = round;
     this.#context = context;
+  }
+
+  /** The longest time that `finish` takes, in ms. */
+  get durationMsMax(): number {
+    return EXTENSION_MAX * this.#plannedMs;
+  }
+
+  get #plannedMs(): number {
+    return NORMAL_MS * this.#context.slack + STEADY_MS + (this.#baseline?.slowAboveMs ?? 0) + POLL_MS;
   }
 
   /** Records that a fault has just been injected. */
@@ -147,6 +158,7 @@ export class SickNodeCheck {
     );
     const stopsWrites = impairments.some(({ delayMs }) => delayMs === undefined);
     const bounds = await this.#measure(writers, slowAboveMs, stopsWrites);
+    if (bounds === null) return unjudged('the run was interrupted');
     return { ...heading, covered, slowAboveMs, bounds, unjudgedReason: '' };
   }
 
@@ -155,20 +167,20 @@ export class SickNodeCheck {
     writers: readonly TimedWriter[],
     slowAboveMs: number,
     stopsWrites: boolean,
-  ): Promise<Bound[]> {
-    const { monitor, slack } = this.#context;
+  ): Promise<Bound[] | null> {
+    const { monitor, slack, signal } = this.#context;
     const from = this.#lastFaultAt;
     const heading = { round: this.#round, kind: this.#faults.map(({ kind }) => kind).join(' + ') };
-    const plannedMs = NORMAL_MS * slack + STEADY_MS + slowAboveMs + POLL_MS;
     for (;;) {
       await delay(POLL_MS);
+      if (signal?.aborted === true) return null;
       const window = { from, to: nowUs() };
       const stalls = monitor.harnessStalls.filter(({ to }) => to > from);
       const findSlowPeriods = (excused: readonly Window[]): Wait[] =>
         writers.map((writer) => findSlowPeriod(writer, window, slowAboveMs, excused));
       const slowPeriods = findSlowPeriods([]);
-      const isOverdue = observedMs(window, stalls) > plannedMs;
-      const isAbandoned = !isOverdue && observedMs(window, []) > EXTENSION_MAX * plannedMs;
+      const isOverdue = observedMs(window, stalls) > this.#plannedMs;
+      const isAbandoned = !isOverdue && observedMs(window, []) > this.durationMsMax;
       if (!isOverdue && !isAbandoned && slowPeriods.some(({ to }) => to === Infinity)) continue;
       const waits = writers.flatMap((writer) => waitsWithin(writer, window));
       const resume = measureWaits(waits, RESUME_MS * slack, stalls);
@@ -189,7 +201,7 @@ export class SickNodeCheck {
     }
   }
 
-  /** Stops the check's writes, and resolves when they have ended. Call it after the faults are undone. */
+  /** Stops the check's writes, and resolves when they have ended. They may wait for the faults to be undone. */
   async stop(): Promise<void> {
     await this.#baseline?.writes.stop();
   }

@@ -16,6 +16,7 @@ function runWith({ seconds = 4, kinds = ['kill-router'], residentMax = 0 }): Cha
   return {
     options: { partitions: 1 },
     runWindow: window,
+    failures: [],
     faults: kinds.map((kind) => ({ kind, family: 'process', round: 1, proof: 'done', window })),
     history: [{ ...read, input: {}, output: { result: 'ok', found: false } }],
     check: { result: 'ok', operations: 1, keys: [] },

@@ -8,7 +8,7 @@ import type { Counterexample, KeyOperations, ReportedAnomaly } from '../check/in
 import { type Bound, judgeBounds, measureBounds } from './bounds.ts';
 import type { RenewalStats } from './cluster/index.ts';
 import type { LeaderChange } from './monitor.ts';
-import type { ChaosRun, FaultRecord } from './run-result.ts';
+import type { ChaosRun, FaultRecord, RunFailure } from './run-result.ts';
 import type { SickNodeResult } from './sick-node-check.ts';
 import { judgeSickNodes } from './sick-node-verdict.ts';
 import {
@@ -69,6 +69,10 @@ export interface IllegalKey extends Counterexample {
 /** The verdict and the measurements of a chaos run. */
 export interface ChaosSummary {
   readonly verdict: 'held' | 'broken' | 'not exercised';
+  /** The missed deadlines and errors that ended the run early. */
+  readonly failures: readonly RunFailure[];
+  /** The factor by which the pauses of the workloads were lengthened in the last round, to fit the machine. */
+  readonly slowdown: number;
   readonly seed: number;
   readonly seconds: number;
   readonly nodes: number;
@@ -187,6 +191,7 @@ function collectEvidence(run: ChaosRun): Evidence {
     floodRequests: run.floodRequests,
     floodRefused: run.floodRefused,
     uncompared: run.uncompared,
+    isUnverified: run.isUnverified,
     residentMax: monitor.residentMax,
     residentBound: RESIDENT_BYTES_MAX,
   };
@@ -205,7 +210,7 @@ function summarizeKinds({ faults, history }: ChaosRun): KindSummary[] {
       confirmed: ofKind.filter(({ proof }) => proof !== '').length,
       writeGapMs: quantiles(alone.map(({ writeGapMs }) => writeGapMs)),
       readGapMs: quantiles(alone.map(({ readGapMs }) => readGapMs)),
-      wholeMs: quantiles(ofKind.map(({ wholeMs }) => wholeMs)),
+      wholeMs: quantiles(ofKind.map(({ wholeMs }) => wholeMs).filter(Number.isFinite)),
       phase: computePhaseStats(
         history,
         ofKind.map(({ window }) => window),
@@ -270,9 +275,13 @@ function judge(run: ChaosRun): { rulings: GuaranteeVerdict[]; bounds: Bound[] | 
   return { rulings, bounds, isAnyHeld };
 }
 
-/** Returns whether a run broke any guarantee, or its history check was inconclusive. Its logs are then kept. */
+/** Returns whether a run broke any guarantee, had a failure, or could not decide on its history. Its logs are then kept. */
 export function hasFailed(run: ChaosRun): boolean {
-  return run.check.result !== 'ok' || judge(run).rulings.some(({ result }) => result === 'broken');
+  return (
+    run.failures.length > 0 ||
+    run.check.result !== 'ok' ||
+    judge(run).rulings.some(({ result }) => result === 'broken')
+  );
 }
 
 /** Computes the verdict and the statistics of a run. */
@@ -286,11 +295,13 @@ export function summarize(run: ChaosRun): ChaosSummary {
   const hasUndecidedBounds =
     run.unconfirmedKinds.length > 0 || allBounds.some(({ result }) => result === 'undecided');
   const isDecided = check.result !== 'unknown' && !hasUndecidedBounds;
-  const held = isDecided && isAnyHeld;
+  const held = isDecided && isAnyHeld && !run.isUnverified && run.failures.length === 0;
   const windows: Window[] = faults.map(({ window }) => window);
   const results = history.map(({ output }) => output?.result ?? 'unknown');
   return {
     verdict: broken ? 'broken' : held ? 'held' : 'not exercised',
+    failures: run.failures,
+    slowdown: run.harness.slowdown,
     seed: options.seed,
     seconds: (runWindow.to - runWindow.from) / 1e6,
     nodes: options.nodes,

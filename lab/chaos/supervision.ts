@@ -2,6 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { Recovery } from './cluster/index.ts';
+import { DeadlineError, STEP_DEADLINE_MS, Steps } from './steps.ts';
 import type { WorkloadHarness } from './workload/index.ts';
 
 /** The cluster must be healthy again within this time after a round's faults are undone, in ms. */
@@ -11,6 +12,8 @@ const POLL_MS = 100;
 /** A check that the cluster must answer. It rejects with RingkeepError if the cluster does not. */
 export interface Check {
   readonly name: string;
+  /** The time that the check may take beyond the usual deadline of a step, in ms. */
+  readonly extraDurationMs?: number;
   run(): Promise<void>;
 }
 
@@ -20,16 +23,18 @@ type Reporter = Pick<WorkloadHarness, 'addViolation' | 'markExercised'>;
 export class Supervisor {
   readonly #recovery: Recovery;
   readonly #reporter: Reporter;
+  readonly #steps: Steps;
 
-  constructor(recovery: Recovery, reporter: Reporter) {
+  constructor(recovery: Recovery, reporter: Reporter, steps: Steps = new Steps()) {
+    this.#steps = steps;
     this.#recovery = recovery;
     this.#reporter = reporter;
   }
 
   /** Runs a check, and resolves with whether it completed. */
-  async check({ name, run }: Check): Promise<boolean> {
+  async check({ name, run, extraDurationMs = 0 }: Check): Promise<boolean> {
     try {
-      await run();
+      await this.#steps.run(name, run, STEP_DEADLINE_MS + extraDurationMs);
       return true;
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
@@ -41,12 +46,14 @@ export class Supervisor {
   /** Waits until every replica is healthy. Resolves with the time taken, in ms, or with null on timeout. */
   async recover(after: string): Promise<number | null> {
     try {
-      const ms = await this.#recovery.waitUntilHealthy(RECOVERY_TIMEOUT_MS);
+      const ms = await this.#steps.run(`the recovery after ${after}`, () =>
+        this.#recovery.waitUntilHealthy(RECOVERY_TIMEOUT_MS),
+      );
       this.#reportExits();
       this.#reporter.markExercised('recovery');
       return ms;
     } catch (error) {
-      if (!(error instanceof RingkeepError)) throw error;
+      if (!(error instanceof RingkeepError || error instanceof DeadlineError)) throw error;
       const text = `not recovered ${RECOVERY_TIMEOUT_MS / 1_000} s after ${after}: ${error.message}`;
       this.#reporter.addViolation('recovery', null, text);
       return null;

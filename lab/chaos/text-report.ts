@@ -4,7 +4,7 @@ import { formatElapsed } from '#src/common/format.ts';
 import { escapeText } from '#src/common/text.ts';
 import { formatColumns } from '#src/common/text-table.ts';
 import { formatBoundCells, VERDICT_OF_RESULT } from './bounds.ts';
-import type { ChaosEvent } from './run-result.ts';
+import type { ChaosEvent, RunFailure } from './run-result.ts';
 import { describeUnjudged, formatSickNodeRows, SICK_NODE_COLUMNS } from './sick-node-verdict.ts';
 import type { ChaosSummary, Quantiles } from './summary.ts';
 import { describeTransactions } from './verdict.ts';
@@ -55,6 +55,18 @@ function formatAnomalies({ transactions: { anomalies } }: ChaosSummary): string[
     .flatMap(({ lines }) => [...lines.map(escapeText), '']);
 }
 
+/** Returns a sentence that says why a run ended early, and who is to blame. */
+export function describeFailure({ blame, message }: RunFailure): string {
+  return `the ${blame === 'tool' ? 'chaos tool' : 'cluster'} is to blame for a failed step: ${message}`;
+}
+
+function formatFailures({ failures }: ChaosSummary): string[] {
+  const framesOf = (stack: string): string[] => stack.split('\n').filter((line) => /^\s+at /.test(line));
+  return failures
+    .flatMap((failure) => [describeFailure(failure), ...framesOf(failure.stack)])
+    .map(escapeText);
+}
+
 /** Formats the verdict of a run as human-readable lines. */
 export function formatVerdict(summary: ChaosSummary, repeat: string): string[] {
   const { rulings, kinds, totals, calm, seed, seconds, verdict } = summary;
@@ -88,7 +100,6 @@ export function formatVerdict(summary: ChaosSummary, repeat: string): string[] {
     '',
     '',
   ];
-  const broken = rulings.filter(({ result }) => result === 'broken');
   return [
     ...formatColumns([head, ...rows, faultFreeRow]),
     '',
@@ -108,14 +119,26 @@ export function formatVerdict(summary: ChaosSummary, repeat: string): string[] {
       `${totals.faults} faults in ${totals.rounds} rounds, ${totals.leaderChanges} leader changes; ` +
       `${seconds.toFixed(0)} s, seed ${seed}`,
     `transactions: ${describeTransactions(summary.transactions)}`,
+    ...(summary.slowdown > 1
+      ? [
+          `to fit this machine, the workloads paused ${summary.slowdown.toFixed(1)} times as long as at full load`,
+        ]
+      : []),
     ...formatStalls(summary),
     ...Object.entries(totals.skipped).map(([kind, times]) => `${kind} could not be injected, ${times} times`),
-    ...(broken.length > 0 ? [`repeat with: ${repeat}`] : []),
+    ...formatFailures(summary),
+    ...(verdict !== 'held' ? [`repeat with: ${repeat}`] : []),
   ];
 }
 
 /** Formats a progress event as one line. */
 export function formatEvent(event: ChaosEvent): string {
+  if (event.event === 'seed') return `seed ${event.seed}`;
+  if (event.event === 'waiting')
+    return `waiting for ${event.step}: ${Math.round(event.elapsedMs / 1_000)} s of at most ${Math.round(event.deadlineMs / 1_000)} s`;
+  if (event.event === 'interrupted')
+    return 'interrupted: undoing the faults; press Ctrl-C again to skip the final checks';
+  if (event.event === 'failed') return `ending the run: ${escapeText(event.message)}`;
   if (event.event === 'started') {
     const location = event.directory === '' ? `keyspace ${event.keyspace}` : `data in ${event.directory}`;
     return `cluster at ${event.url}, ${location}`;

@@ -50,6 +50,8 @@ export interface Evidence {
   readonly floodRefused: number;
   /** The number of partitions whose replicas could not be compared at the end. */
   readonly uncompared: number;
+  /** True if the run ended before its final checks had finished. */
+  readonly isUnverified?: boolean;
   /**
    * The peak resident memory of any process (null if it could not be measured), and its limit. Both are in
    * bytes.
@@ -93,6 +95,9 @@ const TITLES: Readonly<Record<GeneralGuarantee, string>> = {
   recovery: 'Recovery',
 };
 
+/** The guarantees that can be shown to hold without reading the data back at the end. */
+const JUDGED_WITHOUT_FINAL_CHECKS: readonly GeneralGuarantee[] = ['G2', 'G6', 'G7', 'G10', 'session'];
+
 /** Describes how a run exercised a guarantee (`by`), or why it did not (`not`). */
 type Coverage = { readonly by: string } | { readonly not: string };
 
@@ -102,7 +107,8 @@ function coveredIfAny(count: number, by: string, not: string): Coverage {
   return count > 0 ? { by } : { not };
 }
 
-function linearizabilityCoverage({ check: { operations, keys }, faults }: Evidence): Coverage {
+function linearizabilityCoverage({ check: { result, operations, keys }, faults }: Evidence): Coverage {
+  if (result === 'unknown' && keys.length === 0) return { not: 'the history was not checked' };
   if (operations === 0 || faults.length === 0) return { not: 'no operation ran during a fault' };
   const undecided = keys.filter((key) => key.result === 'unknown').length;
   if (undecided > 0) return { not: `the checker could not decide ${formatCount(undecided, 'keys')}` };
@@ -265,7 +271,9 @@ export function judgeGuarantees(all: Evidence): GuaranteeVerdict[] {
   const none = evidence.faults.length === 0 ? { not: 'no fault was confirmed to have taken effect' } : null;
   return (Object.keys(TITLES) as GeneralGuarantee[]).map((guarantee) => {
     const violations = evidence.violations.filter((violation) => violation.guarantee === guarantee);
-    const coverage = none ?? COVERAGE[guarantee](evidence);
+    const isOpen = evidence.isUnverified === true && !JUDGED_WITHOUT_FINAL_CHECKS.includes(guarantee);
+    const coverage =
+      none ?? (isOpen ? { not: 'the run ended before its final checks' } : COVERAGE[guarantee](evidence));
     const title = TITLES[guarantee];
     if (violations.length > 0) {
       const [first] = violations as [Violation];

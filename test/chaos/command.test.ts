@@ -5,7 +5,7 @@
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import type { ChaosEvent } from '../../lab/chaos/run-result.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
 import { SLACK, startChaos } from '../support/chaos-run.ts';
@@ -54,6 +54,7 @@ it('splits, kills and pauses, and says that the guarantees held', { timeout: TIM
     { timeoutMs: TIMEOUT_MS },
   );
   expect(status, stderr).toBe(0);
+  expect(eventsOf(stderr)[0]).toEqual({ event: 'seed', seed: 3 });
   // The verdict is the last line, and the only one.
   const lines = stdout.trim().split('\n');
   expect(lines).toHaveLength(1);
@@ -101,9 +102,38 @@ it('shuts down cleanly when it is interrupted, and leaves no process and no dire
   await expect(readFile(join(directory, 'n1.log'))).rejects.toThrow('ENOENT');
 });
 
+it('reports what it has recorded after an error of its own', { timeout: TIMEOUT_MS }, async () => {
+  const directory = await folder();
+  const bug = `process.on('SIGHUP', () => void Promise.reject(new RangeError('a bug')))`;
+  vi.stubEnv('NODE_OPTIONS', `--import=data:text/javascript,${encodeURIComponent(bug)}`);
+  vi.stubEnv('TMPDIR', directory);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const html = join(directory, 'chaos.html');
+  const { output, end } = await startChaos('--faults', 'pause', '--html', html);
+  expect(await end('SIGHUP'), output.stderr + output.stdout).toBe(70);
+  const summary = JSON.parse(output.stdout) as ChaosSummary;
+  expect(summary).toMatchObject({
+    verdict: 'not exercised',
+    failures: [{ blame: 'tool', message: 'RangeError: a bug' }],
+    faults: [{ kind: 'pause' }],
+  });
+  expect(summary.totals.histories).toBeGreaterThan(0);
+  expect(await readFile(html, 'utf8')).toContain('the chaos tool is to blame');
+  expect(await processesIn(directory)).toEqual([]);
+});
+
+it('skips the final checks after a second Ctrl-C', { timeout: TIMEOUT_MS }, async () => {
+  const { child, output, end } = await startChaos('--faults', 'rolling-upgrade');
+  const second = setTimeout(() => child.kill('SIGINT'), 2_000);
+  onTestFinished(() => clearTimeout(second));
+  expect(await end('SIGINT'), output.stderr + output.stdout).toBe(3);
+  expect(JSON.parse(output.stdout)).toMatchObject({ failures: [], faults: [{ kind: 'rolling-upgrade' }] });
+  expect(output.stderr).not.toContain('"event":"over"');
+});
+
 it('reports and restarts nodes that exit after the last round', { timeout: TIMEOUT_MS }, async () => {
   const { output, afterFirstRound } = await startChaos('--faults', 'delay', '--rounds', '1');
-  const [started] = eventsOf(output.stderr);
+  const [, started] = eventsOf(output.stderr);
   const directory = started?.event === 'started' ? started.directory : expect.unreachable(output.stderr);
   onTestFinished(() => rm(directory, { recursive: true, force: true }));
   const quorum = (await processesIn(directory)).filter((line) => / --id n[23] /.test(line));

@@ -32,7 +32,10 @@ export interface BackgroundRun {
 
 /** Starts a run with `--json`; resolves once its first fault is on. It is killed after the test. */
 export async function startChaos(...args: string[]): Promise<BackgroundRun> {
-  const child = spawn(process.execPath, [PROGRAM, 'chaos', ...args, ...SLACK, '--json'], { stdio: 'pipe' });
+  const child = spawn(process.execPath, [PROGRAM, 'chaos', ...args, ...SLACK, '--json'], {
+    stdio: 'pipe',
+    detached: true,
+  });
   onTestFinished(() => void child.kill('SIGKILL'));
   const output = { stdout: '', stderr: '' };
   child.stdout.on('data', (chunk: Buffer) => {
@@ -45,8 +48,9 @@ export async function startChaos(...args: string[]): Promise<BackgroundRun> {
     output.stderr.includes('"event":"fault"') ? true : missing(output.stderr),
   );
   const end = async (signal: NodeJS.Signals): Promise<number | null> => {
-    const ended = once(child, 'exit');
-    child.kill(signal);
+    const ended = once(child, 'close');
+    // A terminal sends Ctrl-C to the whole process group.
+    process.kill(signal === 'SIGINT' ? -child.pid! : child.pid!, signal);
     const [status] = (await ended) as [number | null];
     return status;
   };

@@ -14,7 +14,7 @@ export { openPeerListener } from './peer-listener.ts';
 export { freePort, HOST } from './ports.ts';
 export { ClusterProcess, type Launch, STEP_TIMEOUT_MS } from './process.ts';
 export { ProcessCluster, partitionsLedBy, prepareProcesses } from './process-cluster.ts';
-export { ManagedRecovery, restartUntilRunning } from './recovery.ts';
+export { ManagedRecovery } from './recovery.ts';
 export type {
   ChaosCluster,
   ClusterSize,

@@ -127,7 +127,10 @@ export function waitForProcessState(
     `process ${local.pid} to ${wanted === '' ? 'exit' : `reach state ${wanted}`}`,
     (notYet) => {
       const state = readProcessState(local);
-      return state === wanted ? proof : notYet(state === '' ? 'it has exited' : `its state is ${state}`);
+      // A stopped process has the state `t` instead of `T` while it is traced.
+      return state.toUpperCase() === wanted
+        ? proof
+        : notYet(state === '' ? 'it has exited' : `its state is ${state}`);
     },
     timeoutMs,
   );

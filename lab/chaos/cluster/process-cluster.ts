@@ -214,14 +214,15 @@ export class ProcessCluster implements ChaosCluster {
     const node = this.spares.shift();
     if (node === undefined) throw new RingkeepError('INVALID_ARGUMENT', 'no spare node is left to join');
     this.nodes.push(node);
-    await node.start();
+    node.isKeptDown = false;
+    await node.ensureRunning();
     return node;
   }
 
   /** Stops a node, deletes its data and moves it to `spares`, so that it can later join like a new node. */
   async retire(node: ClusterProcess): Promise<void> {
-    await node.kill('SIGTERM');
-    await node.wipe();
+    node.isKeptDown = true;
+    await node.stop('SIGTERM', () => node.wipe());
     this.nodes.splice(this.nodes.indexOf(node), 1);
     this.spares.push(node);
   }
@@ -416,6 +417,7 @@ export class ProcessCluster implements ChaosCluster {
 
   /** Kills all processes of the cluster and removes its directory, unless `keep` is set. */
   async stop({ keep = false } = {}): Promise<void> {
+    for (const process of this.processes) process.isKeptDown = true;
     // SIGKILL also terminates a process that is paused by SIGSTOP.
     await Promise.all(this.processes.map((process) => process.kill('SIGKILL')));
     await this.zones?.stop();

@@ -19,6 +19,7 @@ import { type HttpResponse, sendHttpRequest } from './http.ts';
  * directory depth differs between the build and the sources.
  */
 const PROGRAM = join(createRequire(import.meta.url).resolve('ringkeep/package.json'), '../bin/ringkeep.js');
+const STARTS_MAX = 3;
 const LOG_TAIL_LINES = 40;
 const TERMINATE_TIMEOUT_MS = 15_000;
 /** A process that is not ready within this time is killed, because it may be paused or hung. In ms. */
@@ -62,6 +63,12 @@ export class ClusterProcess {
    * If true, the process is spawned with `detached`, which gives it its own Unix session and process group.
    */
   isDetached = false;
+  /** True while the process is lost or has left its cluster, so that the end of another fault does not start it. */
+  isKeptDown = false;
+  /** Detaches the tracer that a fault has attached. Even after SIGKILL, a process cannot exit while that holds a thread. */
+  detachTracer: (() => Promise<void>) | null = null;
+  /** Settles when the latest call of `ensureRunning`, `stop` or `restart` has ended. */
+  #lastTurn: Promise<unknown> = Promise.resolve();
   readonly #args: readonly string[];
   /** How long `start` waits until the process is ready. */
   startTimeoutMs = START_TIMEOUT_MS;
@@ -139,7 +146,7 @@ export class ClusterProcess {
     await new Promise<void>((resolve, reject) => {
       timer = setTimeout(() => {
         this.#signalledChild = child;
-        child.kill('SIGKILL');
+        this.signal('SIGKILL');
         reject(
           new RingkeepError(
             'NOT_READY',
@@ -162,6 +169,44 @@ export class ClusterProcess {
     }).finally(() => clearTimeout(timer ?? undefined));
   }
 
+  /** Runs `action` after the earlier ones, so that concurrent faults take turns at stopping and starting the process. */
+  #inTurn<T>(action: () => Promise<T>): Promise<T> {
+    const result = this.#lastTurn.then(action);
+    this.#lastTurn = result.catch(() => {});
+    return result;
+  }
+
+  /**
+   * Starts the process unless it runs or is kept down. It retries as a supervisor would, because damage or another fault
+   * can make a start fail. Rejects with RingkeepError NOT_READY after STARTS_MAX starts.
+   */
+  ensureRunning(): Promise<void> {
+    return this.#inTurn(() => this.#startWithRetries());
+  }
+
+  async #startWithRetries(): Promise<void> {
+    for (let starts = 1; !this.running && !this.isKeptDown; starts += 1) {
+      try {
+        await this.start();
+      } catch (error) {
+        if (!(error instanceof RingkeepError) || starts >= STARTS_MAX) throw error;
+      }
+    }
+  }
+
+  /** Stops the process and runs `action`, during which `ensureRunning` waits. `problem` is the result of `terminate`. */
+  stop<T>(signal: 'SIGKILL' | 'SIGTERM', action: (problem: string) => Promise<T>): Promise<T> {
+    return this.#inTurn(async () => {
+      if (signal === 'SIGKILL') await this.kill();
+      return action(this.running ? await this.terminate() : '');
+    });
+  }
+
+  /** Stops the process gracefully, and starts it as `ensureRunning` does. */
+  restart(): Promise<void> {
+    return this.stop('SIGTERM', () => this.#startWithRetries());
+  }
+
   /** Sends a GET request to the process's HTTP port. Rejects with the system error. */
   httpGet(path: '/metrics' | '/healthz', timeoutMs: number): Promise<HttpResponse> {
     return sendHttpRequest(`${this.http}`, path, { agent: this.agent, timeoutMs });
@@ -170,6 +215,7 @@ export class ClusterProcess {
   /** Sends a signal to the process without waiting for its effect. */
   signal(signal: NodeJS.Signals): void {
     if (this.running) this.#child?.kill(signal);
+    if (signal === 'SIGKILL') void this.detachTracer?.();
   }
 
   /**
@@ -181,7 +227,7 @@ export class ClusterProcess {
     if (child === null || !this.running) return child?.exitCode ?? null;
     const exited = once(child, 'exit');
     this.#signalledChild = child;
-    child.kill(signal);
+    this.signal(signal);
     await exited;
     return child.exitCode;
   }

@@ -9,23 +9,12 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { parseStatus } from '#src/admin/model/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { badReplicas, type ScrubReply } from '#src/wire/protocol/index.ts';
-import type { ClusterProcess } from './process.ts';
 import type { ProcessCluster } from './process-cluster.ts';
 import type { FaultImpact, Recovery } from './target.ts';
 
-const STARTS_MAX = 3;
 const HEALTH_CHECK_MS = 2_000;
 const SCRUB_TIMEOUT_MS = 60_000;
 const POLL_MS = 100;
-
-/**
- * Starts a node, retries a failed start up to STARTS_MAX times, and rejects if the last start fails too. The
- * data directory is left alone, because the node must repair any damage there by itself (docs/operate/damage.md).
- */
-export async function restartUntilRunning(node: ClusterProcess): Promise<void> {
-  for (let tries = 0; tries < STARTS_MAX && !node.running; tries += 1) await node.start().catch(() => {});
-  if (!node.running) await node.start();
-}
 
 /** Restores a cluster that the chaos run started itself to health after faults. */
 export class ManagedRecovery implements Recovery {
@@ -94,12 +83,8 @@ export class ManagedRecovery implements Recovery {
   async #startAll(): Promise<void> {
     for (const member of this.#cluster.etcd) member.start();
     const stopped = this.#cluster.processes.filter(({ running }) => !running);
-    await Promise.all(
-      stopped.map(async (process) => {
-        if (this.#damaged.has(process.name)) await restartUntilRunning(process);
-        else await process.start();
-      }),
-    );
+    // A damaged data directory is left alone, because the node must repair it by itself (docs/operate/damage.md).
+    await Promise.all(stopped.map((process) => process.ensureRunning()));
   }
 
   /**

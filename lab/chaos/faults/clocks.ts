@@ -98,8 +98,7 @@ export class FakeClock {
       };
       return { file, args, env: { ...env, ...clock } };
     });
-    await node.terminate();
-    await node.start();
+    await node.restart();
   }
 
   /** Corrects the clock. The node's next start does not use libfaketime. */
@@ -127,7 +126,7 @@ async function injectClockError(
   const clock = new FakeClock(node);
   const undo = async (): Promise<void> => {
     await clock.remove();
-    if (!node.running) await node.start().catch(() => {});
+    await node.ensureRunning().catch(() => {});
   };
   try {
     await clock.install(first);

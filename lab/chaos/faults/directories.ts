@@ -6,7 +6,7 @@ import { cp, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path';
 import { RingkeepError } from '#src/common/errors.ts';
 import { CHECKED_NAME, decodeChecked, StoreFiles, tableName } from '#src/disk/tables/index.ts';
-import { type ClusterProcess, eventually, restartUntilRunning, STEP_TIMEOUT_MS } from '../cluster/index.ts';
+import { type ClusterProcess, eventually, STEP_TIMEOUT_MS } from '../cluster/index.ts';
 import {
   type ActiveFault,
   ALWAYS_SUPPORTED,
@@ -20,6 +20,10 @@ import {
 import { pickBit } from './table-parts.ts';
 
 const CONFIRM_MS = 15_000;
+/** How long to wait for a detection that may never come, in ms. The scrub after the round finds what is left. */
+const OPTIONAL_CONFIRM_MS = 6_000;
+/** The pause between two searches of the logs, in ms. */
+const POLL_MS = 250;
 
 /** Describes how a fault stops the node, and which log events prove that the cluster detected the fault. */
 interface Detection {
@@ -76,6 +80,18 @@ async function countLogEvents(
   return count;
 }
 
+/** Stops a node and runs `action`. Rejects with RingkeepError NOT_READY if another fault has removed the node and its files. */
+function stopMember<T>(
+  node: ClusterProcess,
+  signal: 'SIGKILL' | 'SIGTERM',
+  action: () => Promise<T>,
+): Promise<T> {
+  return node.stop(signal, () => {
+    if (node.isKeptDown) throw new RingkeepError('NOT_READY', `${node.name} has left the cluster`);
+    return action();
+  });
+}
+
 /** Stops a node, calls `modify` to change its data directory, and restarts the node, with retries. */
 async function modifyWhileStopped(
   { cluster }: FaultContext,
@@ -83,25 +99,28 @@ async function modifyWhileStopped(
   modify: (node: ClusterProcess) => Promise<string>,
   { events, optional = false, signal = 'SIGKILL' }: Detection,
 ): Promise<ActiveFault> {
-  await (signal === 'SIGTERM' ? node.terminate() : node.kill(signal));
+  const witnesses = [node, ...cluster.routers];
+  let before = 0;
   let description: string;
   try {
-    description = await modify(node);
+    description = await stopMember(node, signal, async () => {
+      before = await countLogEvents(witnesses, events);
+      return modify(node);
+    });
   } catch (error) {
-    await restartUntilRunning(node);
+    await node.ensureRunning();
     throw error;
   }
-  const witnesses = [node, ...cluster.routers];
-  const before = await countLogEvents(witnesses, events);
   const confirmed = eventually(
     `detection of ${description}`,
     async (notYet) => {
       // Some damage makes the node exit on its own. Restart it as a supervisor would.
-      await restartUntilRunning(node);
+      await node.ensureRunning();
       const now = await countLogEvents(witnesses, events);
       return now > before ? `${description}: ${events.join(' or ')}` : notYet('none yet');
     },
-    CONFIRM_MS,
+    optional ? OPTIONAL_CONFIRM_MS : CONFIRM_MS,
+    POLL_MS,
   ).catch((error: unknown) => {
     if (optional) return `${description}: ${UNDETECTED}`;
     throw error;
@@ -109,7 +128,7 @@ async function modifyWhileStopped(
   confirmed.catch(() => {});
   const undo = async (): Promise<void> => {
     await confirmed.catch(() => {});
-    await restartUntilRunning(node);
+    await node.ensureRunning();
   };
   return { target: node.name, cutOff: [], confirmed, undo };
 }
@@ -257,10 +276,9 @@ const oldCopy: FaultDriver = {
   inject: async (context) => {
     const node = await pickNode(context);
     const copy = `${node.data}-copy`;
-    await node.terminate();
     await rm(copy, { recursive: true, force: true });
-    await cp(node.data, copy, { recursive: true });
-    await node.start();
+    await stopMember(node, 'SIGTERM', () => cp(node.data, copy, { recursive: true }));
+    await node.ensureRunning();
     await context.cluster.whenHealthy(STEP_TIMEOUT_MS);
     const restoreCopy = async (victim: ClusterProcess): Promise<string> => {
       await victim.wipe();

@@ -38,7 +38,7 @@ const HUNG_AFTER_MS = 1_000;
  * it.
  */
 async function restartIfStopped(node: ClusterProcess): Promise<void> {
-  if (!node.running) await node.start().catch(() => {});
+  await node.ensureRunning().catch(() => {});
 }
 
 /**
@@ -57,16 +57,25 @@ async function tamper(
 ): Promise<ActiveFault> {
   const node = await pickNode(context);
   if (!node.running) throw new RingkeepError('NOT_READY', `${node.name} is not running`);
-  const calls = await TamperedCalls.attach(node.pid, tampering);
+  const { pid } = node;
+  const calls = await TamperedCalls.attach(pid, tampering);
+  node.detachTracer = () => calls.detach();
   const confirmed = eventually(
     `${tampering.how} in ${node.name}`,
-    (notYet) =>
-      calls.firstCallAt === null ? notYet('no system call was affected') : proof(node, calls, notYet),
+    async (notYet) => {
+      const isOver = node.pid !== pid && calls.hasEnded;
+      const found =
+        calls.firstCallAt === null ? notYet('no system call was affected') : await proof(node, calls, notYet);
+      if (found === null && isOver)
+        throw new RingkeepError('NOT_READY', `${node.name} was stopped before the fault took effect`);
+      return found;
+    },
     CONFIRM_MS,
   );
   confirmed.catch(() => {});
   const undo = async (): Promise<void> => {
     await calls.detach();
+    node.detachTracer = null;
     await restartIfStopped(node);
   };
   const impairment = { nodes: [node.name], ...(delayMs === undefined ? {} : { delayMs }) };
@@ -79,11 +88,11 @@ async function tamper(
  */
 async function confirmExit(
   node: ClusterProcess,
-  { example }: TamperedCalls,
+  { example, pid }: TamperedCalls,
   notYet: (text: string) => null,
 ): Promise<string | null> {
   if (example === '') return notYet('no system call has failed');
-  return node.running ? notYet('it is still running') : `${example}; ${node.name} exited on its own`;
+  return node.pid === pid ? notYet('it is still running') : `${example}; ${node.name} exited on its own`;
 }
 
 const failedSync: FaultDriver = {
@@ -133,7 +142,7 @@ const hungDisk: FaultDriver = {
   inject: (context) =>
     tamper(context, { calls: SYNCS, how: `delay_enter=${HANG_MS * 1_000}` }, async (node, calls, notYet) => {
       const ms = Math.round(performance.now() - calls.firstCallAt!);
-      const isHung = node.running && calls.count === 0 && ms >= HUNG_AFTER_MS;
+      const isHung = node.pid === calls.pid && calls.count === 0 && ms >= HUNG_AFTER_MS;
       return isHung ? `an fsync has not returned for ${ms} ms` : notYet('no fsync hangs');
     }),
 };
@@ -194,7 +203,8 @@ const shortWrite: FaultDriver = {
     // The file size limit also applies to the file that receives the node's stderr, so leave enough space for
     // the node to log why it exits.
     const limitBytes = Math.max(
-      (await findWalEnd(node)) + 1 + context.random.integer(8_192),
+      // A checkpoint or another fault may remove the file meanwhile. Any limit cuts a write short.
+      (await findWalEnd(node).catch(() => 0)) + 1 + context.random.integer(8_192),
       logBytes + 65_536,
     );
     await setLimit(pid, 'fsize', `${limitBytes}`);

@@ -6,7 +6,6 @@
  * affected processes.
  */
 
-import { pushAll } from '#src/common/arrays.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { PartitionMap } from '#src/common/partition-map.ts';
 import type { Random } from '#src/common/random.ts';
@@ -36,6 +35,8 @@ export interface FaultContext<C extends ChaosCluster = ProcessCluster> {
   readonly kinds: readonly string[];
   /** The keyspace that abusive clients write to. */
   readonly keyspace: string;
+  /** The name of the node to aim at. By default, the fault chooses one. */
+  readonly victim?: string;
   readonly tuning?: Tuning | undefined;
 }
 
@@ -170,6 +171,8 @@ export interface FaultDriver<C extends ChaosCluster = ProcessCluster, S = Cluste
   readonly damages?: boolean;
   /** Faults in the same group are never active together, because they would undo each other. */
   readonly group?: string;
+  /** The kinds of faults outside its group that cannot be in the same round. */
+  readonly conflicts?: readonly string[];
   /**
    * True if no other fault may be active at the same time, because this fault's recovery time limits assume
    * that it is the only one.
@@ -224,7 +227,7 @@ export function pickSome<T>(random: Random, list: readonly T[], count: number): 
   const rest = [...list];
   const picked: T[] = [];
   while (picked.length < count && rest.length > 0)
-    pushAll(picked, rest.splice(random.integer(rest.length), 1));
+    picked.push(rest.splice(random.integer(rest.length), 1)[0]!);
   return picked;
 }
 
@@ -241,6 +244,7 @@ export function linksOf({ links }: ProcessCluster): Links {
 interface NodePickContext<M> {
   readonly cluster: Pick<ChaosCluster, 'topology'> & { readonly nodes: readonly M[] };
   readonly random: Random;
+  readonly victim?: string;
 }
 
 /**
@@ -251,7 +255,10 @@ interface NodePickContext<M> {
 export async function pickNode<M extends Member & { readonly running: boolean; readonly ready?: boolean }>({
   cluster,
   random,
+  victim,
 }: NodePickContext<M>): Promise<M> {
+  const named = cluster.nodes.find(({ name }) => name === victim);
+  if (named !== undefined) return named;
   const running = cluster.nodes.filter(({ ready, running: isRunning }) => ready ?? isRunning);
   const candidates = running.length > 0 ? running : cluster.nodes;
   const topology = await cluster.topology().catch(() => null);

@@ -47,7 +47,8 @@ const descriptors: FaultDriver = {
     const { pid } = node;
     if (pid === 0) throw new RingkeepError('NOT_READY', `${node.name} is not running`);
     const before = await getLimit(pid, 'nofile');
-    const open = (await readdir(`/proc/${pid}/fd`)).map(Number);
+    const open = (await readdir(`/proc/${pid}/fd`).catch(() => [])).map(Number);
+    if (open.length === 0) throw new RingkeepError('NOT_READY', `${node.name} is not running`);
     const limit = maxOf(open) + 1 + SPARE_DESCRIPTORS;
     await setLimit(pid, 'nofile', `${limit}`);
     const idleSockets: Socket[] = [];
@@ -77,7 +78,7 @@ const descriptors: FaultDriver = {
       undone = true;
       for (const socket of idleSockets.splice(0)) socket.destroy();
       if (node.pid === pid) await setLimit(pid, 'nofile', before);
-      if (!node.running) await node.start().catch(() => {});
+      await node.ensureRunning().catch(() => {});
     };
     return { target: node.name, cutOff: [], confirmed, undo };
   },
@@ -110,11 +111,9 @@ const memory: FaultDriver = {
       if (undone) return;
       undone = true;
       remove();
-      await node.terminate();
-      await node.start().catch(() => {});
+      await node.restart().catch(() => {});
     };
-    await node.terminate();
-    const { pid } = await node.start().then(
+    const { pid } = await node.restart().then(
       () => node,
       async (error: unknown) => {
         await undo();

@@ -14,6 +14,7 @@ import { endProbations } from './probation.ts';
 
 /** The timeout for replica moves, in ms. It allows for concurrent faults. */
 const MOVES_TIMEOUT_MS = 60_000;
+const MOVES_POLL_MS = 200;
 /**
  * The value of the cluster setting `lostAfterSeconds` during the `lose` fault: the time after which a dead
  * node's replicas are recreated elsewhere. It is the lowest value that the setting allows.
@@ -47,6 +48,7 @@ function retryRequest(description: string, send: () => Promise<unknown>): Promis
       }
     },
     MOVES_TIMEOUT_MS,
+    MOVES_POLL_MS,
   );
 }
 
@@ -78,6 +80,7 @@ function waitForVoterCount(
         : notYet(`it has ${replicaCount} voting replicas`);
     },
     MOVES_TIMEOUT_MS,
+    MOVES_POLL_MS,
   );
 }
 
@@ -167,14 +170,15 @@ const lose: FaultDriver = {
       );
     };
     await setLostAfter(LOST_AFTER_S);
-    await victim.kill('SIGKILL');
-    await victim.wipe();
+    victim.isKeptDown = true;
+    await victim.stop('SIGKILL', () => victim.wipe());
     const task = waitForVoterCount(cluster, victim, (replicaCount) => replicaCount === 0).then(
       () => `${victim.name} is down, and all of its replicas were recreated on other nodes`,
     );
     return toActiveFault(victim.name, task, async () => {
+      victim.isKeptDown = false;
       await setLostAfter(LOST_AFTER_DEFAULT_S);
-      if (!victim.running) await victim.start();
+      await victim.ensureRunning();
       await waitForVoterCount(cluster, victim, (replicaCount) => replicaCount > 0).catch(() => 0);
       await removeNode(cluster, node);
     });
@@ -276,7 +280,7 @@ async function killAtSteps(
     if (victim !== null) {
       await victim.kill('SIGKILL');
       await delay(DOWN_MS);
-      if (!victim.running) await victim.start();
+      await victim.ensureRunning();
       kills.push(`${victim.name} when ${step}`);
     }
     await waitForVoterCount(cluster, node, (replicaCount) =>

@@ -33,7 +33,7 @@ async function stopProcesses(
   // exits are not awaited here.
   const ended = Promise.all(
     processes.map(async (process) => {
-      if (signal === 'SIGTERM') return process.terminate();
+      if (signal === 'SIGTERM') return process.stop(signal, async (problem) => problem);
       await process.kill(signal);
       return '';
     }),
@@ -46,7 +46,7 @@ async function stopProcesses(
   confirmed.catch(() => {});
   const undo = async (): Promise<void> => {
     await ended;
-    await Promise.all(processes.filter(({ running }) => !running).map((process) => process.start()));
+    await Promise.all(processes.map((process) => process.ensureRunning()));
   };
   return { target, cutOff: [], confirmed, undo };
 }
@@ -201,10 +201,9 @@ const rolling: FaultDriver = {
   inject: async ({ cluster }) => {
     const done: string[] = [];
     const task = (async () => {
-      for (const node of cluster.nodes) {
+      for (const node of [...cluster.nodes]) {
         const { pid } = node;
-        await node.terminate();
-        await node.start();
+        await node.restart();
         done.push(`pid ${pid} to ${node.pid}`);
         // Stop the rolling restart if a concurrent fault keeps the cluster from becoming healthy.
         const isHealthy = await cluster.whenHealthy(STEP_TIMEOUT_MS).then(
@@ -218,7 +217,7 @@ const rolling: FaultDriver = {
     task.catch(() => {});
     const undo = async (): Promise<void> => {
       await task.catch(() => {});
-      await Promise.all(cluster.nodes.filter(({ running }) => !running).map((node) => node.start()));
+      await Promise.all(cluster.nodes.map((node) => node.ensureRunning()));
     };
     const extraDurationMs = cluster.nodes.length * STEP_TIMEOUT_MS;
     return { target: 'all nodes in turn', cutOff: [], confirmed: task, extraDurationMs, undo };

@@ -40,11 +40,15 @@ async function degradeLinks(
   isAffected: (flow: Flow) => boolean = () => true,
 ): Promise<ActiveFault> {
   const links = linksOf(context.cluster);
-  const { name } = await pickNode(context);
-  const flows = links.flowsAround(name).filter(isAffected);
-  // A delay caused by another fault would be mistaken for evidence of this one.
-  if (!flows.every((flow) => flow.isHealthy))
-    throw new RingkeepError('NOT_READY', `${name}’s links already have a fault`);
+  const members = context.cluster.processes.map(({ name }) => name);
+  // A delay caused by another fault would be mistaken for evidence of this one, so its links are left out.
+  const flowsOf = (name: string): Flow[] =>
+    links.flowsAround(name).filter((flow) => isAffected(flow) && flow.isHealthy);
+  const isInUse = ({ from, to }: Flow): boolean => members.includes(from) && members.includes(to);
+  const candidates = [await pickNode(context), ...context.cluster.nodes];
+  const name = candidates.find((node) => flowsOf(node.name).some(isInUse))?.name;
+  if (name === undefined) throw new RingkeepError('NOT_READY', 'all links already have a fault');
+  const flows = flowsOf(name);
   for (const flow of flows) flow.slowestMs = 0;
   links.setShape(flows, shape);
   const confirmed = eventually('the link fault to take effect', (notYet) => proof(flows, notYet), CONFIRM_MS);

@@ -18,21 +18,6 @@ import { ALWAYS_SUPPORTED, type FaultDriver, pick } from './fault.ts';
 export const EARLIER_PROTOCOLS: readonly number[] = [FRAMES_PROTOCOL - 1, PROTOCOL_MAX - 1];
 
 const CONFIRM_MS = 10_000;
-const STARTS_MAX = 3;
-
-/**
- * Starts a process unless it is already running. Retries if the start fails, which a concurrent fault can
- * cause.
- */
-async function start(process: ClusterProcess): Promise<void> {
-  for (let tries = 1; !process.running; tries += 1) {
-    try {
-      await process.start();
-    } catch (error) {
-      if (!(error instanceof RingkeepError) || tries >= STARTS_MAX) throw error;
-    }
-  }
-}
 
 /** Takes a cluster to an earlier protocol version and back, one process at a time. */
 class RollingUpgrade {
@@ -84,13 +69,12 @@ class RollingUpgrade {
       const removeWrapper = process.wrapLaunch((launch) => ({ ...launch, args: [...launch.args, ...flag] }));
       this.#downgraded.set(process, removeWrapper);
     }
-    await process.terminate();
-    await start(process);
+    await process.restart();
     await eventually(
       `${process.name} to announce protocol ${protocol}`,
       async (notYet) => {
         const found = await this.#cluster.fetchProtocol(process).catch((error: unknown) => String(error));
-        return found === protocol ? true : notYet(`${found}`);
+        return found === protocol || process.isKeptDown ? true : notYet(`${found}`);
       },
       CONFIRM_MS,
     );
@@ -109,7 +93,7 @@ class RollingUpgrade {
     const downgraded = [...nodes, ...routers].filter((process) => this.#downgraded.has(process));
     // Remove `--protocol-max` from all processes first, so that a process restarted by another fault's undo
     // also gets the current protocol version.
-    for (const process of downgraded) this.#release(process);
+    for (const process of [...this.#downgraded.keys()]) this.#release(process);
     for (const process of downgraded) {
       await this.#restart(process, PROTOCOL_MAX).catch(() => {});
       await this.#cluster.whenHealthy(STEP_TIMEOUT_MS).catch(() => {});
@@ -121,13 +105,14 @@ const upgrade: FaultDriver = {
   kind: 'rolling-upgrade',
   family: 'process',
   group: 'restart',
+  conflicts: ['reshard'],
   planned: true,
   text:
     'SIGTERM to all processes one after the other, each restarted with protocol ' +
     `${EARLIER_PROTOCOLS.join(' or ')}; then again with ${PROTOCOL_MAX}`,
   unsupportedReason: ALWAYS_SUPPORTED,
-  prepare: async ({ map, kinds }) => {
-    if (map.partitions > map.basePartitions || kinds.includes('reshard'))
+  prepare: async ({ map }) => {
+    if (map.partitions > map.basePartitions)
       throw new RingkeepError(
         'NOT_READY',
         'a cluster whose partitions are split cannot run an earlier protocol',

@@ -11,7 +11,8 @@ import { RingkeepError } from '#src/common/errors.ts';
 import { findProgram } from './tools.ts';
 
 const ATTACH_MS = 10_000;
-const DETACH_MS = 5_000;
+/** strace is killed after this time, in ms. It cannot detach by itself from a process whose exit it holds up. */
+const DETACH_MS = 1_000;
 
 /** Specifies which system calls to tamper with, and how. */
 export interface Tampering {
@@ -29,9 +30,17 @@ export class TamperedCalls {
   count = 0;
   /** The first system call that was tampered with, as strace printed it. */
   example = '';
+  /** True once strace has exited, and all its output has been read. */
+  hasEnded = false;
+  /** The traced process. */
+  readonly pid: number;
   readonly #child: ChildProcess;
 
-  private constructor(child: ChildProcess) {
+  private constructor(pid: number, child: ChildProcess) {
+    this.pid = pid;
+    child.on('close', () => {
+      this.hasEnded = true;
+    });
     this.#child = child;
   }
 
@@ -52,7 +61,7 @@ export class TamperedCalls {
     const child = spawn(findProgram('strace') ?? 'strace', [...args, '-p', `${pid}`], {
       stdio: ['ignore', 'ignore', 'pipe'],
     });
-    const tampered = new TamperedCalls(child);
+    const tampered = new TamperedCalls(pid, child);
     let stderr = '';
     await new Promise<void>((resolve, reject) => {
       const fail = (text: string): void =>

@@ -69,6 +69,8 @@ const READY_TIMEOUT_MS = 60_000;
  * loops for every partition that they use.
  */
 const WORKLOAD_PARTITIONS_MAX = 64;
+/** The slowdown makes no pause longer than this, in ms, so that every workload still acts during every fault. */
+const SLOWED_PAUSE_MS_MAX = 1_000;
 /** The timeout of a read in the final verification. */
 export const VERIFY_TIMEOUT_MS = 60_000;
 
@@ -108,6 +110,8 @@ export interface HarnessOptions {
 /** Owns the clients, the workers, the history and the violations of one chaos run. */
 export class WorkloadHarness {
   readonly options: HarnessOptions;
+  /** The factor by which the workers' pauses are lengthened, at least 1. ../load-fit.ts sets it. */
+  slowdown = 1;
   readonly history: HistoryEvent[] = [];
   /**
    * The changes that watches received. They are kept apart from `history` because they are not operations.
@@ -210,10 +214,16 @@ export class WorkloadHarness {
    * run.
    */
   startWorker(step: () => Promise<unknown>, paceMs = this.options.paceMs, firstMs = 0): void {
-    this.#workers.push(this.#repeat(step, paceMs, firstMs));
+    const slowedMs = (): number => Math.max(paceMs, Math.min(SLOWED_PAUSE_MS_MAX, paceMs * this.slowdown));
+    this.#workers.push(this.#repeat(step, slowedMs, firstMs));
   }
 
-  async #repeat(step: () => Promise<unknown>, paceMs: number, firstMs: number): Promise<void> {
+  /** Starts a worker that must notice brief events. Its pause grows only with the square root of the slowdown. */
+  startProbe(step: () => Promise<unknown>, paceMs: number = this.options.paceMs): void {
+    this.#workers.push(this.#repeat(step, () => paceMs * Math.sqrt(this.slowdown), 0));
+  }
+
+  async #repeat(step: () => Promise<unknown>, paceMs: () => number, firstMs: number): Promise<void> {
     const { random } = this.options;
     if (firstMs > 0) await delay(firstMs);
     while (this.#running) {
@@ -222,14 +232,14 @@ export class WorkloadHarness {
       } catch (error) {
         if (!(error instanceof RingkeepError)) throw error;
       }
-      await delay(paceMs * (0.5 + random.next()));
+      await delay(paceMs() * (0.5 + random.next()));
     }
   }
 
   /** Stops the workers and waits for their pending operations to finish. */
   async stop(): Promise<void> {
     this.#running = false;
-    await Promise.all(this.#workers.splice(0));
+    await Promise.all(this.#workers);
   }
 
   async close(): Promise<void> {

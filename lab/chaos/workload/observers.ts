@@ -112,13 +112,13 @@ export class AvailabilityProbes implements Workload {
     const writes = harness.keysOf(WRITE_PROBE_PREFIX, 1);
     const reads = harness.keysOf(READ_PROBE_PREFIX, 1);
     for (const [at, key] of writes.entries())
-      harness.startWorker(() => harness.client(at).put(key, harness.nextValue()), this.#paceMs);
+      harness.startProbe(() => harness.client(at).put(key, harness.nextValue()), this.#paceMs);
     for (const [at, key] of reads.entries()) {
       // Use the next client, which has the other connection mode: if the writes that probe a partition go
       // through the router, the reads go directly to the nodes, and vice versa.
       const client = harness.client(at + 1);
       for (let reader = 0; reader < PROBE_READERS; reader += 1)
-        harness.startWorker(() => client.get(key, { read: 'quorum' }), this.#paceMs * PROBE_READERS);
+        harness.startProbe(() => client.get(key, { read: 'quorum' }), this.#paceMs * PROBE_READERS);
     }
   }
 

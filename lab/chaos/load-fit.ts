@@ -1,0 +1,39 @@
+/**
+ * Fits the load of a chaos run to the machine. The test runner has all clients and proxies every link, so once it is
+ * saturated, a run measures the runner and not the cluster. The utilization of its event loop includes the time that
+ * it waits for a core, and therefore also rises if the servers or other programs use up the machine.
+ * INVARIANT: the load changes only while no fault is active, so that it never eases in response to one.
+ */
+import { performance } from 'node:perf_hooks';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { WorkloadHarness } from './workload/index.ts';
+
+/** The utilization to aim at. The rest is for what faults add: restarts, catching up, and timed writes. */
+const UTILIZATION = 0.4;
+const SAMPLE_MS = 500;
+/** The largest change after one sample, as a factor. */
+const CHANGE_MAX = 1.5;
+/** The slowdown with which a run begins, while V8 has not compiled the code yet. */
+export const SLOWDOWN_INITIAL = 16;
+/** With a lighter load than this, a fault would meet too few operations to test anything. */
+export const SLOWDOWN_MAX = 32;
+
+/** Returns the slowdown to use after a sample in which the event loop had `utilization`, from 0 to 1. */
+export function nextSlowdown(slowdown: number, utilization: number): number {
+  const change = Math.min(CHANGE_MAX, Math.max(1 / CHANGE_MAX, utilization / UTILIZATION));
+  return Math.min(SLOWDOWN_MAX, Math.max(1, slowdown * change));
+}
+
+/** Adjusts the harness's slowdown for `ms`, or until `signal` is aborted. */
+export async function fitLoad(
+  harness: Pick<WorkloadHarness, 'slowdown'>,
+  ms: number,
+  signal?: AbortSignal,
+): Promise<void> {
+  const samples = Math.ceil(ms / SAMPLE_MS);
+  for (let taken = 0; taken < samples && signal?.aborted !== true; taken += 1) {
+    const before = performance.eventLoopUtilization();
+    await delay(ms / samples);
+    harness.slowdown = nextSlowdown(harness.slowdown, performance.eventLoopUtilization(before).utilization);
+  }
+}
