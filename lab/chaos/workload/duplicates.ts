@@ -19,6 +19,8 @@ const GIVE_UP_MS = 10_000;
 /** A write that no node has acknowledged is resent to all nodes after this time, in ms. */
 const RESEND_MS = 250;
 const POLL_MS = 5;
+/** The shortest time between two connections to one node, in ms. Spare nodes are down for most of a run. */
+const RECONNECT_MS = 1_000;
 
 /**
  * A client without the SDK that sends each request to all nodes, so that the leader is certain to receive it.
@@ -26,6 +28,7 @@ const POLL_MS = 5;
 class Duplicator {
   readonly #clientId = randomBytes(CLIENT_ID_BYTES);
   readonly #sessions = new Map<string, NodeClient>();
+  readonly #connectedAt = new Map<string, number>();
   readonly #addresses: readonly string[];
   #sequence = 0;
   /**
@@ -47,7 +50,10 @@ class Duplicator {
 
   #session(address: string): NodeClient {
     const known = this.#sessions.get(address);
-    if (known !== undefined && !known.ended) return known;
+    const now = performance.now();
+    if (known !== undefined && (!known.ended || now - this.#connectedAt.get(address)! < RECONNECT_MS))
+      return known;
+    this.#connectedAt.set(address, now);
     const fresh = new NodeClient(address, this.#nodeClientOptions, this.#clientId);
     this.#sessions.set(address, fresh);
     return fresh;
@@ -116,7 +122,11 @@ export class Duplicates implements Workload {
     let first: Receipt | null = null;
     for (let attempt = 1; nowUs() - call < GIVE_UP_MS * 1_000; attempt += 1) {
       const receipt = await duplicator.send(key, attempt);
-      if (receipt === null) continue;
+      if (receipt === null) {
+        // Without a leader all nodes refuse at once, and the retries must not take the CPU time that the failover needs.
+        await delay(Math.min(RESEND_MS, POLL_MS * harness.slowdown));
+        continue;
+      }
       if (first === null) {
         first = receipt;
         record(harness, duplicator, key, call, outputOf(receipt));
