@@ -174,19 +174,22 @@ describe('the byte path equals the general code', () => {
     expect(slow.latency.slow.latest(9)).toMatchObject([{ node: 'n1', durationMs: 110, calls: 8 }]);
     const timed = compare([send(write(1, 0, { timed: true })), wait(2), answer('n1')]);
     expect(timed.replies.get('a')).toMatchObject([{ timing: { fsyncUs: 250, networkUs: 1_750 } }]);
+    expect(timed.sentPlain.requests).toBe(1);
     const requests = numbered(20).map((id) => write(id, id % 2));
     const traced = compare([send(...requests), answer('n1'), answer('n2')], { traceRatio: 0.2 });
     expect(traced.sentPlain.requests).toBeGreaterThan(0);
     expect(traced.sentPlain.requests).toBeLessThan(20);
   });
 
-  it('when a node names a stall, which matters only to slow requests', () => {
+  it('when a node names a stall, which matters only to slow and timed requests', () => {
     const stages = { ...emptyStages(), stall: 60 };
     const timing = toTiming({ stages, causes: ['paused'], stalledProcess: 'n1', follower: '' });
     const stalled = answer('n1', (request) => ({ ...success(request), timing }));
     const threeWrites = send(write(1), remove(2), writes(3));
     const quick = compare([threeWrites, wait(70), stalled]);
     expect(quick.sentPlain).toEqual({ requests: 3, replies: 3 });
+    const timed = compare([send(write(1, 0, { timed: true })), wait(70), stalled]);
+    expect(timed.replies.get('a')).toMatchObject([{ timing: { causes: ['paused'] } }]);
     const slow = compare([threeWrites, wait(110), stalled]);
     expect(slow.latency.slow.latest(9)).toMatchObject([{ causes: ['paused'], stalledProcess: 'n1' }]);
   });
@@ -320,6 +323,7 @@ function randomSteps(seed: number, count: number): Step[] {
       () =>
         pick([
           write(id, partition, { timed: true }),
+          get(id, partition, { keyspace: `${id}`, timed: true }),
           get(id, partition, { keyspace: `${id}`, get: QUORUM_GET }),
         ]),
     ]);

@@ -73,9 +73,9 @@ export class PlainPath implements PlainEvents {
   /** Admits the cursor's current request and sends it to its leader. Returns false, and does neither, if it declines. */
   forward(client: ClientStream, request: PlainRequests, now: number): boolean {
     const { load, routing, leaderRoute, pipelines, settings } = this.#options;
-    const { items, kind, id, userId: user } = request;
+    const { items, kind, id, isTimed, userId: user } = request;
     const length = request.end - request.start;
-    if (request.isTimed || length > RECORD_BYTES_MAX || !this.#slots.hasRoom(length)) return false;
+    if (length > RECORD_BYTES_MAX || !this.#slots.hasRoom(length)) return false;
     const keyStart = items.keyStart(0);
     const keyEnd = items.keyEnd(0);
     const bucket = kind === PLAIN_GET ? bucketOf(request.bytes, keyStart, keyEnd) : 0;
@@ -95,13 +95,13 @@ export class PlainPath implements PlainEvents {
     const mayQueue =
       load.mayQueue(user, pipeline.load) && !(pipeline.isStuck && load.isHalfFull(bytes, client.openCount));
     request.timeLeftMs = timeoutOf(request.timeLeftMs);
-    request.isTimed = settings.latency !== undefined;
+    request.isTimed = isTimed || settings.latency !== undefined;
     // Only routers may set `sharedReads`.
     if (!request.isWrite) request.sharedReads = 0;
     if (!mayQueue || !pipeline.sendPlain(request, memoryBytes)) {
       load.release(user, bytes);
       request.id = id;
-      request.isTimed = false;
+      request.isTimed = isTimed;
       return false;
     }
 
@@ -117,6 +117,7 @@ export class PlainPath implements PlainEvents {
     slots.kind[slot] = kind;
     slots.calls[slot] = items.count;
     slots.deletes[slot] = request.isWrite ? items.deletes : 0;
+    slots.isTimed[slot] = isTimed ? 1 : 0;
     slots.bucket[slot] = bucket;
     if (kind === PLAIN_GET) this.#gets[this.#placeOfGet(bucket, NO_SLOT)] = slot;
     pipeline.trackPlain(request.id, slot, user);
@@ -147,6 +148,9 @@ export class PlainPath implements PlainEvents {
     // The reply says that the key is not salted, which may be news.
     if (kind === PLAIN_GET && saltedReads.mayHaveKeyIn(slots.bucket[slot]!, now)) return false;
     if (settings.latency?.isSlow(slots.sentAt[slot]!, now)) return false;
+    // A record has no room for the router's stages, so a timed request gets an ordinary reply.
+    const timed = slots.isTimed[slot] === 1 ? reply.toReply() : null;
+    if (timed !== null && !settings.latency?.completeTiming(timed, slots.sentAt[slot]!, now)) return false;
     const operation = kind < PLAIN_GET ? 'put' : 'get';
     const calls = reply.kind === PLAIN_VALUES ? reply.valueCount : slots.calls[slot]!;
     const deletes = slots.deletes[slot]!;
@@ -155,23 +159,33 @@ export class PlainPath implements PlainEvents {
     counters.succeeded.delete += deletes;
     settings.latency?.requests.record(operation, calls, deletes, now - slots.sentAt[slot]!);
 
-    reply.id = slots.clientRequestId[slot]!;
-    reply.hasStages = false;
-    const client = slots.client[slot]!;
-    if (client !== this.#runClient || reply.start !== this.#runEnd) {
-      this.flushAnswers(reply);
-      this.#runClient = client;
-      this.#runStart = reply.start;
+    if (timed === null) this.#passOn(slot, reply);
+    else {
+      timed.id = slots.clientRequestId[slot]!;
+      slots.client[slot]!.queue(timed);
     }
-    this.#runEnd = reply.end;
     load.release(slots.user[slot]!, slots.bytes[slot]!);
     slots.pipeline[slot]!.endPlain(slots.nodeRequestId[slot]!, slots.user[slot]!);
     this.#release(slot);
     return true;
   }
 
+  /** Adds the cursor's current record to the replies that go to the slot's client. */
+  #passOn(slot: number, reply: PlainReplies): void {
+    reply.id = this.#slots.clientRequestId[slot]!;
+    reply.hasStages = false;
+    const client = this.#slots.client[slot]!;
+    if (client !== this.#runClient || reply.start !== this.#runEnd) {
+      this.flushAnswers(reply);
+      this.#runClient = client;
+      this.#runStart = reply.start;
+    }
+    this.#runEnd = reply.end;
+  }
+
   answerWithReceipt(slot: number, reply: Reply, now: number): boolean {
-    // After a stall, a node sends receipts as ordinary replies, which name the cause. Only slow requests need the cause.
+    // After a stall, a node sends receipts as ordinary replies, which name the cause. Only slow and timed requests need it.
+    if (this.#slots.isTimed[slot] === 1) return false;
     const record = this.#receipt;
     record.clear();
     if (!reply.end || !reply.receipt || !isPlainReceipt(reply.receipt)) return false;
@@ -210,7 +224,7 @@ export class PlainPath implements PlainEvents {
     // The record has the header that the node got, and `createForward` takes that of the client.
     const request = record.toRequest();
     request.id = slots.clientRequestId[slot]!;
-    request.timed = false;
+    request.timed = slots.isTimed[slot] === 1;
     const forward = createForward(client, request, partition, sentAt);
     assert(forward.bytes === slots.bytes[slot], 'both forms of a request count the same bytes');
     request.id = record.id;

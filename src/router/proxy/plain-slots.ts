@@ -41,6 +41,8 @@ export class PlainSlots<Client, Pipeline> {
   readonly kind: Uint8Array;
   readonly calls: Uint16Array;
   readonly deletes: Uint16Array;
+  /** 1 if the client has asked for `Reply.timing`. */
+  readonly isTimed: Uint8Array;
   /** For a single get, `bucketOf` its key. */
   readonly bucket: Int32Array;
   readonly #start: Int32Array;
@@ -71,6 +73,7 @@ export class PlainSlots<Client, Pipeline> {
     this.kind = new Uint8Array(length);
     this.calls = new Uint16Array(length);
     this.deletes = new Uint16Array(length);
+    this.isTimed = new Uint8Array(length);
     this.bucket = new Int32Array(length);
     this.#start = new Int32Array(length);
     this.#end = new Int32Array(length);

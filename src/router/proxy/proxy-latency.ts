@@ -126,6 +126,19 @@ export class ProxyLatency {
     else setImmediate(add);
   }
 
+  /**
+   * Adds the router's part to the timing of a plain reply whose request was forwarded on arrival, at `sentAt`. Returns
+   * false, and changes nothing, if only `onReply` can explain it: the node reported no stages, or the router stalled.
+   */
+  completeTiming(reply: Reply, sentAt: number, now: number): boolean {
+    if (!reply.timing || this.stalls.overlapMs(this.stalls.waitedSince(sentAt), now) > 0) return false;
+    const stages = stagesOf(reply.timing);
+    stages.network = Math.max(0, now - sentAt - totalMs(stages));
+    const causes = findCauses(stages, emptyCauses());
+    reply.timing = toTiming({ stages, causes, stalledProcess: '', follower: '' });
+    return true;
+  }
+
   /** Splits a request's time into stages, and collects the events that coincided with it. */
   #measure(forward: ForwardedRequest, fromNode: Timing | null, hasFailed: boolean, now: number): Measured {
     const { stalls } = this;
