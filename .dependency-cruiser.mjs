@@ -211,7 +211,7 @@ export const PURE = [
   '^lab/check/(model|interpret|plan|search|brute-force|minimize|key-check|describe|timeline|watch-check)\\.ts$',
   '^lab/check/transactions/',
   '^lab/chaos/(plan|stats|bounds|violations|verdict|sick-node-verdict|summary|text-report|cluster/health)\\.ts$',
-  '^bench/(load/(arrivals|gaps|histogram|recorder|tail)|profile/cpu-shares|servers/sample)\\.ts$',
+  '^bench/(load/(arrivals|gaps|histogram|phases|recorder|tail)|profile/cpu-shares|servers/sample)\\.ts$',
   '^bench/compare/(etcd-requests|measurements|redis-benchmark|resp)\\.ts$',
   '^bench/growth/(checks|dimensions|figures|memory)\\.ts$',
   '^bench/reads/(conditions|results)\\.ts$',

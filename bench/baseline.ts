@@ -5,11 +5,9 @@
  * INVARIANT: the result matches its type, its numbers are in a range that a chart can draw, and all text
  * outside `options` is printable.
  */
-import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
-import { requireFile } from '#src/cli/shared/index.ts';
+
 import { RingkeepError } from '#src/common/errors.ts';
 import { type Fields, isFields, parseFields } from '#src/common/json-shape.ts';
-import { detectEncoding } from '#src/common/text-encoding.ts';
 import { FORMAT } from './report/document.ts';
 import {
   type Baseline,
@@ -17,23 +15,19 @@ import {
   type ComparableStep,
   printable,
 } from './report/measured.ts';
+import { FileError, type FileKind, readTextFile } from './text-file.ts';
 
 /** Maximum size of a baseline file. A one-day run on three nodes produces 50 MiB, or twice that in UTF-16. */
 const FILE_BYTES_MAX = 256 * 1024 * 1024;
-const CHUNK_BYTES = 64 * 1024;
 const NUMBER_MAX = 1e15;
 const SAVE_HINT = 'save one with: ringkeep bench --json > FILE';
-
-/**
- * Explains why a baseline file is unusable. The message completes a sentence that starts with the file name.
- */
-class BaselineError extends Error {}
+const BASELINE: FileKind = { name: "a benchmark's result", bytesMax: FILE_BYTES_MAX, advice: SAVE_HINT };
 
 /** Validates a JSON value and returns a copy. `path` locates the value in error messages. */
 type Reader<T> = (value: unknown, path: string) => T;
 
 function throwInvalid(value: unknown, path: string, wanted: string): never {
-  throw new BaselineError(`is damaged: ${path} ${value === undefined ? 'is missing' : `must be ${wanted}`}`);
+  throw new FileError(`is damaged: ${path} ${value === undefined ? 'is missing' : `must be ${wanted}`}`);
 }
 
 function between(min: number, max: number): Reader<number> {
@@ -120,41 +114,6 @@ const readMeasured: Reader<ComparableBenchmark> = record({
   sweep: orNull(record({ knee: orNull(record({ rate: readAmount })) })),
 });
 
-/** Reads a file in chunks up to the size limit, because the size of a pipe is not known in advance. */
-function readBytes(path: string): Buffer {
-  const descriptor = openSync(path, 'r');
-  try {
-    const chunks: Buffer[] = [];
-    const chunk = Buffer.alloc(CHUNK_BYTES);
-    const { size } = fstatSync(descriptor);
-    for (let total = 0; Math.max(size, total) <= FILE_BYTES_MAX; ) {
-      const length = readSync(descriptor, chunk);
-      if (length === 0) return Buffer.concat(chunks);
-      chunks.push(Buffer.from(chunk.subarray(0, length)));
-      total += length;
-    }
-    throw new BaselineError(
-      `is larger than ${FILE_BYTES_MAX / 1024 / 1024} MiB, too large for a benchmark's result`,
-    );
-  } finally {
-    closeSync(descriptor);
-  }
-}
-
-/**
- * Decodes a baseline file as UTF-8 or UTF-16. Invalid characters are tolerated, because they can occur only
- * where the file was truncated or inside a JSON string, never in a number.
- */
-function decode(bytes: Buffer): string {
-  if (bytes[0] === 0x1f && bytes[1] === 0x8b)
-    throw new BaselineError('is compressed with gzip; unpack it first');
-  const encoding = detectEncoding(bytes) ?? 'utf-8';
-  const content = encoding.startsWith('utf-32') ? null : new TextDecoder(encoding).decode(bytes);
-  if (content === null || content.includes('\0'))
-    throw new BaselineError(`is not text in UTF-8 or UTF-16; ${SAVE_HINT}`);
-  return content;
-}
-
 /**
  * Returns the offset just after the JSON object whose opening brace is at offset `from`, or null if the text
  * ends before the closing brace.
@@ -176,22 +135,21 @@ function endOfObject(content: string, from: number): number | null {
 function findDocument(content: string): Fields {
   const begin = /^[ \t\ufeff]*\{/m;
   if (content.trim() === '') {
-    throw new BaselineError(
+    throw new FileError(
       'is empty: the run that wrote it failed, or the output of the current run is redirected to it',
     );
   }
   if (/^\s*<(!doctype|html)/i.test(content))
-    throw new BaselineError(`is an HTML page, not the JSON of a run; ${SAVE_HINT}`);
-  if (/^\s*\[\s*[{\]]/.test(content))
-    throw new BaselineError(`is a list, not the JSON of one run; ${SAVE_HINT}`);
+    throw new FileError(`is an HTML page, not the JSON of a run; ${SAVE_HINT}`);
+  if (/^\s*\[\s*[{\]]/.test(content)) throw new FileError(`is a list, not the JSON of one run; ${SAVE_HINT}`);
   const line = content.search(begin);
-  if (line < 0) throw new BaselineError(`has no JSON document in it; ${SAVE_HINT}`);
+  if (line < 0) throw new FileError(`has no JSON document in it; ${SAVE_HINT}`);
   const from = content.indexOf('{', line);
   const to = endOfObject(content, from);
-  if (to === null) throw new BaselineError('is truncated: its JSON is incomplete');
+  if (to === null) throw new FileError('is truncated: its JSON is incomplete');
   const document = parseFields(content.slice(from, to));
-  if (document === null) throw new BaselineError('is damaged: it is not valid JSON');
-  if (begin.test(content.slice(to))) throw new BaselineError('has several JSON documents in it; keep one');
+  if (document === null) throw new FileError('is damaged: it is not valid JSON');
+  if (begin.test(content.slice(to))) throw new FileError('has several JSON documents in it; keep one');
   return document;
 }
 
@@ -199,11 +157,17 @@ function checkKind(document: Fields): void {
   const { format } = document;
   const isStudy = 'machine' in document && (format === FORMAT || 'sections' in document);
   if (typeof format === 'number' && format !== FORMAT && !isStudy) {
-    throw new BaselineError(`has format ${format}, and this version of Ringkeep reads format ${FORMAT}`);
+    throw new FileError(`has format ${format}, and this version of Ringkeep reads format ${FORMAT}`);
   }
+  if (isFields(document.options) && 'combinations' in document.options)
+    throw new FileError(
+      'has results for a list of --read, --ack or --mode; save a run with one value of each',
+    );
+  if (isFields(document.ending) && document.ending.inWarmUp === true)
+    throw new FileError(`is of a benchmark that ended in its warm-up; ${SAVE_HINT}`);
   if (format === FORMAT && ('steps' in document || 'durability' in document)) return;
   const description = isStudy ? 'the result of a study such as bench:compare' : 'some other JSON';
-  throw new BaselineError(`is ${description}, not the result of ringkeep bench; ${SAVE_HINT}`);
+  throw new FileError(`is ${description}, not the result of ringkeep bench; ${SAVE_HINT}`);
 }
 
 /**
@@ -213,14 +177,12 @@ function checkKind(document: Fields): void {
 export function readBaseline(path: string): Baseline {
   const file = printable(path, Number.POSITIVE_INFINITY);
   try {
-    requireFile(path);
-    const document = findDocument(decode(readBytes(path)));
+    const document = findDocument(readTextFile(path, BASELINE));
     checkKind(document);
     return { file, measured: readMeasured(document, '') };
   } catch (error) {
-    if (!(error instanceof Error && (error instanceof BaselineError || 'code' in (error as object))))
-      throw error;
-    const cause = `${error instanceof BaselineError ? `${file} ` : ''}${error.message}`;
+    if (!(error instanceof Error && (error instanceof FileError || 'code' in (error as object)))) throw error;
+    const cause = `${error instanceof FileError ? `${file} ` : ''}${error.message}`;
     throw new RingkeepError('INVALID_ARGUMENT', `--compare-with: ${cause}`);
   }
 }

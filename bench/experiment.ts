@@ -1,27 +1,27 @@
 /**
- * Runs a benchmark from start to finish: starts the cluster and the client processes, loads the records, and
- * performs the runs, either at one rate or at rising rates up to the knee (the highest sustained rate). The
- * modules in report/ analyze the results.
+ * Runs a benchmark from start to finish: starts the cluster and the client processes, loads the records, warms
+ * up, and performs the runs, either in rounds at one rate or at rising rates up to the knee (the highest sustained
+ * rate). The modules in report/ analyze the results.
  * INVARIANT: every process started here is stopped, even on failure.
  */
 import { plainEndpoint } from '#src/cli/shared/index.ts';
-import { ownerOf, partitionMapOf } from '#src/common/partition-map.ts';
 import { Clients } from './load/clients.ts';
-import { percentileMs } from './load/histogram.ts';
-import type { Job, RunPlan } from './load/messages.ts';
+import { latencyOf, percentileMs } from './load/histogram.ts';
+import type { Job } from './load/messages.ts';
 import { monotonicMs } from './load/monotonic.ts';
-import type { Progress } from './progress.ts';
-import type { RunEvent } from './report/events.ts';
+import { type Progress, SILENT } from './progress.ts';
 import { nextRate, type SweepPoint } from './report/knee.ts';
 import { mergeRuns, type Step } from './report/merge.ts';
-import { RunCollector, type RunResult } from './report/run-result.ts';
+import type { RunResult } from './report/run-result.ts';
+import { type Figures, WARM_UP_SECONDS_MAX, type WarmUp } from './report/settling.ts';
+import { type BackgroundTask, performRun, type RunContext, sampledServers } from './run.ts';
 import { attachCluster, type ClusterUnderTest, spawnCluster } from './servers/cluster.ts';
-import { analyzeFailover, type Kill, killDuring } from './servers/failover.ts';
+import { checkPlan } from './servers/fault.ts';
 import { fileSystemOf } from './servers/machine.ts';
-import { ServerSampler } from './servers/sampler.ts';
+import { findLoss } from './servers/probe.ts';
 import type { Settings } from './settings.ts';
+import { type Load, WINDOW_SECONDS, warmUp } from './warm-up.ts';
 import type { BalanceTotal } from './workload/accounts.ts';
-import { Records } from './workload/records.ts';
 import { isTransferWorkload } from './workload/workload.ts';
 
 /** Describes the cluster that was benchmarked. */
@@ -42,25 +42,29 @@ export interface LoadResult {
   readonly elapsedMs: number;
 }
 
+/** Why a benchmark did not end normally. */
+export interface Ending {
+  readonly cause: 'interrupted' | 'lost';
+  readonly text: string;
+  /** True if no run was measured, so that the steps hold the last seconds of the warm-up. */
+  readonly inWarmUp: boolean;
+}
+
 /** The raw results of a whole benchmark. */
 export interface Experiment {
   readonly startedAt: Date;
   readonly cluster: ClusterInfo;
   readonly load: LoadResult | null;
-  /** The runs, grouped by target rate, in execution order. Only a rate sweep has more than one group. */
+  readonly warmUp?: WarmUp | null;
+  readonly ending?: Ending | null;
+  /** The runs, grouped by target rate or by combination. Empty if the benchmark ended before it measured anything. */
   readonly steps: readonly Step[];
   /** The sum of all balances. Present only for the transfer workload. */
   readonly total?: BalanceTotal;
 }
 
-/**
- * A task that runs concurrently with a benchmark run. It receives the bounds of the measured period, in
- * monotonic ms.
- */
-export type BackgroundTask = (run: { readonly measureFrom: number; readonly endAt: number }) => Promise<void>;
-
-/** The delay between planning a run and starting it, in which the client processes get ready. */
-const RUN_START_DELAY_MS = 200;
+/** The windows of the warm-up follow each other almost without a pause. */
+const WINDOW_START_DELAY_MS = 10;
 /**
  * The throughput assumed for a run without a target rate, in operations per second. It is used to estimate
  * the number of operations in advance.
@@ -68,165 +72,167 @@ const RUN_START_DELAY_MS = 200;
 const ASSUMED_CLOSED_LOOP_RATE = 20_000;
 const LOAD_IN_FLIGHT = 256;
 
+type SharedJob = Omit<Job, 'part' | 'parts'>;
+
+/** Measures a cluster that holds the records. An interruption or the loss of the cluster ends it early, with results. */
 class Benchmark {
-  readonly #settings: Settings;
-  readonly #cluster: ClusterUnderTest;
-  readonly #clients: Clients;
-  readonly #progress: Progress;
-  readonly #background: BackgroundTask | null;
-  #runs = 0;
+  readonly #context: RunContext;
+  readonly #job: SharedJob;
+  readonly #stop = new AbortController();
+  #ending: Omit<Ending, 'inWarmUp'> | null = null;
+  /** The latest window of the warm-up. */
+  #window: Step[] = [];
+  #rounds = 0;
 
-  constructor(
-    settings: Settings,
-    cluster: ClusterUnderTest,
-    clients: Clients,
-    progress: Progress,
-    background: BackgroundTask | null,
-  ) {
-    this.#settings = settings;
-    this.#cluster = cluster;
-    this.#clients = clients;
-    this.#progress = progress;
-    this.#background = background;
-  }
-
-  async load(): Promise<LoadResult> {
-    const { workload, inFlightMax } = this.#settings;
-    const from = monotonicMs();
-    this.#progress.log(`loading ${workload.recordCount} records`);
-    const records = await this.#clients.load(Math.min(inFlightMax, LOAD_IN_FLIGHT), (loaded) =>
-      this.#progress.log(`loaded ${loaded} of ${workload.recordCount} records`),
+  constructor(context: RunContext, job: SharedJob) {
+    this.#context = { ...context, stopped: this.#stop.signal, onSilence: () => void this.#checkCluster() };
+    this.#job = job;
+    context.stopped.addEventListener('abort', () =>
+      this.#end('interrupted', 'the benchmark was interrupted'),
     );
-    return { records, elapsedMs: monotonicMs() - from };
   }
 
-  /** Performs all runs. In the transfer workload, adds up the balances before and after them. */
-  async measure(): Promise<Pick<Experiment, 'steps' | 'total'>> {
-    if (!isTransferWorkload(this.#settings.workload)) return { steps: await this.#steps() };
-    const before = await this.#clients.sumBalances(null);
+  /** Warms up and performs all runs. In the transfer workload, adds up the balances before and after that. */
+  async measure(): Promise<Pick<Experiment, 'warmUp' | 'ending' | 'steps' | 'total'>> {
+    const { settings, clients } = this.#context;
+    const sum = (expected: number | null) => this.#unlessEnded(() => clients.sumBalances(expected));
+    const before = isTransferWorkload(settings.workload) ? await sum(null) : null;
+    const warmed = settings.settle ? await this.#warmUp() : null;
     const steps = await this.#steps();
-    return { steps, total: { before, after: await this.#clients.sumBalances(before) } };
+    const after = before === null ? null : await sum(before);
+    const inWarmUp = steps.length === 0;
+    return {
+      warmUp: warmed,
+      ending: this.#ending && { ...this.#ending, inWarmUp },
+      steps: inWarmUp ? this.#window : steps,
+      ...(before !== null && after !== null && { total: { before, after } }),
+    };
+  }
+
+  #end(cause: Ending['cause'], text: string): void {
+    this.#ending ??= { cause, text };
+    this.#stop.abort();
+  }
+
+  /** Settles like `work`, but resolves with null as soon as the benchmark has ended. */
+  async #unlessEnded<T>(work: () => Promise<T>): Promise<T | null> {
+    const { signal } = this.#stop;
+    if (signal.aborted) return null;
+    return unlessStopped(work(), signal).catch((error: unknown) =>
+      signal.aborted ? null : Promise.reject(error),
+    );
+  }
+
+  async #checkCluster(): Promise<void> {
+    const loss = await this.#unlessEnded(() => findLoss(this.#job, this.#stop.signal));
+    if (loss !== null) this.#end('lost', `the cluster was lost: ${loss}`);
+  }
+
+  async #run(context: RunContext, changes: Partial<Settings>, number: number): Promise<RunResult | null> {
+    const result = await performRun({ ...context, settings: { ...context.settings, ...changes } }, number);
+    if (result !== null && result.counts.failed > 0 && this.#ending === null) {
+      this.#context.progress.log(
+        `${result.counts.failed} operations failed; checking that the cluster answers`,
+      );
+      await this.#checkCluster();
+    }
+    return result;
+  }
+
+  /** Returns a step without runs for each combination. */
+  #emptySteps(rate: number | null): (Step & { readonly runs: RunResult[] })[] {
+    const { combinations } = this.#context.settings;
+    return combinations?.map((combination) => ({ combination, rate, runs: [] })) ?? [{ rate, runs: [] }];
+  }
+
+  #warmUp(): Promise<WarmUp | null> {
+    const { settings, cluster, progress } = this.#context;
+    const { sweep, rate, inFlightMax } = settings;
+    const from = monotonicMs();
+    const seconds = (): number => (monotonicMs() - from) / 1_000;
+    let windows = 0;
+    progress.log(
+      `warming up until the figures settle, for at most ${WARM_UP_SECONDS_MAX} s; --warmup sets a fixed time`,
+    );
+    return warmUp({ rate: sweep === null ? rate : nextRate([], sweep), inFlightMax }, cluster.spawned, {
+      seconds,
+      window: async (load, isFirst) => {
+        const figures = await this.#runWindow(load, isFirst, ++windows);
+        if (figures !== null) progress.logWindow(seconds(), figures, load.rate);
+        return figures;
+      },
+    });
+  }
+
+  /** The combinations share a window's time, except in the first, whose figures are reported. */
+  async #runWindow(load: Load, isFirst: boolean, number: number): Promise<Figures | null> {
+    const steps = this.#emptySteps(load.rate).slice(0, isFirst ? 1 : undefined);
+    const context = { ...this.#context, progress: SILENT, startDelayMs: WINDOW_START_DELAY_MS };
+    const durationMs = (WINDOW_SECONDS * 1_000) / steps.length;
+    const window = { ...load, durationMs, warmUpMs: 0, drainMs: 0, operations: null, fault: null };
+    for (const { combination, runs } of steps) {
+      const result = await this.#run(context, { ...window, ...combination }, number);
+      if (result === null) return null;
+      runs.push(result);
+    }
+    if (isFirst || this.#ending === null) this.#window = steps;
+    if (this.#ending !== null) return null;
+    const { throughput, all } = mergeRuns(steps.flatMap(({ runs }) => runs));
+    const { p50, p99 } = latencyOf(all);
+    return { throughput, p50, p99 };
   }
 
   async #steps(): Promise<Step[]> {
-    const { sweep, rate } = this.#settings;
-    if (sweep === null) return [await this.#step(rate)];
+    const { sweep, rate } = this.#context.settings;
+    if (sweep === null) return this.#stepsAt(rate);
     const steps: Step[] = [];
     const points: SweepPoint[] = [];
     for (let next = nextRate(points, sweep); next !== null; next = nextRate(points, sweep)) {
-      const step = await this.#step(next);
-      const merged = mergeRuns(step.runs);
+      const [step] = await this.#stepsAt(next);
+      if (step === undefined) break;
       steps.push(step);
-      const { offered, throughput: achieved, all } = merged;
+      const { offered, throughput: achieved, all } = mergeRuns(step.runs);
       points.push({ rate: next, offered, achieved, p99Ms: percentileMs(all, 99) });
     }
     return steps;
   }
 
-  async #step(rate: number | null): Promise<Step> {
-    const { runs, kill } = this.#settings;
-    const results: RunResult[] = [];
-    for (let run = 1; run <= runs; run += 1) {
-      this.#progress.logRunStart(run, runs, rate);
-      results.push(await this.#run(rate));
-      if (kill !== null && run < runs) await this.#cluster.waitUntilHealthy();
+  /** Runs each combination once a round. Each round starts with the next one, so that a drift favours none. */
+  async #stepsAt(rate: number | null): Promise<Step[]> {
+    const { settings, progress } = this.#context;
+    const steps = this.#emptySteps(rate);
+    for (let round = 0; round < settings.runs; round += 1) {
+      this.#rounds += 1;
+      for (let turn = 0; turn < steps.length; turn += 1) {
+        if (settings.fault && round + turn > 0) await this.#recover();
+        if (this.#ending !== null) break;
+        const { combination, runs } = steps[(round + turn) % steps.length]!;
+        progress.logRunStart(round + 1, settings.runs, rate, combination?.name);
+        const result = await this.#run(this.#context, { rate, ...combination }, this.#rounds);
+        if (result !== null) runs.push(result);
+      }
     }
-    return { rate, runs: results };
+    return steps.filter(({ runs }) => runs.length > 0);
   }
 
-  #plan(rate: number | null): RunPlan {
-    const { warmUpMs, durationMs, operations, arrival, inFlightMax, drainMs, spin, kill, seed } =
-      this.#settings;
-    this.#runs += 1;
-    return {
-      startAt: monotonicMs() + RUN_START_DELAY_MS,
-      recordGaps: kill !== null || this.#background !== null,
-      // Each run gets a different but reproducible sequence of arrival times.
-      seed: seed + this.#runs * 1_000_000,
-      warmUpMs,
-      durationMs,
-      operations,
-      rate,
-      arrival,
-      inFlightMax,
-      drainMs,
-      spin,
-    };
-  }
-
-  async #run(rate: number | null): Promise<RunResult> {
-    const plan = this.#plan(rate);
-    const measureFrom = plan.startAt + plan.warmUpMs;
-    const collector = new RunCollector();
-    const sampler = new ServerSampler(() => this.#cluster.servers(), measureFrom);
-    const waiting = new Map<number, number>();
-    const rows = this.#progress.startRows(measureFrom, collector, () =>
-      [...waiting.values()].reduce((sum, count) => sum + count, 0),
+  async #recover(): Promise<void> {
+    await this.#unlessEnded(() => this.#context.cluster.waitUntilHealthy()).catch((error: Error) =>
+      this.#end('lost', `the cluster was lost after the fault: ${error.message}`),
     );
-    const seenEvents = this.#cluster.events.length;
-    const endAt = measureFrom + (plan.durationMs ?? 0);
-    const killing = this.#kill(measureFrom);
-    const background = this.#background?.({ measureFrom, endAt });
-    // Prevent unhandled rejections: the node kill and the background task are awaited only after the client
-    // processes have finished, and may fail before then.
-    for (const task of [killing, background]) task?.catch(() => {});
-    try {
-      const reports = await this.#clients.run(plan, (update) => {
-        waiting.set(update.process, update.waiting);
-        collector.add(update.interval);
-      });
-      const kill = await killing;
-      await background;
-      const analysis =
-        kill === null
-          ? null
-          : analyzeFailover(
-              kill,
-              reports.map(({ gaps }) => gaps),
-              { measureFrom, endAt },
-            );
-      const { durationMs, operations } = plan;
-      return collector.finish({ rate, measureFrom, durationMs, operations }, reports, {
-        servers: sampler.stop(),
-        events: [
-          ...(analysis?.events ?? []),
-          ...this.#processEvents(seenEvents, measureFrom, kill?.node ?? null),
-        ].sort((a, b) => a.second - b.second),
-        failover: analysis?.failover ?? null,
-      });
-    } finally {
-      sampler.stop();
-      rows();
-      // Wait for the background task, so that it can undo its changes to the cluster.
-      await background?.catch(() => {});
-    }
-  }
-
-  async #kill(measureFrom: number): Promise<Kill | null> {
-    const { kill, durationMs, workload, drainMs } = this.#settings;
-    if (kill === null) return null;
-    const { partitions, splits } = await this.#cluster.status();
-    const map = partitionMapOf(splits ?? { partitions: partitions.length });
-    const hotKey = new Records({ ...workload, part: 0, parts: 1 }).key(0);
-    const isHot = workload.requestDistribution === 'hotkey';
-    const hotPartition = isHot ? ownerOf(Buffer.from(hotKey), map) : null;
-    const until = measureFrom + (durationMs ?? 0) + drainMs;
-    const killing = await killDuring(this.#cluster, kill, { measureFrom, until, hotPartition });
-    this.#progress.log(`killed ${killing.node}`);
-    return killing;
-  }
-
-  #processEvents(from: number, measureFrom: number, killed: string | null): RunEvent[] {
-    return this.#cluster.events.slice(from).flatMap(({ node, event, at, reason }): RunEvent[] => {
-      const second = (at - measureFrom) / 1_000;
-      if (event === 'restarted') return [{ event: 'node back', second, detail: `${node} was restarted` }];
-      // The exit of the killed node is already reported as the `kill` event.
-      return node === killed ? [] : [{ event: 'ended', second, detail: `${node} ${reason}` }];
-    });
   }
 }
 
-async function readClusterInfo(cluster: ClusterUnderTest): Promise<ClusterInfo> {
+async function loadRecords({ settings, clients, progress }: RunContext): Promise<LoadResult> {
+  const { workload, inFlightMax } = settings;
+  const from = monotonicMs();
+  progress.log(`loading ${workload.recordCount} records`);
+  const records = await clients.load(Math.min(inFlightMax, LOAD_IN_FLIGHT), (loaded) =>
+    progress.log(`loaded ${loaded} of ${workload.recordCount} records`),
+  );
+  return { records, elapsedMs: monotonicMs() - from };
+}
+
+async function readClusterInfo({ cluster, settings }: RunContext): Promise<ClusterInfo> {
   const { clusterId, nodes, partitions, replicationFactor } = await cluster.status();
   const { spawned, dataDirectory } = cluster;
   return {
@@ -236,16 +242,12 @@ async function readClusterInfo(cluster: ClusterUnderTest): Promise<ClusterInfo> 
     replicationFactor,
     spawned,
     fileSystem: dataDirectory === null ? null : fileSystemOf(dataDirectory),
-    sampled: cluster.servers().map(({ name }) => name),
+    sampled: sampledServers(cluster, settings).map(({ name }) => name),
   };
 }
 
 /** Builds the job description that is sent to the client processes. */
-export function createJob(
-  settings: Settings,
-  url: string,
-  access = settings.access ?? {},
-): Omit<Job, 'part' | 'parts'> {
+export function createJob(settings: Settings, url: string, access = settings.access ?? {}): SharedJob {
   const { mode, ack, read, requestTimeoutMs, workload, operations, durationMs, warmUpMs, rate, runs } =
     settings;
   const seconds = ((durationMs ?? 0) + warmUpMs) / 1_000;
@@ -254,9 +256,8 @@ export function createJob(
   return {
     url,
     access,
-    mode,
-    ack,
-    read,
+    combinations: settings.combinations ?? [{ read, ack, mode }],
+    connectTimeoutMs: settings.connectTimeoutMs,
     requestTimeoutMs,
     workload,
     expectedOperations,
@@ -271,42 +272,75 @@ export async function unlessStopped<T>(work: Promise<T>, stopped: AbortSignal): 
   // Prevent an unhandled rejection if `work` fails after the abort.
   work.catch(() => {});
   stopped.throwIfAborted();
-  return Promise.race([
-    work,
-    new Promise<never>((_, reject) => {
-      stopped.addEventListener('abort', () => reject(stopped.reason as Error), { once: true });
-    }),
-  ]);
+  return new Promise((resolve, reject) => {
+    const onAbort = (): void => reject(stopped.reason as Error);
+    stopped.addEventListener('abort', onAbort);
+    work.finally(() => stopped.removeEventListener('abort', onAbort)).then(resolve, reject);
+  });
+}
+
+async function openCluster(settings: Settings, stopped: AbortSignal): Promise<ClusterUnderTest> {
+  const { url, endpoint, access, connectTimeoutMs } = settings;
+  if (url !== null) return attachCluster(endpoint ?? plainEndpoint(url), access, connectTimeoutMs);
+  // Once the cluster has started, it must outlast the signal, until the clients have reported.
+  const starting = new AbortController();
+  const abort = (): void => starting.abort(stopped.reason);
+  stopped.addEventListener('abort', abort);
+  return spawnCluster(settings.spawn, starting.signal).finally(() =>
+    stopped.removeEventListener('abort', abort),
+  );
+}
+
+async function connectClients({ settings, cluster, clients }: RunContext): Promise<SharedJob> {
+  const job = createJob(settings, cluster.url, await cluster.accessFor(settings.workload));
+  await clients.connect(job);
+  return job;
 }
 
 /**
- * Runs a benchmark. Rejects with RingkeepError, or with the reason of the abort signal `stopped`. If
- * `warmClients` is given, those running client processes are reused instead of starting `settings.processes`
- * new ones, and the caller must close them. The `background` task runs concurrently with every run.
+ * Runs a benchmark. If `stopped` fires after the records were loaded, resolves with what has been measured, and
+ * otherwise rejects with its reason. Also rejects with RingkeepError.
  */
 export async function runExperiment(
   settings: Settings,
   progress: Progress,
   stopped: AbortSignal,
-  warmClients: Clients | null = null,
-  background: BackgroundTask | null = null,
 ): Promise<Experiment> {
   const startedAt = new Date();
   if (settings.url === null) progress.log('starting a cluster');
-  const cluster = await (settings.url === null
-    ? spawnCluster(settings.spawn, stopped)
-    : attachCluster(settings.endpoint ?? plainEndpoint(settings.url), settings.servers, settings.access));
-  const clients = warmClients ?? new Clients(settings.processes);
-  const benchmark = new Benchmark(settings, cluster, clients, progress, background);
-  const work = async (): Promise<Experiment> => {
-    await clients.connect(createJob(settings, cluster.url, await cluster.accessFor(settings.workload)));
-    const load = settings.load ? await benchmark.load() : null;
-    return { startedAt, cluster: await readClusterInfo(cluster), load, ...(await benchmark.measure()) };
+  const cluster = await openCluster(settings, stopped);
+  const context: RunContext = {
+    settings,
+    cluster,
+    clients: new Clients(settings.processes),
+    progress,
+    stopped,
   };
   try {
-    return await unlessStopped(work(), stopped);
+    if (settings.fault) await checkPlan(cluster, settings.fault, settings.workload);
+    const job = await unlessStopped(connectClients(context), stopped);
+    const load = settings.load ? await unlessStopped(loadRecords(context), stopped) : null;
+    const info = await unlessStopped(readClusterInfo(context), stopped);
+    return { startedAt, cluster: info, load, ...(await new Benchmark(context, job).measure()) };
   } finally {
-    if (warmClients === null) await clients.close();
+    await context.clients.close();
     await cluster.stop();
   }
+}
+
+/**
+ * Performs a single run for a study, on its running cluster and client processes, beside the `background` task.
+ * Rejects with RingkeepError, or with the reason of `stopped`.
+ */
+export async function runOnce(
+  settings: Settings,
+  clients: Clients,
+  background: BackgroundTask | null,
+  stopped: AbortSignal,
+): Promise<RunResult> {
+  const cluster = await openCluster(settings, stopped);
+  const context: RunContext = { settings, cluster, clients, progress: SILENT, stopped, background };
+  await unlessStopped(connectClients(context), stopped);
+  if (settings.load) await unlessStopped(loadRecords(context), stopped);
+  return (await unlessStopped(performRun(context, 1), stopped))!;
 }

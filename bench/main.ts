@@ -6,7 +6,15 @@
 import { mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Command } from 'commander';
-import { declareCommand, type Effects, EXIT, print, printJson, printNote } from '#src/cli/shared/index.ts';
+import {
+  declareCommand,
+  type Effects,
+  EXIT,
+  print,
+  printJson,
+  printNote,
+  requireWritable,
+} from '#src/cli/shared/index.ts';
 import { messageWithoutCode, RingkeepError } from '#src/common/errors.ts';
 import { readBaseline } from './baseline.ts';
 import { type Experiment, runExperiment } from './experiment.ts';
@@ -15,28 +23,33 @@ import { addOptions, type BenchFlags, readSettings } from './options.ts';
 import { Progress } from './progress.ts';
 import { loadDifferences, settingDifferences } from './report/differences.ts';
 import { createDocument, toOptionsJson } from './report/document.ts';
-import type { Baseline } from './report/measured.ts';
+import { type Baseline, printable } from './report/measured.ts';
 import { mergeRuns } from './report/merge.ts';
 import { renderBenchmark } from './report/page.ts';
 import { formatDocument } from './report/table.ts';
 import { describeMachine, readCommit, readVersion } from './servers/machine.ts';
 import type { Settings } from './settings.ts';
-import { describeTotal } from './workload/accounts.ts';
 
 const HELP = `
 Without --target the load is a closed loop: --threadcount operations are in flight, and a new one starts when one ends.
 With --target it is an open loop: operations start on a schedule, and latency is measured from the scheduled start.
 Each scan of workload E stays within one partition, because keys are hashed to partitions.
 The transfer workload runs transactions between two accounts, and fails if the total of all balances changes.
+The full form of --fault is KIND[=DELAY][:NODES]@START[+LENGTH]. By default it hits the busiest leader for 10 s.
+The exit status is 1 if --p99-limit is missed, the cluster is lost or nothing succeeds. Ctrl-C reports what was measured.
 
 Examples:
   ringkeep bench --spawn
   ringkeep bench --spawn --secure
-  ringkeep bench --workload b --target 5000 --maxexecutiontime 60 --runs 3 --html report.html
+  ringkeep bench --spawn --target 2000 --p99-limit 50
+  ringkeep bench --spawn --workload c --read linearizable,quorum,stale --html reads.html
+  ringkeep bench --spawn --target 1000 --fault split-one@10s
+  ringkeep bench --target 1000 --ack leader,quorum,all --fault delay=50ms:n2@5s+5s
+  ringkeep bench --workload b --target 5000 --seconds 60 --runs 3 --html report.html
   ringkeep bench --workload c -p requestdistribution=uniform --mode direct --processes 4
   ringkeep bench --spawn --workload transfer --recordcount 100000
   ringkeep bench --spawn --sweep --p99-limit 50 --json > sweep.json
-  ringkeep bench --spawn --target 2000 --maxexecutiontime 30 --kill leader@10s --html failover.html
+  ringkeep bench --spawn --target 2000 --seconds 30 --kill leader@10s --html failover.html
   ringkeep bench --spawn --runs 3 --json > before.json
   ringkeep bench --spawn --runs 3 --compare-with before.json --html change.html
 `;
@@ -46,8 +59,9 @@ class Interrupted extends Error {}
 
 function histogramFiles({ steps }: Experiment): Map<string, Histogram> {
   const files = new Map<string, Histogram>();
-  for (const { rate, runs } of steps) {
-    const prefix = steps.length === 1 ? '' : `${rate}-`;
+  for (const { combination, rate, runs } of steps) {
+    const ofRate = steps.length === 1 ? '' : `${rate}-`;
+    const prefix = combination ? `${combination.name.replace(/\W+/g, '-')}-` : ofRate;
     const { all, byKind, failed } = mergeRuns(runs);
     files.set(`${prefix}all`, all);
     for (const [kind, histogram] of byKind) files.set(`${prefix}${kind.toLowerCase()}`, histogram);
@@ -66,10 +80,10 @@ function writeHistograms(folder: string, experiment: Experiment): void {
 }
 
 /**
- * Creates the output file and directory before the run, so that a mistyped path does not waste a long run.
+ * Checks the output file and creates the directory before the run, so that a mistyped path does not waste a long run.
  */
 function prepareFiles({ html, hgrm }: BenchFlags): void {
-  if (html !== undefined) writeFileSync(html, '', { flag: 'a' });
+  requireWritable(html);
   if (hgrm !== undefined) mkdirSync(hgrm, { recursive: true });
 }
 
@@ -111,26 +125,28 @@ async function run(flags: BenchFlags, { settings, baseline }: Plan): Promise<num
   const onSignal = () => stop.abort(new Interrupted());
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, onSignal);
   const environment = { machine: describeMachine(), version: readVersion(), commit: readCommit() };
-  let experiment: Experiment;
+  let experiment: Experiment | null = null;
   try {
     experiment = await runExperiment(settings, new Progress(), stop.signal);
   } catch (error) {
     // Test the abort signal instead of the error's type, because an interrupted cluster start does not reject
     // with `Interrupted`.
-    if (stop.signal.aborted) return EXIT.INTERRUPTED;
-    throw error;
+    if (!stop.signal.aborted) throw error;
+  }
+  const status = stop.signal.aborted ? EXIT.INTERRUPTED : EXIT.FAILED;
+  if (experiment === null || experiment.steps.length === 0) {
+    printNote(
+      `${experiment?.ending?.text ?? 'the benchmark was interrupted'}; nothing had been measured yet`,
+    );
+    return status;
   }
   const document = createDocument(experiment, settings, environment, baseline);
   if (flags.hgrm !== undefined) writeHistograms(flags.hgrm, experiment);
   if (flags.html !== undefined) writeFileSync(flags.html, renderBenchmark(document, baseline));
   if (flags.json) await printJson(document);
   else await print(formatDocument(document));
-  const { total } = document;
-  if (total === undefined || total.after === total.before) return EXIT.OK;
-  printNote(
-    `error: ${describeTotal(total)}; check whether another program writes to the benchmark's keyspace`,
-  );
-  return EXIT.FAILED;
+  for (const text of document.errors) printNote(`error: ${text}`);
+  return document.errors.length === 0 && document.ending === null ? EXIT.OK : status;
 }
 
 /**
@@ -140,8 +156,10 @@ async function run(flags: BenchFlags, { settings, baseline }: Plan): Promise<num
 function createPlan(flags: BenchFlags, command: Command): Plan {
   try {
     const urlGiven = command.getOptionValueSource('url') === 'cli';
-    const { settings, ignored } = readSettings(flags, urlGiven);
-    if (ignored.length > 0) printNote(`ignoring unsupported properties: ${ignored.join(', ')}`);
+    const { settings, ignored, warnings } = readSettings(flags, urlGiven);
+    if (ignored.length > 0)
+      printNote(`ignoring unsupported properties: ${printable(ignored.join(', '), 2_000)}`);
+    for (const text of warnings) printNote(`warning: ${text}`);
     const baseline = loadBaseline(flags, settings);
     prepareFiles(flags);
     return { settings, baseline };

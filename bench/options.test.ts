@@ -16,7 +16,7 @@ function read(...args: string[]): ReturnType<typeof readSettings> {
   return readSettings(command.opts<BenchFlags>(), command.getOptionValueSource('url') === 'cli');
 }
 
-function file(name: string, text: string): string {
+function file(name: string, text: string | Buffer): string {
   const path = join(folder, name);
   writeFileSync(path, text);
   return path;
@@ -119,6 +119,88 @@ describe('readSettings', () => {
     expect(workload.proportions).not.toHaveProperty('TRANSFER');
   });
 
+  it('warms up automatically unless --warmup is given', () => {
+    expect(read().settings.settle).toBe(true);
+    expect(read('--warmup', '0').settings).toMatchObject({ settle: false, warmUpMs: 0 });
+  });
+
+  it('combines lists in their order, for three rounds', () => {
+    const { combinations, runs } = read('--read', 'stale, quorum', '--ack', 'all,leader').settings;
+    expect(combinations!.map(({ name }) => name)).toEqual([
+      'read stale, ack all',
+      'read stale, ack leader',
+      'read quorum, ack all',
+      'read quorum, ack leader',
+    ]);
+    expect(runs).toBe(3);
+  });
+
+  it.each([
+    ['--seconds 2m', 120, null],
+    ['--fault split-one@10s', 30, { kind: 'split-one', nodes: ['leader'], second: 10, seconds: 10 }],
+    ['--fault pause:n2@4 --seconds 10', 10, { nodes: ['n2'], second: 4, seconds: 3 }],
+    ['--fault delay=50ms@1s+1m --seconds 10', 71, { delayMs: 50, seconds: 60 }],
+    ['--kill n1@2s', 10, { kind: 'kill', nodes: ['n1'], second: 2 }],
+    ['--kill leader@10s', 20, { kind: 'kill' }],
+  ])('gives a run with %s a length of %d s', (line, seconds, fault) => {
+    expect(read('--spawn', ...line.split(' ')).settings).toMatchObject({
+      durationMs: seconds * 1_000,
+      fault,
+    });
+  });
+
+  it.each([
+    ['--arrival fixed', '--target 5'],
+    ['--spin', '--sweep'],
+    ['--drain 1 --target 5 --operationcount 9', '--seconds 5'],
+    ['--sweep-factor 2', '--sweep'],
+    ['--sweep-refine 2', '--sweep 1,2'],
+    ['--read stale --workload e', '-p readproportion=1'],
+    ['--ack all --workload c', '-p updateproportion=1'],
+    ['-p hotkeyfraction=0.5', '--requestdistribution hotkey'],
+    ['-p maxscanlength=5', '--workload e'],
+    ['-p minfieldlength=5', '-p fieldlengthdistribution=uniform'],
+  ])('warns that %s has no effect without %s', (line, remedy) => {
+    const name = /^(?:-p )?([\w-]+)/.exec(line)![1];
+    expect(read(...line.split(' ')).warnings).toEqual([expect.stringContaining(`${name} has no effect`)]);
+    expect(read(...`${line} ${remedy}`.split(' ')).warnings).toEqual([]);
+  });
+
+  it('warns about options that are overridden, empty or of no use', () => {
+    for (const [args, text] of [
+      [['--read', 'stale', '--read', 'quorum'], '--read is given several times'],
+      [['--seconds', '5', '--maxexecutiontime', '6'], '--seconds overrides it'],
+      [['-p', 'fieldlength=5', '--value-size', '6'], '--value-size overrides it'],
+      [['--target', ''], 'target has no effect'],
+      [['--spawn', '--token-file', 'x'], '--token-file has no effect'],
+      [['--threadcount', '1', '--processes', '2'], 'below --processes'],
+      [['-P', file('json', '{"recordcount": 5}')], 'sets no parameter'],
+    ] as const)
+      expect(read(...args).warnings).toEqual([expect.stringContaining(text)]);
+    expect(read('-p', 'readallfields=true').ignored).toEqual(['readallfields']);
+  });
+
+  it('reads a property file however it was saved', () => {
+    const text = 'recordcount=7\n# für C:\\ycsb\\\ntable = a\\u0062\nfieldlength:\t1\\\n  2 ';
+    const utf16 = (content: string) => Buffer.from(content, 'utf16le');
+    for (const saved of [
+      text,
+      `\ufeff${text}`,
+      `${text.replaceAll('\n', '\r\n')}\x1a`,
+      text.replaceAll('\n', '\r'),
+      Buffer.from(text, 'latin1'),
+      utf16(text),
+      utf16(`\ufeff${text}`),
+      utf16(`\ufeff${text}`).swap16(),
+    ]) {
+      expect(read('-P', file('saved', saved))).toMatchObject({
+        settings: { workload: { recordCount: 7, table: 'ab', fieldLength: 12 } },
+        ignored: [],
+        warnings: [],
+      });
+    }
+  });
+
   it('rejects invalid settings', () => {
     const cases: readonly (readonly [readonly string[], RegExp])[] = [
       [['-p', 'recordcont=1'], /there is no parameter "recordcont"/],
@@ -129,7 +211,7 @@ describe('readSettings', () => {
       [['--workload', 'transfer', '--ack', 'leader'], /needs --ack quorum/],
       [['--workload', 'transfer', '--read', 'stale'], /omit --read/],
       [['--kill', 'leader@1'], /--kill needs a spawned cluster/],
-      [['--spawn', '--kill', 'leader@10'], /after the end of the run/],
+      [['--spawn', '--kill', 'leader@10', '--seconds', '10'], /after the end of the run/],
       [['--spawn', '--kill', 'leader@1', '--operationcount', '5'], /needs a timed run/],
       [['--secure'], /requires --spawn/],
       [['--spawn', '--url', 'ringkeep://a:1'], /cannot be used together/],
@@ -140,7 +222,18 @@ describe('readSettings', () => {
       [['--prometheus', 'http://x'], /NAME=URL/],
       [['--read', 'dirty'], /Allowed choices are linearizable, quorum, session, stale/],
       [['--operationcount', '1', '--processes', '2'], /at least the number of client processes/],
-      [['-P', join(folder, 'absent')], /ENOENT/],
+      [['-P', join(folder, 'absent')], /there is no file/],
+      [['-P', file('binary', Buffer.of(1, 0, 0, 0, 2))], /binary is not text/],
+      [['-P', file('legacy', Buffer.from('table=größe', 'latin1'))], /value of table in an unknown encoding/],
+      [['--fault', 'split@1s'], /no fault "split"; there are split-one/],
+      [['--fault', 'pause'], /such as split-one@10s/],
+      [['--fault', 'delay=50@1s'], /with its unit/],
+      [['--fault', 'pause@1s', '--fault', 'kill@2s'], /only one --fault/],
+      [['--fault', 'pause@9s', '--seconds', '5'], /raise --seconds/],
+      [['--spawn', '--fault', 'pause@1s', '--kill', 'n1@2s'], /cannot be used together/],
+      [['--read', 'stale,quorum', '--sweep'], /not a list/],
+      [['--read', 'stale,quorum', '--compare-with', 'x'], /not a list/],
+      [['--workload', 'transfer', '--ack', 'quorum,leader'], /needs --ack quorum/],
     ];
     for (const [args, text] of cases) expect(() => read(...args), args.join(' ')).toThrow(text);
   });

@@ -2,9 +2,11 @@
  * Prints the progress of a benchmark on stderr: one row per second, with the results that the client
  * processes reported for the preceding second.
  */
+
 import { printNote } from '#src/cli/shared/index.ts';
 import { monotonicMs } from './load/monotonic.ts';
 import type { RunCollector } from './report/run-result.ts';
+import type { Figures } from './report/settling.ts';
 
 const PERIOD_MS = 1_000;
 /**
@@ -20,13 +22,23 @@ function row(cells: readonly string[]): string {
   return cells.map((cell) => cell.padStart(WIDTH)).join('');
 }
 
+function describeLoad(rate: number | null): string {
+  return rate === null ? 'closed loop' : `${rate} operations per second`;
+}
+
 export class Progress {
   log(text: string): void {
     printNote(text);
   }
 
-  logRunStart(run: number, runs: number, rate: number | null): void {
-    const load = rate === null ? 'closed loop' : `${rate} operations per second`;
+  /** Prints the figures of a window of the warm-up that ended after `seconds`. */
+  logWindow(seconds: number, { throughput, p99 }: Figures, rate: number | null): void {
+    const figures = `${Math.round(throughput)} ops/s, p99 ${p99.toFixed(2)} ms`;
+    printNote(`warm-up ${seconds.toFixed(0).padStart(2)} s: ${figures} (${describeLoad(rate)})`);
+  }
+
+  logRunStart(run: number, runs: number, rate: number | null, combination?: string): void {
+    const load = describeLoad(rate) + (combination === undefined ? '' : `, ${combination}`);
     printNote(`${runs === 1 ? 'run' : `run ${run} of ${runs}`}: ${load}`);
     printNote(row(COLUMNS));
   }
@@ -57,6 +69,7 @@ export class Progress {
 /** A `Progress` that prints nothing. Studies use it, because per-second rows suit only single benchmarks. */
 export const SILENT: Progress = {
   log: () => {},
+  logWindow: () => {},
   logRunStart: () => {},
   startRows: () => () => {},
 };

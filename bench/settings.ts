@@ -7,10 +7,11 @@ import type { ClusterEndpoint } from '#src/cli/shared/index.ts';
 import type { AccessOptions, Ack, ReadLevel } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { RequestedShape } from '#src/tools/up/settings.ts';
+import type { FaultPlan, KillPlan } from './fault-plan.ts';
 import type { ArrivalKind } from './load/arrivals.ts';
 import type { Variant } from './load/messages.ts';
 import type { SweepPlan } from './report/knee.ts';
-import type { KillPlan } from './servers/failover.ts';
+import type { NamedCombination } from './report/merge.ts';
 import type { Server } from './servers/sampler.ts';
 import type { Parameters } from './workload/parameters.ts';
 import { isTransferWorkload, type Workload } from './workload/workload.ts';
@@ -33,10 +34,15 @@ export interface Settings {
   readonly mode: 'routed' | 'direct';
   readonly ack: Ack;
   readonly read: ReadLevel;
+  /** If any of the three options above has a list, all combinations. Those fields then hold the first. */
+  readonly combinations?: readonly NamedCombination[];
   /** Whether to write the records before the first run. */
   readonly load: boolean;
   readonly processes: number;
   readonly runs: number;
+  /** Whether the automatic warm-up precedes the first run. Default: false. */
+  readonly settle?: boolean;
+  /** The unmeasured time at the start of every run. */
   readonly warmUpMs: number;
   /** The duration of the measured period. Null to run until `operations` operations have completed. */
   readonly durationMs: number | null;
@@ -51,12 +57,17 @@ export interface Settings {
   /** The maximum number of operations in flight across all client processes. */
   readonly inFlightMax: number;
   readonly requestTimeoutMs: number;
+  readonly connectTimeoutMs?: number;
   readonly drainMs: number;
   readonly spin: boolean;
-  /** Whether to measure where the time of each operation goes. Default: false. */
+  /** Whether to measure where the time of the operations goes. Default: false. */
   readonly tail?: boolean;
   readonly seed: number;
   readonly sweep: SweepPlan | null;
+  /** The highest p99 with which the benchmark passes. */
+  readonly p99LimitMs?: number;
+  readonly fault?: FaultPlan | null;
+  /** Set if `fault` stands for `--kill`. It is then healed at once, which restarts the node. */
   readonly kill: KillPlan | null;
   /** Additional servers whose CPU and memory are sampled from Prometheus endpoints. */
   readonly servers: readonly Server[];
@@ -65,7 +76,8 @@ export interface Settings {
 
 const SECOND_MS = 1_000;
 const DURATION_MS = 10 * SECOND_MS;
-const CLOSED_LOOP_IN_FLIGHT = 64;
+/** The default number of operations in flight without a target rate. */
+export const CLOSED_LOOP_IN_FLIGHT = 64;
 /**
  * The default maximum of operations in flight per client process in a fixed-rate (open-loop) run. It bounds
  * memory and is not meant to limit speed.
@@ -94,21 +106,25 @@ export function loadSettingsOf(
  * @throws RingkeepError INVALID_ARGUMENT for incompatible options
  */
 export function checkSettings(settings: Settings): Settings {
-  const { kill, sweep, url, durationMs, operations, rate, processes } = settings;
+  const { fault, kill, sweep, combinations = [settings], durationMs, operations, rate, processes } = settings;
   const reject = (text: string) => {
     throw new RingkeepError('INVALID_ARGUMENT', text);
   };
-  if (kill !== null) {
-    if (url !== null) reject('--kill needs a spawned cluster: use --spawn instead of --url');
-    if (sweep !== null) reject('--kill and --sweep cannot be used together');
-    if (durationMs === null || operations !== null)
-      reject('--kill needs a timed run: set maxexecutiontime and omit operationcount');
-    else if (kill.second * SECOND_MS >= durationMs) reject('the time in --kill is after the end of the run');
+  if (fault) {
+    const flag = kill === null ? '--fault' : '--kill';
+    if (kill !== null && settings.url !== null)
+      reject('--kill needs a spawned cluster: use --spawn, or --fault kill@TIME');
+    if (sweep !== null) reject(`${flag} and --sweep cannot be used together`);
+    if (durationMs === null || operations !== null) reject(`${flag} needs a timed run: omit operationcount`);
+    else if (fault.second * SECOND_MS >= durationMs)
+      reject(`the time in ${flag} is after the end of the run: raise --seconds`);
   }
+  if (sweep !== null && combinations.length > 1)
+    reject('--sweep takes one value of --read, --ack and --mode, not a list');
   if (isTransferWorkload(settings.workload)) {
-    if (settings.ack === 'leader')
+    if (combinations.some(({ ack }) => ack === 'leader'))
       reject('a transfer is a transaction, which needs --ack quorum or --ack all');
-    if (settings.read !== 'linearizable')
+    if (combinations.some(({ read }) => read !== 'linearizable'))
       reject('a transfer is a transaction, whose reads are linearizable: omit --read');
   }
   if (sweep !== null && rate !== null && sweep.rates.length > 0) {

@@ -8,10 +8,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { parseSegmentName } from '#src/backup/index.ts';
 import { maxOf } from '#src/common/arrays.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import type { BackgroundTask } from '../experiment.ts';
 import { measuredLatencyOf } from '../load/histogram.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import { spreadOf } from '../report/spread.ts';
+import type { BackgroundTask } from '../run.ts';
 import {
   type Measurement,
   type Metric,

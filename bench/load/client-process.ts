@@ -19,9 +19,11 @@ import { createArrivals } from './arrivals.ts';
 import { GapRecorder } from './gaps.ts';
 import { encodeHistogram } from './histogram.ts';
 import { Loop, type LoopDependencies, type LoopOptions, type Slot } from './loop.ts';
-import type { ClientReport, FromClient, Job, RunPlan, ToClient } from './messages.ts';
+import type { ClientReport, Combination, FromClient, Job, RunPlan, ToClient } from './messages.ts';
 import { monotonicMs } from './monotonic.ts';
+import { PhaseRecorder } from './phases.ts';
 import { Recorder } from './recorder.ts';
+import { TailSampler, TIMED_PER_SECOND } from './tail.ts';
 import {
   createDependentTarget,
   createTarget,
@@ -40,6 +42,8 @@ const TICK_MS = 1;
 const CLIENT_OPERATIONS_MAX = 1e6;
 const CLIENT_BYTES_MAX = 2 ** 32;
 const LOAD_ATTEMPTS = 5;
+/** How long a run that is stopped early waits for its operations in flight. */
+const STOP_GRACE_MS = 500;
 
 function send(message: FromClient): void {
   process.send?.(message);
@@ -88,30 +92,49 @@ interface Connection {
 
 class ClientProcess {
   readonly #job: Job;
-  /** The SDK clients of this process. There is at least one, and the first loads the records. */
-  readonly #connections: readonly Connection[];
+  /** The SDK clients of this process, by mode. Each mode of the job has at least one. */
+  readonly #clients = new Map<Combination['mode'], readonly RingkeepClient[]>();
+  /** The keyspace through which the records are loaded. */
+  readonly #records: Keyspace<Uint8Array>;
   readonly #sequence: OperationGenerator;
-  /** The keyspace of the transfer workload. Null in other workloads. */
+  /** The keyspace through which the accounts are loaded and added up. Null in other workloads than transfers. */
   readonly #accounts: Keyspace<string> | null;
+  readonly #sampler: TailSampler;
   #partitionMap: PartitionMap = { basePartitions: 0, partitions: 0 };
+  /** The load generator of the latest run. */
+  #loop: Loop | null = null;
 
   constructor(job: Job) {
-    const { url, mode, ack, requestTimeoutMs, workload, part, parts } = job;
+    const { url, combinations, requestTimeoutMs, connectTimeoutMs, workload, part, parts } = job;
     const limits = { operationsMax: CLIENT_OPERATIONS_MAX, operationBytesMax: CLIENT_BYTES_MAX };
     this.#job = job;
-    this.#connections = Array.from({ length: job.variant.clients ?? 1 }, () => {
-      const client = connect(url, { ...job.access, mode, requestTimeoutMs, ...limits });
-      return { client, space: client.keyspace<Uint8Array>(workload.table, { codec: 'bytes', ack }) };
-    });
-    this.#accounts = isTransferWorkload(workload)
-      ? this.#connections[0]!.client.keyspace<string>(workload.table, { codec: 'string', ack })
-      : null;
+    for (const mode of new Set(combinations.map(({ mode }) => mode))) {
+      const options = { ...job.access, mode, requestTimeoutMs, connectTimeoutMs, ...limits };
+      this.#clients.set(
+        mode,
+        Array.from({ length: job.variant.clients ?? 1 }, () => connect(url, options)),
+      );
+    }
+    this.#records = this.#connectionsFor(combinations[0]!)[0]!.space;
+    this.#accounts = isTransferWorkload(workload) ? this.#accountsFor(combinations[0]!) : null;
+    this.#sampler = new TailSampler(TIMED_PER_SECOND / parts);
     const expected = expectedRecords(workload, job.expectedOperations);
     this.#sequence = new OperationGenerator(workload, { part, parts, seed: job.seed, expected });
   }
 
+  #connectionsFor({ mode, ack }: Combination): Connection[] {
+    return this.#clients.get(mode)!.map((client) => ({
+      client,
+      space: client.keyspace<Uint8Array>(this.#job.workload.table, { codec: 'bytes', ack }),
+    }));
+  }
+
+  #accountsFor({ mode, ack }: Combination): Keyspace<string> {
+    return this.#clients.get(mode)![0]!.keyspace<string>(this.#job.workload.table, { codec: 'string', ack });
+  }
+
   async open(): Promise<number> {
-    const maps = await Promise.all(this.#connections.map(({ client }) => client.partitionMap()));
+    const maps = await Promise.all([...this.#clients.values()].flat().map((client) => client.partitionMap()));
     this.#partitionMap = maps[0]!;
     return this.#partitionMap.partitions;
   }
@@ -145,7 +168,7 @@ class ClientProcess {
   async #write(key: string): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
       try {
-        if (this.#accounts === null) await this.#connections[0]!.space.put(key, this.#sequence.value(key));
+        if (this.#accounts === null) await this.#records.put(key, this.#sequence.value(key));
         else await this.#accounts.put(key, formatBalance(OPENING_BALANCE));
         return;
       } catch (error) {
@@ -163,15 +186,21 @@ class ClientProcess {
     const measureFrom = plan.startAt + plan.warmUpMs;
     const endAt = plan.durationMs === null ? Number.POSITIVE_INFINITY : measureFrom + plan.durationMs;
     let loop: Loop | null = null;
-    const recorder = new Recorder(measureFrom, (interval) => {
-      send({ type: 'interval', interval, inFlight: loop?.inFlight ?? 0, waiting: loop?.waiting ?? 0 });
-    });
+    const phases = plan.fault && new PhaseRecorder(plan.fault, endAt);
+    const recorder = new Recorder(
+      measureFrom,
+      (interval) => {
+        send({ type: 'interval', interval, inFlight: loop?.inFlight ?? 0, waiting: loop?.waiting ?? 0 });
+      },
+      phases,
+    );
     const gaps = plan.recordGaps ? new GapRecorder(this.#partitionMap.partitions, measureFrom) : null;
     loop = new Loop(
       this.#loopOptions(plan, measureFrom, endAt),
       this.#loopDependencies(plan, gaps),
       recorder,
     );
+    this.#loop = loop;
     await wait(plan.startAt);
     const usage = this.#usageBetween(measureFrom, endAt);
     await loop.run();
@@ -184,7 +213,14 @@ class ClientProcess {
       tail: loop.tail.buckets(),
       attempts: loop.attempts,
       gaps: gaps?.end(Math.max(monotonicMs(), measureFrom)) ?? [],
+      ...(phases && { phases: phases.reports() }),
     };
+  }
+
+  stop(at: number): void {
+    const loop = this.#loop;
+    loop?.stop(at);
+    setTimeout(() => loop?.cancel(), STOP_GRACE_MS);
   }
 
   #loopOptions(plan: RunPlan, measureFrom: number, endAt: number): LoopOptions {
@@ -197,29 +233,39 @@ class ClientProcess {
       measureFrom,
       endAt,
       drainUntil: endAt + plan.drainMs,
+      recordsTail: this.#job.tail,
       operationsMax: plan.operations ?? Number.POSITIVE_INFINITY,
     };
   }
 
-  #target(trackPartition: boolean): Target {
-    const { workload, read, part, variant } = this.#job;
+  #target(combination: Combination, trackPartition: boolean): Target {
+    const { workload, part, variant } = this.#job;
+    const connections = this.#connectionsFor(combination);
     const { dependent } = variant;
     const optionsOf = (slot: number) => ({
-      ...this.#connections[slot % this.#connections.length]!,
+      ...connections[slot % connections.length]!,
       table: workload.table,
       valueBytes: valueBytesMax(workload),
-      read,
+      read: combination.read,
       trackPartition,
       sequence: this.#sequence,
       partitionMap: this.#partitionMap,
     });
-    if (this.#accounts !== null) return createTransferTarget(this.#accounts, optionsOf(0));
+    if (this.#accounts !== null) return createTransferTarget(this.#accountsFor(combination), optionsOf(0));
     if (dependent !== undefined) {
       return targetPerSlot((slot) => createDependentTarget(optionsOf(slot), dependent, `${part}-${slot}`));
     }
-    if (this.#job.tail) return targetPerSlot((slot) => createTimedTarget(optionsOf(slot)));
-    if (this.#connections.length === 1) return createTarget(optionsOf(0));
-    return targetPerSlot((slot) => createTarget(optionsOf(slot)));
+    const untimed =
+      connections.length === 1
+        ? createTarget(optionsOf(0))
+        : targetPerSlot((slot) => createTarget(optionsOf(slot)));
+    if (!this.#job.tail) return untimed;
+    const timed = targetPerSlot((slot) => createTimedTarget(optionsOf(slot)));
+    return (slot) => {
+      slot.times = null;
+      if (this.#sampler.takes(monotonicMs())) timed(slot);
+      else untimed(slot);
+    };
   }
 
   #loopDependencies(plan: RunPlan, gaps: GapRecorder | null): LoopDependencies {
@@ -227,7 +273,7 @@ class ClientProcess {
     return {
       now: monotonicMs,
       plan: (planned) => this.#sequence.next(planned),
-      issue: this.#target(gaps !== null),
+      issue: this.#target(plan.combination, gaps !== null),
       describe: describeFailure,
       eachTick: plan.spin ? everyTurn : everyTick,
       ...(gaps === null ? {} : { succeeded: recordSuccess }),
@@ -257,7 +303,7 @@ class ClientProcess {
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.#connections.map(({ client }) => client.close()));
+    await Promise.all([...this.#clients.values()].flat().map((client) => client.close()));
   }
 }
 
@@ -276,6 +322,8 @@ async function handleMessage(message: ToClient): Promise<void> {
     send({ type: 'done', report: await current.run(message.plan) });
   } else if (message.type === 'sum' && current !== null) {
     send({ type: 'summed', total: await current.sumBalances(message.expected) });
+  } else if (message.type === 'stop') {
+    current?.stop(message.at);
   } else if (message.type === 'close') {
     await current?.close();
     process.disconnect();
@@ -293,7 +341,7 @@ process.on('message', (message: ToClient) => {
     });
   });
 });
-// Exit when the parent process does. A terminal sends SIGINT to the parent and to this process; it is ignored
+// Exit when the parent process does. A terminal or a CI job signals the whole process group; that is ignored
 // here so that the parent controls the shutdown.
 process.on('disconnect', () => process.exit(0));
-process.on('SIGINT', () => {});
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => {});

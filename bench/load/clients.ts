@@ -55,6 +55,10 @@ class Client {
     return reply;
   }
 
+  stop(at: number): void {
+    if (this.#child.connected) this.#child.send({ type: 'stop', at } satisfies ToClient);
+  }
+
   async close(): Promise<void> {
     if (this.#child.exitCode !== null || this.#child.signalCode !== null) return;
     const exit = once(this.#child, 'exit');
@@ -156,6 +160,11 @@ export class Clients {
         return reply.report;
       }),
     );
+  }
+
+  /** Ends the current run early, at `at` in monotonic ms. `run` then resolves soon, with what was measured. */
+  stop(at: number): void {
+    for (const client of this.#clients) client.stop(at);
   }
 
   /** Resolves with the sum of the transfer workload's balances. A sum other than `expected` is read again. */

@@ -22,6 +22,7 @@ async function simulate(
   options: Partial<LoopOptions>,
   rate: number | null,
   service: Service,
+  eachMs: (loop: Loop, now: number) => void = () => {},
 ): Promise<Outcome> {
   const whole: LoopOptions = {
     arrivals:
@@ -63,6 +64,7 @@ async function simulate(
     ended = true;
   });
   for (; !ended && now < 60_000; now += 1) {
+    eachMs(loop, now);
     for (const end of open.filter(({ at }) => at <= now)) {
       open.splice(open.indexOf(end), 1);
       if (end.fails) end.slot.fail(REFUSED);
@@ -137,6 +139,16 @@ describe('a loop', () => {
     expect(inFlightMost).toBe(4);
     expect(totals.started).toBeGreaterThan(1_000);
     expect(totals.succeeded).toBe(totals.started);
+  });
+
+  it('accounts for every operation when it is stopped during a stall', async () => {
+    const stall: Service = (now) => ({ at: now < 500 ? now + 1 : 50_000 });
+    const { totals, intervals } = await simulate({ inFlightMax: 10 }, 100, stall, (loop, now) => {
+      if (now === 1_000) loop.stop(now);
+      if (now === 1_500) loop.cancel();
+    });
+    expect(totals).toMatchObject({ started: 100, succeeded: 50, failed: 10, abandoned: 40 });
+    expect(intervals.flatMap(({ failures }) => failures)).toMatchObject([{ code: 'CANCELLED', count: 10 }]);
   });
 
   it('does not measure its warm-up', async () => {

@@ -22,7 +22,7 @@ export interface Slot {
   readonly planned: PlannedOperation;
   /** The partition of the operation's key, or -1 if partitions are not tracked. */
   partition: number;
-  /** Where the time of the operation's calls went. Null if calls are not timed. */
+  /** Where the time of the operation's calls went. Null if they are not timed. */
   times: CallTimes | null;
   /** How often the function of the operation's transaction has run. Only transfers set it. */
   attempts?: number;
@@ -44,6 +44,8 @@ export interface LoopOptions {
   readonly drainUntil: number;
   /** The number of measured operations after which the run ends. Infinity if only time ends the run. */
   readonly operationsMax: number;
+  /** Whether to fill `Loop.tail`. Default: false. */
+  readonly recordsTail?: boolean;
 }
 
 /**
@@ -84,8 +86,11 @@ export interface LoopTotals {
 /** Receives the results of the measured operations. */
 export type LoopRecorder = Pick<Recorder, 'succeeded' | 'failed' | 'tick'>;
 
+/** The failure of an operation that was still in flight when its run was cut short. */
+const CANCELLED: Failure = { code: 'CANCELLED', outcome: 'unknown' };
+
 export class Loop {
-  readonly #options: LoopOptions;
+  #options: LoopOptions;
   readonly #dependencies: LoopDependencies;
   readonly #recorder: LoopRecorder;
   /**
@@ -93,6 +98,7 @@ export class Loop {
    * reuse.
    */
   readonly #free: Slot[] = [];
+  readonly #slots: LoopSlot[] = [];
   /** The delays between the scheduled and actual starts of operations. Used only in an open loop. */
   readonly startDelay: Histogram = createHistogram();
   /** Where the time of the measured operations went. Empty if calls are not timed. */
@@ -157,6 +163,23 @@ export class Loop {
     });
     this.#pump();
     return done.finally(() => this.#stopTimer());
+  }
+
+  /** Ends the run early, at the time `at`. The operations in flight may still complete. */
+  stop(at: number): void {
+    this.#options = { ...this.#options, endAt: Math.min(this.#options.endAt, at), drainUntil: at };
+  }
+
+  /** Ends a stopped run without waiting any longer. The operations in flight count as failed. */
+  cancel(): void {
+    this.#pump();
+    const now = this.#dependencies.now();
+    for (const slot of this.#slots.filter(({ measured }) => measured)) {
+      slot.measured = false;
+      this.#recorder.failed(slot.planned.kind, CANCELLED, now - slot.scheduledAt, now);
+      this.#failed += 1;
+    }
+    this.#finish();
   }
 
   /** Starts the operations that are due. */
@@ -226,7 +249,9 @@ export class Loop {
   }
 
   #createSlot(): LoopSlot {
-    return new LoopSlot(this.#onEnd);
+    const slot = new LoopSlot(this.#onEnd);
+    this.#slots.push(slot);
+    return slot;
   }
 
   /** Handles the completion of the operation that `slot` tracks. `error` is undefined on success. */
@@ -239,6 +264,7 @@ export class Loop {
     } catch (bug) {
       this.#throw(bug);
     }
+    slot.measured = false;
     this.#free.push(slot);
     this.#pump();
   };
@@ -248,7 +274,7 @@ export class Loop {
     const kind: Kind = planned.kind;
     if (error === undefined) {
       this.#recorder.succeeded(kind, now - scheduledAt, now, absent);
-      if (times !== null) this.tail.record(kind, now - scheduledAt, delayMs, times);
+      if (this.#options.recordsTail) this.tail.record(kind, now - scheduledAt, delayMs, times);
       this.#succeeded += 1;
       if (now > this.#options.endAt) this.#late += 1;
     } else {
@@ -269,6 +295,7 @@ class LoopSlot implements Slot {
   scheduledAt = 0;
   /** How long after `scheduledAt` the operation started, in ms. */
   delayMs = 0;
+  /** True while an operation that counts is in flight. */
   measured = false;
   readonly succeed: () => void;
   readonly read: (value: unknown) => void;

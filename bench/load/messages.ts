@@ -2,11 +2,13 @@
  * Defines the IPC messages between the benchmark command and its client processes. Times are in ms on the
  * machine's monotonic clock.
  */
+
 import type { AccessOptions, Ack, ReadLevel } from '#src/client/index.ts';
 import type { Workload } from '../workload/workload.ts';
 import type { ArrivalKind } from './arrivals.ts';
 import type { Gap } from './gaps.ts';
 import type { LoopTotals } from './loop.ts';
+import type { Period, PhaseReport } from './phases.ts';
 import type { Interval } from './recorder.ts';
 import type { TailBuckets } from './tail.ts';
 
@@ -30,17 +32,24 @@ export interface Variant {
   readonly dependent?: DependentWrite;
 }
 
+/** One value of each option that takes a list: `--read`, `--ack` and `--mode`. */
+export interface Combination {
+  readonly read: ReadLevel;
+  readonly ack: Ack;
+  readonly mode: 'routed' | 'direct';
+}
+
 /** The configuration of a client process, which applies to all of its runs. */
 export interface Job {
   readonly variant: Variant;
   readonly url: string;
   /** The credentials and TLS options. They must be strings, because the job is sent as JSON. */
   readonly access: AccessOptions;
-  readonly mode: 'routed' | 'direct';
-  readonly ack: Ack;
-  readonly read: ReadLevel;
+  /** The combinations that runs may use. The first one also loads the records. */
+  readonly combinations: readonly Combination[];
+  readonly connectTimeoutMs: number | undefined;
   readonly requestTimeoutMs: number;
-  /** Whether to measure where the time of each operation goes. */
+  /** Whether to measure where the time of the operations goes. */
   readonly tail: boolean;
   readonly workload: Workload;
   /** The estimated number of operations, used to predict how many records the workload will insert. */
@@ -53,6 +62,7 @@ export interface Job {
 
 /** The parameters of one run in one client process. */
 export interface RunPlan {
+  readonly combination: Combination;
   readonly startAt: number;
   readonly warmUpMs: number;
   /** The duration of the measured period. Null to run until `operations` operations have completed. */
@@ -69,6 +79,8 @@ export interface RunPlan {
   readonly spin: boolean;
   /** Whether to record the periods without a successful operation, per partition. */
   readonly recordGaps: boolean;
+  /** When a fault is planned. Null in a run without one. */
+  readonly fault: Period | null;
   /** The seed of the random times at which operations are scheduled to start. */
   readonly seed: number;
 }
@@ -78,6 +90,8 @@ export type ToClient =
   /** Loads the records starting at number `from`. Earlier records already exist. */
   | { readonly type: 'load'; readonly inFlightMax: number; readonly from: number }
   | { readonly type: 'run'; readonly plan: RunPlan }
+  /** Ends the current run early, at the time `at`. It has no reply of its own. */
+  | { readonly type: 'stop'; readonly at: number }
   /** Adds up the balances of the transfer workload. `expected` is null before the first transfer. */
   | { readonly type: 'sum'; readonly expected: number | null }
   | { readonly type: 'close' };
@@ -96,6 +110,8 @@ export interface ClientReport {
   /** The attempts of all measured transfers. 0 in other workloads. */
   readonly attempts: number;
   readonly gaps: readonly Gap[];
+  /** The results in each of `PHASES`. Only a run with a fault has them. */
+  readonly phases?: readonly PhaseReport[];
 }
 
 export type FromClient =

@@ -4,9 +4,11 @@
  * separate histogram, so that fast errors do not lower the latency of successes.
  * INVARIANT: every completed operation appears in exactly one report.
  */
+
 import type { Outcome } from '#src/common/errors.ts';
 import type { Kind } from '../workload/workload.ts';
 import { createHistogram, encodeHistogram, type Histogram, recordMs } from './histogram.ts';
+import type { PhaseRecorder } from './phases.ts';
 
 /** The number of failures with the same operation kind, error code and outcome. */
 export interface FailureCount {
@@ -40,6 +42,7 @@ const SECOND_MS = 1_000;
 export class Recorder {
   readonly #from: number;
   readonly #report: (interval: Interval) => void;
+  readonly #phases: PhaseRecorder | null;
   readonly #succeeded = new Map<Kind, Histogram>();
   readonly #failed = createHistogram();
   #failures = new Map<string, { kind: Kind; code: string; outcome: Outcome; count: number }>();
@@ -47,8 +50,9 @@ export class Recorder {
   #second = 0;
   #completedCount = 0;
 
-  /** `from` is the start of the measured period, in ms. */
-  constructor(from: number, report: (interval: Interval) => void) {
+  /** `from` is the start of the measured period, in ms. `phases` gets every operation too. */
+  constructor(from: number, report: (interval: Interval) => void, phases: PhaseRecorder | null = null) {
+    this.#phases = phases;
     this.#from = from;
     this.#report = report;
   }
@@ -61,6 +65,7 @@ export class Recorder {
       this.#succeeded.set(kind, histogram);
     }
     recordMs(histogram, latencyMs);
+    this.#phases?.succeeded(latencyMs, now);
     if (absent) this.#absent += 1;
     this.#completedCount += 1;
   }
@@ -73,6 +78,7 @@ export class Recorder {
     if (counted === undefined) this.#failures.set(name, { kind, code, outcome, count: 1 });
     else counted.count += 1;
     recordMs(this.#failed, latencyMs);
+    this.#phases?.failed(latencyMs, now);
     this.#completedCount += 1;
   }
 

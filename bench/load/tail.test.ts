@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { CALL_PARTS } from '#src/common/latency/index.ts';
-import { type CallTimes, type Part, TailRecorder, tailOf } from './tail.ts';
+import { type CallTimes, type Part, TailRecorder, TailSampler, tailOf } from './tail.ts';
 
 function times(parts: Partial<Record<Part, number>>, ...causes: string[]): CallTimes {
   return { partsMs: CALL_PARTS.map((part) => parts[part] ?? 0), causes };
@@ -43,5 +43,33 @@ describe('tailOf', () => {
     recorder.record('READ', 0, 0, none);
     for (let ms = 0.0001; ms < 3_600_000; ms *= 1.001) recorder.record('READ', ms, 0, none);
     expect(recorder.buckets().length).toBeLessThanOrEqual(1_016);
+  });
+});
+
+describe('a sample of timed operations', () => {
+  it('divides the latency of the others, by the nearest of their kind', () => {
+    const recorder = fastReads(10);
+    for (let at = 0; at < 980; at += 1) recorder.record('READ', 2, 0.5, null);
+    recorder.record('UPDATE', 100, 0, times({ fsync: 90 }, 'slow_fsync'));
+    recorder.record('READ', 200, 0, times({ read: 200 }));
+    for (let at = 0; at < 8; at += 1) recorder.record('UPDATE', 200, 0, null);
+    const { typical, slowest } = tailOf([recorder.buckets()])!;
+    expect(typical).toMatchObject({ count: 100, mean: 2, parts: { schedule: 0.5, read: 1 } });
+    expect(slowest).toMatchObject({
+      count: 10,
+      mean: 190,
+      parts: { fsync: 153, read: 20 },
+      causes: { slow_fsync: 0.9 },
+    });
+  });
+
+  it.each([
+    [400, 400],
+    [7_900, 500],
+    [99_900, 500],
+  ])('has, of %d operations a second, about %d', (rate, expected) => {
+    const sampler = new TailSampler(500);
+    const taken = Array.from({ length: 2 * rate }, (_, at) => sampler.takes((1_000 * at) / rate));
+    expect(taken.slice(rate).filter(Boolean).length / expected).toBeCloseTo(1, 1);
   });
 });

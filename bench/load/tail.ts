@@ -2,6 +2,7 @@
  * Records where the time of operations went, grouped by their latency, and explains any range of
  * percentiles afterwards. Which operations are the slowest percent is known only when all processes and runs
  * have ended, so each latency bucket keeps the sums of its operations' parts. Buckets can be merged by adding.
+ * Every operation is counted with its latency, but only a sample is timed, which says how that latency divides.
  * INVARIANT: the parts of an operation add up to its latency.
  * INVARIANT: memory is bounded by the number of buckets, regardless of the number of operations.
  */
@@ -62,18 +63,86 @@ const KINDS_AT = PARTS_AT + PARTS.length;
 const CAUSES_AT = KINDS_AT + KINDS.length;
 const SUMS_LENGTH = CAUSES_AT + CAUSES.length;
 
+/** Timing costs some tens of µs in the client and the router, so this many calls cost about 2 % of a core. */
+export const TIMED_PER_SECOND = 500;
+const SAMPLING_WINDOW_MS = 250;
+
+/** Chooses the operations to time. They are evenly spaced, so that a stall meets some of them. */
+export class TailSampler {
+  readonly #perMs: number;
+  #windowFrom = Number.NEGATIVE_INFINITY;
+  #count = 0;
+  #stride = 1;
+
+  constructor(perSecond: number) {
+    this.#perMs = perSecond / 1_000;
+  }
+
+  /** Returns whether to time the operation that starts at `now`. */
+  takes(now: number): boolean {
+    const elapsedMs = now - this.#windowFrom;
+    if (elapsedMs >= SAMPLING_WINDOW_MS) {
+      this.#stride = Math.max(1, Math.ceil(this.#count / elapsedMs / this.#perMs));
+      this.#windowFrom = now;
+      this.#count = 0;
+    }
+    return this.#count++ % this.#stride === 0;
+  }
+}
+
+/** The operations of one kind in one latency bucket. */
+interface Group {
+  count: number;
+  /** The total ms before their actual starts, and after them. */
+  delayMs: number;
+  callMs: number;
+  /** The sums of the timed operations, without `schedule` and the kinds. Null if none was timed. */
+  timed: Float64Array | null;
+}
+
+/** Returns the sums of the timed operations in `bucket`, or else in the nearest bucket that has any. */
+function nearestSample(groups: Iterable<readonly [number, Group]>, bucket: number): Float64Array | null {
+  let nearest: Float64Array | null = null;
+  let distance = Number.POSITIVE_INFINITY;
+  for (const [other, { timed }] of groups) {
+    if (timed === null || Math.abs(other - bucket) >= distance) continue;
+    nearest = timed;
+    distance = Math.abs(other - bucket);
+  }
+  return nearest;
+}
+
+/** Returns the sums of a group, whose time is divided like that of `sample`. */
+function estimateSums({ count, delayMs, callMs }: Group, kind: number, sample: Float64Array): number[] {
+  const sampleMs = sample.subarray(PARTS_AT, KINDS_AT).reduce((sum, ms) => sum + ms, 0);
+  const timeScale = sampleMs > 0 ? callMs / sampleMs : 0;
+  const sums = Array.from(sample, (sum, at) => sum * (at < KINDS_AT ? timeScale : count / sample[0]!));
+  sums[0] = count;
+  sums[PARTS_AT] = delayMs;
+  sums[KINDS_AT + kind] = count;
+  return sums;
+}
+
 /** Collects the timings of the successful operations of one client process in one run. */
 export class TailRecorder {
-  readonly #buckets = new Map<number, Float64Array>();
+  /** For each of `KINDS`, the groups by bucket. */
+  readonly #groups = KINDS.map(() => new Map<number, Group>());
 
-  /** Records an operation that started `delayMs` late and whose calls took `times`. */
-  record(kind: Kind, latencyMs: number, delayMs: number, times: CallTimes): void {
+  /** Records an operation that started `delayMs` late and whose calls took `times`, which is null if they were not timed. */
+  record(kind: Kind, latencyMs: number, delayMs: number, times: CallTimes | null): void {
     const bucket = Math.floor(Math.log2(Math.max(latencyMs, LATENCY_MS_MIN)) * BUCKETS_PER_DOUBLING);
-    let sums = this.#buckets.get(bucket);
-    if (sums === undefined) {
-      sums = new Float64Array(SUMS_LENGTH);
-      this.#buckets.set(bucket, sums);
+    const groups = this.#groups[KINDS.indexOf(kind)]!;
+    let group = groups.get(bucket);
+    if (group === undefined) {
+      group = { count: 0, delayMs: 0, callMs: 0, timed: null };
+      groups.set(bucket, group);
     }
+    group.count += 1;
+    group.delayMs += delayMs;
+    group.callMs += latencyMs - delayMs;
+    if (times === null) return;
+    group.timed ??= new Float64Array(SUMS_LENGTH);
+    const sums = group.timed;
     const { partsMs, causes } = times;
     let clientMs = latencyMs - delayMs;
     for (let part = 0; part < partsMs.length; part += 1) {
@@ -81,16 +150,24 @@ export class TailRecorder {
       clientMs -= partsMs[part]!;
     }
     sums[0]! += 1;
-    sums[PARTS_AT]! += delayMs;
     sums[PARTS_AT + 1]! += clientMs;
-    sums[KINDS_AT + KINDS.indexOf(kind)]! += 1;
     if (causes.length === 0) return;
     for (const [at, cause] of CAUSES.entries()) if (causes.includes(cause)) sums[CAUSES_AT + at]! += 1;
   }
 
-  /** Returns what was recorded, in a form that can be sent as JSON. */
+  /** Returns what was recorded, in a form that can be sent as JSON. It is empty if no operation was timed. */
   buckets(): TailBuckets {
-    return [...this.#buckets].map(([bucket, sums]) => [bucket, [...sums]]);
+    const sampled = this.#groups.map((groups) => [...groups].filter(([, { timed }]) => timed !== null));
+    const ofAnyKind = sampled.flat();
+    return mergeBuckets(
+      this.#groups.map((groups, kind) =>
+        [...groups].flatMap(([bucket, group]): TailBuckets => {
+          const sample =
+            group.timed ?? nearestSample(sampled[kind]!, bucket) ?? nearestSample(ofAnyKind, bucket);
+          return sample === null ? [] : [[bucket, estimateSums(group, kind, sample)]];
+        }),
+      ),
+    );
   }
 }
 

@@ -31,21 +31,26 @@ const SIDES = [
 
 /**
  * Returns `text` followed by the target rate of a group of runs, such as "p99 at 2,000 ops/s". Returns only
- * `text` if the runs had no target rate.
+ * `text` if the runs had no target rate. In a benchmark with lists, the combination takes the place of the rate.
  */
-export function nameOf({ rate }: ComparableStep, text: string): string {
+export function nameOf({ combination, rate }: ComparableStep, text: string): string {
+  if (combination) return `${text} with ${combination.name}`;
   return rate === null ? text : `${text} at ${formatNumber(rate)} ops/s`;
 }
 
 /**
  * Returns the latency percentile chart. It has one curve per operation kind if the benchmark ran at a single
- * rate, and otherwise one curve per rate.
+ * rate, and otherwise one curve per rate or combination.
  */
 export function percentileCurves(steps: readonly StepJson[]): Chart {
   return percentileChart(
     steps.length === 1
       ? Object.entries(steps[0]!.merged.byKind).map(([kind, { curve }]) => ({ name: kind, points: curve }))
-      : steps.map((step) => ({ name: nameOf(step, 'all'), points: step.merged.latency.curve })),
+      : steps.map((step, at) => ({
+          name: step.combination?.name ?? nameOf(step, 'all'),
+          dashed: at >= LINE_COLOURS,
+          points: step.merged.latency.curve,
+        })),
   );
 }
 
@@ -128,6 +133,29 @@ function serverLines(runs: readonly RunJson[], of: (sample: ServerSample) => num
   return names.map((name) => sampleLine(name, own(name), of, mean));
 }
 
+function faultMarks(runs: readonly ComparableRun[]): Mark[] {
+  return ['kill', 'fault', 'healed'].flatMap((event) => marksOf(runs, event));
+}
+
+/** Returns the chart of each second's p99 around a fault, with one colour for each combination. */
+export function faultChart(steps: readonly StepJson[]): Chart {
+  const lines = steps.flatMap(({ combination, runs }, colour) =>
+    runs.map((run) => ({
+      name: combination?.name ?? 'p99',
+      colour,
+      dashed: colour >= LINE_COLOURS,
+      points: overTime(run, ({ p99 }) => p99),
+    })),
+  );
+  return {
+    title: 'p99 over time',
+    x: TIME,
+    y: LATENCY,
+    lines,
+    marks: faultMarks(steps.flatMap(({ runs }) => runs)),
+  };
+}
+
 /** Returns the time-series charts for one rate: throughput, latency, and the servers' CPU and memory. */
 export function runCharts(step: StepJson): Chart[] {
   const { runs } = step;
@@ -150,7 +178,7 @@ export function runCharts(step: StepJson): Chart[] {
     x: TIME,
     y: { label, kind: 'linear' },
     lines: serverLines(runs, of),
-    marks: marksOf(runs, 'kill'),
+    marks: faultMarks(runs),
   });
   const servers = [
     ofServers('CPU of the servers', '% of one core', ({ cpuPercent }) => cpuPercent),
@@ -195,14 +223,14 @@ export function kneeChart(sweep: ComparableBenchmark): Chart {
 }
 
 /**
- * Returns the event markers for a chart that overlays two benchmarks. Only the node kill and the recovery are
+ * Returns the event markers for a chart that overlays two benchmarks. Only the fault and the recovery are
  * marked, because all events of two benchmarks would clutter the chart.
  */
 function comparedMarks(steps: Pair<ComparableStep>): Mark[] {
   const [before, now] = SIDES.map(({ side }) => marksOf(steps[side].runs, 'kill')[0]);
   const isOneKill = before !== undefined && now !== undefined && Math.abs(before.x - now.x) < SAME_SECONDS;
   const own = SIDES.flatMap(({ side, style: { colour } }) =>
-    [...(isOneKill ? [] : ['kill']), 'all served']
+    [...(isOneKill ? [] : ['kill']), 'all served', 'fault']
       .flatMap((event) => marksOf(steps[side].runs, event))
       .map(({ x, label }) => ({ x, label: `${side}: ${label}`, colour })),
   );

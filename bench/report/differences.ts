@@ -9,7 +9,16 @@ import { type ComparableBenchmark, printable } from './measured.ts';
  * Settings whose differences are not reported here. They either do not affect the results, or are covered by
  * the separate warnings about differing clusters and target rates.
  */
-const IGNORED = new Set(['url', 'spawn', 'servers', 'runs', 'seed', 'rate']);
+const IGNORED = new Set([
+  'url',
+  'spawn',
+  'servers',
+  'runs',
+  'seed',
+  'rate',
+  'p99LimitMs',
+  'connectTimeoutMs',
+]);
 
 /**
  * The display names of settings. A setting not listed uses its lowercase field name, which is its YCSB name.
@@ -23,6 +32,8 @@ const NAMES: Readonly<Record<string, string>> = {
   processes: '--processes',
   spin: '--spin',
   kill: '--kill',
+  fault: '--fault',
+  settle: 'the automatic warm-up',
   sweep: '--sweep',
   durationMs: '--maxexecutiontime',
   operations: '--operationcount',
@@ -49,7 +60,11 @@ function formatValue(value: unknown): string {
 
 function formatSetting(name: string, value: unknown): string {
   if (value === null) return 'none';
-  const { who, second, p99MsMax } = fieldsOf(value);
+  const { who, kind, nodes, delayMs, second, seconds, p99MsMax } = fieldsOf(value);
+  if (name === 'fault') {
+    const delay = delayMs === undefined ? '' : `=${formatValue(delayMs)}ms`;
+    return `${formatValue(kind)}${delay}:${[nodes].flat().map(formatValue)}@${formatValue(second)}s+${formatValue(seconds)}s`;
+  }
   if (name === 'kill') return `${formatValue(who)}@${formatValue(second)}s`;
   if (name === 'sweep') return typeof p99MsMax === 'number' ? `up to a p99 of ${p99MsMax} ms` : 'on';
   return name.endsWith('Ms') && typeof value === 'number' ? `${value / 1_000} s` : formatValue(value);
@@ -57,11 +72,13 @@ function formatSetting(name: string, value: unknown): string {
 
 function settingsOf(options: object): Map<string, string> {
   const { workload, ...rest } = fieldsOf(options);
+  // The fault that stands for `--kill` is reported under that name.
+  const named = rest.kill ? { ...rest, fault: null } : rest;
   const { proportions, ...parameters } = fieldsOf(workload);
   const shares = Object.entries(fieldsOf(proportions)).map(
     ([kind, share]) => [`${kind.replaceAll('-', '')}proportion`, share] as const,
   );
-  const all = [...Object.entries(rest), ...shares, ...Object.entries(parameters)];
+  const all = [...Object.entries(named), ...shares, ...Object.entries(parameters)];
   return new Map(
     all.filter(([name]) => !IGNORED.has(name)).map(([name, value]) => [name, formatSetting(name, value)]),
   );
@@ -73,10 +90,10 @@ function sentence(subject: string, parts: readonly string[]): string[] {
 
 /**
  * Returns a warning if the `options` of two documents differ. Options present in only one are ignored, except
- * `tail`: versions without that option did not time their operations, which costs CPU time.
+ * those that change the results and were off in the versions that lacked them.
  */
 export function settingDifferences(before: object, now: object): string[] {
-  const earlier = settingsOf({ tail: false, ...before });
+  const earlier = settingsOf({ tail: false, settle: false, fault: null, ...before });
   const parts = [...settingsOf(now)]
     .filter(([name, text]) => (earlier.get(name) ?? text) !== text)
     .map(

@@ -62,7 +62,7 @@ describe('createDocument', () => {
     expect(JSON.parse(JSON.stringify(made))).toEqual(made);
     expect(Object.keys(made)).toEqual([
       ...['format', 'version', 'startedAt', 'machine', 'commit', 'durability', 'options', 'cluster', 'load'],
-      ...['steps', 'sweep', 'warnings', 'comparison'],
+      ...['warmUp', 'ending', 'errors', 'steps', 'sweep', 'warnings', 'comparison'],
     ]);
     const [step] = made.steps;
     expect(Object.keys(step!)).toEqual(['rate', 'merged', 'spread', 'runs']);
@@ -84,7 +84,7 @@ describe('createDocument', () => {
         'startDelay',
         'tail',
       ],
-      ...['series', 'clients', 'servers', 'events', 'failover'],
+      ...['series', 'clients', 'servers', 'events', 'failover', 'fault', 'cores'],
     ]);
     expect(made.sweep).toBeNull();
   });
@@ -103,9 +103,9 @@ describe('createDocument', () => {
     const steps = [{ rate: null, runs: [runResult(null, 2, 0.95)] }];
     expect(document(steps).warnings.join()).toContain('busy 95 %');
     expect(document(steps, { spin: true }).warnings.join()).not.toContain('busy');
-    const kill = { who: 'leader', second: 1 };
-    expect(document(steps, { kill }).warnings.join()).toContain('use --target');
-    expect(document(steps, { kill, rate: 5 }).warnings.join()).not.toContain('use --target');
+    const fault = { kind: 'kill', nodes: ['leader'], second: 1, seconds: 0.5 } as const;
+    expect(document(steps, { fault }).warnings.join()).toContain('use --target');
+    expect(document(steps, { fault, rate: 5 }).warnings.join()).not.toContain('use --target');
   });
 });
 

@@ -5,12 +5,12 @@
  * run's measured period.
  */
 
-import type { ClusterInfo, Experiment } from '../experiment.ts';
+import type { ClusterInfo, Ending, Experiment } from '../experiment.ts';
 import { curveOf, type Histogram, type Latency, latencyOf, percentileMs } from '../load/histogram.ts';
 import type { FailureCount } from '../load/recorder.ts';
 import { type Tail, tailOf } from '../load/tail.ts';
 import type { Commit, Machine } from '../servers/machine.ts';
-import type { ServerSample } from '../servers/sample.ts';
+import type { CoreUsage, ServerSample } from '../servers/sample.ts';
 import type { Settings } from '../settings.ts';
 import type { BalanceTotal } from '../workload/accounts.ts';
 import type { Kind } from '../workload/workload.ts';
@@ -18,7 +18,8 @@ import { type Comparison, compare } from './comparison.ts';
 import type { Failover, RunEvent } from './events.ts';
 import { findKnee, type SweepPoint } from './knee.ts';
 import type { Baseline } from './measured.ts';
-import { mergeRuns, type Step, sumCounts } from './merge.ts';
+import { mergeRuns, type NamedCombination, type Step, sumCounts } from './merge.ts';
+import { type FaultJson, toFaultJson } from './phases.ts';
 import {
   type ClientUsage,
   type Counts,
@@ -26,7 +27,9 @@ import {
   type RunResult,
   type SeriesPoint,
 } from './run-result.ts';
+import type { WarmUp } from './settling.ts';
 import { type Spread, spreadOf } from './spread.ts';
+import { verdictOf } from './verdict.ts';
 import { warningsOf } from './warnings.ts';
 
 export const FORMAT = 1;
@@ -58,9 +61,14 @@ export interface RunJson extends TransferJson {
   readonly servers: readonly ServerSample[];
   readonly events: readonly RunEvent[];
   readonly failover: Failover | null;
+  readonly fault: FaultJson | null;
+  /** Null if the run was too short to measure it. */
+  readonly cores: CoreUsage | null;
 }
 
 export interface StepJson {
+  /** Absent unless `--read`, `--ack` or `--mode` has a list. */
+  readonly combination?: NamedCombination;
   readonly rate: number | null;
   /** All runs combined: counts are summed, and percentiles cover the operations of all runs. */
   readonly merged: TransferJson & {
@@ -72,6 +80,7 @@ export interface StepJson {
     readonly failedLatency: Latency;
     readonly failures: readonly FailureCount[];
     readonly tail: Tail | null;
+    readonly fault: FaultJson | null;
   };
   /** The median, minimum and maximum of each metric across the individual runs. */
   readonly spread: Readonly<Record<'throughput' | 'p50' | 'p90' | 'p99' | 'p999' | 'max', Spread>>;
@@ -90,7 +99,7 @@ export interface SweepJson {
 }
 
 export interface Durability {
-  /** The acknowledgement level of writes. */
+  /** The acknowledgement level of writes. With a list, that of the first step. */
   readonly ack: Settings['ack'];
   readonly description: string;
   readonly replicationFactor: number;
@@ -108,6 +117,12 @@ export interface BenchmarkDocument {
   readonly options: object;
   readonly cluster: ClusterInfo;
   readonly load: { readonly records: number; readonly elapsedSeconds: number } | null;
+  /** The automatic warm-up. Null with `--warmup`. */
+  readonly warmUp: WarmUp | null;
+  /** Null unless the benchmark was interrupted or lost its cluster. */
+  readonly ending: Ending | null;
+  /** The reasons for which the benchmark has failed. */
+  readonly errors: readonly string[];
   readonly steps: readonly StepJson[];
   /** The sum of all balances. Present only for the transfer workload. */
   readonly total?: BalanceTotal;
@@ -155,6 +170,8 @@ function toRunJson(run: RunResult): RunJson {
     servers,
     events,
     failover,
+    fault: toFaultJson([run]),
+    cores: run.cores ?? null,
   };
 }
 
@@ -162,11 +179,12 @@ function withCurve(histogram: Histogram): LatencyJson {
   return { ...latencyOf(histogram), curve: curveOf(histogram) };
 }
 
-function toStepJson({ rate, runs }: Step): StepJson {
+function toStepJson({ combination, rate, runs }: Step): StepJson {
   const merged = mergeRuns(runs);
   const spreadBy = (pick: (run: RunResult) => number) => spreadOf(runs.map(pick));
   const percentile = (at: number) => spreadBy((run) => percentileMs(run.all, at));
   return {
+    ...(combination && { combination }),
     rate,
     merged: {
       offered: merged.offered,
@@ -177,6 +195,7 @@ function toStepJson({ rate, runs }: Step): StepJson {
       failedLatency: latencyOf(merged.failed),
       failures: mergeFailures(runs.map(({ failures }) => failures)),
       tail: tailOf(runs.map(({ tail }) => tail)),
+      fault: toFaultJson(runs),
       ...toTransferJson(runs),
     },
     spread: {
@@ -233,8 +252,9 @@ export function createDocument(
   environment: DocumentEnvironment,
   baseline: Baseline | null = null,
 ): BenchmarkDocument {
-  const { cluster, load, startedAt, total } = experiment;
+  const { cluster, load, startedAt, total, warmUp = null, ending = null } = experiment;
   const steps = experiment.steps.map(toStepJson);
+  const sweep = ending?.inWarmUp ? null : toSweepJson(steps, settings);
   const document: BenchmarkDocument = {
     format: FORMAT,
     version: environment.version,
@@ -250,11 +270,16 @@ export function createDocument(
     options: toOptionsJson(settings),
     cluster,
     load: load === null ? null : { records: load.records, elapsedSeconds: load.elapsedMs / 1_000 },
+    warmUp,
+    ending,
+    errors: verdictOf(experiment, settings.p99LimitMs, sweep),
     steps,
     ...(total && { total }),
-    sweep: toSweepJson(steps, settings),
-    warnings: warningsOf(experiment.steps, settings, cluster),
+    sweep,
+    warnings: warningsOf(experiment, settings),
     comparison: null,
   };
-  return baseline === null ? document : { ...document, comparison: compare(baseline, document) };
+  return baseline === null || ending?.inWarmUp
+    ? document
+    : { ...document, comparison: compare(baseline, document) };
 }

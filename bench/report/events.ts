@@ -11,8 +11,19 @@
  * - `leader back`: the router reports an established leader for all of those partitions.
  * - `node back`: a node was restarted.
  * - `ended`: a server process other than the killed node exited.
+ * - `fault`: the benchmark injected a fault other than a kill.
+ * - `healed`: it ended the fault of `--fault`.
  */
-export const EVENTS = ['kill', 'first success', 'all served', 'leader back', 'node back', 'ended'] as const;
+export const EVENTS = [
+  'kill',
+  'first success',
+  'all served',
+  'leader back',
+  'node back',
+  'ended',
+  'fault',
+  'healed',
+] as const;
 
 export interface RunEvent {
   readonly event: (typeof EVENTS)[number];

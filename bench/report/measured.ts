@@ -18,6 +18,7 @@ export interface ComparableRun {
 }
 
 export interface ComparableStep {
+  readonly combination?: { readonly name: string };
   readonly rate: number | null;
   readonly merged: {
     readonly throughput: number;

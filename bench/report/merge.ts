@@ -1,10 +1,19 @@
 /** Combines several runs into one result by summing their counts and merging their histograms. */
+
 import { type Histogram, mergeHistograms } from '../load/histogram.ts';
+import type { Combination } from '../load/messages.ts';
 import { KINDS, type Kind } from '../workload/workload.ts';
 import { type Counts, mergeFailures, type RunResult } from './run-result.ts';
 
-/** The benchmark runs at one target rate. */
+/** A combination of a benchmark with lists. Its name has the options that vary, such as "read stale". */
+export interface NamedCombination extends Combination {
+  readonly name: string;
+}
+
+/** The benchmark runs at one target rate, and with one combination. */
 export interface Step {
+  /** Absent unless an option has a list. */
+  readonly combination?: NamedCombination;
   readonly rate: number | null;
   readonly runs: readonly RunResult[];
 }

@@ -2,14 +2,16 @@
  * Renders a benchmark result as an HTML page: the summary, the changes since a baseline, the tables and
  * charts, and the environment. summary.ts provides the text and charts.ts the charts.
  */
+
 import { type Chart, drawChart, escapeHtml, formatNumber, renderPage } from '#lab/report/index.ts';
 import type { Latency } from '../load/histogram.ts';
-import { comparedCharts, kneeChart, nameOf, percentileCurves, runCharts } from './charts.ts';
+import { comparedCharts, faultChart, kneeChart, nameOf, percentileCurves, runCharts } from './charts.ts';
 import { type Comparison, pairSteps } from './comparison.ts';
 import type { BenchmarkDocument, StepJson } from './document.ts';
 import { paragraph } from './html.ts';
 import type { Baseline, ComparableBenchmark } from './measured.ts';
-import { changeRow, formatChanges, formatSummary, isBetter } from './summary.ts';
+import { combinationRows, faultRows, faultTexts, warmUpRows } from './rows.ts';
+import { changeRow, describeAck, formatChanges, formatSummary, isBetter } from './summary.ts';
 import { explainedStep, tailHtml } from './tail.ts';
 
 const MEBIBYTE = 1024 * 1024;
@@ -90,11 +92,15 @@ function failuresHtml(steps: readonly StepJson[]): string[] {
     : ['<h2>Failed operations</h2>', htmlTable(rows, ['', 'code', 'outcome', 'count'])];
 }
 
+function runName(run: number, combination: StepJson['combination']): string {
+  return `run ${run + 1}${combination ? ` with ${combination.name}` : ''}`;
+}
+
 function eventsHtml(steps: readonly StepJson[]): string[] {
-  const rows = steps.flatMap(({ runs }) =>
+  const rows = steps.flatMap(({ combination, runs }) =>
     runs.flatMap(({ events, failover }, run) => [
       ...events.map(({ event, second, detail }) => [
-        `run ${run + 1}: ${event}`,
+        `${runName(run, combination)}: ${event}`,
         detail,
         `${second.toFixed(3)} s`,
       ]),
@@ -102,7 +108,7 @@ function eventsHtml(steps: readonly StepJson[]): string[] {
         ? []
         : [
             [
-              `run ${run + 1}: longest gap without success`,
+              `${runName(run, combination)}: longest gap without success`,
               `partition ${failover.longestGapPartition ?? '–'}`,
               `${(failover.longestGapMs / 1_000).toFixed(3)} s`,
             ],
@@ -133,10 +139,7 @@ function environmentHtml(document: BenchmarkDocument): string {
       'Cluster',
       `${cluster.nodes} nodes, ${cluster.partitions} partitions, replication factor ${cluster.replicationFactor}${cluster.spawned ? ', on this machine' : ''}`,
     ],
-    [
-      'Durability',
-      `${durability.ack}: ${durability.description}; file system ${durability.fileSystem ?? 'not known'}`,
-    ],
+    ['Durability', `${describeAck(document)}; file system ${durability.fileSystem ?? 'not known'}`],
     ['Sampled', sampled],
     [
       'Loaded',
@@ -184,28 +187,67 @@ function comparisonHtml(
   ];
 }
 
-/** Renders a benchmark document as an HTML page. `baseline` is the benchmark it was compared with, if any. */
-export function renderBenchmark(document: BenchmarkDocument, baseline: Baseline | null = null): string {
-  const { steps, warnings, sweep, comparison } = document;
+function rowsHtml([header, ...rows]: readonly string[][]): string[] {
+  return header === undefined ? [] : [htmlTable(rows, header)];
+}
+
+function faultHtml(steps: readonly StepJson[]): string[] {
+  const texts = faultTexts(steps);
+  if (texts.length === 0) return [];
+  const outage = 'An outage is the longest time in which a partition completed no operation.';
+  return [
+    '<h2>Before, during and after the fault</h2>',
+    paragraph('faint', `${texts.join('; ')}. ${outage}`),
+    ...rowsHtml(faultRows(steps)),
+  ];
+}
+
+function stepTailHtml(step: StepJson): string[] {
+  return step.merged.tail === null ? [] : tailHtml(nameOf(step, 'Where the time went'), step.merged.tail);
+}
+
+function combinationsHtml(document: BenchmarkDocument): string[] {
+  const { steps } = document;
+  const fault = faultHtml(steps);
+  return [
+    ...rowsHtml(combinationRows(steps)),
+    ...rowsHtml(warmUpRows(document)),
+    chartHtml(percentileCurves(steps)),
+    ...(fault.length === 0 ? [] : [...fault, chartHtml(faultChart(steps))]),
+    ...steps.flatMap(stepTailHtml),
+  ];
+}
+
+function resultsHtml(document: BenchmarkDocument): string[] {
+  const { steps, sweep } = document;
   // For a rate sweep, only the highest sustained rate (the knee) gets time-series charts. Charts for every
   // rate would bury the chart of latency against throughput.
   const chartedSteps = sweep === null ? steps : steps.filter(({ rate }) => rate === sweep.knee?.rate);
+  return [
+    summaryHtml(steps),
+    latenciesHtml(steps),
+    ...rowsHtml(warmUpRows(document)),
+    ...faultHtml(steps),
+    ...stepTailHtml(explainedStep(document)),
+    ...(sweep === null ? [] : [chartHtml(kneeChart(document))]),
+    chartHtml(percentileCurves(steps)),
+    ...chartedSteps.flatMap((step) => runCharts(step).map(chartHtml)),
+  ];
+}
+
+/** Renders a benchmark document as an HTML page. `baseline` is the benchmark it was compared with, if any. */
+export function renderBenchmark(document: BenchmarkDocument, baseline: Baseline | null = null): string {
+  const { steps, errors, warnings, comparison } = document;
   const headlines = [formatSummary(document), ...(comparison === null ? [] : [formatChanges(comparison)])];
-  const explained = explainedStep(document);
-  const { tail } = explained.merged;
   const body = [
     '<h1>Ringkeep benchmark</h1>',
     ...headlines.map((text) => `<p class="answer">${escapeHtml(text)}</p>`),
+    ...errors.map((text) => paragraph('illegal', `Failed: ${text}`)),
     ...(comparison?.warnings ?? []).map((text) => paragraph('illegal', `Warning: ${text}`)),
     ...warnings.map((text) => paragraph('unknown', `Note: ${text}`)),
     ...(comparison === null || baseline === null ? [] : comparisonHtml(document, comparison, baseline)),
     `<h2>${comparison === null ? 'Results' : 'This benchmark alone'}</h2>`,
-    summaryHtml(steps),
-    latenciesHtml(steps),
-    ...(tail === null ? [] : tailHtml(nameOf(explained, 'Where the time went'), tail)),
-    ...(sweep === null ? [] : [chartHtml(kneeChart(document))]),
-    chartHtml(percentileCurves(steps)),
-    ...chartedSteps.flatMap((step) => runCharts(step).map(chartHtml)),
+    ...(steps[0]!.combination ? combinationsHtml(document) : resultsHtml(document)),
     ...eventsHtml(steps),
     ...failuresHtml(steps),
     environmentHtml(document),

@@ -17,9 +17,10 @@ import {
 import type { ClientReport } from '../load/messages.ts';
 import type { FailureCount, Interval } from '../load/recorder.ts';
 import { mergeBuckets, type TailBuckets } from '../load/tail.ts';
-import type { ServerSample } from '../servers/sample.ts';
+import type { CoreUsage, ServerSample } from '../servers/sample.ts';
 import { KINDS, type Kind } from '../workload/workload.ts';
 import type { Failover, RunEvent } from './events.ts';
+import type { FaultResult } from './phases.ts';
 
 /** One second of a run. Latencies are in ms and cover the successful operations that completed in it. */
 export interface SeriesPoint {
@@ -79,6 +80,8 @@ export interface RunResult {
   readonly servers: readonly ServerSample[];
   readonly events: readonly RunEvent[];
   readonly failover: Failover | null;
+  readonly fault?: FaultResult;
+  readonly cores?: CoreUsage | null;
   /**
    * Periods without a successful operation, by partition, in monotonic ms. Empty if they were not recorded.
    */
@@ -190,7 +193,7 @@ export class RunCollector {
   finish(
     run: RunParameters,
     reports: readonly ClientReport[],
-    seen: Pick<RunResult, 'servers' | 'events' | 'failover'>,
+    seen: Pick<RunResult, 'servers' | 'events' | 'failover' | 'cores'>,
   ): RunResult {
     const sum = (pick: (report: ClientReport) => number) =>
       reports.reduce((all, report) => all + pick(report), 0);

@@ -59,6 +59,22 @@ function describeKill({ runs }: StepJson): string[] {
   ];
 }
 
+function describeFault({ merged: { fault } }: StepJson): string[] {
+  const during = fault?.phases.find(({ phase }) => phase === 'during');
+  if (!fault || during === undefined) return [];
+  const p99s = fault.phases.map(
+    ({ phase, latency }) => `${latency.count === 0 ? 'unknown' : `${formatNumber(latency.p99)} ms`} ${phase}`,
+  );
+  const outage = during.outageMs === 0 ? 'no outage' : `an outage of ${formatNumber(during.outageMs)} ms`;
+  return [`p99 was ${p99s.join(', ')} the fault, with ${outage}.`];
+}
+
+/** Returns the acknowledgement level with its meaning, or the levels of a list. */
+export function describeAck({ steps, durability }: BenchmarkDocument): string {
+  const levels = new Set(steps.map(({ combination }) => combination?.ack));
+  return levels.size > 1 ? [...levels].join(', ') : `${durability.ack}: ${durability.description}`;
+}
+
 /** Returns a sentence about the attempts of a step's transfers and the total of the balances, if there are any. */
 export function describeTransfers({ total }: BenchmarkDocument, { merged }: StepJson): string[] {
   if (total === undefined) return [];
@@ -66,9 +82,16 @@ export function describeTransfers({ total }: BenchmarkDocument, { merged }: Step
   return [`A transfer took ${attempts} attempts on average, and ${describeTotal(total)}.`];
 }
 
-/** Summarizes the result of a benchmark in up to three sentences. */
+/** Summarizes the result of a benchmark in a few sentences. */
 export function formatSummary(document: BenchmarkDocument): string {
   const { steps, sweep } = document;
+  if (steps[0]!.combination) {
+    const results = steps.map(
+      ({ combination, merged: { throughput, latency } }) =>
+        `${combination!.name}: ${latency.count === 0 ? 'no success' : `${formatNumber(throughput)} ops/s, p99 ${formatNumber(latency.p99)} ms`}`,
+    );
+    return `With ${results.join('; ')}.`;
+  }
   const knee = steps.find(({ rate }) => rate === sweep?.knee?.rate);
   const step = knee ?? steps[0]!;
   const ofSweep =
@@ -77,6 +100,7 @@ export function formatSummary(document: BenchmarkDocument): string {
     `${sweep === null ? 'Result' : ofSweep}: ${describeStep(step)}.`,
     ...describeTransfers(document, step),
     ...describeKill(step),
+    ...describeFault(step),
   ].join(' ');
 }
 

@@ -4,7 +4,8 @@ import { maxOf } from '#src/common/arrays.ts';
 import { formatColumns } from '#src/common/text-table.ts';
 import type { Latency } from '../load/histogram.ts';
 import type { BenchmarkDocument, RunJson, StepJson } from './document.ts';
-import { describeTransfers, formatChanges } from './summary.ts';
+import { combinationRows, faultRows, faultTexts, formatInteger, warmUpRows } from './rows.ts';
+import { describeAck, describeTransfers, formatChanges } from './summary.ts';
 import { explainedStep, formatMs, tailRows, tailSentences } from './tail.ts';
 
 /** Formats rows as a text table. The first column is left-aligned and the others are right-aligned. */
@@ -16,8 +17,18 @@ export function textTable(rows: readonly (readonly string[])[]): string {
   return formatColumns(rows, '<'.padEnd(columns, '>')).join('\n');
 }
 
-function formatInteger(value: number): string {
-  return Math.round(value).toLocaleString('en');
+function tableLines(rows: readonly (readonly string[])[]): string[] {
+  return rows.length === 0 ? [] : ['', textTable(rows)];
+}
+
+/** Returns the cold figures and those of the fault, which follow the main table. */
+function courseLines(document: BenchmarkDocument): string[] {
+  const { steps } = document;
+  return [
+    ...tableLines(warmUpRows(document)),
+    ...tableLines(faultRows(steps)),
+    ...faultTexts(steps).map((text) => `  ${text}`),
+  ];
 }
 
 function latencyRow(name: string, latency: Latency): string[] {
@@ -52,13 +63,13 @@ function tailLines({ merged: { tail } }: StepJson, title: string): string[] {
   return ['', head!, ...explained, '', ...tailSentences(tail)];
 }
 
-function failureLines({ merged }: StepJson): string[] {
+function failureLines({ combination, merged }: StepJson): string[] {
   if (merged.failures.length === 0) return [];
   const rows = merged.failures.map(({ kind, code, outcome, count }) => [
     `${kind} ${code}, ${outcome}`,
     formatInteger(count),
   ]);
-  return ['', textTable([['failed', 'count'], ...rows])];
+  return ['', textTable([[combination ? `failed with ${combination.name}` : 'failed', 'count'], ...rows])];
 }
 
 function mean(values: readonly number[]): number {
@@ -122,12 +133,26 @@ function countLine({ merged }: StepJson): string {
   return `${formatInteger(started)} started, ${formatInteger(succeeded)} succeeded, ${formatInteger(failed)} failed${late}${lost}`;
 }
 
-function formatStep(step: StepJson): string[] {
-  const rate = step.rate === null ? 'closed loop' : `target ${formatInteger(step.rate)} ops/s`;
+function formatLoad({ rate }: StepJson): string {
+  return rate === null ? 'closed loop' : `target ${formatInteger(rate)} ops/s`;
+}
+
+function formatCombinations(document: BenchmarkDocument): string[] {
+  const { steps } = document;
   return [
-    `${formatInteger(step.merged.throughput)} ops/s (${rate}); ${countLine(step)}`,
+    formatLoad(steps[0]!),
+    ...tableLines(combinationRows(steps)),
+    ...courseLines(document),
+    ...steps.flatMap(failureLines),
+  ];
+}
+
+function formatStep(step: StepJson, document: BenchmarkDocument): string[] {
+  return [
+    `${formatInteger(step.merged.throughput)} ops/s (${formatLoad(step)}); ${countLine(step)}`,
     '',
     latencyTable(step),
+    ...courseLines(document),
     ...spreadLines(step),
     ...tailLines(step, 'mean ms'),
     ...failureLines(step),
@@ -161,22 +186,30 @@ function formatSweep(document: BenchmarkDocument): string[] {
     knee === null
       ? 'no knee: the cluster did not sustain even the first rate; set a lower first rate with --target'
       : `knee (highest sustained rate): target ${formatInteger(knee.rate)} ops/s, ${formatInteger(knee.achieved)} achieved, p99 ${formatMs(knee.p99Ms)} ms`,
+    ...courseLines(document),
     ...tailLines(explained, `mean ms at ${formatInteger(explained.rate ?? 0)} ops/s`),
   ];
 }
 
+function formatBody(document: BenchmarkDocument): string[] {
+  const { steps, sweep } = document;
+  if (sweep !== null) return formatSweep(document);
+  return steps[0]!.combination
+    ? formatCombinations(document)
+    : steps.flatMap((step) => formatStep(step, document));
+}
+
 /** Formats a benchmark document as human-readable text. */
 export function formatDocument(document: BenchmarkDocument): string {
-  const { steps, sweep, warnings, machine, cluster, durability, comparison } = document;
+  const { warnings, machine, cluster, comparison } = document;
   const header = [
     `${machine.cpu}, ${machine.cores} cores; ${cluster.nodes} nodes, ${cluster.partitions} partitions, replication factor ${cluster.replicationFactor}`,
-    `acknowledgement ${durability.ack}: ${durability.description}`,
+    `acknowledgement ${describeAck(document)}`,
     '',
   ];
-  const body = sweep === null ? steps.flatMap(formatStep) : formatSweep(document);
   return [
     ...header,
-    ...body,
+    ...formatBody(document),
     ...describeTransfers(document, explainedStep(document)).flatMap((text) => ['', text]),
     ...(warnings.length === 0 ? [] : ['']),
     ...warnings.map((text) => `note: ${text}`),

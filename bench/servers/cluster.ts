@@ -1,7 +1,7 @@
 /**
  * Represents the cluster under test: either an existing cluster, or a temporary one that the benchmark starts
- * like `ringkeep up --ephemeral` and stops afterwards. It locates the server processes, and can kill or pause
- * a node of a temporary cluster.
+ * like `ringkeep up --ephemeral` and stops afterwards. It locates the server processes, and gives access
+ * to the faults of a local cluster.
  * INVARIANT: signals are sent only to processes that were started here.
  */
 
@@ -13,7 +13,9 @@ import { type StatusSummary, summarizeStatus } from '#src/cli/admin/status-summa
 import { type ClusterEndpoint, callCluster, plainEndpoint, statusAt } from '#src/cli/shared/index.ts';
 import type { AccessOptions } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
+import type { FaultControl } from '#src/common/local-faults.ts';
 import { Cluster } from '#src/tools/up/cluster.ts';
+import { findFaultControl } from '#src/tools/up/faults/index.ts';
 import { type Layout, openLayout } from '#src/tools/up/layout.ts';
 import type { RequestedShape } from '#src/tools/up/settings.ts';
 import { formatAddress, isLoopback, parseAddress, parseClusterUrl } from '#src/wire/dial/index.ts';
@@ -32,7 +34,7 @@ export interface ProcessEvent {
   readonly reason: string;
 }
 
-export type NodeSignal = 'SIGKILL' | 'SIGSTOP' | 'SIGCONT';
+export type NodeSignal = 'SIGSTOP' | 'SIGCONT';
 
 /** The interface through which the benchmark inspects and controls a cluster. */
 export interface ClusterUnderTest {
@@ -53,8 +55,10 @@ export interface ClusterUnderTest {
   status(): Promise<StatusSummary>;
   /** The exits and restarts of the cluster's processes, oldest first. */
   readonly events: readonly ProcessEvent[];
+  /** Resolves with the control of the cluster's faults. Rejects with INVALID_ARGUMENT unless the cluster is local. */
+  faults(): Promise<FaultControl>;
   /**
-   * Kills, pauses or resumes a node, and returns the time of the signal in monotonic ms.
+   * Pauses or resumes a node, and returns the time of the signal in monotonic ms.
    * @throws RingkeepError INVALID_ARGUMENT unless the node belongs to a spawned cluster
    */
   signal(node: string, signal: NodeSignal): number;
@@ -83,8 +87,14 @@ function topologyAt(address: string, connector: Connector): Promise<StatusReply>
 }
 
 /** Fetches the cluster's status. Falls back to the topology if the user lacks administrator rights. */
-function fetchStatus(endpoint: ClusterEndpoint): Promise<StatusReply> {
-  const options = { url: endpoint.url, endpoint, timeout: STATUS_TIMEOUT_MS, json: false };
+function fetchStatus(endpoint: ClusterEndpoint, connectTimeout?: number): Promise<StatusReply> {
+  const options = {
+    url: endpoint.url,
+    endpoint,
+    timeout: STATUS_TIMEOUT_MS,
+    json: false,
+    ...(connectTimeout !== undefined && { connectTimeout }),
+  };
   return callCluster(options, (address, timeoutMs, connector) =>
     statusAt(address, timeoutMs, connector).catch((error: RingkeepError) =>
       error.code === 'PERMISSION_DENIED' ? topologyAt(address, connector) : Promise.reject(error),
@@ -145,12 +155,12 @@ export function localServers(status: StatusReply, url: string): Server[] {
  */
 export async function attachCluster(
   endpoint: ClusterEndpoint,
-  named: readonly Server[],
   access = endpoint.access,
+  connectTimeoutMs?: number,
 ): Promise<ClusterUnderTest> {
   const { url } = endpoint;
-  const scraped = named.map((server) => ({ ...server, access: endpoint.access }));
-  const servers = [...localServers(await fetchStatus(endpoint), url), ...scraped];
+  const status = await fetchStatus(endpoint, connectTimeoutMs);
+  const servers = localServers(status, url);
   return {
     url,
     endpoint,
@@ -161,6 +171,14 @@ export async function attachCluster(
     servers: () => servers,
     status: () => fetchSummary(endpoint),
     waitUntilHealthy: () => pollUntilHealthy(endpoint),
+    faults: async () => {
+      const control = await findFaultControl(status);
+      if (control !== null) return control;
+      throw new RingkeepError(
+        'INVALID_ARGUMENT',
+        `a fault needs a cluster that \`ringkeep up\` runs on this machine, and ${url} is none; use --spawn`,
+      );
+    },
     signal: (node) => {
       throw new RingkeepError('INVALID_ARGUMENT', `${node} is not part of a spawned cluster`);
     },
@@ -230,6 +248,10 @@ class SpawnedCluster implements ClusterUnderTest {
 
   waitUntilHealthy(): Promise<void> {
     return pollUntilHealthy(this.endpoint);
+  }
+
+  async faults(): Promise<FaultControl> {
+    return this.#cluster.faults;
   }
 
   signal(node: string, signal: NodeSignal): number {

@@ -1,6 +1,6 @@
 /**
- * Implements `--kill`: chooses a node, kills it at the planned time during a run, and waits until its
- * partitions have new leaders. It then combines these times with the outages that the clients observed.
+ * Follows the failover after a node was killed: waits until its partitions have new leaders, and combines that time
+ * with the outages that the clients observed.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { StatusSummary } from '#src/cli/admin/status-summary.ts';
@@ -9,14 +9,6 @@ import { commonGaps, computeOutage, type Gap } from '../load/gaps.ts';
 import { monotonicMs } from '../load/monotonic.ts';
 import type { Failover, RunEvent } from '../report/events.ts';
 import type { ClusterUnderTest } from './cluster.ts';
-
-/** Specifies which node to kill during a run, and when. */
-export interface KillPlan {
-  /** The id of the node to kill, or `leader` to let `chooseVictim` pick a partition leader. */
-  readonly who: string;
-  /** The time of the kill, in seconds since the start of the measured period. */
-  readonly second: number;
-}
 
 /** The record of a node kill and the recovery that followed. Times are in monotonic ms. */
 export interface Kill {
@@ -30,15 +22,10 @@ export interface Kill {
   readonly leaderBackAt: number | null;
 }
 
-/**
- * The cluster's status, from which the node to kill is chosen, is fetched this long before the kill, so that
- * the request does not delay the kill.
- */
-const STATUS_LEAD_MS = 300;
 const POLL_MS = 25;
 
 /**
- * Returns the id of the node to kill. The target `leader` means the leader of `partition` or, if `partition`
+ * Returns the id of the node that a fault hits. The target `leader` means the leader of `partition` or, if `partition`
  * is null, the node that leads the most partitions.
  */
 export function chooseVictim(status: StatusSummary, target: string, partition: number | null): string {
@@ -51,21 +38,23 @@ export function chooseVictim(status: StatusSummary, target: string, partition: n
   } else if (alive.some(({ id }) => id === target)) return target;
   throw new RingkeepError(
     'INVALID_ARGUMENT',
-    `there is no node ${target} to kill; there are ${alive.map(({ id }) => id).join(', ')}`,
+    `there is no node ${target} that is running; there are ${alive.map(({ id }) => id).join(', ')}`,
   );
 }
 
 /**
  * Resolves with the time at which every partition in the list `led` has an established leader of a later
- * epoch than the list records. Resolves with null if that has not happened by the time `until`.
+ * epoch than the list records. Resolves with null if that has not happened by the time `until`, or when
+ * `stopped` fires.
  */
 export async function waitForNewLeaders(
   cluster: Pick<ClusterUnderTest, 'status'>,
   led: StatusSummary['partitions'],
   until: number,
+  stopped?: AbortSignal,
 ): Promise<number | null> {
   const epochs = new Map(led.map(({ partition, epoch }) => [partition, epoch]));
-  while (monotonicMs() < until) {
+  while (monotonicMs() < until && !stopped?.aborted) {
     // A status request may fail during a failover. The next iteration retries it.
     const status = await cluster.status().catch(() => null);
     const recovered = (status?.partitions ?? []).filter(
@@ -75,25 +64,6 @@ export async function waitForNewLeaders(
     await delay(POLL_MS);
   }
   return null;
-}
-
-/**
- * Kills a node at the planned time, then waits until its partitions have new leaders or `until` has passed.
- */
-export async function killDuring(
-  cluster: ClusterUnderTest,
-  plan: KillPlan,
-  run: { readonly measureFrom: number; readonly until: number; readonly hotPartition: number | null },
-): Promise<Kill> {
-  const killAt = run.measureFrom + plan.second * 1_000;
-  await delay(Math.max(0, killAt - STATUS_LEAD_MS - monotonicMs()));
-  const before = await cluster.status();
-  const node = chooseVictim(before, plan.who, run.hotPartition);
-  const led = before.partitions.filter(({ leader }) => leader === node);
-  await delay(Math.max(0, killAt - monotonicMs()));
-  const at = cluster.signal(node, 'SIGKILL');
-  const leaderBackAt = await waitForNewLeaders(cluster, led, run.until);
-  return { node, at, partitions: led.map(({ partition }) => partition), leaderBackAt };
 }
 
 /** Computes the outage that a kill caused, and the events to mark on the run's timeline. */

@@ -38,6 +38,6 @@ describe('chooseVictim', () => {
     expect(chooseVictim(status, 'leader', 0)).toBe('n1');
     expect(chooseVictim(status, 'leader', null)).toBe('n2');
     expect(chooseVictim(status, 'n1', null)).toBe('n1');
-    expect(() => chooseVictim(status, 'n3', null)).toThrow(/no node n3 to kill; there are n1, n2/);
+    expect(() => chooseVictim(status, 'n3', null)).toThrow(/no node n3 that is running; there are n1, n2/);
   });
 });

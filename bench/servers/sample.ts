@@ -26,6 +26,15 @@ export interface ServerSample {
   readonly rssAnonBytes: number | null;
 }
 
+/** The use of the benchmark's machine during one run. */
+export interface CoreUsage {
+  /** The number of its cores, and of those that the benchmark may use, which is lower in a container. */
+  readonly count: number;
+  readonly available: number;
+  /** The share of all cores' time that any program used, from 0 to 1. */
+  readonly busy: number;
+}
+
 /** The length of a clock tick, the unit of CPU times in /proc. Linux uses 100 ticks per second (USER_HZ). */
 const TICK_MS = 10;
 /**

@@ -11,11 +11,11 @@ import { parseStatus } from '#src/admin/model/index.ts';
 import { askNodes } from '#src/admin/survey/index.ts';
 import { statusRequester } from '#src/cli/shared/index.ts';
 import type { StorageStats } from '#src/disk/storage-stats.ts';
-import { type BackgroundTask, createJob, runExperiment, unlessStopped } from '../experiment.ts';
+import { createJob, runOnce, unlessStopped } from '../experiment.ts';
 import { Clients } from '../load/clients.ts';
 import { monotonicMs } from '../load/monotonic.ts';
-import { SILENT } from '../progress.ts';
 import type { RunResult } from '../report/run-result.ts';
+import type { BackgroundTask } from '../run.ts';
 import { type ClusterUnderTest, spawnCluster } from '../servers/cluster.ts';
 import { measureIdle } from '../servers/idle.ts';
 import type { Settings } from '../settings.ts';
@@ -195,8 +195,7 @@ export class Testbed {
     clients = this.#clients,
   ): Promise<RunResult> {
     const settings = { ...(await this.#settings(size, putShare)), ...changes };
-    const { steps } = await runExperiment(settings, SILENT, this.#study.stopped, clients, background);
-    return steps[0]!.runs[0]!;
+    return runOnce(settings, clients, background, this.#study.stopped);
   }
 
   /** Returns the workload that describes the records and keyspace used at `size`. */

@@ -133,13 +133,35 @@ function invalid(text: string): RingkeepError {
   return new RingkeepError('INVALID_ARGUMENT', text);
 }
 
-/** Parses text in the format of a Java properties file. */
+/** Returns the lines that are no comments, with continued lines joined. A comment is never continued. */
+function logicalLines(text: string): string[] {
+  const lines: string[] = [];
+  let isContinued = false;
+  // Old Windows tools end a file with Ctrl-Z.
+  for (const raw of text.replaceAll('\x1a', '').split(/\r\n?|\n/)) {
+    const line = raw.trim();
+    if (!isContinued && /^(?:[#!]|$)/.test(line)) continue;
+    const start = isContinued ? lines.pop()! : '';
+    isContinued = line.replaceAll('\\\\', '').endsWith('\\');
+    lines.push(start + (isContinued ? line.slice(0, -1) : line));
+  }
+  return lines;
+}
+
+/** Undoes the escapes that Java writes when it saves properties. */
+function unescaped(text: string): string {
+  return text.replace(
+    /\\(?:u([\da-fA-F]{4})|([\\:=#! ]))/g,
+    (_, code?: string, char?: string) => char ?? String.fromCharCode(Number.parseInt(code!, 16)),
+  );
+}
+
+/** Parses text in the format of a Java properties file, with any line ends. */
 export function parseProperties(text: string): Properties {
   const properties: Record<string, string> = {};
-  for (const line of text.replaceAll(/\\\r?\n[ \t]*/g, '').split(/\r?\n/)) {
-    if (/^\s*(?:[#!]|$)/.test(line)) continue;
-    const found = /^\s*([^\s=:]+)\s*(?:[=:]\s*|\s)?(.*?)\s*$/.exec(line);
-    if (found !== null) properties[found[1]!] = found[2]!;
+  for (const line of logicalLines(text)) {
+    const found = /^([^\s=:]+)\s*[=:]?(.*)$/s.exec(line);
+    if (found !== null) properties[unescaped(found[1]!)] = unescaped(found[2]!.trim());
   }
   return properties;
 }

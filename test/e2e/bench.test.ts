@@ -2,14 +2,17 @@
  * Tests `ringkeep bench` with real processes: the reports account for every operation, and nothing is left
  * behind. Speed is not checked.
  */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, it } from 'vitest';
 import type { BenchmarkDocument, RunJson } from '../../bench/report/document.ts';
+import { formatDocument } from '../../bench/report/table.ts';
 import { runCommand } from '../support/command.ts';
 import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
 import { eventually } from '../support/wait.ts';
@@ -17,6 +20,7 @@ import { eventually } from '../support/wait.ts';
 const PROGRAM = fileURLToPath(new URL('../../bin/ringkeep.js', import.meta.url));
 const TIMEOUT_MS = 120_000;
 const SHORT = ['--recordcount', '300', '--warmup', '0.5', '--value-size', '100'];
+const ROW_WITH_SUCCESS = /^ +\d+ +[1-9]/m;
 
 const root = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
 afterAll(() => rmSync(root, { recursive: true, force: true }));
@@ -30,6 +34,25 @@ async function bench(...args: string[]): Promise<BenchmarkDocument> {
   expect(status, stderr).toBe(0);
   expect(stdout.trim().split('\n')).toHaveLength(1);
   return JSON.parse(stdout) as BenchmarkDocument;
+}
+
+/** Runs a benchmark, and calls `act` with its pid once its progress matches `cue`. */
+async function disturbed(args: readonly string[], cue: RegExp, act: (pid: number) => unknown) {
+  const child = spawn(process.execPath, [PROGRAM, 'bench', '--json', ...args], {
+    env: { ...process.env, TMPDIR: root },
+    detached: true,
+    timeout: TIMEOUT_MS,
+  });
+  let told = '';
+  child.stderr.on('data', (chunk: Buffer) => {
+    told += chunk.toString();
+  });
+  const ended = Promise.all([once(child, 'exit'), text(child.stdout)]);
+  await eventually(`the progress ${cue}`, (missing) => (cue.test(told) ? true : missing(told)), TIMEOUT_MS);
+  await act(child.pid!);
+  const [[status], stdout] = await ended;
+  expect(stdout, told).not.toBe('');
+  return { status, document: JSON.parse(stdout) as BenchmarkDocument };
 }
 
 /** Every operation that was started is accounted for, in every way in which it is shown. */
@@ -95,13 +118,14 @@ describe('ringkeep bench', () => {
     expectSums(run);
     const { failover, events } = run;
     expect(events.map(({ event }) => event)).toEqual(
-      expect.arrayContaining(['kill', 'first success', 'leader back']),
+      expect.arrayContaining(['kill', 'first success', 'leader back', 'node back']),
     );
     expect(failover!.led).toBeGreaterThan(0);
     // A timer may fire up to a millisecond before its time.
     expect(failover!.killSecond).toBeGreaterThan(1.99);
     expect(failover!.longestGapMs).toBeGreaterThan(0);
     expect(failover!.firstSuccessMs).not.toBeNull();
+    expect(run.fault!.phases).toHaveLength(3);
   });
 
   it('runs a number of operations against a running cluster, and finds its processes', async () => {
@@ -138,25 +162,81 @@ describe('ringkeep bench', () => {
     for (const file of [saved, html]) rmSync(file);
   });
 
-  it('leaves nothing behind when it is interrupted', async () => {
-    const args = ['bench', '--spawn', '--partitions', '4', ...SHORT, '--maxexecutiontime', '600'];
-    const child = spawn(process.execPath, [PROGRAM, ...args], {
-      stdio: ['ignore', 'ignore', 'pipe'],
-      env: { ...process.env, TMPDIR: root },
-    });
-    let told = '';
-    child.stderr.on('data', (chunk: Buffer) => {
-      told += chunk.toString();
-    });
-    const exit = once(child, 'exit');
-    await eventually(
-      'the start of the run',
-      (missing) => (told.includes('ops/s') ? true : missing(told)),
-      TIMEOUT_MS,
+  it('reports what it has measured, and leaves nothing behind, when Ctrl-C reaches all its processes', async () => {
+    const args = ['--spawn', '--partitions', '4', ...SHORT, '--seconds', '10m'];
+    const { status, document } = await disturbed(args, ROW_WITH_SUCCESS, (pid) =>
+      process.kill(-pid, 'SIGINT'),
     );
-    child.kill('SIGINT');
-    expect(await exit).toEqual([130, null]);
+    expect([status, document.ending]).toMatchObject([130, { cause: 'interrupted', inWarmUp: false }]);
+    const run = document.steps[0]!.runs[0]!;
+    expectSums(run);
+    expect(run.elapsedSeconds).toBeLessThan(TIMEOUT_MS / 1_000);
     expect(readdirSync(root)).toEqual([]);
+  });
+
+  it('reports the cold figures when it is interrupted in the automatic warm-up', async () => {
+    const args = ['--spawn', '1', '--partitions', '2', '--recordcount', '50'];
+    const { status, document } = await disturbed(args, /^warm-up/m, (pid) => process.kill(pid, 'SIGINT'));
+    expect([status, document]).toMatchObject([
+      130,
+      { ending: { inWarmUp: true }, warmUp: { settled: false } },
+    ]);
+    expect(formatDocument(document)).toMatch(/cold, in the first 2 s +[1-9]/);
+    expect(readdirSync(root)).toEqual([]);
+  });
+
+  it('compares a list in interleaved rounds, and fails if --p99-limit is missed', async () => {
+    const flags = ['--read', 'quorum,stale', '--runs', '2', '--seconds', '500ms', '--p99-limit', '0.001'];
+    const { status, stdout, stderr } = await runCommand(['bench', '--spawn', '1', ...SHORT, ...flags], {
+      timeoutMs: TIMEOUT_MS,
+    });
+    expect(status, stderr).toBe(1);
+    expect(stderr.match(/(?<=^run .*read )\w+/gm)).toEqual(['quorum', 'stale', 'stale', 'quorum']);
+    expect(stdout).toMatch(/2 rounds .*\nread quorum .* 1\.00\nread stale /);
+    expect(stderr).toContain('error: read stale: --p99-limit of 0.001 ms was missed');
+  });
+
+  it('gives a running local cluster a fault, which each level of a list feels in its own way', async () => {
+    const { ready } = await startUp(['--partitions', '3', '--ephemeral']);
+    const flags = ['--workload', 'c', '--read', 'linearizable,stale', '--runs', '1', '--target', '100'];
+    const { steps } = await bench(
+      '--url',
+      ready.url,
+      ...flags,
+      '--fault',
+      'split-peers@1s+2s',
+      '--seconds',
+      '4',
+    );
+    for (const { runs, merged } of steps) {
+      const { phases } = merged.fault!;
+      expect(phases.map(({ phase }) => phase)).toEqual(['before', 'during', 'after']);
+      expect(phases.reduce((sum, { latency }) => sum + latency.count, 0)).toBe(merged.counts.succeeded);
+      expect(runs[0]!.events.map(({ event }) => event)).toEqual(['fault', 'healed']);
+    }
+    const [linearizable, stale] = steps.map(({ merged }) => merged.fault!.phases[1]!);
+    expect(linearizable!.outageMs).toBeGreaterThan(500);
+    expect(stale!.latency.p90).toBeLessThan(linearizable!.latency.p90);
+  });
+
+  it('fails, with what it has measured, if the cluster is lost for good', async () => {
+    const cluster = await startUp(['--partitions', '2', '--nodes', '1', '--ephemeral']);
+    const args = [
+      '--url',
+      cluster.ready.url,
+      ...SHORT,
+      '--target',
+      '50',
+      '--timeout',
+      '2s',
+      '--seconds',
+      '3',
+      '--runs',
+      '100',
+    ];
+    const { status, document } = await disturbed(args, ROW_WITH_SUCCESS, () => cluster.end('SIGTERM'));
+    expect([status, document.errors]).toEqual([1, [expect.stringContaining('the cluster was lost')]]);
+    expect(document.steps[0]!.merged.counts.succeeded).toBeGreaterThan(0);
   });
 
   it('refuses a wrong command line with its reason and status 2', async () => {
