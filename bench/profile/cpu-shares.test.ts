@@ -1,5 +1,13 @@
+import { existsSync, readdirSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { type CpuProfile, computeShares, detectProcessKind } from './cpu-shares.ts';
+import {
+  COMPONENTS,
+  type CpuProfile,
+  componentOf,
+  computeShares,
+  detectProcessKind,
+  PROCESS_KIND_MODULES,
+} from './cpu-shares.ts';
 
 const FRAMES = [
   ['(idle)', ''],
@@ -50,5 +58,31 @@ describe('a profile', () => {
 
   it('is empty without samples', () => {
     expect(computeShares([], 0, 1)).toEqual({ busy: 0, parts: new Map(), functions: new Map() });
+  });
+});
+
+describe('the list of modules', () => {
+  const sourceOf = (module: string): URL =>
+    new URL(
+      `../../${module.startsWith('bench/') ? '' : 'src/'}${module.replace(/\.js$/, '.ts')}`,
+      import.meta.url,
+    );
+  const componentOfModule = (module: string): string => componentOf(`file:///x/dist/${module}`);
+
+  it('names only files and folders that exist', () => {
+    const modules = [...COMPONENTS, ...PROCESS_KIND_MODULES].flatMap(([, own]) => own);
+    expect(modules.filter((module) => !existsSync(sourceOf(module)))).toEqual([]);
+  });
+
+  it('hides no module behind an earlier component', () => {
+    for (const [name, modules] of COMPONENTS)
+      for (const module of modules) expect(componentOfModule(module), module).toBe(name);
+  });
+
+  it('leaves out only the folders that serve no request of a benchmark', () => {
+    const unlisted = readdirSync(sourceOf('')).filter(
+      (folder) => componentOfModule(`${folder}/`) === componentOf('node:util'),
+    );
+    expect(unlisted).toEqual(['backup', 'cli', 'gateway', 'keyv', 'level', 'link', 'testing', 'tools']);
   });
 });

@@ -19,37 +19,68 @@ export interface CpuProfile {
 /** The kinds of process that a benchmark starts. `other` covers the supervising processes. */
 export type ProcessKind = 'node' | 'router' | 'client' | 'other';
 
-const PROCESS_KIND_PATTERNS: readonly (readonly [ProcessKind, RegExp])[] = [
-  ['node', /\/dist\/node\/core\/(leadership|replication\/leader)\.js$/],
-  ['router', /\/dist\/router\/proxy\b/],
-  ['client', /\/dist\/bench\/load\/loop\.js$/],
+/** The modules that identify a kind of process. A module is a file in dist/, or a folder if it ends in a slash. */
+export const PROCESS_KIND_MODULES: readonly (readonly [ProcessKind, modules: readonly string[]])[] = [
+  ['node', ['node/core/leadership.js', 'node/core/replication/leader.js']],
+  ['router', ['router/proxy/']],
+  ['client', ['bench/load/loop.js']],
 ];
 
 /**
- * Assigns profile samples to components. A sample belongs to the first component whose pattern matches the
- * sample's source file, or its function name if it has no file.
+ * Assigns profile samples to components. A sample belongs to the first component that has its module, or whose
+ * pattern for `foreign` code matches the sample's source file, or its function name if it has no file.
  */
-const COMPONENTS: readonly (readonly [string, RegExp])[] = [
-  ['core', /\/dist\/node\/core\//],
-  ['WAL', /\/dist\/node\/wal\/|\/dist\/common\/disk\/node-disk\.js$|^(fdatasync|writeBuffers?|writev?)$/],
-  ['LevelDB', /\/dist\/node\/store\/|\/common\/tables\/|snappy|classic-level|abstract-level/],
-  ['checksums and hashes', /\/dist\/common\/(crc32c|hash|native-hash)\.js$/],
-  ['codecs', /\/dist\/wire\/codecs\//],
-  ['wire layer', /\/dist\/wire\//],
-  ['gRPC', /@grpc\//],
-  ['HTTP/2, sockets, streams', /^node:(internal\/(http2|streams|stream_base)|net|_?http)/],
-  ['shell', /\/dist\/node\/|\/dist\/router\//],
-  ['client library', /\/dist\/client\//],
-  ['load generator', /\/dist\/bench\//],
-  ['garbage collection', /^\(garbage collector\)$/],
-  ['V8 and libuv', /^\(program\)$/],
-];
+export const COMPONENTS: readonly (readonly [name: string, modules: readonly string[], foreign?: RegExp])[] =
+  [
+    ['core', ['node/core/']],
+    ['WAL', ['node/wal/', 'disk/node-disk.js', 'disk/sync-delay.js'], /^(fdatasync|writeBuffers?|writev?)$/],
+    [
+      'LevelDB',
+      [
+        'node/store/',
+        'disk/tables/',
+        'disk/leveldb.js',
+        'disk/level-batch.js',
+        'disk/snappy.js',
+        'disk/storage-stats.js',
+      ],
+      /snappy|classic-level|abstract-level/,
+    ],
+    ['encryption', ['disk/encryption/']],
+    ['checksums and hashes', ['common/crc32c.js', 'common/hash.js', 'common/native-hash.js'], /@node-rs\//],
+    ['codecs', ['wire/codecs/']],
+    ['wire layer', ['wire/']],
+    ['gRPC', [], /@grpc\//],
+    ['HTTP/2, sockets, streams', [], /^node:(internal\/(http2|streams|stream_base)|net|_?http)/],
+    ['shell', ['node/', 'router/', 'disk/']],
+    ['access control', ['access/']],
+    [
+      'monitoring',
+      ['admin/', 'telemetry/', 'common/metrics.js', 'common/latency/'],
+      /prom-client|@opentelemetry\//,
+    ],
+    ['client library', ['client/']],
+    ['load generator', ['bench/']],
+    ['shared helpers', ['common/']],
+    ['garbage collection', [], /^\(garbage collector\)$/],
+    ['V8 and libuv', [], /^\(program\)$/],
+  ];
 const OTHER_COMPONENT = 'Node.js and the rest';
+
+function isIn(modules: readonly string[], url: string): boolean {
+  return modules.some((module) => url.includes(`/dist/${module}`));
+}
+
+/** Returns the component of a source file's URL, or of the name of a function that has no file. */
+export function componentOf(location: string): string {
+  const found = COMPONENTS.find(([, modules, foreign]) => isIn(modules, location) || foreign?.test(location));
+  return found?.[0] ?? OTHER_COMPONENT;
+}
 
 /** Detects the kind of process from the source files that appear in its profile. */
 export function detectProcessKind({ nodes }: CpuProfile): ProcessKind {
-  for (const [kind, pattern] of PROCESS_KIND_PATTERNS)
-    if (nodes.some(({ callFrame }) => pattern.test(callFrame.url))) return kind;
+  for (const [kind, modules] of PROCESS_KIND_MODULES)
+    if (nodes.some(({ callFrame }) => isIn(modules, callFrame.url))) return kind;
   return 'other';
 }
 
@@ -83,8 +114,7 @@ export function computeShares(profiles: readonly CpuProfile[], from: number, to:
       all += delta;
       if (functionName === '(idle)') continue;
       busy += delta;
-      const location = url || functionName;
-      add(parts, COMPONENTS.find(([, pattern]) => pattern.test(location))?.[0] ?? OTHER_COMPONENT, delta);
+      add(parts, componentOf(url || functionName), delta);
       const file = url.replace(/^.*\/(node_modules|dist)\//, '').replace(/^file:\/\//, '');
       add(
         functions,

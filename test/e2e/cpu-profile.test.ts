@@ -80,6 +80,25 @@ it('does not fail over a node that pauses during a profile, and lets it stop at 
   expect((await Promise.all(calls)).sort()).toEqual(['OVERLOADED', 'UNAVAILABLE']);
 });
 
+it('delivers the profile of a node that stalls for longer than a keepalive allows', async () => {
+  const cluster = await prepareCluster({ partitions: 1 });
+  await cluster.start();
+  await cluster.whenHealthy();
+  const node = cluster.node('n1');
+  const { connector } = plainEndpoint(cluster.url);
+  const record = () =>
+    connector.profile(node.address, CLIENT, 3_000, 60_000).then(
+      () => 'recorded',
+      (error) => error.code,
+    );
+  const calls = [record(), record()];
+  expect(await Promise.race(calls)).toBe('OVERLOADED');
+  node.signal('SIGSTOP');
+  await delay(4_000);
+  node.signal('SIGCONT');
+  expect((await Promise.all(calls)).sort()).toEqual(['OVERLOADED', 'recorded']);
+});
+
 it('names an unknown id, an unwritable file and an old server, and writes nothing', async () => {
   const cluster = await prepareCluster({ partitions: 1 });
   cluster.node('n1').wrapLaunch((launch) => ({ ...launch, args: [...launch.args, '--protocol-max', '7'] }));

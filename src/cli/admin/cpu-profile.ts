@@ -21,7 +21,9 @@ import {
 
 /** Resolves with the address at which clients reach the node or router `id`. Rejects with INVALID_ARGUMENT if there is none. */
 async function addressOf(flags: ClusterOptions, id: string): Promise<string> {
-  const processes = await callCluster(flags, async (address, timeoutMs, connector) => {
+  // The router that is asked may be the process that stalls.
+  const connectTimeout = flags.connectTimeout ?? PROFILE_PAUSE_MS_MAX + flags.timeout;
+  const processes = await callCluster({ ...flags, connectTimeout }, async (address, timeoutMs, connector) => {
     const status = await statusAt(address, timeoutMs, connector);
     return [...membersOf(status), ...routersIn(status, address, Date.now())];
   });
@@ -57,8 +59,9 @@ export async function saveCpuProfile(
   const address = await addressOf(flags, id);
   if (!flags.json) printNote(escapeText(`Profiling ${id} for ${durationMs / 1_000} s.`));
   const hello = makeHello({ role: 'client', expectedNode: id });
+  // The process may stall both before the recording starts and when it ends.
   const { json, pauseMs } = await resolveCluster(flags)
-    .connector.profile(address, hello, durationMs, durationMs + PROFILE_PAUSE_MS_MAX + flags.timeout)
+    .connector.profile(address, hello, durationMs, durationMs + 2 * PROFILE_PAUSE_MS_MAX + flags.timeout)
     .catch((error: RingkeepError) => Promise.reject(explain(error, id, address)));
   writeFileSync(file, json);
   const text = `Wrote ${file}. Chrome DevTools, VS Code and speedscope show it as a flame graph.`;

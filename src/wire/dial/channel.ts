@@ -212,7 +212,8 @@ export async function callOnce<Request, Response>(
   method: Method<Request, Response>,
   request: Request,
   timeoutMs: number,
+  isPinged = true,
 ): Promise<Response> {
-  const channel = new Channel(route);
+  const channel = new Channel(route, isPinged);
   return channel.call(method, request, Date.now() + timeoutMs).finally(() => channel.close());
 }

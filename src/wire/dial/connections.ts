@@ -409,7 +409,7 @@ function shouldFallBack({ credentials }: Route, error: RingkeepError): boolean {
 
 function adminCaller(credentials: Credentials | null, send: typeof callOnce): AdminCaller {
   const calls = Object.entries<AdminCall>(ADMIN_CALLS).map(([name, row]) => {
-    const { calledAs = name, field, defaults, isSecret } = row;
+    const { calledAs = name, field, defaults, isSecret, mayStall } = row;
     const method = methods[name as AdminName] as Method<object, unknown>;
     const call = async (address: string, hello: Hello, ...rest: unknown[]) => {
       const timeoutMs = rest.pop() as number;
@@ -425,9 +425,9 @@ function adminCaller(credentials: Credentials | null, send: typeof callOnce): Ad
         ...fields,
         hello: await withTokenTimeout(timeoutMs, addAuthorization(hello, route)),
       };
-      return send(route, method, request, timeoutMs).catch((error: RingkeepError) => {
+      return send(route, method, request, timeoutMs, !mayStall).catch((error: RingkeepError) => {
         if (isSecret || !shouldFallBack(route, error)) throw error;
-        return send({ ...route, credentials: null }, method, request, timeoutMs);
+        return send({ ...route, credentials: null }, method, request, timeoutMs, !mayStall);
       });
     };
     return [calledAs, call];

@@ -39,6 +39,8 @@ export interface AdminCall {
    * on unsent reply bytes.
    */
   readonly isLongRead?: boolean;
+  /** True if the server may fall silent during the call, so that only the deadline ends the wait. */
+  readonly mayStall?: boolean;
   /** True if the call carries passwords or password hashes, so it is never made in plain text. */
   readonly isSecret?: boolean;
   /**
@@ -174,6 +176,7 @@ export const ADMIN_CALLS = {
   profile: {
     field: 'durationMs',
     since: PROFILE_PROTOCOL,
+    mayStall: true,
     ifUnhandled: 'this process records no CPU profiles',
   },
 } as const satisfies { [Name in keyof Rpcs]?: AdminCall };
