@@ -80,6 +80,7 @@ describe('a backup of all keyspaces', () => {
   ])('restores one keyspace with %j', async (flags, expected) => {
     const target = await openCluster({ nodes: 1 });
     const { status, stdout, stderr } = await target.run(['import', FORMAT_3, '--no-resume', ...flags]);
+    expect(stdout).toMatch(/, \d+ of other keyspaces left out/);
     expect([status, stderr], stdout).toEqual([0, '']);
     expect(await contentOf(target.connect())).toEqual(expected);
   });

@@ -3,8 +3,9 @@
  * and writes no file.
  */
 import { CODEC_TAGS } from '../../client/calls/index.ts';
-import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { RingkeepError } from '../../common/errors.ts';
 import { CODEC_COUNTER, keyJson } from '../../common/text.ts';
+import { badLineOf, formatBadLine } from '../../tools/import-export/bad-line.ts';
 import { deleteIfExpired, formatRowValue, type Row } from '../../tools/import-export/export-row.ts';
 import type { Input } from '../../tools/import-export/input.ts';
 import type { RunFlags } from '../../tools/import-export/run.ts';
@@ -55,8 +56,8 @@ export async function dryRun(input: Input, flags: RunFlags & { readonly json: bo
       const isFatal = error instanceof SecondHeaderError || error instanceof KeyspaceMismatchError;
       if (isFatal || !(error instanceof RingkeepError)) throw error;
       bad++;
-      if (json) await printJson({ line: line.number, code: error.code, message: messageWithoutCode(error) });
-      else printNote(`line ${line.number}: ${error.code} ${messageWithoutCode(error)}`);
+      if (json) await printJson(badLineOf(line, error));
+      else printNote(formatBadLine(badLineOf(line, error)));
     }
     if (good + bad === RECORDS) break;
   }

@@ -1,6 +1,8 @@
 /** Prints the warnings, the progress and the summary of `ringkeep import`. */
+
+import { formatBadLine } from '../../tools/import-export/bad-line.ts';
 import type { ImportReporter, ImportSummary } from '../../tools/import-export/run.ts';
-import { print, printJson, printNote, showProgress } from '../shared/index.ts';
+import { plural, print, printJson, printNote, showProgress } from '../shared/index.ts';
 
 /** Returns a function that prints non-fatal warnings to stderr, each distinct message only once. */
 export function createWarnOnce(json: boolean): (message: string) => void {
@@ -17,8 +19,9 @@ function overwritesText({ overwritten, overwrittenIsLowerBound }: ImportSummary)
   return `, ${count} overwrote an earlier record with the same key`;
 }
 
-function summaryText(summary: ImportSummary, isResumable: boolean): string {
+function summaryText(summary: ImportSummary, isTable: boolean, isResumable: boolean): string {
   const { imported, deleted, withheld, linkRows, expired, bad, ms, lines, complete, rejected } = summary;
+  const { blank, excluded, badInputLines } = summary;
   const rate = Math.round(imported / Math.max(ms / 1_000, 0.001)).toLocaleString('en');
   let text = `imported ${imported.toLocaleString('en')} records in ${(ms / 1_000).toFixed(1)} s (${rate}/s)`;
   if (deleted !== undefined) text += `, ${deleted.toLocaleString('en')} of them deletions`;
@@ -27,23 +30,26 @@ function summaryText(summary: ImportSummary, isResumable: boolean): string {
     text += `, ${withheld.toLocaleString('en')} of locks, queues or groups left out`;
   if (linkRows !== undefined) text += `, ${linkRows.toLocaleString('en')} of standbys or regions left out`;
   if (expired !== undefined) text += `, ${expired} left out because they have expired`;
-  if (bad > 0) text += `, ${bad} bad lines left out`;
+  if (excluded !== undefined) text += `, ${excluded.toLocaleString('en')} of other keyspaces left out`;
+  if (isTable && blank > 0) text += `, ${blank.toLocaleString('en')} empty rows or repeated headers skipped`;
+  if (bad > 0) text += `, ${badInputLines ?? bad} bad lines left out`;
+  if (badInputLines !== undefined) text += `, which were read as ${plural(bad, 'record')}`;
   if (!complete)
     text += `; stopped after line ${lines}${isResumable ? ', the same command continues from there' : ''}`;
   return rejected === undefined ? text : `${text}; fix the bad lines in ${rejected}, and import that file`;
 }
 
 /** Returns the reporter that prints an import's results as text, or as JSON. */
-export function createImportReporter(json: boolean): ImportReporter {
+export function createImportReporter(json: boolean, isTable: boolean): ImportReporter {
   return {
     showProgress: (progress) => showProgress(() => ({ ...progress(), of: 'records' })),
-    badLine({ line, code, message }) {
-      if (!json) printNote(`line ${line}: ${code} ${message}`);
+    badLine(line) {
+      if (!json) printNote(formatBadLine(line));
     },
     async summary(summary, { isRefused, hasCheckpoint }) {
       if (json) return printJson({ event: 'imported', ...summary });
       if (isRefused && summary.imported + summary.bad === 0) return;
-      return print(summaryText(summary, hasCheckpoint && !isRefused));
+      return print(summaryText(summary, isTable, hasCheckpoint && !isRefused));
     },
   };
 }

@@ -155,7 +155,8 @@ async function runImport(file: string, flags: ImportFlags, command: Command): Pr
   return inKeyspace(flags, async (keys) => {
     await refuseLinkedKeyspace(keys.context, flags.toKeyspace ?? flags.fromKeyspace ?? flags.keyspace);
     const put = withMergeWarnings(createWriter(keys, flags), keys.context, flags);
-    const run = new ImportRun(put, keys.context, start, flags, createImportReporter(flags.json));
+    const reporter = createImportReporter(flags.json, input.header !== null);
+    const run = new ImportRun(put, keys.context, start, flags, reporter);
     return STATUSES[await run.run()];
   });
 }

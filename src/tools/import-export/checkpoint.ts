@@ -11,10 +11,11 @@
  */
 import { readFileSync, rmSync } from 'node:fs';
 import { crc32c } from '../../common/crc32c.ts';
-import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
+import { RingkeepError } from '../../common/errors.ts';
 import { isCount } from '../../common/json-shape.ts';
 import { parseJson } from '../../common/json-source.ts';
 import { invalidArgument, nullIfMissing, replaceFile } from '../shared/index.ts';
+import { type BadLine, countFurtherLines } from './bad-line.ts';
 import { type Line, type Position, START } from './line-splitter.ts';
 import type { RecordCodec } from './records.ts';
 
@@ -38,19 +39,14 @@ export interface ImportIdentity {
   readonly reading?: string;
 }
 
-/** A line that was not imported. */
-export interface BadLine {
-  readonly line: number;
-  readonly code: ErrorCode;
-  readonly message: string;
-}
-
 /**
  * The progress of an import: the input position up to which every line has been written or skipped, and the
  * lines before that position that were rejected (`bad`).
  */
 export interface ImportProgress extends Position {
   readonly bad: number;
+  /** The number of lines that the rejected records have after their first. Absent if 0. */
+  readonly furtherLines?: number | undefined;
   /** The line numbers and errors of the first BAD_LINES_KEPT rejected lines. */
   readonly badLines: readonly BadLine[];
 }
@@ -71,6 +67,7 @@ interface CheckpointFile extends ImportIdentity, ImportProgress {
 export class DonePrefix {
   #position: Position;
   #bad: number;
+  #furtherLines: number;
   readonly #badLines: BadLine[];
   /**
    * The lines passed to `add`, in input order. The line at index `#first` is the oldest unfinished one, and
@@ -79,9 +76,10 @@ export class DonePrefix {
   readonly #pending: { readonly position: Position; done: boolean; bad: BadLine | null }[] = [];
   #first = 0;
 
-  constructor({ bad, badLines, ...position }: ImportProgress = NO_PROGRESS) {
+  constructor({ bad, furtherLines = 0, badLines, ...position }: ImportProgress = NO_PROGRESS) {
     this.#position = position;
     this.#bad = bad;
+    this.#furtherLines = furtherLines;
     this.#badLines = [...badLines];
   }
 
@@ -95,7 +93,12 @@ export class DonePrefix {
    * before that position.
    */
   get done(): ImportProgress {
-    return { ...this.#position, bad: this.#bad, badLines: [...this.#badLines] };
+    return {
+      ...this.#position,
+      bad: this.#bad,
+      furtherLines: this.#furtherLines || undefined,
+      badLines: [...this.#badLines],
+    };
   }
 
   /**
@@ -137,6 +140,7 @@ export class DonePrefix {
 
   #countBad(bad: BadLine): void {
     this.#bad++;
+    this.#furtherLines += countFurtherLines(bad);
     if (this.#badLines.length < BAD_LINES_KEPT) this.#badLines.push(bad);
   }
 }
@@ -145,8 +149,15 @@ function crcOf(saved: Partial<CheckpointFile>): number {
   return crc32c(Buffer.from(JSON.stringify(saved)));
 }
 
-function isProgress({ number, end, checksum, bad, badLines }: Partial<CheckpointFile>): boolean {
-  return [number, end, checksum, bad].every(isCount) && Array.isArray(badLines);
+function isProgress({
+  number,
+  end,
+  checksum,
+  bad,
+  furtherLines = 0,
+  badLines,
+}: Partial<CheckpointFile>): boolean {
+  return [number, end, checksum, bad, furtherLines].every(isCount) && Array.isArray(badLines);
 }
 
 /** Reads and writes the checkpoint of one import. */
@@ -171,8 +182,8 @@ export class Checkpoint {
     const { cluster, keyspace, key, codec, reading = '' } = this.#identity;
     const same = saved.cluster === cluster && saved.keyspace === keyspace && saved.key === key;
     if (!same || saved.codec !== codec || (saved.reading ?? '') !== reading) return null;
-    const { number, end, checksum, bad, badLines } = saved;
-    return { number, end, checksum, bad, badLines };
+    const { number, end, checksum, bad, furtherLines, badLines } = saved;
+    return { number, end, checksum, bad, furtherLines, badLines };
   }
 
   #parse(text: string): CheckpointFile {
@@ -191,8 +202,17 @@ export class Checkpoint {
    * the only harm is that the resumed import writes some lines again.
    */
   write(done: ImportProgress): void {
-    const { number, end, checksum, bad, badLines } = done;
-    const saved: CheckpointFile = { format: FORMAT, ...this.#identity, number, end, checksum, bad, badLines };
+    const { number, end, checksum, bad, furtherLines, badLines } = done;
+    const saved: CheckpointFile = {
+      format: FORMAT,
+      ...this.#identity,
+      number,
+      end,
+      checksum,
+      bad,
+      furtherLines,
+      badLines,
+    };
     replaceFile(this.path, JSON.stringify({ ...saved, crc: crcOf(saved) }), { flush: false });
   }
 

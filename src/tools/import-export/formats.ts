@@ -50,6 +50,8 @@ export interface RecordReader {
 interface Format {
   readonly header: Header | null;
   readonly boundary: RecordScanner;
+  /** The mistake that joins many records of this format into one. */
+  readonly joinedBy: string;
   isRecord(line: Line): boolean;
   rowOf(text: string): Row | null;
 }
@@ -78,6 +80,7 @@ function jsonLines(newline: number, options: RecordOptions): Format {
   return {
     header: null,
     boundary: lineEnds(newline),
+    joinedBy: 'the line ends between records are missing',
     isRecord: () => true,
     rowOf: (text) => parseRecord(text.trim(), options),
   };
@@ -87,6 +90,7 @@ function jsonArray(newline: number, options: RecordOptions): Format {
   return {
     header: null,
     boundary: elementEnds(newline),
+    joinedBy: 'a bracket or a quote is missing, or an object encloses the array',
     isRecord: ({ bytes }) => bytes?.some((byte) => byte > 0x20) ?? true,
     rowOf: (text) => parseRecord(text.trim(), options, compactJson),
   };
@@ -113,6 +117,9 @@ function tableFormat(
   return {
     header,
     boundary: rowEnds(newline, header),
+    joinedBy: header.escapes
+      ? 'lines end with a backslash'
+      : 'a cell begins with a quote and does not end with one; --no-quotes reads quotes as text',
     isRecord: ({ end, bytes }) => end > header.line.end && bytes?.length !== 0,
     rowOf: (text) => {
       const json = jsonOf(text);
@@ -153,6 +160,16 @@ async function* linesOf(
   boundary.finish?.();
 }
 
+function tooLongError({ number, lastNumber = number }: Line, { header, joinedBy }: Format): RingkeepError {
+  const count = lastNumber - number + 1;
+  const subject = count === 1 ? 'the line' : `the record, which has ${count} lines,`;
+  const cause = count === 1 && header !== null ? '' : `; perhaps ${joinedBy}`;
+  return new RingkeepError(
+    'VALUE_TOO_LARGE',
+    `${subject} is too long, also for the file of rejected lines${cause}`,
+  );
+}
+
 /** Warns if a line that was decoded with the code page of `--encoding` suggests another encoding. */
 function checkCodePage(line: string, { warn }: ReaderOptions): void {
   if (GARBLED.test(line)) warn?.('some lines look like UTF-8, which --encoding garbles');
@@ -178,9 +195,9 @@ export async function openReader(input: Chunks, options: ReaderOptions): Promise
   const hasCodePage = isConverted && options.encoding !== undefined;
   if (hasCodePage && format.header !== null) checkCodePage(format.header.names.join(), options);
   const bytesMax = mayRestore(options) ? IMPORT_ROW_BYTES_MAX : IMPORT_LINE_BYTES_MAX;
-  const rowOf = ({ bytes }: Line): Row | null => {
-    if (bytes === null)
-      throw new RingkeepError('VALUE_TOO_LARGE', 'the line is too long, also for the file of rejected lines');
+  const rowOf = (record: Line): Row | null => {
+    const { bytes } = record;
+    if (bytes === null) throw tooLongError(record, format);
     const line = textOf(bytes);
     if (line === null) throw notUtf8Error(bytes);
     if (hasCodePage) checkCodePage(line, options);

@@ -11,7 +11,8 @@ import { toLatin1 } from '../../common/bytes.ts';
 import { type ErrorCode, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { TTL_MS_MAX } from '../../common/limits.ts';
 import { invalidArgument } from '../shared/index.ts';
-import { type BadLine, DonePrefix, type ImportProgress } from './checkpoint.ts';
+import { type BadLine, badLineOf } from './bad-line.ts';
+import { DonePrefix, type ImportProgress } from './checkpoint.ts';
 import { deleteIfExpired, type Row } from './export-row.ts';
 import type { Line, Position } from './line-splitter.ts';
 import { OverwriteCounter } from './overwrites.ts';
@@ -233,7 +234,7 @@ export class Importer {
     }
     const { errorsMax, onBadLine } = this.#options;
     this.#bad++;
-    const bad: BadLine = { line: line.number, code: error.code, message: messageWithoutCode(error) };
+    const bad = badLineOf(line, error);
     onBadLine(bad, this.#bad <= errorsMax ? line.bytes : null);
     if (this.#bad <= errorsMax) done(bad);
     else {

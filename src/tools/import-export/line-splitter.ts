@@ -12,6 +12,8 @@ import { CR, lineEnds, type RecordScanner } from './boundaries.ts';
 export interface Line {
   /** The number of the file line on which this record begins, starting at 1. */
   readonly number: number;
+  /** The number of the record's last file line that is not blank. Defaults to `number`. */
+  readonly lastNumber?: number;
   /**
    * The line's content, without its terminator or a byte order mark. Null if the line exceeds the maximum
    * length.
@@ -27,7 +29,7 @@ export interface Line {
  * A position in the input from which reading can resume: just after the record that begins on file line
  * `number` and ends at byte offset `end`. `checksum` covers all bytes before that offset.
  */
-export type Position = Omit<Line, 'bytes'>;
+export type Position = Omit<Line, 'bytes' | 'lastNumber'>;
 
 /** The beginning of the input. */
 export const START: Position = { number: 0, end: 0, checksum: 0 };
@@ -46,6 +48,7 @@ export class LineSplitter {
   #partBytes = 0;
   #newlines = 0;
   #number = 1;
+  #lastNumber = 1;
   #isBlank = true;
   #end = 0;
   #checksum = 0;
@@ -83,7 +86,13 @@ export class LineSplitter {
       if (bytes[at] === newline) this.#number++;
       this.#isBlank = bytes[at]! <= 0x20;
     }
-    for (let at = bytes.indexOf(newline); at >= 0; at = bytes.indexOf(newline, at + 1)) this.#newlines++;
+    let lastVisible = length - 1;
+    while (lastVisible >= 0 && bytes[lastVisible]! <= 0x20) lastVisible--;
+    if (lastVisible >= 0) this.#lastNumber = this.#newlines + 1;
+    for (let at = bytes.indexOf(newline); at >= 0; at = bytes.indexOf(newline, at + 1)) {
+      this.#newlines++;
+      if (at < lastVisible) this.#lastNumber++;
+    }
     this.#end += bytes.length;
     this.#checksum = crc32c(bytes, this.#checksum);
     this.#partBytes += bytes.length;
@@ -100,7 +109,8 @@ export class LineSplitter {
       if (this.#end === this.#partBytes && startsWithBom(bytes))
         bytes = bytes.subarray(BYTE_ORDER_MARK.length);
     }
-    const line = { number: this.#number, bytes, end: this.#end, checksum: this.#checksum };
+    const lastNumber = Math.max(this.#number, this.#lastNumber);
+    const line = { number: this.#number, lastNumber, bytes, end: this.#end, checksum: this.#checksum };
     this.#parts = [];
     this.#partBytes = 0;
     this.#number = this.#newlines + 1;

@@ -36,6 +36,13 @@ export function mayRestore({ key = 'key' }: RecordOptions): boolean {
   return key === 'key';
 }
 
+/** Estimates how many records a missing bracket, quote or line end has joined: they begin with the same field. */
+function joinedRecordsText(line: string): string {
+  const start = /^\{\s*"[^"]{1,100}"/.exec(line)?.[0];
+  const count = start === undefined ? 1 : line.split(start).length - 1;
+  return count > 1 ? `, and seems to contain ${count} records` : '';
+}
+
 /**
  * Converts a line of JSON to the row to store. `tidy` may change the line's whitespace, and is called only
  * after the line has been validated as JSON.
@@ -47,7 +54,7 @@ export function parseRecord(
   normalizeWhitespace = (json: string) => json,
 ): Row {
   const fields = parseJson(line);
-  if (fields === undefined) throw invalidArgument('the line is not JSON');
+  if (fields === undefined) throw invalidArgument(`the line is not JSON${joinedRecordsText(line)}`);
   if (!isFields(fields)) throw invalidArgument('the line is not a JSON object');
   const text = normalizeWhitespace(line);
   const codec = CODEC_TAGS[options.codec];

@@ -4,7 +4,8 @@
  * kept or updated.
  */
 import type { KeyspaceContext } from '../../client/features/index.ts';
-import { BAD_LINES_KEPT, type BadLine, type Checkpoint, type ImportProgress } from './checkpoint.ts';
+import { type BadLine, countFurtherLines, formatBadLine } from './bad-line.ts';
+import { BAD_LINES_KEPT, type Checkpoint, type ImportProgress } from './checkpoint.ts';
 import type { Row } from './export-row.ts';
 import { type ImportCounts, Importer, type ImporterOptions } from './importer.ts';
 import type { Input } from './input.ts';
@@ -56,6 +57,10 @@ export interface ImportSummary extends ImportCounts {
   readonly withheld?: number;
   /** The number of rows of `@standby`, `@regions` and `@region:NAME` that were left out. Absent if 0. */
   readonly linkRows?: number;
+  /** The number of rows of other keyspaces that `--from-keyspace` left out. Absent if 0. */
+  readonly excluded?: number;
+  /** The number of input lines that the `bad` records cover. Absent if each has one line. */
+  readonly badInputLines?: number;
   readonly lines: number;
   readonly bytes: number;
   /** The input line after which the import resumed from its checkpoint. 0 if it started at the beginning. */
@@ -105,6 +110,8 @@ export class ImportRun {
   #withheld = 0;
   /** The number of rows of links that were left out. The importer counts them as imported. */
   #linkRows = 0;
+  /** The number of lines that the rejected records have after their first, including those of earlier runs. */
+  #furtherLines: number;
   /** True if the input has lost writes. They have no total row count, because users remove lines from them. */
   #hasLostWrites = false;
 
@@ -120,6 +127,7 @@ export class ImportRun {
     this.#start = start;
     this.#reporter = reporter;
     this.#badLines = [...done.badLines];
+    this.#furtherLines = done.furtherLines ?? 0;
     this.#checkpoint = checkpoint;
     this.#rejected = new RejectedLines(input, flags.rejected, done.bad > 0);
     const onSkipped = (reason: string): void => {
@@ -236,9 +244,13 @@ export class ImportRun {
   }
 
   #onBadLine(line: BadLine, rejectedBytes: Uint8Array | null): void {
+    this.#furtherLines += countFurtherLines(line);
     if (this.#badLines.length < BAD_LINES_KEPT) {
       this.#badLines.push(line);
       this.#reporter.badLine(line);
+    } else if (rejectedBytes === null && this.#importer.counts.bad <= this.#flags.maxErrors) {
+      // The record is too long for the file of rejected lines, so this is its only trace.
+      this.#flags.warn(formatBadLine(line));
     }
     try {
       if (rejectedBytes !== null) this.#rejected?.add(rejectedBytes);
@@ -259,6 +271,8 @@ export class ImportRun {
       ...(this.#withheld > 0 ? { withheld: this.#withheld } : {}),
       ...(overwrites.count > 0 ? { overwritten: overwrites.count } : {}),
       ...(overwrites.isExact && this.#start.done.end === 0 ? {} : { overwrittenIsLowerBound: true }),
+      ...(this.#excluded > 0 ? { excluded: this.#excluded } : {}),
+      ...(this.#furtherLines > 0 ? { badInputLines: counts.bad + this.#furtherLines } : {}),
       lines: position.number,
       bytes: position.end,
       resumedAfterLine: this.#start.done.number,

@@ -17,6 +17,11 @@ const ESCAPES_WARNING =
   'some cells have \\N or backslash escapes, which are stored as written; ' +
   '--escapes decodes those of PostgreSQL and MySQL, and --no-escapes turns this warning off';
 
+/** A row is suspect if this share of its lines have as many cells as the header. */
+const JOINED_ROWS_SHARE = 0.9;
+/** The number of suspect rows that get a warning of their own. */
+const JOINED_ROWS_NAMED = 5;
+
 /** A table's header row, or a candidate for it. */
 export interface Header extends Dialect {
   /** The header row. If `--columns` gave the names, this is an empty line with the number 0. */
@@ -90,6 +95,21 @@ function parseCells(row: string, header: Header): string[] {
 }
 
 /**
+ * Returns a warning if the lines of a valid row look like rows themselves, and otherwise null. Two stray quotes, as in
+ * `"Big Al` and a later `5"`, turn all rows between them into one cell.
+ */
+function joinedRowsWarning(row: string, { delimiter, quotes, escapes, names }: Header): string | null {
+  if (quotes !== undefined || escapes || !/[\r\n]/.test(row)) return null;
+  const lines = row.split(/[\r\n]+/);
+  const complete = lines.filter((line) => line.split(delimiter[0]!).length === names.length);
+  if (complete.length < JOINED_ROWS_SHARE * lines.length) return null;
+  return (
+    `quotes join ${lines.length} lines that look like rows into the record that begins ${formatNames([lines[0]!])}; ` +
+    '--no-quotes reads quotes as text, and --quotes turns this warning off'
+  );
+}
+
+/**
  * Returns a function that converts a table row to JSON. That function returns null for an empty row or a
  * repeated header.
  * @throws RingkeepError INVALID_ARGUMENT for an invalid header; the returned function throws it for an
@@ -103,11 +123,15 @@ export function rowReader(header: Header, warn?: (message: string) => void): (ro
   if (duplicate !== undefined)
     throw invalidArgument(`the header in line ${line.number} has the column ${duplicate} twice; rename one`);
   const known = new Set(names.map(normalizeName));
+  let suspects = 0;
   return (row) => {
     if (escapes && row === END_OF_DATA) return null;
     const cells = parseCells(row, header);
     if (escapes === undefined && row.includes('\\') && cells.some((cell) => looksEscaped(cell, delimiter)))
       warn?.(ESCAPES_WARNING);
+    const joined = joinedRowsWarning(row, header);
+    if (joined !== null)
+      warn?.(++suspects <= JOINED_ROWS_NAMED ? joined : 'quotes join such lines in further records too');
     if (countNonBlank(cells) === 0) return null;
     if (
       known.size > 1 &&

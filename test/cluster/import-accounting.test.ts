@@ -1,0 +1,95 @@
+/** `import` accounts for every row that it does not store, in each format and at any size. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { IMPORT_LINE_BYTES_MAX } from '../../src/common/limits.ts';
+import { startCluster, type TestCluster } from '../../src/testing/index.ts';
+import { BAD_LINES_KEPT } from '../../src/tools/import-export/checkpoint.ts';
+import type { CommandResult } from '../support/command.ts';
+import { runInProcess } from '../support/in-process-command.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
+/** A hundred such cells exceed the longest record. */
+const LONG = 'x'.repeat(IMPORT_LINE_BYTES_MAX / 99);
+let cluster: TestCluster;
+
+beforeAll(async () => {
+  cluster = await startCluster({ nodes: 1 });
+});
+afterAll(async () => {
+  rmSync(folder, { recursive: true });
+  await cluster.close();
+});
+
+function runImport(content: string | Buffer, ...flags: string[]): Promise<CommandResult> {
+  const file = join(folder, 'input');
+  writeFileSync(file, content);
+  return runInProcess('import', file, '--key', 'id', '--url', cluster.url, ...flags);
+}
+
+const unclosed = (cell: string): string => `id,note\na,fine\nb,"Big Al\n${`c,${cell}\n`.repeat(100)}`;
+
+it.each<[string, () => string | Buffer, RegExp, string[]]>([
+  ['an open quote', () => unclosed('x'), /quote/, []],
+  ['an open quote, with CRLF', () => unclosed('x').replaceAll('\n', '\r\n'), /quote/, []],
+  ['an open quote, with CR', () => unclosed('x').replaceAll('\n', '\r'), /quote/, []],
+  ['an open quote in a large table', () => unclosed(LONG), /101 lines.*quote/, []],
+  ['an open quote before another encoding', () => Buffer.from(unclosed('é'), 'latin1'), /not UTF-8/, []],
+  ['two stray quotes', () => `id,note\na,fine\n"b,x\n${'c,x\n'.repeat(99)}d,5"\n`, /this row has 1/, []],
+  ['backslashes', () => `id\tnote\na\tfine\n${'b\tC:\\\n'.repeat(100)}c\tx\n`, /cells/, ['--escapes']],
+  [
+    'an open bracket',
+    () => `{\n"id":"a"}\n{"id":1\n${'{"id":2}\n'.repeat(100)}`,
+    /101 records/,
+    ['--format', 'json'],
+  ],
+  [
+    'an open bracket in a large file',
+    () => `{\n"id":"a"}\n{"id":1\n${`{"id":"${LONG}"}\n`.repeat(100)}`,
+    /bracket/,
+    ['--format', 'json'],
+  ],
+])('counts the lines that are lost to %s', async (_, content, cause, flags) => {
+  const { status, stdout, stderr } = await runImport(content(), ...flags);
+  expect(status).toBe(1);
+  expect(stdout).toMatch(/imported 1 records.*101 bad lines left out, which were read as 1 record/);
+  expect(stderr).toMatch(cause);
+  expect(stderr).toContain('lines 3 to 103 are left out');
+});
+
+it('names those lines in a dry run', async () => {
+  expect((await runImport(unclosed('x'), '--dry-run')).stderr).toContain('lines 3 to 103');
+});
+
+it('still counts them after resuming', async () => {
+  const content = 'id,note\na,fine\n"b\nc\nd"\ne,fine\nshort\nf,fine\n';
+  await expect(runImport(content, '--max-errors', '1')).rejects.toThrow('more than 1 bad lines');
+  expect(JSON.parse((await runImport(content, '--json')).stdout)).toMatchObject({
+    resumedAfterLine: 6,
+    bad: 2,
+    badInputLines: 4,
+    badLines: [{ line: 3, lastLine: 5 }, { line: 7 }],
+  });
+});
+
+it('names a record that it cannot save, even after many other bad lines', async () => {
+  const { stderr } = await runImport(`${'{"a":1}\n'.repeat(BAD_LINES_KEPT)}${LONG.repeat(100)}\n`);
+  expect(stderr).toContain(`line ${BAD_LINES_KEPT + 1}: VALUE_TOO_LARGE`);
+});
+
+it('warns of rows that two stray quotes make a valid cell, but not of ordinary line breaks', async () => {
+  const content = `${unclosed('x')}d,5"\n`;
+  expect(await runImport(content)).toMatchObject({
+    status: 0,
+    stderr: expect.stringMatching(/join 102 lines.*Big Al/),
+  });
+  expect((await runImport(content, '--quotes')).stderr).toBe('');
+  expect((await runImport('id,note\na,"Dear Al,\nthank you.\nBo"\n')).stderr).toBe('');
+});
+
+it('counts empty rows and repeated headers', async () => {
+  expect((await runImport('id,note\na,x\n,\nID,Note\nb,x\n')).stdout).toContain(
+    '2 empty rows or repeated headers',
+  );
+});
