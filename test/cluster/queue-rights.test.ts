@@ -1,30 +1,9 @@
-/** The rights to queues, consumer groups and collections: each suffices for its calls, and allows no others. */
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
-import { certificateFiles } from '../../src/disk/certificate-files.ts';
+import { startWithUsers } from '../support/cluster-users.ts';
 import { collect, numbers, statsReach } from '../support/consumers.ts';
-import { runInProcess } from '../support/in-process-command.ts';
-import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
+import { outcomeOf } from '../support/secure-cluster.ts';
 import { soon } from '../support/wait.ts';
-
-/** Starts a cluster, and returns the ways to use it as its administrator and as other users. */
-async function start() {
-  const site = await SecureCluster.start();
-  const { ca, cert, key } = certificateFiles(site.certs, 'user', 'admin');
-  const run = (line: string, credentials = ['--tls-cert', cert, '--tls-key', key]) =>
-    runInProcess(...line.split(' '), '--url', site.url('r1'), '--tls-ca', ca, ...credentials);
-  /** Adds a user with a role of the same name, and runs `role allow` with each of the `grants`. */
-  const addUser = async (name: string, ...grants: string[]) => {
-    const access = await site.user(name);
-    for (const grant of grants) await run(`role allow ${name} ${grant}`);
-    const tokenFile = join(site.directory, `${name}.token`);
-    writeFileSync(tokenFile, access.token);
-    return { db: site.client('r1', access), run: (line: string) => run(line, ['--token-file', tokenFile]) };
-  };
-  return { admin: site.client('r1'), run, addUser };
-}
 
 async function expectDenied(calls: Record<string, () => Promise<unknown>>, hint: string): Promise<void> {
   for (const [name, call] of Object.entries(calls))
@@ -36,7 +15,7 @@ function fail(): never {
 }
 
 it('lets a sender set a schedule, a consumer fire it, and an inspector list it', async () => {
-  const { addUser } = await start();
+  const { addUser } = await startWithUsers();
   const queueFor = async (right: string) => (await addUser(right, `${right} --queue mail`)).db.queue('mail');
   const [sender, consumer, inspector] = [
     await queueFor('send'),
@@ -59,7 +38,7 @@ it('lets a sender set a schedule, a consumer fire it, and an inspector list it',
 });
 
 it('separates the senders, consumers and inspectors of a queue', async () => {
-  const { admin, addUser } = await start();
+  const { admin, addUser } = await startWithUsers();
   const sender = await addUser(
     'sender',
     'send --queue mail',
@@ -144,7 +123,7 @@ it('separates the senders, consumers and inspectors of a queue', async () => {
 });
 
 it('revokes one right to a queue and leaves the others, and stops a worker that has lost its right', async () => {
-  const { run, addUser } = await start();
+  const { run, addUser } = await startWithUsers();
   const { db } = await addUser('app', 'send,consume,inspect --queue mail');
   const queue = db.queue('mail');
   const stopped = outcomeOf(queue.consume(() => {}).done);
@@ -175,7 +154,7 @@ it('revokes one right to a queue and leaves the others, and stops a worker that 
 });
 
 it('separates the consumers and inspectors of a group, and the readers and writers of a collection', async () => {
-  const { admin, run, addUser } = await start();
+  const { admin, run, addUser } = await startWithUsers();
   const consumer = await addUser('consumer', 'consume --group totals', 'read,write --prefix count');
   const inspector = await addUser('inspector', 'inspect --group totals');
   const consume = ({ db }: typeof consumer) =>
@@ -233,7 +212,7 @@ it('separates the consumers and inspectors of a group, and the readers and write
 });
 
 it('lets a sender pause, and cancel or replace only if it may also inspect', async () => {
-  const { addUser } = await start();
+  const { addUser } = await startWithUsers();
   const mailOf = async (name: string, rights: string) =>
     (await addUser(name, `${rights} --queue mail`)).db.queue('mail');
   const sender = await mailOf('sender', 'send');

@@ -1,5 +1,5 @@
 /** Runs the command line in the test's own process, which saves the start of a process for each call. */
-import { vi } from 'vitest';
+import { onTestFinished, vi } from 'vitest';
 import { buildProgram } from '../../src/cli/main.ts';
 import type { CommandResult } from './command.ts';
 
@@ -22,4 +22,13 @@ export async function runInProcess(...args: string[]): Promise<CommandResult> {
   } finally {
     for (const spy of spies) spy.mockRestore();
   }
+}
+
+/** Makes the commands of `runInProcess` take a stream for a terminal, until the test ends. */
+export function pretendTerminal(name: 'stdout' | 'stderr'): void {
+  const { isTTY } = process[name];
+  process[name].isTTY = true;
+  onTestFinished(() => {
+    process[name].isTTY = isTTY;
+  });
 }

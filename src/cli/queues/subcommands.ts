@@ -2,7 +2,7 @@
  * Provides what the subcommands of `ringkeep queue` and `ringkeep group` share: their definition, their output, and
  * the listing of all queues or groups.
  * INVARIANT: A subcommand that names an existing queue or group exits with 1 if there is none, and with 4 after an
- * error.
+ * error. It skips that check for a user who may not read the whole queue or group.
  */
 import type { Command } from 'commander';
 import { mapBounded } from '../../client/features/index.ts';
@@ -87,7 +87,18 @@ export async function reportAbsent(kind: Kind, name: string, flags: ClusterOptio
   return EXIT.FAILED;
 }
 
-/** Runs `use` with a client if a queue or a group has any keys, and resolves with the exit status. */
+/** Resolves with false if the user may not scan the keyspace, so that a command needs only the rights of its own call. */
+async function isKnownEmpty(client: RingkeepClient, keyspace: string): Promise<boolean> {
+  try {
+    // The list of keyspaces would hide one that the user may not read, whereas this scan is refused.
+    return (await client.keyspace(keyspace).keys('', { limit: 1 }).next()).done === true;
+  } catch (error) {
+    if (error instanceof RingkeepError && error.code === 'PERMISSION_DENIED') return false;
+    throw error;
+  }
+}
+
+/** Runs `use` with a client unless a queue or a group is known to have no keys, and resolves with the exit status. */
 export function ifPresent(
   kind: Kind,
   name: string,
@@ -95,11 +106,9 @@ export function ifPresent(
   use: (client: RingkeepClient) => Promise<number>,
 ): Promise<number> {
   const keyspace = keyspaceOf(kind, name);
-  return withClient(flags, async (client) => {
-    // The list of keyspaces would hide one that the user may not read, whereas this scan is refused.
-    const { done } = await client.keyspace(keyspace).keys('', { limit: 1 }).next();
-    return done ? reportAbsent(kind, name, flags) : use(client);
-  });
+  return withClient(flags, async (client) =>
+    (await isKnownEmpty(client, keyspace)) ? reportAbsent(kind, name, flags) : use(client),
+  );
 }
 
 /**
