@@ -16,6 +16,7 @@ import {
   refuseEmptySelectors,
   releaseExitOne,
   type SetStatus,
+  writeStderr,
 } from './shared/index.ts';
 
 function version(): string {
@@ -44,6 +45,7 @@ export async function buildProgram(argv: readonly string[], setStatus: SetStatus
     .version(version())
     .exitOverride()
     .configureOutput({
+      writeErr: writeStderr,
       outputError: (errorText, write) => {
         const text = maskSecrets(
           invoked === undefined ? errorText : errorText + dashHint(invoked, args, errorText),

@@ -8,10 +8,12 @@
  * instead.
  * INVARIANT: passwords and tokens within a text, such as a URL, are masked.
  */
+import { isatty } from 'node:tty';
 import { type DestinationStream, pino } from 'pino';
 import { RingkeepError } from './errors.ts';
 import { RESERVED_FIELDS, type WithoutReservedFields } from './log-fields.ts';
 import { maskSecrets } from './secrets.ts';
+import { escapeControls } from './text.ts';
 
 export const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const;
 export type LogLevel = (typeof LOG_LEVELS)[number];
@@ -86,6 +88,7 @@ function prepare(fields: FieldValues | undefined): Record<string, unknown> {
 /** Returns standard output as a destination that drops lines while it is a file on a full disk. pino would throw. */
 function standardOutput(): DestinationStream {
   const stream = pino.destination({ dest: 1, sync: true });
+  const isTerminal = isatty(1);
   let hasFailed = false;
   stream.on('error', (error: NodeJS.ErrnoException) => {
     if (!['ENOSPC', 'EDQUOT', 'EPIPE'].includes(error.code ?? '')) throw error;
@@ -98,7 +101,7 @@ function standardOutput(): DestinationStream {
         // The stream has kept the rest of the failed line, and any write retries that.
         stream.write('');
       }
-      if (!hasFailed) stream.write(line);
+      if (!hasFailed) stream.write(isTerminal ? escapeControls(line) : line);
     },
   };
 }

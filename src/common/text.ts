@@ -96,7 +96,20 @@ export function keyText(key: Uint8Array): string {
   return text === null || text.startsWith('0x') ? `0x${Buffer.from(key).toString('hex')}` : text;
 }
 
-/** Escapes control and invisible characters, so that untrusted text is safe to print to a terminal. */
+/** The characters that a terminal executes or hides, or that change the order of the text around them. */
+const CONTROLS = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
+const CONTROLS_EXCEPT_LAYOUT = new RegExp(`(?!\\t|\\r?\\n)${CONTROLS.source}`, 'gu');
+
+/** Escapes all control and invisible characters of a name, so that it stays within its line or its cell. */
 export function escapeText(text: string): string {
-  return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (one) => `\\u{${one.codePointAt(0)!.toString(16)}}`);
+  return text.replace(CONTROLS, (one) => `\\u{${one.codePointAt(0)!.toString(16)}}`);
+}
+
+/**
+ * Escapes the control and invisible characters of finished output, except for tabs and line ends. JSON parses to the
+ * same value afterwards. A format that scripts read passes the `characters` that it is defined to escape.
+ */
+export function escapeControls(text: string, characters: RegExp = CONTROLS_EXCEPT_LAYOUT): string {
+  const escapeUnit = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return text.replace(characters, (one) => one.split('').map(escapeUnit).join(''));
 }

@@ -3,7 +3,7 @@
  * INVARIANT: A typed password is never echoed, and the terminal's mode is restored afterwards.
  */
 import { Writable } from 'node:stream';
-import { EXIT, invalidArgument, isInteractive, readSecret } from '../shared/index.ts';
+import { EXIT, invalidArgument, isInteractive, readSecret, writeStderr } from '../shared/index.ts';
 
 /**
  * Shows each prompt and reads one line for it, without echo. Lines that are typed ahead or pasted are not
@@ -15,15 +15,15 @@ async function promptHidden(...prompts: string[]): Promise<string[]> {
   const lines = createInterface({ input: process.stdin, output, terminal: true, historySize: 0 });
   lines.on('SIGINT', () => {
     lines.close();
-    process.stderr.write('\n');
+    writeStderr('\n');
     process.exit(EXIT.INTERRUPTED);
   });
   const answers: string[] = [];
-  process.stderr.write(`${prompts[0]}: `);
+  writeStderr(`${prompts[0]}: `);
   for await (const line of lines) {
-    process.stderr.write('\n');
+    writeStderr('\n');
     if (answers.push(line) === prompts.length) break;
-    process.stderr.write(`${prompts[answers.length]}: `);
+    writeStderr(`${prompts[answers.length]}: `);
   }
   lines.close();
   if (answers.length < prompts.length) throw invalidArgument('no password was typed');

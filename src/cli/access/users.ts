@@ -11,6 +11,7 @@ import {
   REMOVES,
   resolveEndpoint,
   WRITES,
+  writeStderr,
 } from '../shared/index.ts';
 import { type NewPasswordFlags, readNewPassword, readPassword } from './passwords.ts';
 import {
@@ -68,7 +69,7 @@ async function setPassword(name: string, flags: PasswordFlags): Promise<void> {
   } catch (error) {
     const isDenied = error instanceof RingkeepError && error.code === 'PERMISSION_DENIED';
     if (!isDenied || user !== name || by === 'password') throw error;
-    if (isInteractive()) process.stderr.write('The current password is required. ');
+    if (isInteractive()) writeStderr('The current password is required. ');
     await changePolicy(await loginAsUser(), request, successText);
   }
 }

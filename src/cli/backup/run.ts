@@ -23,6 +23,7 @@ import {
   interruptibly,
   omitUndefined,
   printResult,
+  writeStderr,
 } from '../shared/index.ts';
 import { type CaptureFlags, capturing, UNENCRYPTED_USERS, withCapture } from './capturing.ts';
 import { displayLocation, parseKeep } from './options.ts';
@@ -50,7 +51,7 @@ async function reportStartFailure(client: RingkeepClient, to: string, error: unk
 }
 
 function serve(flags: RunFlags, command: Command): Promise<void> {
-  const destination = { write: (line: string) => process.stderr.write(line) };
+  const destination = { write: writeStderr };
   const log = createLog({ process: 'backup', ...omitUndefined({ level: flags.logLevel }), destination });
   ignoreClosedOutput();
   const warn = {

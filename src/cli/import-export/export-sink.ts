@@ -10,7 +10,15 @@ import {
   type SinkFlags,
   writeToFile,
 } from '../../tools/import-export/export-writer.ts';
-import { followLinks, isDescriptorPath, requireFile, requireWritable, write } from '../shared/index.ts';
+import {
+  followLinks,
+  forTerminal,
+  isDescriptorPath,
+  requireFile,
+  requireWritable,
+  write,
+} from '../shared/index.ts';
+import { createWarnOnce } from './import-report.ts';
 
 /** The destination of an export. */
 export interface Sink {
@@ -21,19 +29,40 @@ export interface Sink {
 
 const STDOUT_PATHS: readonly string[] = ['-', '/dev/stdout', '/dev/fd/1', `/proc/${process.pid}/fd/1`];
 
+/** Warns if escaping changes the export, because `ssh -t` and `docker exec -t` save a terminal's output as if it were a pipe's. */
+async function writeToStdout(chunks: AsyncIterable<Buffer>, json: boolean): Promise<void> {
+  let isChanged = false;
+  for await (const bytes of chunks) {
+    if (process.stdout.isTTY) isChanged ||= forTerminal(bytes) !== bytes.toString();
+    await write(bytes);
+  }
+  if (isChanged)
+    createWarnOnce(json)(
+      'warning: control characters were escaped for the terminal; for an exact copy, export to a file or a pipe',
+    );
+}
+
 /** Writes an export to a pipe, a device or an open file descriptor, or to stdout if `path` is null. */
-async function writeToStream(path: string | null, chunks: ChunkSource): Promise<ExportOutcome> {
+async function writeToStream(
+  path: string | null,
+  chunks: ChunkSource,
+  json: boolean,
+): Promise<ExportOutcome> {
   async function* all(): AsyncGenerator<Buffer> {
     for await (const { bytes } of chunks(EXPORT_START)) yield bytes;
   }
-  if (path === null) for await (const bytes of all()) await write(bytes);
+  if (path === null) await writeToStdout(all(), json);
   // Opening a descriptor's path with `w` would truncate a file that the shell has opened with `>>`.
   else await writeFile(path, all(), { flag: isDescriptorPath(path) ? 'a' : 'w' });
   return 'complete';
 }
 
 /** Checks the destination that the user named, and returns its sink. Throws the operating system's errors. */
-export function openSink(name: string, flags: SinkFlags, command: Command): Sink {
+export function openSink(
+  name: string,
+  flags: SinkFlags & { readonly json: boolean },
+  command: Command,
+): Sink {
   if (flags.resume && flags.snapshot)
     command.error('error: --resume cannot continue a snapshot, which ends with its export; omit --resume');
   const path = STDOUT_PATHS.includes(name) ? name : followLinks(name);
@@ -49,5 +78,5 @@ export function openSink(name: string, flags: SinkFlags, command: Command): Sink
   if (flags.resume) command.error('error: --resume needs a file; an export to a pipe cannot be resumed');
   if (flags.gzip && isStdout && process.stdout.isTTY)
     command.error('error: --gzip would print binary data to the terminal; name a file, or redirect stdout');
-  return { isStdout, write: (chunks) => writeToStream(isStdout ? null : path, chunks) };
+  return { isStdout, write: (chunks) => writeToStream(isStdout ? null : path, chunks, flags.json) };
 }

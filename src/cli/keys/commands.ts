@@ -1,8 +1,8 @@
 /**
  * Implements the single-key commands `put`, `get`, `incr`, `add`, `expire` and `persist`. input-value.ts
  * converts input to a stored value, and `formatValue` converts it back to text.
- * INVARIANT: Bytes read from stdin are stored unchanged, and `get` prints stored bytes unchanged, with
- * nothing added.
+ * INVARIANT: Bytes read from stdin are stored unchanged, and `get` writes stored bytes to a pipe or a
+ * file unchanged, with nothing added.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { CodecName } from '../../client/calls/index.ts';

@@ -19,6 +19,7 @@ import {
   URL_DEFAULT,
   withCredentials,
   withTimeouts,
+  writeStderr,
 } from '../shared/index.ts';
 
 /** The flags of a command whose arguments name clusters. Credentials apply to all of them. */
@@ -88,7 +89,7 @@ export function serve(
   text: string,
   run: (log: Log, signal: AbortSignal) => Promise<void>,
 ): Promise<void> {
-  const destination = { write: (line: string) => process.stderr.write(line) };
+  const destination = { write: writeStderr };
   const log = createLog({ process: name, ...omitUndefined({ level: flags.logLevel }), destination });
   ignoreClosedOutput();
   return using(members, async (signal) => {

@@ -27,6 +27,7 @@ import {
   printJson,
   printNote,
   printResult,
+  writeStderr,
 } from '../shared/index.ts';
 import { InjectedFaults } from './injected-faults.ts';
 
@@ -128,7 +129,7 @@ export async function runService(
 ): Promise<number> {
   // Log to stderr, because stdout carries only the ready line and the replies to `up`. Writes
   // to stderr are synchronous here if it is a pipe or a file.
-  const destination = { write: (line: string) => process.stderr.write(line) };
+  const destination = { write: writeStderr };
   let log = createLog({ process: kind, instance, ...omitUndefined({ level: logLevel }), destination });
   let service: Service | null = null;
   let tracing: ProcessTracing | null = null;

@@ -18,18 +18,18 @@ export {
   EXIT,
   exitOnClosedOutput,
   ignoreClosedOutput,
-  isColorEnabled,
   isInteractive,
   print,
   printError,
   printJson,
   printNote,
   printResult,
-  red,
   releaseExitOne,
   reserveExitOne,
   showStatusLine,
   write,
+  writeStderr,
+  writeVerbatim,
 } from './output.ts';
 export {
   formatBar,
@@ -39,4 +39,5 @@ export {
   progressText,
   showProgress,
 } from './progress.ts';
+export { forTerminal, isColorEnabled, red } from './terminal.ts';
 export { parseTime } from './time-option.ts';

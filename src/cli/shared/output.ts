@@ -4,10 +4,13 @@
  * INVARIANT: With `--json`, every line on stdout and every error line on stderr is one JSON value.
  * INVARIANT: If the reader of the output closes the pipe (as in `| head`), a short-lived command exits
  * quietly, but a node, a router or `up` keeps running.
+ * INVARIANT: Output to a terminal passes through `forTerminal`. Results for a pipe or a file are not changed.
  */
 
+import { isJson } from '../../common/json-source.ts';
 import { maskSecrets } from '../../common/secrets.ts';
 import { exitAfterCleanUp, summarizeError } from '../../tools/shared/index.ts';
+import { forTerminal } from './terminal.ts';
 
 /**
  * The exit statuses of commands. An operational error is an expected failure, such as an unreachable cluster,
@@ -49,8 +52,13 @@ export function releaseExitOne(): void {
   errorStatus = EXIT.FAILED;
 }
 
-/** Writes to stdout, and resolves when the stream can accept more data. */
+/** Writes to stdout, escaped if that is a terminal. Resolves when the stream can accept more data. */
 export function write(text: string | Uint8Array): Promise<void> {
+  return writeVerbatim(process.stdout.isTTY ? forTerminal(text) : text);
+}
+
+/** Works like `write`, for output that the caller has escaped before adding its own escape sequences. */
+export function writeVerbatim(text: string | Uint8Array): Promise<void> {
   subject.isBuried = true;
   if (process.stdout.write(text)) return Promise.resolve();
   return new Promise((resolve) => process.stdout.once('drain', resolve));
@@ -71,22 +79,18 @@ export function printResult(flags: { readonly json: boolean }, value: object, te
   return flags.json ? printJson(value) : print(text);
 }
 
-/** Returns true if stdout is a terminal or FORCE_COLOR is set, unless NO_COLOR is set. */
-export function isColorEnabled(): boolean {
-  const { NO_COLOR, FORCE_COLOR, TERM } = process.env;
-  const isWanted = FORCE_COLOR ? FORCE_COLOR !== '0' : process.stdout.isTTY && TERM !== 'dumb';
-  return Boolean(isWanted) && !NO_COLOR;
-}
-
-/** Colors text red if colors are enabled. */
-export function red(text: string): string {
-  return isColorEnabled() ? `\u001b[31m${text}\u001b[39m` : text;
+/** Writes to stderr, with control characters escaped. Only JSON for a pipe or a file is written unchanged. */
+export function writeStderr(text: string): void {
+  process.stderr.write(
+    !process.stderr.isTTY && text.startsWith('{') && isJson(text) ? text : forTerminal(text),
+  );
 }
 
 /** Writes an informational line to stderr. Such lines are meant for people, not for scripts to parse. */
 export function printNote(text: string): void {
   subject.isBuried = true;
-  process.stderr.write(`${isLineShown ? ERASE : ''}${text}\n`);
+  if (isLineShown) process.stderr.write(ERASE);
+  writeStderr(`${text}\n`);
 }
 
 /** Writes a line to stderr that says what the command acts on. `confirm` keeps it directly above its question. */
@@ -102,7 +106,8 @@ export function printSubject(line: string): void {
 export function showStatusLine(text: () => string): () => void {
   if (!process.stderr.isTTY) return () => {};
   // Truncate the line to the terminal width, because a wrapped line cannot be overwritten.
-  const draw = () => process.stderr.write(`${ERASE}${text().slice(0, (process.stderr.columns || 200) - 1)}`);
+  const draw = () =>
+    process.stderr.write(`${ERASE}${forTerminal(text()).slice(0, (process.stderr.columns || 200) - 1)}`);
   const timer = setInterval(draw, REDRAW_MS);
   isLineShown = true;
   return () => {
@@ -158,7 +163,7 @@ export function isInteractive(): boolean {
 export async function confirm(question: string): Promise<boolean> {
   const { createInterface } = await import('node:readline');
   if (subject.line !== '' && subject.isBuried) printNote(subject.line);
-  process.stderr.write(`${question} [y/N] `);
+  writeStderr(`${question} [y/N] `);
   for await (const line of createInterface(process.stdin)) return /^y(es)?$/i.test(line.trim());
   return false;
 }

@@ -23,6 +23,7 @@ import {
   type SetStatus,
   withClient,
   withCluster,
+  writeVerbatim,
 } from '../shared/index.ts';
 import { type Frame, layOutFrame } from './frame.ts';
 import { renderLine, type Size } from './layout.ts';
@@ -96,7 +97,8 @@ async function display(monitor: Monitor, first: MonitorFrame, flags: TopFlags): 
     for await (const frame of monitor.follow(flags.interval, stop.signal)) {
       latest = toFrame(frame);
       if (screen !== null) screen.draw();
-      else await print(flags.json ? frameJson(latest) : `${printed > 0 ? '\n' : ''}${frameText(latest)}`);
+      else if (flags.json) await print(frameJson(latest));
+      else await writeVerbatim(`${printed > 0 ? '\n' : ''}${frameText(latest)}\n`);
       printed += 1;
       if (printed === flags.count) return;
     }

@@ -1,7 +1,7 @@
 /** Fits sections of text into a terminal: shares the rows, and clips and colors the lines. */
 
 import { widthOf } from '../../common/text-table.ts';
-import { plural } from '../shared/index.ts';
+import { escapeText, plural } from '../shared/index.ts';
 
 /** The size of a terminal, in characters. */
 export interface Size {
@@ -11,7 +11,7 @@ export interface Size {
 
 const COLORS = { bold: 1, red: 31, green: 32, yellow: 33 } as const;
 
-/** A line of text without control characters. */
+/** A line of text. */
 export interface Line {
   readonly text: string;
   readonly color?: keyof typeof COLORS;
@@ -68,8 +68,8 @@ function clip(text: string, columns: number): string {
   return `${kept}>`;
 }
 
-/** Returns a line for a terminal, colored if `isColored`. A line wider than `columns` is cut and ends in `>`. */
+/** Returns a line for a terminal, escaped, and colored if `isColored`. A line wider than `columns` is cut and ends in `>`. */
 export function renderLine({ text, color }: Line, columns: number, isColored: boolean): string {
-  const clipped = clip(text, columns);
+  const clipped = clip(escapeText(text), columns);
   return isColored && color !== undefined ? `\u001b[${COLORS[color]}m${clipped}\u001b[0m` : clipped;
 }

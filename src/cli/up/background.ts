@@ -11,7 +11,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import type { MasterKeys } from '../../disk/encryption/index.ts';
 import { PROGRAM } from '../../tools/up/child.ts';
 import { keyEnvironment } from '../../tools/up/encryption.ts';
-import { EXIT, print } from '../shared/index.ts';
+import { EXIT, print, writeStderr } from '../shared/index.ts';
 
 /** The signals that stop `up`. */
 export const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
@@ -29,7 +29,7 @@ export async function startInBackground(args: readonly string[], masterKeys: Mas
     // process to close its copy of stdout.
     stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
   });
-  child.stderr?.pipe(process.stderr);
+  child.stderr?.setEncoding('utf8').on('data', writeStderr);
   for (const signal of STOP_SIGNALS) process.on(signal, () => child.kill('SIGTERM'));
   const closed = once(child, 'close');
   const [banner] = await Promise.race([once(child, 'message'), closed]);

@@ -1,12 +1,14 @@
 /** Formats small parts of output and error messages. */
+import { escapeControls } from '../../common/text.ts';
+
 export { plural, shellQuote } from '../../common/format.ts';
 
 /**
- * Escapes DEL and the C1 control characters, which `JSON.stringify` leaves as they are although a terminal may
- * execute them. The result parses to the same value.
+ * Escapes DEL and the C1 control characters, which `JSON.stringify` leaves as they are, in output that may go to a
+ * pipe. The result parses to the same value. Output to a terminal is escaped further when it is written.
  */
 export function escapeJsonControls(json: string): string {
-  return json.replace(/[\u007f-\u009f]/g, (control) => `\\u00${control.charCodeAt(0).toString(16)}`);
+  return escapeControls(json, /[\u007f-\u009f]/g);
 }
 
 /** Formats a time, given in milliseconds since the Unix epoch, as a UTC date with hours and minutes. */

@@ -6,6 +6,7 @@
  * name or a message.
  */
 import { parseJson } from '../../common/json-source.ts';
+import { escapeControls } from '../../common/text.ts';
 
 /** One parsed line of a process's log file. */
 export interface LogEntry {
@@ -37,16 +38,8 @@ export function parseEntries(source: string, lines: readonly string[]): LogEntry
   });
 }
 
-/**
- * Escapes control characters, line separators and bidirectional text controls, which a terminal would
- * interpret. Valid JSON remains valid.
- */
-function escapeControls(text: string): string {
-  return text.replace(
-    /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu,
-    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
-  );
-}
+/** The characters that are escaped in a pipe too. They include line ends, so that an entry stays one line. */
+const ESCAPED = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu;
 
 function formatField(value: unknown): string {
   return typeof value === 'string' && /^[^\s"=\\]+$/.test(value) ? value : JSON.stringify(value);
@@ -67,10 +60,10 @@ export function entryText({ source, fields }: LogEntry): string {
   const about = node === undefined || node === source ? {} : { node };
   const head = [formatField(time).padEnd(24), source.padEnd(7), formatField(level).toUpperCase().padEnd(5)];
   const messageParts = [event, text].filter((part) => typeof part === 'string');
-  return escapeControls([...head, ...messageParts, ...formatPairs({ ...about, ...rest })].join(' '));
+  return escapeControls([...head, ...messageParts, ...formatPairs({ ...about, ...rest })].join(' '), ESCAPED);
 }
 
 /** Returns an entry as JSON: its fields, and the name of its process as `log`. */
 export function entryJson({ source, fields }: LogEntry): string {
-  return escapeControls(JSON.stringify({ ...fields, log: source }));
+  return escapeControls(JSON.stringify({ ...fields, log: source }), ESCAPED);
 }
