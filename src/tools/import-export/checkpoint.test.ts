@@ -3,14 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import {
-  BAD_LINES_KEPT,
-  type BadLine,
-  Checkpoint,
-  DonePrefix,
-  type ImportProgress,
-  NO_PROGRESS,
-} from './checkpoint.ts';
+import type { BadLine } from './bad-line.ts';
+import { BAD_LINES_KEPT, Checkpoint, DonePrefix, type ImportProgress, NO_PROGRESS } from './checkpoint.ts';
 import type { Line } from './line-splitter.ts';
 
 function badLine(line: number): BadLine {
