@@ -1,6 +1,6 @@
 /**
  * Makes the README's picture of the console: `npm run docs:screenshot`. It starts a real cluster, runs a load in the
- * playground, kills a node, and photographs the page after the failover.
+ * playground, cuts a node off, and photographs the page after the failover.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { launchChromium } from '../test/support/chromium.ts';
 
 const ROOT = join(import.meta.dirname, '..');
-/** The first lets the processes warm up, and fills the chart. The node stays down for 8 s. */
+/** The first lets the processes warm up, and fills the chart. The node stays cut off for 20 s. */
 const LOAD_BEFORE_MS = 30_000;
 const LOAD_AFTER_MS = 6_500;
 
@@ -25,7 +25,7 @@ try {
     ended.then(() => Promise.reject(new Error('`ringkeep up` has ended'))),
   ]);
   const page = await browser.newPage({
-    viewport: { width: 1280, height: 780 },
+    viewport: { width: 1280, height: 772 },
     deviceScaleFactor: 1.5,
     colorScheme: 'dark',
   });
@@ -33,7 +33,7 @@ try {
   await page.getByRole('link', { name: 'Playground' }).click();
   await page.getByRole('button', { name: 'Start a load' }).click();
   await sleep(LOAD_BEFORE_MS);
-  await page.getByRole('button', { name: 'Kill n2' }).click();
+  await page.getByRole('button', { name: 'Inject' }).click();
   await page.mouse.move(0, 0);
   await sleep(LOAD_AFTER_MS);
   await page.screenshot({ path: join(ROOT, 'docs/console.png') });

@@ -108,6 +108,21 @@ it('delays both directions, cuts a joining node off too, and stops cleanly amid 
   expect(await user.refused('fault heal')).toContain('is not running; start it with `ringkeep up`');
 });
 
+it('lets a repeated fault replace its end, and kills a node that is paused or was just healed', async () => {
+  const { up, control } = await startCluster('--nodes', '1');
+  const db = clientOf(up.ready.url);
+  await control.inject({ kind: 'pause' });
+  await control.inject({ kind: 'pause', durationMs: 100 });
+  await db.put('a', 1);
+  await control.inject({ kind: 'pause' });
+  await control.inject({ kind: 'kill' });
+  expect(await control.heal()).toMatchObject([{ kind: 'kill' }]);
+  await control.inject({ kind: 'kill' });
+  await control.inject({ kind: 'kill', durationMs: 100 });
+  expect([await db.get('a'), await control.list()]).toEqual([1, []]);
+  expect(up.events.filter(({ event }) => event === 'ended')).toHaveLength(2);
+});
+
 it('cuts connections with TLS, and obeys only the owner of this very cluster', async () => {
   const { user, up, data, control } = await startCluster('--nodes', '1', '--secure');
   await user.ok('fault split-one');

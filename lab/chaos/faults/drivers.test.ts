@@ -14,7 +14,7 @@ function clusterOf(
   nodes: readonly Process[],
   addresses = ['127.0.0.1:7400'],
 ): ExternalCluster {
-  return { router, nodes, addresses } as unknown as ExternalCluster;
+  return { router, nodes, addresses, faults: null } as unknown as ExternalCluster;
 }
 
 function possible(cluster: ExternalCluster): string[] {
@@ -38,9 +38,11 @@ describe('faults on an existing cluster', () => {
     expect(EXTERNAL_DRIVERS.filter(({ planned }) => planned).map(({ kind }) => kind)).toEqual(['terminate']);
   });
 
-  it('destroy no data and need no link proxies', () => {
+  it('destroy no data', () => {
     expect(EXTERNAL_DRIVERS.filter(({ destroys }) => destroys === true)).toEqual([]);
-    expect(new Set(EXTERNAL_DRIVERS.map(({ family }) => family))).toEqual(new Set(['process', 'clients']));
+    expect(new Set(EXTERNAL_DRIVERS.map(({ family }) => family))).toEqual(
+      new Set(['links', 'disk', 'process', 'clients']),
+    );
   });
 
   it('are limited to client faults if all processes are remote, with an explanation', () => {

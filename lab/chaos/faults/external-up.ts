@@ -15,7 +15,8 @@ import { SPLIT_FAULTS } from './splits.ts';
 
 /** The time after which `up` heals a fault by itself. It exceeds the deadlines of a round's steps. */
 const EXPIRY_MS = 120_000;
-const CONFIRM_MS = 5_000;
+/** `up` answers slowly while another fault of the round has paused one of its nodes. */
+const CONFIRM_MS = 10_000;
 const POLL_MS = 100;
 
 function toDriver(kind: LocalFaultKind): ExternalDriver {
@@ -29,8 +30,8 @@ function toDriver(kind: LocalFaultKind): ExternalDriver {
   return {
     ...traits,
     text: shape?.text ?? LOCAL_FAULTS[kind].text,
-    // A node's disk has one fault at a time.
-    ...(isDisk && { group: 'disk' }),
+    // A disk has one fault at a time, which ends with its process.
+    ...(isDisk && { group: 'restart' }),
     unsupportedReason: (cluster) => {
       if (cluster.faults === null)
         return 'with --url, it needs a cluster that you run here with `ringkeep up`';

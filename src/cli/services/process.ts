@@ -12,7 +12,9 @@
 import { createInterface } from 'node:readline';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { RingkeepError } from '../../common/errors.ts';
+import { parseJson } from '../../common/json-source.ts';
 import { DRAIN_MS } from '../../common/limits.ts';
+import type { FaultOrder } from '../../common/local-faults.ts';
 import { createLog, LOG_LEVELS, type Log, type LogLevel } from '../../common/log.ts';
 import { onSlowTick } from '../../common/slow-tick.ts';
 import type { Tracer } from '../../common/tracer.ts';
@@ -97,8 +99,9 @@ function watchParent(parentPid: number, log: () => Log, stop: (graceMs: number) 
     .on('line', (line) => {
       const argument = line.slice(line.indexOf(' ') + 1);
       if (/^stop \d{1,6}$/.test(line)) stop(Number(argument));
-      else if (line.startsWith('faults '))
-        void printJson({ event: 'faults', ...faults.apply(JSON.parse(argument)) });
+      // The last line is incomplete if the parent died while it wrote.
+      const order = line.startsWith('faults ') && (parseJson(argument) as FaultOrder | undefined);
+      if (order) void printJson({ event: 'faults', ...faults.apply(order) });
     })
     .on('close', () => onParentGone('its pipe is closed'))
     .on('error', () => onParentGone('its pipe is broken'));

@@ -7,7 +7,6 @@ import {
   type FaultControl,
   LOCAL_FAULT_KINDS,
   LOCAL_FAULTS,
-  type LocalFault,
   type LocalFaultKind,
 } from '../../common/local-faults.ts';
 import { commandFor } from '../../tools/up/data-directory.ts';
@@ -37,7 +36,7 @@ interface FaultFlags {
 const HELP = `Faults:
 ${LOCAL_FAULT_KINDS.map((kind) => `  ${kind.padEnd(20)} ${LOCAL_FAULTS[kind].text}`).join('\n')}
 
-The command returns once the fault is in effect. Faults add up. \`heal\` ends those of the named nodes, or else all.
+The command returns once the fault is in effect. Faults add up. \`heal\` ends those of the named node, or else all.
 Without arguments, the command lists the active faults. Clients still reach every running node and router.`;
 
 const EXAMPLES = [
@@ -60,9 +59,8 @@ async function list(control: FaultControl, flags: FaultFlags): Promise<void> {
   );
 }
 
-async function heal(control: FaultControl, nodes: readonly string[], flags: FaultFlags): Promise<void> {
-  let healed: readonly LocalFault[] = nodes.length === 0 ? await control.heal() : [];
-  for (const node of nodes) healed = [...healed, ...(await control.heal(node))];
+async function heal(control: FaultControl, node: string | undefined, flags: FaultFlags): Promise<void> {
+  const healed = await control.heal(node);
   const faults = await control.list();
   const lines = [
     ...(healed.length === 0 ? ['There was no fault to heal.'] : []),
@@ -117,8 +115,10 @@ export function addFaultCommand(program: Command): void {
       if (kind === undefined) return list(faultControlIn(directory), flags);
       announceCluster(flags.json, () => readRunning(directory));
       const nodes = names.flatMap((name) => name.split(','));
+      if (kind === 'heal' && nodes.length > 1)
+        command.error('error: heal takes one node, or none to end all faults');
       return kind === 'heal'
-        ? heal(faultControlIn(directory), nodes, flags)
+        ? heal(faultControlIn(directory), nodes[0], flags)
         : inject(directory, kind, nodes, flags);
     });
 }

@@ -40,11 +40,11 @@ export interface ProcessStatus {
 /** A time during which a process does not run. */
 interface Outage {
   readonly state: 'paused' | 'down';
-  /** Null if it lasts until `end` is called. */
+  /** The planned length, or null if no end is planned. */
   readonly durationMs: number | null;
   /** On the `performance.now()` clock. */
   readonly startedAt: number;
-  /** Resolves at the planned end, or when `end` is called. */
+  /** Resolves when `end` is called. */
   readonly ended: Promise<void>;
   end(): void;
 }
@@ -93,11 +93,7 @@ function remainingMs(outage: Outage | null): number | null {
 function startOutage(state: Outage['state'], durationMs: number | null): Outage {
   let end = (): void => {};
   const ended = new Promise<void>((resolve) => {
-    const timer = durationMs === null ? undefined : setTimeout(resolve, durationMs);
-    end = () => {
-      clearTimeout(timer);
-      resolve();
-    };
+    end = resolve;
   });
   return { state, durationMs, startedAt: performance.now(), ended, end };
 }
@@ -223,20 +219,23 @@ export class SupervisedProcess {
     this.#child?.kill();
   }
 
-  /** Kills the running process, and restarts it after `ms` or at `resume`. This does not count as a failure. */
-  killFor(ms: number | null): void {
-    this.#outage = startOutage('down', ms);
-    this.#child?.kill();
-  }
-
-  /** Suspends the running process for `ms`, or until `resume`. */
-  pauseFor(ms: number | null): void {
+  /**
+   * Kills or suspends the process until `resume`, which the caller plans to call after `durationMs`. If the process is
+   * in that state already, only the plan changes. A kill does not count as a failure of the process.
+   */
+  interrupt(state: Outage['state'], durationMs: number | null): void {
+    if (this.#outage?.state === state) {
+      this.#outage = { ...this.#outage, durationMs, startedAt: performance.now() };
+      return;
+    }
+    this.resume();
+    this.#outage = startOutage(state, durationMs);
+    if (state === 'down') return this.#child!.kill();
+    const { ended } = this.#outage;
     const resume = this.#child!.suspend();
-    const outage = startOutage('paused', ms);
-    this.#outage = outage;
-    void outage.ended.then(() => {
+    void ended.then(() => {
       resume();
-      if (this.#outage === outage) this.#outage = null;
+      if (this.#outage?.ended === ended) this.#outage = null;
     });
   }
 
@@ -311,7 +310,9 @@ export class SupervisedProcess {
       const { reason } = exit;
       this.#outage = planned ?? startOutage('down', this.#restartMs);
       this.#reporter.ended(this.spec.name, child.pid, exit, this.#outage.durationMs);
+      const timer = planned === null ? setTimeout(this.#outage.end, this.#restartMs) : undefined;
       await this.#outage.ended;
+      clearTimeout(timer);
       this.#outage = null;
       if (this.#stop.signal.aborted) return;
       if (planned === null) this.#restartMs = Math.min(RESTART_MS_MAX, this.#restartMs * RESTART_GROWTH);

@@ -224,10 +224,8 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
   }
 
   #writeBytes(bytes: Buffer, length: number, onWritten: () => void): void {
-    if (this.#link !== null && !this.#link.outbound.isClear) {
-      this.#near.write(bytes.subarray(0, length));
-      return onWritten();
-    }
+    if (this.#link !== null && !this.#link.outbound.isClear)
+      return void this.#near.write(bytes.subarray(0, length), onWritten);
     const written = writeAtOnce(this.#socket, bytes, length);
     if (written === length) onWritten();
     else this.#socket.write(bytes.subarray(written, length), onWritten);

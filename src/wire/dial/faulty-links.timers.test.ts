@@ -1,13 +1,13 @@
 /** These tests give their process links, so they need a process of their own, as tests with fake timers do. */
 import { once } from 'node:events';
-import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { type AddressInfo, createServer, Socket } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { soon } from '../../../test/support/wait.ts';
 import type { RingkeepError } from '../../common/errors.ts';
 import { makeHello } from '../protocol/index.ts';
 import { FramedCall } from './calls.ts';
 import { grpcConnector } from './connections.ts';
-import { enableLinkFaults, linkTo } from './faulty-links.ts';
+import { enableLinkFaults, Link, LinkedSocket, linkTo } from './faulty-links.ts';
 import { PREFACE_BYTES, PREFACES } from './frames.ts';
 
 const HELLO = makeHello({ role: 'client' });
@@ -84,6 +84,15 @@ it('lets new streams and calls time out at a cut, and keeps nothing of them', as
   });
   setDelay(0);
   expect([sockets, link.isClear]).toEqual([[], true]);
+});
+
+it('makes a writer wait once a cut link holds a send buffer of its bytes', () => {
+  const link = new Link();
+  const socket = new LinkedSocket(link, new Socket());
+  const onWritten = vi.fn();
+  link.outbound.set(Number.POSITIVE_INFINITY);
+  for (let count = 0; count < 6; count += 1) socket.write(Buffer.alloc(1024 * 1024), onWritten);
+  expect(onWritten).toHaveBeenCalledTimes(4);
 });
 
 it('delivers a call, but not its reply, across a link that is cut one way', async () => {

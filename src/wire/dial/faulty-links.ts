@@ -9,6 +9,9 @@ import type { Socket } from 'node:net';
 import { DelayLine } from '../../common/delay-line.ts';
 import { RingkeepError } from '../../common/errors.ts';
 
+/** A connection whose link holds more bytes than this makes its writer wait, as a full send buffer does. */
+const SEND_BUFFER_BYTES = 4 * 1024 * 1024;
+
 /** The network path from this process to one address, and back. */
 export class Link {
   readonly outbound = new DelayLine();
@@ -61,6 +64,7 @@ async function cross(line: DelayLine, deadline: number): Promise<void> {
  */
 export class LinkedSocket extends EventEmitter {
   destroyed = false;
+  #heldBytes = 0;
   readonly #link: Link;
   readonly #socket: Socket;
 
@@ -78,10 +82,16 @@ export class LinkedSocket extends EventEmitter {
     return this.#socket.writableLength;
   }
 
-  /** Sends a copy of the bytes, so the caller may reuse them. */
-  write(bytes: Buffer): void {
+  /** Sends a copy of the bytes, and calls `onWritten` once there is room for more. */
+  write(bytes: Buffer, onWritten?: () => void): void {
     const copy = Buffer.from(bytes);
-    this.#link.outbound.pass(() => this.#socket.write(copy));
+    const hasRoom = this.#heldBytes + this.writableLength < SEND_BUFFER_BYTES;
+    this.#heldBytes += copy.length;
+    this.#link.outbound.pass(() => {
+      this.#heldBytes -= copy.length;
+      this.#socket.write(copy, hasRoom ? undefined : onWritten);
+    });
+    if (hasRoom) onWritten?.();
   }
 
   destroy(): void {

@@ -38,10 +38,10 @@ interface Entry {
   flapTimer?: NodeJS.Timeout;
 }
 
-/** Returns true if a new fault takes the place of an old one: a disk has one fault, and a repeated fault counts once. */
+/** Returns true if a new fault takes the place of an old one: a process and a disk have one fault each, and none is doubled. */
 function replaces(next: FaultPlan, old: FaultPlan): boolean {
-  const isDisk = ({ kind }: FaultPlan): boolean => LOCAL_FAULTS[kind].family === 'disk';
-  if (isDisk(next) && isDisk(old)) return next.nodes[0] === old.nodes[0];
+  const { family } = LOCAL_FAULTS[next.kind];
+  if (family !== 'links') return family === LOCAL_FAULTS[old.kind].family && next.nodes[0] === old.nodes[0];
   return (
     next.kind === old.kind &&
     (next.delayMs === null ? next.text === old.text : next.nodes[0] === old.nodes[0])
@@ -56,6 +56,8 @@ export class ActiveFaults implements FaultControl {
   readonly #processes: () => readonly SupervisedProcess[];
   readonly #reporter: ProcessReporter;
   readonly #entries = new Set<Entry>();
+  /** The faults in each process's latest order. Its next receipt counts what they have held back. */
+  readonly #ordered = new WeakMap<SupervisedProcess, readonly Entry[]>();
   #lastId = 0;
   #isClosed = false;
 
@@ -76,13 +78,16 @@ export class ActiveFaults implements FaultControl {
     const plan = planFault(request, this.#members());
     const node = this.#process(plan.nodes[0]!)!;
     const needsProcess = LOCAL_FAULTS[kind].family !== 'links';
+    const has = (wanted: string): boolean =>
+      this.current.some((old) => old.kind === wanted && old.nodes[0] === node.spec.name);
+    const isRestarting = (): boolean => node.status.state !== 'running' && !has('kill') && !has('pause');
     const until = performance.now() + STARTING_MS;
-    while (needsProcess && node.status.state === 'starting' && !this.#isClosed && performance.now() < until)
+    while (needsProcess && isRestarting() && !this.#isClosed && performance.now() < until)
       await delay(STARTING_POLL_MS);
     if (this.#isClosed) throw new RingkeepError('SHUTTING_DOWN', '`ringkeep up` is stopping');
-    if (needsProcess && node.status.state !== 'running')
+    if (needsProcess && (isRestarting() || (has('kill') && kind !== 'kill')))
       throw new RingkeepError('CONFLICT', `${node.spec.name} is ${node.status.state}, not running`);
-    this.#end((old) => replaces(plan, old));
+    this.#remove((old) => replaces(plan, old));
     if (this.#entries.size >= LOCAL_FAULTS_MAX)
       throw invalidArgument(`${LOCAL_FAULTS_MAX} faults are active already; heal some first`);
 
@@ -93,8 +98,8 @@ export class ActiveFaults implements FaultControl {
     this.#entries.add(entry);
     this.#reporter.faulted?.(fault, 'injected');
     if (durationMs !== undefined) entry.endTimer = setTimeout(() => void this.heal(fault.id), durationMs);
-    if (kind === 'kill') node.killFor(durationMs ?? null);
-    if (kind === 'pause') node.pauseFor(durationMs ?? null);
+    if (kind === 'kill' || kind === 'pause')
+      node.interrupt(kind === 'kill' ? 'down' : 'paused', durationMs ?? null);
     if (kind === 'split-flap') this.#flap(entry);
     await this.#publish();
     return fault;
@@ -149,17 +154,23 @@ export class ActiveFaults implements FaultControl {
     return this.#processes().find(({ spec }) => spec.name === name);
   }
 
-  #end(isSelected: (fault: LocalFault) => boolean): LocalFault[] {
-    const ended = [...this.#entries].filter(({ fault }) => isSelected(fault));
-    for (const entry of ended) {
-      const { fault } = entry;
+  #remove(isSelected: (fault: LocalFault) => boolean): LocalFault[] {
+    const removed = [...this.#entries].filter(({ fault }) => isSelected(fault));
+    for (const entry of removed) {
       this.#entries.delete(entry);
       clearTimeout(entry.endTimer);
       clearTimeout(entry.flapTimer);
+    }
+    return removed.map(({ fault }) => fault);
+  }
+
+  #end(isSelected: (fault: LocalFault) => boolean): LocalFault[] {
+    const ended = this.#remove(isSelected);
+    for (const fault of ended) {
       if (LOCAL_FAULTS[fault.kind].family === 'process') this.#process(fault.nodes[0]!)?.resume();
       this.#reporter.faulted?.(fault, 'healed');
     }
-    return ended.map(({ fault }) => fault);
+    return ended;
   }
 
   #flap(entry: Entry): void {
@@ -187,15 +198,17 @@ export class ActiveFaults implements FaultControl {
         const delays = linkDelaysOf(faults, name, spec.name);
         return delays === null ? [] : [[address, delays] as const];
       });
-    const entries = [...this.#entries];
-    const faults = entries.filter(({ isOff }) => !isOff).map(({ fault }) => fault);
+    const previous = this.#ordered.get(process) ?? [];
+    const entries = [...this.#entries].filter(({ isOff }) => !isOff);
+    const faults = entries.map(({ fault }) => fault);
+    this.#ordered.set(process, entries);
     const receipt = await process.orderFaults({
       report: { directory: this.#directory, run: this.run, faults: this.current },
       syncDelayMs: syncDelayOf(faults, name),
       links: Object.fromEntries(linksOf(faults)),
     });
     if (receipt === null) return;
-    for (const entry of entries) {
+    for (const entry of previous) {
       if (syncDelayOf([entry.fault], name) !== 0) entry.heldBack += receipt.syncs;
       for (const [address] of linksOf([entry.fault])) entry.heldBack += receipt.links[address] ?? 0;
     }
