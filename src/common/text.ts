@@ -98,7 +98,10 @@ export function keyText(key: Uint8Array): string {
 
 /** The characters that a terminal executes or hides, or that change the order of the text around them. */
 const CONTROLS = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
-const CONTROLS_EXCEPT_LAYOUT = new RegExp(`(?!\\t|\\r?\\n)${CONTROLS.source}`, 'gu');
+/** Emoji, and scripts such as Persian and Devanagari, are spelled with joiners. Some flags are spelled with tags. */
+const SPELLING =
+  /(?<=\P{ASCII})\p{Join_Control}|(?<=\u{1f3f4}[\u{e0020}-\u{e007e}]{0,6})[\u{e0020}-\u{e007f}]/u;
+const CONTROLS_EXCEPT_LAYOUT = new RegExp(`(?!\\t|\\r?\\n|${SPELLING.source})${CONTROLS.source}`, 'gu');
 
 /** Escapes all control and invisible characters of a name, so that it stays within its line or its cell. */
 export function escapeText(text: string): string {

@@ -1,3 +1,4 @@
+/** The rights to queues, consumer groups and collections: each suffices for its calls, and allows no others. */
 import { expect, it } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { startWithUsers } from '../support/cluster-users.ts';

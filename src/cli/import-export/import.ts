@@ -124,7 +124,7 @@ async function findStart(input: Input, flags: ImportFlags): Promise<ImportStart>
   const done = checkpoint?.read() ?? NO_PROGRESS;
   if (done.end === 0) return { input, done, checkpoint };
   if (await skipTo(input, done)) {
-    const bad = done.bad === 0 ? '' : `, ${done.bad} bad lines left out so far`;
+    const bad = done.bad === 0 ? '' : `, ${done.bad + (done.furtherLines ?? 0)} bad lines left out so far`;
     if (!flags.json) printNote(`resuming after line ${done.number} (${checkpoint?.path})${bad}`);
     return { input, done, checkpoint };
   }

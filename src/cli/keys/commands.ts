@@ -85,6 +85,8 @@ function get(key: string, flags: GetFlags): Promise<number> {
     const where = `"version":${version},"epoch":${epoch},"partition":${partition}${expiry}${age}`;
     if (flags.json) await print(`{"key":${JSON.stringify(key)},"found":true,"value":${json},${where}}`);
     else await (typeof bare === 'string' ? print(bare) : write(bare));
+    if (!flags.json && typeof bare !== 'string' && process.stdout.isTTY)
+      printNote('\nthese bytes are escaped for the terminal; a pipe, a file and --json get them exactly');
     return EXIT.OK;
   });
 }

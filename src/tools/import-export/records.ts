@@ -40,7 +40,7 @@ export function mayRestore({ key = 'key' }: RecordOptions): boolean {
 function joinedRecordsText(line: string): string {
   const start = /^\{\s*"[^"]{1,100}"/.exec(line)?.[0];
   const count = start === undefined ? 1 : line.split(start).length - 1;
-  return count > 1 ? `, and seems to contain ${count} records` : '';
+  return count > 1 ? `, and may contain up to ${count} records` : '';
 }
 
 /**

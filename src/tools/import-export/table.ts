@@ -105,7 +105,7 @@ function joinedRowsWarning(row: string, { delimiter, quotes, escapes, names }: H
   if (complete.length < JOINED_ROWS_SHARE * lines.length) return null;
   return (
     `quotes join ${lines.length} lines that look like rows into the record that begins ${formatNames([lines[0]!])}; ` +
-    '--no-quotes reads quotes as text, and --quotes turns this warning off'
+    'if they are separate rows, pass --no-quotes; if they are one cell, all is well, and --quotes turns this warning off'
   );
 }
 
