@@ -100,6 +100,12 @@ class ManagedTarget implements Target<ProcessCluster> {
 
   heal(): void {
     this.cluster.links?.heal();
+    // The cluster must not be blamed for a fault whose own `undo` hangs.
+    for (const process of this.cluster.processes) {
+      process.isKeptDown = false;
+      process.signal('SIGCONT');
+      void process.detachTracer?.();
+    }
   }
 
   async compare(keys: Iterable<string>): Promise<Comparison> {

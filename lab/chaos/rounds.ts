@@ -314,9 +314,10 @@ export class Rounds<C extends ChaosCluster> {
         name: 'the check of writes acknowledged at leader',
         run: () => this.#checkLeaderAckWrites(injected),
       });
-    for (const { driver, active, from } of injected) {
+    for (const { driver, active, from, evidence } of injected) {
       const { requirements } = active;
-      if (requirements !== undefined)
+      const isCutShort = this.#aborted && evidence.proof === '';
+      if (requirements !== undefined && !isCutShort)
         this.faultRequirements.push({
           round: this.#round,
           kind: driver.kind,

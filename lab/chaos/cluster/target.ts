@@ -140,7 +140,7 @@ export interface Target<C extends ChaosCluster> {
   readonly directory: string;
   /** Resolves when the cluster is ready and healthy. Rejects with RingkeepError. */
   start(): Promise<void>;
-  /** Removes any network faults that remain between the processes. */
+  /** Removes any faults that still cut off or block a process. */
   heal(): void;
   /**
    * Stops renewing certificates and resolves with the renewal statistics. The method is absent, or resolves
