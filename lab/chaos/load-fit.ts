@@ -2,7 +2,7 @@
  * Fits the load of a chaos run to the machine. The test runner has all clients and proxies every link, so once it is
  * saturated, a run measures the runner and not the cluster. The utilization of its event loop includes the time that
  * it waits for a core, and therefore also rises if the servers or other programs use up the machine.
- * INVARIANT: the load changes only while no fault is active, so that it never eases in response to one.
+ * INVARIANT: the slowdown changes only while no fault is active, so that the load never eases in response to one.
  */
 import { performance } from 'node:perf_hooks';
 import { setTimeout as delay } from 'node:timers/promises';

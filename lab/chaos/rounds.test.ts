@@ -80,6 +80,7 @@ it('reports a cluster that does not recover from a failed injection in the last 
     options: { seed: 1, seconds: 600, rounds: 1, mixed: 0, drivers, timing },
     target: { cluster: { nodes: [] }, recovery },
     monitor: { countFailovers: async () => 0 },
+    leaderAckWrites: {},
     steps: new Steps(),
     supervisor: new Supervisor(recovery as never, harness),
   } as unknown as RoundsContext<never>);
@@ -108,6 +109,7 @@ it.each(['injection', 'evidence'])('ends a fault that blocks the %s of another',
     options: { drivers },
     target: { cluster: { nodes: [] }, recovery: { onFault: () => {} }, heal: () => {} },
     monitor: { countFailovers: async () => 0 },
+    leaderAckWrites: {},
     steps: new Steps(),
     supervisor: { recover: async () => 0, check: async () => true },
   } as unknown as RoundsContext<never>);

@@ -162,10 +162,11 @@ export class Rounds<C extends ChaosCluster> {
       if (this.#injected.length === 0) return (await this.#supervisor.recover('a skipped fault')) !== null;
       await this.#sleep('the end of the round', round.holdMs);
       await this.#judgeSickNodes(round.kinds, check);
+      await Promise.all(this.#injected.map((fault) => this.#endFault(fault)));
     } finally {
       void check.stop();
+      this.#leaderAckWrites.isAtFullLoad = false;
     }
-    await Promise.all(this.#injected.map((fault) => this.#endFault(fault)));
     const hasRecovered = await this.#recover();
     await this.#steps.run('the last timed writes', () => check.stop());
     return hasRecovered;
@@ -194,6 +195,10 @@ export class Rounds<C extends ChaosCluster> {
         this.#skip(driver, error);
       }
     }
+    // These rounds test G7, and have no time bound that the load could distort.
+    this.#leaderAckWrites.isAtFullLoad = drivers.every(
+      ({ planned, family }) => planned === true && family !== 'partitions',
+    );
     for (const driver of prepared) {
       if (this.#injected.length > 0) await this.#waitForNextFault(random.next() * holdMs * 0.5);
       if (this.#aborted) return;
@@ -275,6 +280,7 @@ export class Rounds<C extends ChaosCluster> {
       () => check.finish(kinds.filter((kind) => !inEffect.includes(kind))),
       STEP_DEADLINE_MS + check.durationMsMax,
     );
+    void check.stop();
     if (result !== null) this.sickNodes.push(result);
   }
 

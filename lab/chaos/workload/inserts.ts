@@ -169,6 +169,11 @@ export class LeaderAckWrites implements Workload {
   readonly name = 'writes acknowledged at leader';
   /** The keys whose write was acknowledged but which no longer exist. */
   readonly lost: string[] = [];
+  /**
+   * If true, the workers ignore the harness's slowdown. A faulty handover loses only the writes of a few milliseconds,
+   * which a light load would miss.
+   */
+  isAtFullLoad = false;
   #acknowledged = 0;
   #count = 0;
   /** The acknowledged keys that `findLost` has not checked yet. */
@@ -177,7 +182,13 @@ export class LeaderAckWrites implements Workload {
 
   start(harness: WorkloadHarness): void {
     for (let worker = 0; worker < LEADER_ACK_WORKERS; worker += 1)
-      harness.startWorker(() => this.#step(harness, worker));
+      harness.startWorker(async () => {
+        await this.#step(harness, worker);
+        while (this.isAtFullLoad) {
+          await delay(harness.options.paceMs);
+          await this.#step(harness, worker);
+        }
+      });
   }
 
   async #step(harness: WorkloadHarness, worker: number): Promise<void> {
