@@ -68,3 +68,15 @@ it('blames nobody for a second Ctrl-C', async () => {
   expect(abandon).toHaveBeenCalledOnce();
   expect(failures.all).toEqual([]);
 });
+
+it('finishes the cleanup despite a second Ctrl-C', async () => {
+  const { failures, ended, hurry } = startStep(async () => {});
+  await ended;
+  const cleaned = failures.runStep(
+    'the cleanup',
+    () => new Promise((resolve) => setTimeout(resolve, 5, 'done')),
+  );
+  hurry.abort();
+  await vi.advanceTimersByTimeAsync(5);
+  expect(await cleaned).toBe('done');
+});

@@ -28,13 +28,17 @@ export class Failures {
   readonly all: RunFailure[] = [];
   readonly #context: FailuresContext;
   #isOnCluster = false;
+  /** True during `runStep`. The report and the cleanup need these steps, so Ctrl-C does not end them. */
+  #isInOwnStep = false;
 
   constructor(context: FailuresContext) {
     this.#context = context;
     const { steps, options } = context;
     const { signal, hurry, crash } = options;
     signal?.addEventListener('abort', () => steps.emit({ event: 'interrupted' }));
-    hurry?.addEventListener('abort', () => steps.giveUp(new GivenUpError('the run was interrupted')));
+    hurry?.addEventListener('abort', () => {
+      if (!this.#isInOwnStep) steps.giveUp(new GivenUpError('the run was interrupted'));
+    });
     crash?.addEventListener('abort', () => {
       this.#blameTool(crash.reason);
       if (this.#isOnCluster) steps.giveUp(new GivenUpError('the tool has failed'));
@@ -93,11 +97,14 @@ export class Failures {
 
   /** Runs a step of the tool's own. Resolves with its result, or with null if it has failed. */
   async runStep<T>(name: string, action: () => Promise<T>, deadlineMs?: number): Promise<T | null> {
+    this.#isInOwnStep = true;
     try {
       return await this.#context.steps.run(name, action, deadlineMs);
     } catch (error) {
       this.#blameTool(error);
       return null;
+    } finally {
+      this.#isInOwnStep = false;
     }
   }
 }

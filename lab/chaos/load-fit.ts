@@ -13,9 +13,7 @@ const UTILIZATION = 0.4;
 const SAMPLE_MS = 500;
 /** The largest change after one sample, as a factor. */
 const CHANGE_MAX = 1.5;
-/** The slowdown with which a run begins, while V8 has not compiled the code yet. */
-export const SLOWDOWN_INITIAL = 16;
-/** With a lighter load than this, a fault would meet too few operations to test anything. */
+/** A run begins with this slowdown. With a lighter load, a fault would meet too few operations to test anything. */
 export const SLOWDOWN_MAX = 32;
 
 /** Returns the slowdown to use after a sample in which the event loop had `utilization`, from 0 to 1. */

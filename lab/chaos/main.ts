@@ -14,6 +14,7 @@ import {
   print,
   requireWritable,
   resolveCluster,
+  writeStderr,
 } from '#src/cli/shared/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { maskUrl } from '#src/common/secrets.ts';
@@ -71,6 +72,8 @@ export interface ChaosFlags extends Omit<AccessFlags, 'url'> {
 
 /** The mean pause between two operations of a workload loop at full load, in ms. load-fit.ts lengthens it. */
 const PACE_MS = 12;
+/** A cluster that takes longer than this to start gets progress events in JSON too, in ms. */
+const SLOW_START_MS = 25_000;
 
 /**
  * Returns the pause between a workload loop's operations in a cluster with zones and etcd, in ms. There the
@@ -95,7 +98,9 @@ function formatRepeatCommand(flags: ChaosFlags, { seed }: ChaosSummary): string 
   const size = url === undefined ? clusterFlags : {};
   const options = {
     url: url && maskUrl(url),
-    ...(faults === undefined ? { scenario } : { faults }),
+    // With --url, the default is not a scenario, but the client faults.
+    scenario: faults === undefined && (url === undefined || flags.scenarioNamed) ? scenario : undefined,
+    faults,
     mixed,
     together,
     seconds,
@@ -233,6 +238,25 @@ async function externalEnvironment(endpoint: ClusterEndpoint): Promise<ChaosEnvi
   };
 }
 
+/**
+ * Returns a function that writes progress events to stderr. Programs expect `started`, which has the seed too, as the
+ * first line of JSON. The events before it are therefore written only if the start fails or is slow.
+ */
+function createEventPrinter(json: boolean): (event: ChaosEvent) => void {
+  if (!json) return (event) => writeStderr(`${formatEvent(event)}\n`);
+  let seed: ChaosEvent | null = null;
+  return (event) => {
+    if (event.event === 'seed') {
+      seed = event;
+      return;
+    }
+    if (seed !== null && event.event === 'waiting' && event.elapsedMs < SLOW_START_MS) return;
+    if (seed !== null && event.event !== 'started') writeStderr(`${toJson(seed)}\n`);
+    seed = null;
+    writeStderr(`${toJson(event)}\n`);
+  };
+}
+
 async function runFaults<C extends ChaosCluster>(
   environment: ChaosEnvironment<C>,
   flags: ChaosFlags,
@@ -260,8 +284,7 @@ async function runFaults<C extends ChaosCluster>(
       ...(flags.outageSeconds && { outageMs: flags.outageSeconds * 1_000 }),
     },
     ...interruptions,
-    on: (event: ChaosEvent) =>
-      void process.stderr.write(flags.json ? `${toJson(event)}\n` : `${formatEvent(event)}\n`),
+    on: createEventPrinter(flags.json),
   };
   return runChaos(options, await environment.prepare(seed, drivers));
 }

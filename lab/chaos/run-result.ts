@@ -51,6 +51,7 @@ export type ChaosEvent =
   | { readonly event: 'failed'; readonly message: string }
   | {
       readonly event: 'started';
+      readonly seed: number;
       readonly url: string;
       /** The directory of the cluster's data and logs. Empty for an external cluster. */
       readonly directory: string;

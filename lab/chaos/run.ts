@@ -15,7 +15,7 @@ import { type CheckReport, checkHistory } from '../check/index.ts';
 import type { ChaosCluster, Target } from './cluster/index.ts';
 import { Failures, GivenUpError } from './failures.ts';
 import { LARGE_VALUE_KEY } from './faults/index.ts';
-import { SLOWDOWN_INITIAL } from './load-fit.ts';
+import { SLOWDOWN_MAX } from './load-fit.ts';
 import { Monitor } from './monitor.ts';
 import { Rounds } from './rounds.ts';
 import type { ChaosOptions } from './run-options.ts';
@@ -104,7 +104,7 @@ class Run<C extends ChaosCluster> {
       timeoutMs: OPERATION_TIMEOUT_MS,
       random: createRandom(seed),
     });
-    if (options.zones !== true) this.harness.slowdown = SLOWDOWN_INITIAL;
+    if (options.zones !== true) this.harness.slowdown = SLOWDOWN_MAX;
     this.steps = new Steps(options.on);
     this.supervisor = new Supervisor(target.recovery, this.harness, this.steps);
     this.transactionClients = new TransactionClients(this.harness);
@@ -200,7 +200,7 @@ async function start<C extends ChaosCluster>(run: Run<C>): Promise<void> {
   steps.emit({ event: 'seed', seed: options.seed });
   try {
     await steps.run('the start of the cluster', () => target.start());
-    steps.emit({ event: 'started', url: cluster.url, directory, keyspace });
+    steps.emit({ event: 'started', seed: options.seed, url: cluster.url, directory, keyspace });
     await steps.run('the start of the clients', async () => {
       await run.harness.open();
       run.transactionClients.open();

@@ -54,7 +54,7 @@ it('splits, kills and pauses, and says that the guarantees held', { timeout: TIM
     { timeoutMs: TIMEOUT_MS },
   );
   expect(status, stderr).toBe(0);
-  expect(eventsOf(stderr)[0]).toEqual({ event: 'seed', seed: 3 });
+  expect(eventsOf(stderr)[0]).toMatchObject({ event: 'started', seed: 3 });
   // The verdict is the last line, and the only one.
   const lines = stdout.trim().split('\n');
   expect(lines).toHaveLength(1);
@@ -133,7 +133,7 @@ it('skips the final checks after a second Ctrl-C', { timeout: TIMEOUT_MS }, asyn
 
 it('reports and restarts nodes that exit after the last round', { timeout: TIMEOUT_MS }, async () => {
   const { output, afterFirstRound } = await startChaos('--faults', 'delay', '--rounds', '1');
-  const [, started] = eventsOf(output.stderr);
+  const [started] = eventsOf(output.stderr);
   const directory = started?.event === 'started' ? started.directory : expect.unreachable(output.stderr);
   onTestFinished(() => rm(directory, { recursive: true, force: true }));
   const quorum = (await processesIn(directory)).filter((line) => / --id n[23] /.test(line));

@@ -189,7 +189,8 @@ export class ClusterProcess {
       try {
         await this.start();
       } catch (error) {
-        if (!(error instanceof RingkeepError) || starts >= STARTS_MAX) throw error;
+        // A process that still runs was not ready in time. Another start would take as long.
+        if (!(error instanceof RingkeepError) || this.running || starts >= STARTS_MAX) throw error;
       }
     }
   }

@@ -12,6 +12,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
+import { writeFile } from 'node:fs/promises';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect as connectTcp } from 'node:net';
 import { constants, setPriority } from 'node:os';
@@ -91,6 +92,8 @@ function reportEffect(text: string): void {
   hasEffect = true;
   process.stdout.write(`${JSON.stringify({ event: 'effect', text })}\n`);
   setPriority(constants.priority.PRIORITY_LOW);
+  // This process has its own Unix session. Where Linux schedules by session, only the session's priority counts.
+  writeFile('/proc/self/autogroup', `${constants.priority.PRIORITY_LOW}`).catch(() => {});
 }
 
 function reportAndExit(): void {

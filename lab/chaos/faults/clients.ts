@@ -3,6 +3,7 @@
  * client is a separate process (abusive-client.ts).
  */
 import { type ChildProcess, spawn } from 'node:child_process';
+import { writeFile } from 'node:fs/promises';
 import { getPriority, setPriority } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { RingkeepError } from '#src/common/errors.ts';
@@ -46,6 +47,7 @@ function createStopper(child: ChildProcess): () => Promise<AbuseStats | null> {
   return async () => {
     const killTimer = setTimeout(() => child.kill('SIGKILL'), REPORT_TIMEOUT_MS);
     child.stdin!.end();
+    if (child.exitCode === null) writeFile(`/proc/${child.pid}/autogroup`, '0').catch(() => {});
     try {
       if (child.exitCode === null) setPriority(child.pid!, getPriority());
     } catch {
@@ -83,6 +85,8 @@ export function startAbusiveClient(
     [PROGRAM, mode, server.address, `${partitions}`, keyspace, `${basePartitions}`],
     {
       stdio: ['pipe', 'pipe', 'ignore'],
+      // Ctrl-C must not end the client before it has reported.
+      detached: true,
       env: { ...process.env, [ACCESS_VARIABLE]: JSON.stringify(access) },
     },
   );

@@ -20,23 +20,23 @@ import { endProbations } from './probation.ts';
 
 /** Without another fault, no write to the parent or the child may wait longer than this, in ms. */
 const PAUSE_MS_MAX = 500;
-/** The time for a whole split, in ms. It allows for the concurrent faults to end first. */
-const SPLIT_TIMEOUT_MS = 240_000;
+/** The time for a whole split without --slack, in ms. */
+const SPLIT_TIMEOUT_MS = 90_000;
 /** The pause between two timed writes of a key, in ms. */
 const PACE_MS = 10;
 
 /** Resolves when the cluster has `partitions` partitions. It repeats the order, which other faults can make fail. */
-async function splitTo(cluster: ProcessCluster, partitions: number): Promise<void> {
+async function splitTo(cluster: ProcessCluster, partitions: number, timeoutMs: number): Promise<void> {
   const client = connect(cluster.url, cluster.adminAccess ?? cluster.access);
   try {
     await eventually(
       `the split into ${partitions} partitions`,
       (notYet) =>
-        client.admin.splitPartitions({ partitions, timeoutMs: SPLIT_TIMEOUT_MS }).then(
+        client.admin.splitPartitions({ partitions, timeoutMs }).then(
           () => true,
           (error: unknown) => notYet(String(error)),
         ),
-      SPLIT_TIMEOUT_MS,
+      timeoutMs,
     );
   } finally {
     client.destroy();
@@ -95,7 +95,8 @@ async function inject(context: FaultContext): Promise<ActiveFault> {
     keysIn(partition, firstModulusOf(child, basePartitions), 1, 'pause')[0]!;
   const isAlone = kinds.length === 1;
   const requirements: Requirement[] = isAlone ? [{ of: 'failures', what: 'failed operations' }] : [];
-  const split = (): Promise<void> => splitTo(cluster, child + 1);
+  const timeoutMs = SPLIT_TIMEOUT_MS * (context.tuning?.slack ?? 1);
+  const split = (): Promise<void> => splitTo(cluster, child + 1, timeoutMs);
   const run = async (): Promise<string> => {
     if (isAlone)
       pushAll(
@@ -112,12 +113,13 @@ async function inject(context: FaultContext): Promise<ActiveFault> {
     cutOff: [],
     // Another fault may block the split for as long as it is active.
     confirmed: isAlone ? finished : Promise.resolve(`partition ${child} was ordered`),
-    extraDurationMs: SPLIT_TIMEOUT_MS,
+    extraDurationMs: timeoutMs,
     requirements,
     finish: async () => {
       // A split waits for the nodes that the other faults have made sick.
       await endProbations(context);
-      return finished;
+      // Repeating the order restarts the timeout, so the time in which other faults blocked the split does not count.
+      return isAlone ? finished : Promise.any([finished, run()]).catch(() => finished);
     },
     undo: async () => {},
   };

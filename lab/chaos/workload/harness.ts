@@ -70,7 +70,7 @@ const READY_TIMEOUT_MS = 60_000;
  */
 const WORKLOAD_PARTITIONS_MAX = 64;
 /** The slowdown makes no pause longer than this, in ms, so that every workload still acts during every fault. */
-const SLOWED_PAUSE_MS_MAX = 1_000;
+const SLOWED_PAUSE_MS_MAX = 2_000;
 /** The timeout of a read in the final verification. */
 export const VERIFY_TIMEOUT_MS = 60_000;
 
@@ -218,9 +218,9 @@ export class WorkloadHarness {
     this.#workers.push(this.#repeat(step, slowedMs, firstMs));
   }
 
-  /** Starts a worker that must notice brief events. Its pause grows only with the square root of the slowdown. */
+  /** Starts a worker that must notice brief events. It gets only a third of the slowdown. */
   startProbe(step: () => Promise<unknown>, paceMs: number = this.options.paceMs): void {
-    this.#workers.push(this.#repeat(step, () => paceMs * Math.sqrt(this.slowdown), 0));
+    this.#workers.push(this.#repeat(step, () => paceMs * Math.max(1, this.slowdown / 3), 0));
   }
 
   async #repeat(step: () => Promise<unknown>, paceMs: () => number, firstMs: number): Promise<void> {
