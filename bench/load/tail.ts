@@ -63,8 +63,8 @@ const KINDS_AT = PARTS_AT + PARTS.length;
 const CAUSES_AT = KINDS_AT + KINDS.length;
 const SUMS_LENGTH = CAUSES_AT + CAUSES.length;
 
-/** Timing costs some tens of µs in the client and the router, so this many calls cost about 2 % of a core. */
-export const TIMED_PER_SECOND = 500;
+/** Timing costs some tens of µs in the client and the router, so this many calls cost about 1 % of a core. */
+export const TIMED_PER_SECOND = 250;
 const SAMPLING_WINDOW_MS = 250;
 
 /** Chooses the operations to time. They are evenly spaced, so that a stall meets some of them. */

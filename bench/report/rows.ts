@@ -88,7 +88,7 @@ export function faultRows(steps: readonly StepJson[]): string[][] {
     : [['fault', 'ops/s', 'p50 ms', 'p99 ms', 'max ms', 'failed', 'outage ms'], ...rows];
 }
 
-/** Returns a line for each distinct fault of the runs. They differ if `leader` stood for different nodes. */
+/** Returns a line for each distinct fault of the runs. They differ if the leaders have moved between the runs. */
 export function faultTexts(steps: readonly StepJson[]): string[] {
   return [...new Set(steps.flatMap(({ runs }) => runs.flatMap(({ fault }) => fault?.text ?? [])))];
 }

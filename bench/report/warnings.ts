@@ -107,7 +107,7 @@ function courseWarnings({ warmUp, ending, cluster }: Experiment): string[] {
     warmUp.operations < WARM_OPERATIONS_MIN
       ? `may not have settled: ${formatNumber(warmUp.operations)} operations are too few to warm up ${cluster.spawned ? 'new processes' : 'the client, or servers that have just started'}`
       : `had not settled after ${Math.round(warmUp.seconds)} s of warm-up`;
-  return [...warnings, `the figures ${reason}; set a longer --warmup`];
+  return [...warnings, `the figures ${reason}; use an idle machine, or a --warmup of several minutes`];
 }
 
 /** Returns warnings about options whose effect, or lack of one, shows only on the cluster. */

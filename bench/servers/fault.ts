@@ -87,10 +87,11 @@ export async function injectDuring(
     durationMs: Math.ceil(seconds + 1) * 1_000,
     delayMs,
   });
-  const text =
-    settings.kill === null ? `${kind} for ${seconds} s: ${effect}` : `kill: ${nodes[0]} restarts at once`;
-  log(text);
   const led = before.partitions.filter(({ leader }) => nodes.some((node) => node === leader));
+  // An earlier run's fault may have moved the leaders, on which the effect of this one depends.
+  const role = `${nodes.join(' and ')} led ${led.length} of ${before.partitions.length} partitions`;
+  const text = `${settings.kill === null ? `${kind} for ${seconds} s: ${effect}` : 'kill and restart'} (${role})`;
+  log(text);
   const leadersBack =
     kind === 'kill' ? waitForNewLeaders(cluster, led, Number.POSITIVE_INFINITY, ended) : null;
   if (settings.kill === null) await reach(period.to, ended);
