@@ -16,6 +16,11 @@ const CHANGE_MAX = 1.5;
 /** A run begins with this slowdown. With a lighter load, a fault would meet too few operations to test anything. */
 export const SLOWDOWN_MAX = 32;
 
+/** The warm-up ends once the machine bears this slowdown, or after WARM_UP_MS_MAX. */
+const WARM_SLOWDOWN = 16;
+const WARM_UP_MS_MAX = 15_000;
+const WARM_UP_STEP_MS = 1_500;
+
 /** Returns the slowdown to use after a sample in which the event loop had `utilization`, from 0 to 1. */
 export function nextSlowdown(slowdown: number, utilization: number): number {
   const change = Math.min(CHANGE_MAX, Math.max(1 / CHANGE_MAX, utilization / UTILIZATION));
@@ -34,4 +39,21 @@ export async function fitLoad(
     await delay(ms / samples);
     harness.slowdown = nextSlowdown(harness.slowdown, performance.eventLoopUtilization(before).utilization);
   }
+}
+
+/**
+ * Fits the load before the first round. Until V8 has compiled the code, even the lightest load saturates a slow
+ * machine, and a time bound would measure the compiler.
+ */
+export async function warmUp(
+  harness: Pick<WorkloadHarness, 'slowdown'>,
+  signal?: AbortSignal,
+): Promise<void> {
+  for (
+    let ms = WARM_UP_STEP_MS;
+    ms < WARM_UP_MS_MAX && harness.slowdown > WARM_SLOWDOWN;
+    ms += WARM_UP_STEP_MS
+  )
+    await fitLoad(harness, WARM_UP_STEP_MS, signal);
+  await fitLoad(harness, WARM_UP_STEP_MS, signal);
 }

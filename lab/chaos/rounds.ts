@@ -18,7 +18,7 @@ import {
   UNDETECTED,
 } from './faults/index.ts';
 import { type FaultKind, InjectedFault } from './injected-fault.ts';
-import { fitLoad } from './load-fit.ts';
+import { fitLoad, warmUp } from './load-fit.ts';
 import type { Monitor } from './monitor.ts';
 import { planRounds, type Round } from './plan.ts';
 import type { ChaosOptions } from './run-options.ts';
@@ -35,8 +35,6 @@ import { type LeaderAckWrites, MinorityProbes, nowUs, type WorkloadHarness } fro
 const PROOF_TIMEOUT_MS = 75_000;
 /** How long to wait for a fault's evidence if other faults, or a user who has pressed Ctrl-C, wait too. In ms. */
 const PROOF_GRACE_MS = 2_000;
-/** How long the load is fitted to the machine before the first round, in ms. */
-const FIRST_FIT_MS = 3_000;
 /** The deadline for undoing the faults of a round that was given up, in ms. */
 const ABANDON_DEADLINE_MS = 10_000;
 /**
@@ -133,8 +131,11 @@ export class Rounds<C extends ChaosCluster> {
 
   /** Lets the workloads run before the first round. */
   warmUp(): Promise<void> {
-    const { zones, clients } = this.#options;
-    return this.#idle(zones === true ? clients * WARM_UP_MS : FIRST_FIT_MS);
+    const { zones, clients, signal } = this.#options;
+    const name = 'the warm-up';
+    return zones === true
+      ? this.#sleep(name, clients * WARM_UP_MS)
+      : this.#steps.run(name, () => warmUp(this.#harness, signal));
   }
 
   /** Runs the planned rounds until the time is up, or the cluster does not recover. If it rejects, call `abandon`. */
