@@ -225,12 +225,14 @@ function isAtStep(step: (typeof STEPS)[number], { partition, to, state }: Move, 
 /**
  * Waits for a replica move to reach `step`, and resolves with the running process that `selectVictim` chooses
  * for that move, or with null on timeout. It watches the topology instead of polling it, because a voter
- * change lasts only a few milliseconds.
+ * change lasts only a few milliseconds. Another fault may hold the moves up, so STEP_WAIT_MS counts only from when
+ * the promise `moved` settles.
  */
 async function waitForVictim(
   cluster: ProcessCluster,
   step: (typeof STEPS)[number],
   selectVictim: (move: Move) => ClusterProcess | undefined,
+  moved: Promise<unknown>,
 ): Promise<ClusterProcess | null> {
   const records: Records = new Map();
   let moves: readonly Move[] = [];
@@ -250,7 +252,10 @@ async function waitForVictim(
     }),
   );
   try {
-    const until = performance.now() + STEP_WAIT_MS;
+    let until = Number.POSITIVE_INFINITY;
+    void Promise.allSettled([moved]).then(() => {
+      until = performance.now() + STEP_WAIT_MS;
+    });
     while (victim === null && performance.now() < until) {
       moves = (await cluster.moves({ order: 'MOVES_TELL' }).catch(() => ({ moves }))).moves;
       check();
@@ -276,16 +281,19 @@ async function killAtSteps(
   for (const [at, step] of STEPS.entries()) {
     const isLeaving = at % 2 === 1;
     if (at > 0) await setMembership(cluster, node, isLeaving);
-    const victim = await waitForVictim(cluster, step, selectVictim);
+    const waitUntilMoved = (): Promise<number> =>
+      waitForVoterCount(cluster, node, (replicaCount) => (isLeaving ? replicaCount === 0 : replicaCount > 0));
+    const moved = waitUntilMoved();
+    const victim = await waitForVictim(cluster, step, selectVictim, moved);
     if (victim !== null) {
       await victim.kill('SIGKILL');
       await delay(DOWN_MS);
       await victim.ensureRunning();
       kills.push(`${victim.name} when ${step}`);
     }
-    await waitForVoterCount(cluster, node, (replicaCount) =>
-      isLeaving ? replicaCount === 0 : replicaCount > 0,
-    );
+    await moved;
+    // That may have been before the kill, and the next step needs a router that has the topology again.
+    await waitUntilMoved();
   }
   if (kills.length < STEPS.length)
     throw new RingkeepError(
