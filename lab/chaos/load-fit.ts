@@ -27,6 +27,14 @@ export function nextSlowdown(slowdown: number, utilization: number): number {
   return Math.min(SLOWDOWN_MAX, Math.max(1, slowdown * change));
 }
 
+/**
+ * Returns the further factor for all pauses while a split of a partition is timed, from 1 to 4. The split's copy and its
+ * timed writers cost the same on every machine, so a slow one has to make room for them.
+ */
+export function reliefForSplit(slowdown: number): number {
+  return Math.max(1, (4 * slowdown) / SLOWDOWN_MAX);
+}
+
 /** Adjusts the harness's slowdown for `ms`, or until `signal` is aborted. */
 export async function fitLoad(
   harness: Pick<WorkloadHarness, 'slowdown'>,

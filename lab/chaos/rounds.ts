@@ -18,7 +18,7 @@ import {
   UNDETECTED,
 } from './faults/index.ts';
 import { type FaultKind, InjectedFault } from './injected-fault.ts';
-import { fitLoad, warmUp } from './load-fit.ts';
+import { fitLoad, reliefForSplit, warmUp } from './load-fit.ts';
 import type { Monitor } from './monitor.ts';
 import { planRounds, type Round } from './plan.ts';
 import type { ChaosOptions } from './run-options.ts';
@@ -157,6 +157,8 @@ export class Rounds<C extends ChaosCluster> {
     if (this.#aborted) return false;
     // Every round must start in a healthy cluster, so also recover from any process exit since the last round.
     if ((await this.#supervisor.recover('the fault-free phase')) === null) return false;
+    const isTimedSplit = round.kinds.length === 1 && round.kinds[0] === 'reshard';
+    if (isTimedSplit) this.#harness.relief = reliefForSplit(this.#harness.slowdown);
     try {
       await this.#injectAll(round, check);
       // A failed injection may have stopped a process.
@@ -167,6 +169,7 @@ export class Rounds<C extends ChaosCluster> {
     } finally {
       void check.stop();
       this.#leaderAckWrites.isAtFullLoad = false;
+      if (isTimedSplit) this.#harness.relief = 1;
     }
     const hasRecovered = await this.#recover();
     await this.#steps.run('the last timed writes', () => check.stop());

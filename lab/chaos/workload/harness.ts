@@ -112,6 +112,8 @@ export class WorkloadHarness {
   readonly options: HarnessOptions;
   /** The factor by which the workers' pauses are lengthened, at least 1. ../load-fit.ts sets it. */
   slowdown = 1;
+  /** A further factor for the pauses of all workers alike, during a fault that brings a load of its own. */
+  relief = 1;
   readonly history: HistoryEvent[] = [];
   /**
    * The changes that watches received. They are kept apart from `history` because they are not operations.
@@ -232,7 +234,10 @@ export class WorkloadHarness {
       } catch (error) {
         if (!(error instanceof RingkeepError)) throw error;
       }
-      await delay(paceMs() * (0.5 + random.next()));
+      const pauseMs = paceMs() * (0.5 + random.next());
+      // In parts, so that the longer pause ends with the relief.
+      for (let part = 0; part < this.relief; part += 1)
+        await delay(pauseMs * Math.min(1, this.relief - part));
     }
   }
 
