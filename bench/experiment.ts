@@ -44,7 +44,7 @@ export interface LoadResult {
 
 /** Why a benchmark did not end normally. */
 export interface Ending {
-  readonly cause: 'interrupted' | 'lost';
+  readonly cause: 'interrupted' | 'lost' | 'fault';
   readonly text: string;
   /** True if no run was measured, so that the steps hold the last seconds of the warm-up. */
   readonly inWarmUp: boolean;
@@ -85,7 +85,12 @@ class Benchmark {
   #rounds = 0;
 
   constructor(context: RunContext, job: SharedJob) {
-    this.#context = { ...context, stopped: this.#stop.signal, onSilence: () => void this.#checkCluster() };
+    this.#context = {
+      ...context,
+      stopped: this.#stop.signal,
+      onSilence: () => void this.#checkCluster(),
+      onFaultRefused: ({ message }) => this.#end('fault', `the fault could not be injected: ${message}`),
+    };
     this.#job = job;
     context.stopped.addEventListener('abort', () =>
       this.#end('interrupted', 'the benchmark was interrupted'),
@@ -107,6 +112,10 @@ class Benchmark {
       steps: inWarmUp ? this.#window : steps,
       ...(before !== null && after !== null && { total: { before, after } }),
     };
+  }
+
+  #isInterrupted(): boolean {
+    return this.#ending?.cause === 'interrupted';
   }
 
   #end(cause: Ending['cause'], text: string): void {
@@ -167,7 +176,12 @@ class Benchmark {
   /** The combinations share a window's time, except in the first, whose figures are reported. */
   async #runWindow(load: Load, isFirst: boolean, number: number): Promise<Figures | null> {
     const steps = this.#emptySteps(load.rate).slice(0, isFirst ? 1 : undefined);
-    const context = { ...this.#context, progress: SILENT, startDelayMs: WINDOW_START_DELAY_MS };
+    const context = {
+      ...this.#context,
+      progress: SILENT,
+      startDelayMs: WINDOW_START_DELAY_MS,
+      keepsRecords: true,
+    };
     const durationMs = (WINDOW_SECONDS * 1_000) / steps.length;
     const window = { ...load, durationMs, warmUpMs: 0, drainMs: 0, operations: null, fault: null };
     for (const { combination, runs } of steps) {
@@ -189,7 +203,7 @@ class Benchmark {
     const points: SweepPoint[] = [];
     for (let next = nextRate(points, sweep); next !== null; next = nextRate(points, sweep)) {
       const [step] = await this.#stepsAt(next);
-      if (step === undefined) break;
+      if (step === undefined || (steps.length > 0 && this.#isInterrupted())) break;
       steps.push(step);
       const { offered, throughput: achieved, all } = mergeRuns(step.runs);
       points.push({ rate: next, offered, achieved, p99Ms: percentileMs(all, 99) });
@@ -209,7 +223,8 @@ class Benchmark {
         const { combination, runs } = steps[(round + turn) % steps.length]!;
         progress.logRunStart(round + 1, settings.runs, rate, combination?.name);
         const result = await this.#run(this.#context, { rate, ...combination }, this.#rounds);
-        if (result !== null) runs.push(result);
+        // A run that Ctrl-C has cut short would distort the spread of the complete ones.
+        if (result !== null && !(runs.length > 0 && this.#isInterrupted())) runs.push(result);
       }
     }
     return steps.filter(({ runs }) => runs.length > 0);
@@ -251,12 +266,14 @@ export function createJob(settings: Settings, url: string, access = settings.acc
   const { mode, ack, read, requestTimeoutMs, workload, operations, durationMs, warmUpMs, rate, runs } =
     settings;
   const seconds = ((durationMs ?? 0) + warmUpMs) / 1_000;
-  const expectedOperations = runs * (operations ?? seconds * (rate ?? ASSUMED_CLOSED_LOOP_RATE));
+  const { combinations = [{ read, ack, mode }] } = settings;
+  const expectedOperations =
+    runs * combinations.length * (operations ?? seconds * (rate ?? ASSUMED_CLOSED_LOOP_RATE));
   const { seed, variant = {}, tail = false } = settings;
   return {
     url,
     access,
-    combinations: settings.combinations ?? [{ read, ack, mode }],
+    combinations,
     connectTimeoutMs: settings.connectTimeoutMs,
     requestTimeoutMs,
     workload,

@@ -180,6 +180,11 @@ describe('readSettings', () => {
     expect(read('-p', 'readallfields=true').ignored).toEqual(['readallfields']);
   });
 
+  it('reads the values of a property file in Latin-1', () => {
+    const { settings } = read('-P', file('legacy', Buffer.from('table=größe', 'latin1')));
+    expect(settings.workload.table).toBe('größe');
+  });
+
   it('reads a property file however it was saved', () => {
     const text = 'recordcount=7\n# für C:\\ycsb\\\ntable = a\\u0062\nfieldlength:\t1\\\n  2 ';
     const utf16 = (content: string) => Buffer.from(content, 'utf16le');
@@ -224,7 +229,6 @@ describe('readSettings', () => {
       [['--operationcount', '1', '--processes', '2'], /at least the number of client processes/],
       [['-P', join(folder, 'absent')], /there is no file/],
       [['-P', file('binary', Buffer.of(1, 0, 0, 0, 2))], /binary is not text/],
-      [['-P', file('legacy', Buffer.from('table=größe', 'latin1'))], /value of table in an unknown encoding/],
       [['--fault', 'split@1s'], /no fault "split"; there are split-one/],
       [['--fault', 'pause'], /such as split-one@10s/],
       [['--fault', 'delay=50@1s'], /with its unit/],

@@ -24,6 +24,8 @@ const PROPERTY_FILE: FileKind = {
   name: 'a property file',
   bytesMax: 16 * 1024 * 1024,
   advice: 'save it as UTF-8',
+  // This is the encoding in which Java, and therefore YCSB, reads them.
+  legacyEncoding: 'latin1',
 };
 
 /** The options that set YCSB parameters. */
@@ -44,10 +46,7 @@ export interface GivenProperties {
 
 function readPropertyFile(file: string): ReturnType<typeof splitKnown> {
   try {
-    const found = splitKnown(parseProperties(readTextFile(file, PROPERTY_FILE)));
-    const garbled = Object.keys(found.known).find((name) => found.known[name]!.includes('\ufffd'));
-    if (garbled === undefined) return found;
-    throw new FileError(`has a value of ${garbled} in an unknown encoding; ${PROPERTY_FILE.advice}`);
+    return splitKnown(parseProperties(readTextFile(file, PROPERTY_FILE)));
   } catch (error) {
     throw error instanceof FileError
       ? new RingkeepError('INVALID_ARGUMENT', `-P: ${file} ${error.message}`)

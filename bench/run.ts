@@ -3,6 +3,7 @@
  * results.
  * INVARIANT: a run that is stopped early still accounts for every operation that it has started.
  */
+import { RingkeepError } from '#src/common/errors.ts';
 import type { Clients } from './load/clients.ts';
 import type { ClientReport, RunPlan } from './load/messages.ts';
 import { monotonicMs } from './load/monotonic.ts';
@@ -37,6 +38,10 @@ export interface RunContext {
   readonly startDelayMs?: number;
   /** Called for every SILENCE_MS in which no operation succeeds, unless the run's own fault explains that. */
   readonly onSilence?: () => void;
+  /** Called if the cluster does not accept the run's fault. Without it, the run rejects. */
+  readonly onFaultRefused?: (error: RingkeepError) => void;
+  /** Turns inserts into updates, so that a run of unplanned length does not change the size of the data. */
+  readonly keepsRecords?: boolean;
 }
 
 const START_DELAY_MS = 200;
@@ -49,7 +54,7 @@ export function sampledServers(cluster: ClusterUnderTest, { servers }: Settings)
 }
 
 function planRun(
-  { settings, background, startDelayMs = START_DELAY_MS }: RunContext,
+  { settings, background, keepsRecords = false, startDelayMs = START_DELAY_MS }: RunContext,
   number: number,
 ): RunPlan {
   const {
@@ -71,6 +76,7 @@ function planRun(
   return {
     combination: { read, ack, mode },
     startAt,
+    keepsRecords,
     recordGaps: Boolean(fault || background),
     fault: fault ? { from: at(fault.second), to: at(fault.second + fault.seconds) } : null,
     // Each run gets a different but reproducible sequence of arrival times.
@@ -138,13 +144,17 @@ class Run {
   };
 
   async #inject(): Promise<Injected | null> {
-    const { settings, cluster, progress } = this.#context;
+    const { settings, cluster, progress, onFaultRefused } = this.#context;
     const period = this.#plan.fault;
     if (!settings.fault || period === null) return null;
     return injectDuring(
       { cluster, settings, period, ended: this.#ended.signal, log: progress.log },
       settings.fault,
-    );
+    ).catch((error: unknown) => {
+      if (!(error instanceof RingkeepError) || onFaultRefused === undefined) throw error;
+      onFaultRefused(error);
+      return null;
+    });
   }
 
   async #applyLoad(): Promise<ClientReport[]> {

@@ -1,4 +1,5 @@
 /** Reads the benchmark's input files, in the encodings that shells and editors save. A file may be a pipe. */
+import { isUtf8 } from 'node:buffer';
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { requireFile } from '#src/cli/shared/index.ts';
 import { detectEncoding } from '#src/common/text-encoding.ts';
@@ -15,6 +16,8 @@ export interface FileKind {
   readonly bytesMax: number;
   /** What to do about a file that is not text. */
   readonly advice: string;
+  /** The encoding of such a file if it is not in Unicode. */
+  readonly legacyEncoding?: string;
 }
 
 /** Reads a file in chunks up to the size limit, because the size of a pipe is not known in advance. */
@@ -37,15 +40,16 @@ function readBytes(path: string, { name, bytesMax }: FileKind): Buffer {
 }
 
 /**
- * Reads a file in UTF-8 or UTF-16. Invalid characters become U+FFFD: they occur where a file was truncated, or in the
- * comments and strings of one in a legacy encoding, but never in a number.
+ * Reads a file in UTF-8, UTF-16 or the legacy encoding of its kind. Invalid characters become U+FFFD: they occur where
+ * a file was truncated, or in its comments and strings, but never in a number.
  * @throws FileError, or a system error if the file cannot be read
  */
 export function readTextFile(path: string, kind: FileKind): string {
   requireFile(path);
   const bytes = readBytes(path, kind);
   if (bytes[0] === 0x1f && bytes[1] === 0x8b) throw new FileError('is compressed with gzip; unpack it first');
-  const encoding = detectEncoding(bytes) ?? 'utf-8';
+  const { legacyEncoding = 'utf-8' } = kind;
+  const encoding = detectEncoding(bytes) ?? (isUtf8(bytes) ? 'utf-8' : legacyEncoding);
   const content = encoding.startsWith('utf-32') ? null : new TextDecoder(encoding).decode(bytes);
   if (content === null || content.includes('\0'))
     throw new FileError(`is not text in UTF-8 or UTF-16; ${kind.advice}`);

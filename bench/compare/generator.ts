@@ -139,7 +139,7 @@ export function prepareRun(run: Run, clients: readonly Client[]): () => Promise<
         operationsMax: operations,
       },
       dependencies,
-      { succeeded: (_, ms) => recordMs(histogram, ms), failed() {}, tick() {} },
+      { succeeded: (_, ms) => recordMs(histogram, ms), failed() {}, abandoned() {}, tick() {} },
     );
     await loop.run();
     const { started, succeeded, late, failed, abandoned, lastEnd } = loop.totals;

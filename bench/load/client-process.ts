@@ -272,7 +272,7 @@ class ClientProcess {
     const recordSuccess = (slot: Slot, now: number) => gaps?.success(slot.partition, now);
     return {
       now: monotonicMs,
-      plan: (planned) => this.#sequence.next(planned),
+      plan: (planned) => this.#sequence.next(planned, plan.keepsRecords),
       issue: this.#target(plan.combination, gaps !== null),
       describe: describeFailure,
       eachTick: plan.spin ? everyTurn : everyTick,

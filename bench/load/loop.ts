@@ -84,7 +84,7 @@ export interface LoopTotals {
 }
 
 /** Receives the results of the measured operations. */
-export type LoopRecorder = Pick<Recorder, 'succeeded' | 'failed' | 'tick'>;
+export type LoopRecorder = Pick<Recorder, 'succeeded' | 'failed' | 'abandoned' | 'tick'>;
 
 /** The failure of an operation that was still in flight when its run was cut short. */
 const CANCELLED: Failure = { code: 'CANCELLED', outcome: 'unknown' };
@@ -223,7 +223,9 @@ export class Loop {
     }
     if (now >= drainUntil) {
       while (this.#hasMore(arrivals)) {
-        if (arrivals.take() < this.#options.measureFrom) continue;
+        const scheduledAt = arrivals.take();
+        if (scheduledAt < this.#options.measureFrom) continue;
+        this.#recorder.abandoned(scheduledAt);
         this.#started += 1;
         this.#abandoned += 1;
         this.#backlog += 1;

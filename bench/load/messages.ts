@@ -77,6 +77,8 @@ export interface RunPlan {
   readonly drainMs: number;
   /** Whether to start due operations on every event loop iteration instead of once per ms. */
   readonly spin: boolean;
+  /** Whether to update existing records instead of inserting new ones. */
+  readonly keepsRecords?: boolean;
   /** Whether to record the periods without a successful operation, per partition. */
   readonly recordGaps: boolean;
   /** When a fault is planned. Null in a run without one. */

@@ -82,6 +82,11 @@ export class Recorder {
     this.#completedCount += 1;
   }
 
+  /** Counts an operation that never started as a failure of the phase in which it was due. */
+  abandoned(scheduledAt: number): void {
+    this.#phases?.failed(0, scheduledAt);
+  }
+
   /**
    * Emits the report for the second that is being recorded, if that second has ended by `now`. Called
    * whenever an operation completes, and also periodically.

@@ -26,7 +26,7 @@ export function verdictOf(
   limitMs: number | undefined,
   sweep: { readonly knee: object | null } | null,
 ): string[] {
-  const errors = ending?.cause === 'lost' ? [ending.text] : [];
+  const errors = ending && ending.cause !== 'interrupted' ? [ending.text] : [];
   if (ending?.inWarmUp) return errors;
   if (total !== undefined && total.after !== total.before)
     errors.push(`${describeTotal(total)}; check whether another program writes to the benchmark's keyspace`);

@@ -19,6 +19,15 @@ function sequence(properties: Readonly<Record<string, string>>, seed = 1): Opera
   });
 }
 
+it('inserts nothing while it is to keep the records', () => {
+  const generator = sequence({ insertproportion: '1', readproportion: '0', updateproportion: '0' });
+  const operation = planned();
+  generator.next(operation, true);
+  expect([operation.kind, operation.record < 100]).toEqual(['UPDATE', true]);
+  generator.next(operation);
+  expect(operation).toMatchObject({ kind: 'INSERT', record: 100 });
+});
+
 describe('keyName', () => {
   it('matches the key names of YCSB', () => {
     expect(keyName(0, 'hashed', 1)).toBe('user6284781860667377211');

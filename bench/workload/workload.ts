@@ -156,9 +156,10 @@ export class OperationGenerator {
     this.#pool = createPool(POOL_BYTES + valueBytesMax(workload), poolRandom);
   }
 
-  /** Writes the next operation into `planned`. */
-  next(planned: PlannedOperation): void {
-    planned.kind = this.#kind();
+  /** Writes the next operation into `planned`. With `keepsRecords`, an insert becomes an update. */
+  next(planned: PlannedOperation, keepsRecords = false): void {
+    const kind = this.#kind();
+    planned.kind = keepsRecords && kind === 'INSERT' ? 'UPDATE' : kind;
     planned.scanLength = planned.kind === 'SCAN' ? this.#scanLength() : 0;
     const { records } = this;
     planned.record = planned.kind === 'INSERT' ? records.beginInsert() : this.#choose(records.count);

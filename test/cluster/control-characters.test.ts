@@ -99,7 +99,7 @@ describe('text with every kind of control character', () => {
 });
 
 it('has no command that writes past the escaping', () => {
-  const writers = ['src/cli', 'src/tools']
+  const writers = ['src/cli', 'src/tools', 'lab', 'bench']
     .flatMap((top) => readdirSync(top, { recursive: true, encoding: 'utf8' }).map((file) => join(top, file)))
     .filter((file) => /(?<!\.test)\.ts$/.test(file))
     .filter((file) =>
@@ -107,8 +107,10 @@ it('has no command that writes past the escaping', () => {
         readFileSync(file, 'utf8'),
       ),
     );
-  // `top` escapes each line in `renderLine`, before it adds colors.
+  // `top` escapes each line in `renderLine`, before it adds colors. The two of lab/ write only to their parents' pipes.
   expect(writers.sort()).toEqual([
+    'lab/chaos/cluster/watchdog.ts',
+    'lab/chaos/faults/abusive-client.ts',
     'src/cli/shared/output.ts',
     'src/cli/top/command.ts',
     'src/cli/top/screen.ts',

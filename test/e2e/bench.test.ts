@@ -239,6 +239,14 @@ describe('ringkeep bench', () => {
     expect(document.steps[0]!.merged.counts.succeeded).toBeGreaterThan(0);
   });
 
+  it('fails, with what it has measured, if the cluster is gone at the time of its fault', async () => {
+    const cluster = await startUp(['--partitions', '2', '--nodes', '1', '--ephemeral']);
+    const args = ['--url', cluster.ready.url, ...SHORT, '--target', '50', '--fault', 'pause@8s'];
+    const { status, document } = await disturbed(args, ROW_WITH_SUCCESS, () => cluster.end('SIGTERM'));
+    expect([status, document.errors]).toEqual([1, [expect.stringContaining('could not be injected')]]);
+    expect(document.steps[0]!.merged.counts.succeeded).toBeGreaterThan(0);
+  });
+
   it('refuses a wrong command line with its reason and status 2', async () => {
     for (const args of [
       ['-p', 'recordcont=1'],
