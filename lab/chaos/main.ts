@@ -148,9 +148,11 @@ function formatUnsupported({ unavailableReason }: { readonly unavailableReason: 
   return unavailableReason === '' ? '' : ` [unavailable: ${unavailableReason}]`;
 }
 
+/** Returns the faults that `names` select. With `isStrict`, a fault that is named exactly must be available. */
 function selectFaults<C extends ChaosCluster>(
   entries: readonly FaultEntry<C>[],
   names: readonly string[],
+  isStrict: boolean,
 ): SupportedFault<C>[] {
   for (const name of names) {
     if (!entries.some((entry) => matchesName(entry, name)))
@@ -158,9 +160,8 @@ function selectFaults<C extends ChaosCluster>(
   }
   const matching = entries.filter((entry) => names.some((name) => matchesName(entry, name)));
   const possible = matching.flatMap(({ driver }) => (driver === null ? [] : [driver]));
-  // An unavailable fault that the user named explicitly is an error, instead of being skipped silently.
   const refused = matching.filter(({ driver, kind }) => driver === null && names.includes(kind));
-  if (possible.length > 0 && refused.length === 0) return possible;
+  if (possible.length > 0 && (!isStrict || refused.length === 0)) return possible;
   const reasons = (refused.length > 0 ? refused : matching).map(
     (entry) => `${entry.kind}${formatUnsupported(entry)}`,
   );
@@ -267,7 +268,9 @@ async function runFaults<C extends ChaosCluster>(
   const named = flags.faults?.split(',').map((name) => name.trim()) ?? defaultFaults;
   // Explicitly named faults run one at a time, unless --mixed is given.
   const mixed = named === null ? scenario.mixed : 0;
-  const drivers = selectFaults(environment.entries, named ?? scenario.faults);
+  const names = named ?? scenario.faults;
+  // A scenario uses what this machine can inject, but somebody else's cluster gets exactly the one that was asked for.
+  const drivers = selectFaults(environment.entries, names, named !== null || flags.url !== undefined);
   const seed = flags.seed ?? Math.floor(Math.random() * 2 ** 32);
   const options = {
     seed,
@@ -286,7 +289,16 @@ async function runFaults<C extends ChaosCluster>(
     ...interruptions,
     on: createEventPrinter(flags.json),
   };
-  return runChaos(options, await environment.prepare(seed, drivers));
+  const run = await runChaos(options, await environment.prepare(seed, drivers));
+  const omitted = environment.entries.filter(
+    (entry) =>
+      entry.driver === null &&
+      entry.family !== 'availability' &&
+      names.some((name) => matchesName(entry, name)),
+  );
+  if (omitted.length > 0 && !flags.json)
+    writeStderr(`unavailable here, as --list explains: ${omitted.map(({ kind }) => kind).join(', ')}\n`);
+  return run;
 }
 
 /** Yields the lines of the history file, which can be longer than a string may be. */

@@ -35,7 +35,9 @@ describe('gaps', () => {
   it('run from the last answer before to the first after, by partition', () => {
     const other = { key: 'probe-1-4' };
     const history = [
-      ...[0, 100, 200, 1_500, 1_600, 1_900].map((at) => operation(at, 10)),
+      ...[0, 100, 200, 1_600].map((at) => operation(at, 10)),
+      operation(205, 1_305),
+      operation(1_610, 300),
       // Another partition answers meanwhile, another key and a failure are no answers.
       ...Array.from({ length: 40 }, (_, at) => operation(at * 50, 5, other)),
       operation(700, 10, { key: 'idle-0-1' }),
@@ -62,8 +64,13 @@ describe('gaps', () => {
     expect(longestGapMs(gaps, whole, [whole])).toBe(0);
   });
 
+  it('do not include the pauses in which nothing was asked', () => {
+    const history = [operation(300, 10), operation(900, 10, FAILED), operation(1_200, 10)];
+    expect(findGaps(history, 'probe', whole, 50)).toEqual([{ partition: 0, from: 900 * MS, to: 1_210 * MS }]);
+  });
+
   it('extend to the start and the end of the run', () => {
-    expect(findGaps([operation(990, 10)], 'probe', whole, 50)).toEqual([
+    expect(findGaps([operation(0, 1_000), operation(1_000, 10, FAILED)], 'probe', whole, 50)).toEqual([
       { partition: 0, from: 0, to: 1_000 * MS },
       { partition: 0, from: 1_000 * MS, to: 2_000 * MS },
     ]);
@@ -72,7 +79,7 @@ describe('gaps', () => {
 
 it('cover the whole run for a partition that never answers', () => {
   const whole = { from: 0, to: 2_000 * MS };
-  expect(findGaps([operation(500, 10, FAILED)], 'probe', whole, 50)).toEqual([{ partition: 0, ...whole }]);
+  expect(findGaps([operation(0, 10, FAILED)], 'probe', whole, 50)).toEqual([{ partition: 0, ...whole }]);
 });
 
 describe('phases', () => {

@@ -2,9 +2,10 @@
  * Computes statistics from the operations of a chaos run: throughput and latency over time, availability and
  * p99 latency for each kind of fault and for the fault-free time, and the outages of each partition. All of
  * them come from the history, whose timestamps are microseconds on one monotonic clock.
- * INVARIANT: a period without a response counts as a single outage (`Gap`), from the last response before it
- * to the first response after it.
+ * INVARIANT: a period without a response counts as a single outage (`Gap`), up to the first response after
+ * it. It begins only once a request is waiting, so the pauses of a light load are no outage.
  */
+import { groupBy } from '#src/common/group-by.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 
 /** A time interval, such as that of a fault, in microseconds on the monotonic clock of `nowUs`. */
@@ -13,7 +14,7 @@ export interface Window {
   readonly to: number;
 }
 
-/** An interval in which no operation on a partition succeeded. */
+/** An interval in which a partition was asked, and no operation on it succeeded. */
 export interface Gap extends Window {
   readonly partition: number;
 }
@@ -109,19 +110,18 @@ export function findGaps(
   runWindow: Window,
   minimumMs: number,
 ): Gap[] {
-  const answers = new Map<number, number[]>();
-  for (const event of history) {
-    const [name, partition] = event.key.split('-');
-    if (name !== prefix) continue;
-    const list = answers.get(Number(partition)) ?? [];
-    answers.set(Number(partition), list);
-    if (succeeded(event) && event.return !== null) list.push(event.return);
-  }
+  const probes = history.filter(({ key }) => key.startsWith(`${prefix}-`));
   const gaps: Gap[] = [];
-  for (const [partition, times] of answers) {
+  for (const [partition, events] of groupBy(probes, ({ key }) => Number(key.split('-')[1]))) {
+    const byCall = events.toSorted((a, b) => a.call - b.call);
+    const answers = events.flatMap((event) => (succeeded(event) ? (event.return ?? []) : []));
     let last = runWindow.from;
-    for (const at of [...times.sort((a, b) => a - b), runWindow.to]) {
-      if (at - last >= minimumMs * US_PER_MS) gaps.push({ partition, from: last, to: at });
+    /** The index of the earliest operation that had not ended at the last answer. */
+    let open = 0;
+    for (const at of [...answers.sort((a, b) => a - b), runWindow.to]) {
+      while (open < byCall.length && (byCall[open]!.return ?? byCall[open]!.call) <= last) open += 1;
+      const from = Math.max(last, byCall[open]?.call ?? at);
+      if (at - from >= minimumMs * US_PER_MS) gaps.push({ partition, from, to: at });
       last = Math.max(last, at);
     }
   }

@@ -162,6 +162,18 @@ it('ends its processes even when it is killed', { timeout: TIMEOUT_MS }, async (
   });
 });
 
+it('runs the available faults of a scenario, and names the others', { timeout: TIMEOUT_MS }, async () => {
+  const args = ['chaos', '--nodes', '1', '--replication-factor', '1', '--rounds', '1', '--seed', '1'];
+  const { status, stdout, stderr } = await runCommand([...args, '--scenario', 'sick-nodes'], {
+    timeoutMs: TIMEOUT_MS,
+  });
+  expect(status, stderr + stdout).toBe(0);
+  expect(stderr).toMatch(/unavailable here.*split-peers/);
+  expect((await runCommand([...args, '--faults', 'pause,split-peers'])).stderr).toContain(
+    'cannot inject: split-peers',
+  );
+});
+
 it.each([
   [['--faults', 'nothing'], 'there is no fault nothing'],
   [['--scenario', 'nothing'], 'Allowed choices'],

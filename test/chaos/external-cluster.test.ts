@@ -257,10 +257,10 @@ describe('an existing cluster', () => {
     const refused = await chaos('--faults', 'pause,wipe');
     expect(refused.status).toBe(2);
     expect(refused.stderr).toContain('cannot inject: wipe [unavailable: not supported with --url]');
-    const scenario = await chaos('--scenario', 'recovery');
+    const scenario = await chaos('--scenario', 'surroundings');
     expect(scenario.status).toBe(2);
     expect(scenario.stderr).toContain(
-      'no fault can be injected: lost-quorum [unavailable: not supported with --url]',
+      'no fault can be injected: clock-forward [unavailable: not supported with --url]',
     );
     expect((await rowsOf(up)).size).toBe(USERS.length + 1);
 
