@@ -6,15 +6,12 @@
  * INVARIANT: `heal` restores the initial, fault-free network conditions of every flow.
  */
 import { assert } from '#src/common/errors.ts';
+import type { Direction } from '#src/common/network-splits.ts';
 import { createRandom, type Random } from '#src/common/random.ts';
 import { parseAddress } from '#src/wire/dial/index.ts';
 import { Flow, type FlowShape, HEALTHY_SHAPE, LinkProxy } from './link-proxy.ts';
 
-/** One direction of traffic between two processes, which are identified by name. */
-export interface Direction {
-  readonly from: string;
-  readonly to: string;
-}
+export type { Direction };
 
 /** A process that is reached through link proxies: its name and its listen address. */
 export interface Endpoint {
