@@ -87,9 +87,15 @@ export function withProcessOptions(command: Command): Command {
 
 /**
  * Exits this process when its parent is gone, and calls `stop` when the parent requests a stop through stdin.
- * Returns the faults that the parent controls.
+ * Returns the faults that the parent controls. They apply immediately, but their receipts wait for `announced`, so that
+ * the ready line is the first on stdout.
  */
-function watchParent(parentPid: number, log: () => Log, stop: (graceMs: number) => void): InjectedFaults {
+function watchParent(
+  parentPid: number,
+  log: () => Log,
+  stop: (graceMs: number) => void,
+  announced: Promise<void>,
+): InjectedFaults {
   const faults = new InjectedFaults();
   const onParentGone = (how: string) => {
     log().warn('parent_gone', { parentPid, how });
@@ -101,7 +107,9 @@ function watchParent(parentPid: number, log: () => Log, stop: (graceMs: number) 
       if (/^stop \d{1,6}$/.test(line)) stop(Number(argument));
       // The last line is incomplete if the parent died while it wrote.
       const order = line.startsWith('faults ') && (parseJson(argument) as FaultOrder | undefined);
-      if (order) void printJson({ event: 'faults', ...faults.apply(order) });
+      if (!order) return;
+      const receipt = faults.apply(order);
+      void announced.then(() => printJson({ event: 'faults', ...receipt }));
     })
     .on('close', () => onParentGone('its pipe is closed'))
     .on('error', () => onParentGone('its pipe is broken'));
@@ -178,7 +186,11 @@ export async function runService(
   ignoreClosedOutput();
   exitOnBugs(() => log);
   process.on('SIGTERM', onSignal).on('SIGHUP', onSignal).on('SIGINT', onSignal);
-  const faults = parentPid === undefined ? undefined : watchParent(parentPid, () => log, stop);
+  let onAnnounced = (): void => {};
+  const announced = new Promise<void>((resolve) => {
+    onAnnounced = resolve;
+  });
+  const faults = parentPid === undefined ? undefined : watchParent(parentPid, () => log, stop, announced);
   tracing = await startTracing(kind, log);
   service = await start(log, tracing?.tracer, faults);
   tracing?.setInstanceId(service.id);
@@ -190,6 +202,7 @@ export async function runService(
       ? `the console is at ${http}, and the API at ${http}/v1`
       : `${kind} ${id} listens on ${address}${http === null ? '' : `, metrics on ${scheme}://${http}`}`;
   await printResult({ json }, { event: 'ready', id, address, http, pid: process.pid }, text);
+  onAnnounced();
   const failure = await service.failed;
   await tracing?.stop();
   const status = printError(failure, json);
