@@ -21,6 +21,9 @@ export async function withInterruptions<T>(action: (interruptions: Interruptions
     firstAt ??= performance.now();
     (performance.now() - firstAt < REPEAT_MS ? stop : hurry).abort();
   };
+  const releaseSignals = (): void => void process.off('SIGINT', onSignal).off('SIGTERM', onSignal);
+  // A third signal ends the process, because checking the history of a long run can take many minutes.
+  hurry.signal.addEventListener('abort', () => setTimeout(releaseSignals, REPEAT_MS).unref());
   const onError = (error: unknown): void => crash.abort(error);
   // The command line's own listener exits at once.
   const replaced = process.listeners('unhandledRejection');
@@ -30,7 +33,7 @@ export async function withInterruptions<T>(action: (interruptions: Interruptions
   try {
     return await action({ signal: stop.signal, hurry: hurry.signal, crash: crash.signal });
   } finally {
-    process.off('SIGINT', onSignal).off('SIGTERM', onSignal);
+    releaseSignals();
     process.off('unhandledRejection', onError).off('uncaughtException', onError);
     for (const listener of replaced) process.on('unhandledRejection', listener);
   }

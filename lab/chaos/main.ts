@@ -72,8 +72,6 @@ export interface ChaosFlags extends Omit<AccessFlags, 'url'> {
 
 /** The mean pause between two operations of a workload loop at full load, in ms. load-fit.ts lengthens it. */
 const PACE_MS = 12;
-/** A cluster that takes longer than this to start gets progress events in JSON too, in ms. */
-const SLOW_START_MS = 25_000;
 
 /**
  * Returns the pause between a workload loop's operations in a cluster with zones and etcd, in ms. There the
@@ -241,7 +239,7 @@ async function externalEnvironment(endpoint: ClusterEndpoint): Promise<ChaosEnvi
 
 /**
  * Returns a function that writes progress events to stderr. Programs expect `started`, which has the seed too, as the
- * first line of JSON. The events before it are therefore written only if the start fails or is slow.
+ * first line of JSON. The events before it are therefore written only if the start fails.
  */
 function createEventPrinter(json: boolean): (event: ChaosEvent) => void {
   if (!json) return (event) => writeStderr(`${formatEvent(event)}\n`);
@@ -251,18 +249,24 @@ function createEventPrinter(json: boolean): (event: ChaosEvent) => void {
       seed = event;
       return;
     }
-    if (seed !== null && event.event === 'waiting' && event.elapsedMs < SLOW_START_MS) return;
+    if (seed !== null && event.event === 'waiting') return;
     if (seed !== null && event.event !== 'started') writeStderr(`${toJson(seed)}\n`);
     seed = null;
     writeStderr(`${toJson(event)}\n`);
   };
 }
 
+interface FinishedRun {
+  readonly run: ChaosRun;
+  /** The scenario's kinds of faults that this machine cannot inject. */
+  readonly unavailable: readonly string[];
+}
+
 async function runFaults<C extends ChaosCluster>(
   environment: ChaosEnvironment<C>,
   flags: ChaosFlags,
   interruptions: Interruptions,
-): Promise<ChaosRun> {
+): Promise<FinishedRun> {
   const scenario = SCENARIOS.find(({ name }) => name === flags.scenario)!;
   const defaultFaults = flags.scenarioNamed ? null : environment.defaultFaults;
   const named = flags.faults?.split(',').map((name) => name.trim()) ?? defaultFaults;
@@ -296,9 +300,7 @@ async function runFaults<C extends ChaosCluster>(
       entry.family !== 'availability' &&
       names.some((name) => matchesName(entry, name)),
   );
-  if (omitted.length > 0 && !flags.json)
-    writeStderr(`unavailable here, as --list explains: ${omitted.map(({ kind }) => kind).join(', ')}\n`);
-  return run;
+  return { run, unavailable: omitted.map(({ kind }) => kind) };
 }
 
 /** Yields the lines of the history file, which can be longer than a string may be. */
@@ -308,14 +310,18 @@ function* formatHistory({ history, harness }: ChaosRun): Generator<string> {
 }
 
 /** Writes the reports, and resolves with the exit status. The verdict is printed even if a file cannot be written. */
-async function report(run: ChaosRun, flags: ChaosFlags): Promise<number> {
+async function report({ run, unavailable }: FinishedRun, flags: ChaosFlags): Promise<number> {
+  if (unavailable.length > 0 && !flags.json)
+    writeStderr(`unavailable here, as --list explains: ${unavailable.join(', ')}\n`);
   const summary = summarize(run);
   try {
     if (flags.history !== undefined) await pipeline(formatHistory(run), createWriteStream(flags.history));
     if (flags.html !== undefined) await writeFile(flags.html, renderChaos(summary, run.check));
   } finally {
     const repeat = formatRepeatCommand(flags, summary);
-    await print(flags.json ? toJson({ ...summary, repeat }) : formatVerdict(summary, repeat).join('\n'));
+    await print(
+      flags.json ? toJson({ ...summary, unavailable, repeat }) : formatVerdict(summary, repeat).join('\n'),
+    );
   }
   if (summary.verdict === 'broken') return EXIT.FAILED;
   if (summary.failures.length > 0) return EXIT.BUG;

@@ -203,6 +203,7 @@ export class Rounds<C extends ChaosCluster> {
     this.#leaderAckWrites.isAtFullLoad = drivers.every(
       ({ planned, family }) => planned === true && family !== 'partitions',
     );
+    if (this.#leaderAckWrites.isAtFullLoad) await this.#sleep('full load', this.#harness.pauseMsMax);
     for (const driver of prepared) {
       if (this.#injected.length > 0) await this.#waitForNextFault(random.next() * holdMs * 0.5);
       if (this.#aborted) return;
@@ -264,8 +265,11 @@ export class Rounds<C extends ChaosCluster> {
   /** Waits until a fault has given its evidence or has failed to, or until the time for that is up. */
   #waitForProof({ driver, active, settled }: InjectedFault, timeoutMs?: number): Promise<void> {
     const ms = timeoutMs ?? PROOF_TIMEOUT_MS + (active.extraDurationMs ?? 0);
+    const { zones, signal } = this.#options;
+    // Ctrl-C does not shorten the wait if the verdict depends on it. With zones, every fault must be confirmed.
+    const isNeeded = zones === true || this.faults.every(({ proof }) => proof === '');
     const wait = async (): Promise<void> => {
-      await settlesWithin(settled, ms, this.#options.signal);
+      await settlesWithin(settled, ms, isNeeded ? undefined : signal);
       if (this.#aborted) await settlesWithin(settled, PROOF_GRACE_MS);
     };
     const deadlineMs = STEP_DEADLINE_MS + (active.extraDurationMs ?? 0);

@@ -11,7 +11,7 @@ import type { HistoryOutput } from '#src/common/history.ts';
 import { CLIENT_ID_BYTES } from '#src/common/limits.ts';
 import type { Receipt, Reply } from '#src/wire/protocol/index.ts';
 import { nowUs, VERIFY_TIMEOUT_MS, type Workload, type WorkloadHarness } from './harness.ts';
-import { NodeClient, type NodeClientOptions } from './node-client.ts';
+import type { NodeClients } from './node-client.ts';
 
 const WORKERS = 2;
 /** A request that is not acknowledged within this time is abandoned with an unknown outcome, in ms. */
@@ -19,17 +19,13 @@ const GIVE_UP_MS = 10_000;
 /** A write that no node has acknowledged is resent to all nodes after this time, in ms. */
 const RESEND_MS = 250;
 const POLL_MS = 5;
-/** The shortest time between two connections to one node, in ms. Spare nodes are down for most of a run. */
-const RECONNECT_MS = 1_000;
 
 /**
  * A client without the SDK that sends each request to all nodes, so that the leader is certain to receive it.
  */
 class Duplicator {
   readonly #clientId = randomBytes(CLIENT_ID_BYTES);
-  readonly #sessions = new Map<string, NodeClient>();
-  readonly #connectedAt = new Map<string, number>();
-  readonly #addresses: readonly string[];
+  readonly #nodes: NodeClients;
   #sequence = 0;
   /**
    * The last log time that the leader of each key's partition reported. A client's first write to a partition
@@ -37,26 +33,12 @@ class Duplicator {
    */
   readonly #logTimes = new Map<string, number>();
 
-  readonly #nodeClientOptions: NodeClientOptions;
-
-  constructor({ options, nodeClientOptions }: WorkloadHarness) {
-    this.#addresses = options.nodes;
-    this.#nodeClientOptions = nodeClientOptions;
+  constructor(harness: WorkloadHarness) {
+    this.#nodes = harness.connectToNodes(this.#clientId);
   }
 
   get name(): string {
     return this.#clientId.toString('hex');
-  }
-
-  #session(address: string): NodeClient {
-    const known = this.#sessions.get(address);
-    const now = performance.now();
-    if (known !== undefined && (!known.ended || now - this.#connectedAt.get(address)! < RECONNECT_MS))
-      return known;
-    this.#connectedAt.set(address, now);
-    const fresh = new NodeClient(address, this.#nodeClientOptions, this.#clientId);
-    this.#sessions.set(address, fresh);
-    return fresh;
   }
 
   next(): void {
@@ -77,7 +59,7 @@ class Duplicator {
       if (logTime > 0) this.#logTimes.set(key, logTime);
     };
     const sequence = this.#sequence;
-    const sessions = this.#addresses.map((address) => this.#session(address));
+    const sessions = this.#nodes.connect();
     // Only the parent's leader reveals a split, and another node may lead the child.
     const modulus = maxOf(sessions.map((session) => session.modulusFor(key)));
     for (const session of sessions) {
@@ -90,10 +72,6 @@ class Duplicator {
     while (found.length === 0 && inFlight > 0 && performance.now() < until);
     return found[0] ?? null;
   }
-
-  close(): void {
-    for (const session of this.#sessions.values()) session.close();
-  }
 }
 
 /**
@@ -102,14 +80,13 @@ class Duplicator {
  */
 export class Duplicates implements Workload {
   readonly name = 'duplicates';
-  #duplicators: Duplicator[] = [];
 
   start(harness: WorkloadHarness): void {
     // This workload needs direct access to the nodes.
     if (harness.options.nodes.length === 0) return;
     const keys = harness.keysOf('repeat', 1);
-    this.#duplicators = Array.from({ length: WORKERS }, () => new Duplicator(harness));
-    for (const duplicator of this.#duplicators)
+    const duplicators = Array.from({ length: WORKERS }, () => new Duplicator(harness));
+    for (const duplicator of duplicators)
       harness.startWorker(
         () => this.#step(harness, duplicator, harness.pick(keys)),
         harness.options.paceMs * 2,
@@ -147,7 +124,6 @@ export class Duplicates implements Workload {
 
   /** Adds a final read of each counter to the history, so that the history checker verifies the totals. */
   async verify(harness: WorkloadHarness): Promise<void> {
-    for (const duplicator of this.#duplicators) duplicator.close();
     for (const key of harness.keysOf('repeat', 1))
       await harness.client(0).get(key, { timeoutMs: VERIFY_TIMEOUT_MS });
   }

@@ -15,7 +15,7 @@ import { modulusOf, partitionMapOf } from '#src/common/partition-map.ts';
 import type { Random } from '#src/common/random.ts';
 import { createConnector } from '#src/wire/dial/index.ts';
 import { inKeyspace, type KeyspaceClient } from './keyspace.ts';
-import type { NodeClientOptions } from './node-client.ts';
+import { type NodeClientOptions, NodeClients } from './node-client.ts';
 
 /**
  * The properties that a chaos run judges. G1 to G13 are from docs/concepts/guarantees.md, and `session` and `stale`
@@ -126,6 +126,7 @@ export class WorkloadHarness {
   readonly exercised = new Map<Guarantee, number>();
   readonly #connected: RingkeepClient[] = [];
   readonly #unrecorded: RingkeepClient[] = [];
+  readonly #nodeClients: NodeClients[] = [];
   #clients: KeyspaceClient[] = [];
   /** The clients that connect directly to leaders, by their names in the history. */
   readonly directClients = new Set<string>();
@@ -183,6 +184,13 @@ export class WorkloadHarness {
     return this.#nodeClientOptions;
   }
 
+  /** Creates clients that reach every node without the SDK. The harness closes them. */
+  connectToNodes(clientId?: Uint8Array): NodeClients {
+    const clients = new NodeClients(this.options.nodes, this.nodeClientOptions, clientId);
+    this.#nodeClients.push(clients);
+    return clients;
+  }
+
   /** Returns the client that the given worker uses. */
   client(worker: number): KeyspaceClient {
     return this.#clients[worker % this.#clients.length]!;
@@ -216,8 +224,16 @@ export class WorkloadHarness {
    * run.
    */
   startWorker(step: () => Promise<unknown>, paceMs = this.options.paceMs, firstMs = 0): void {
-    const slowedMs = (): number => Math.max(paceMs, Math.min(SLOWED_PAUSE_MS_MAX, paceMs * this.slowdown));
-    this.#workers.push(this.#repeat(step, slowedMs, firstMs));
+    this.#workers.push(this.#repeat(step, () => this.#slowed(paceMs), firstMs));
+  }
+
+  #slowed(paceMs: number): number {
+    return Math.max(paceMs, Math.min(SLOWED_PAUSE_MS_MAX, paceMs * this.slowdown));
+  }
+
+  /** The longest pause of a worker with the default pace, in ms. */
+  get pauseMsMax(): number {
+    return 1.5 * this.#slowed(this.options.paceMs);
   }
 
   /** Starts a worker that must notice brief events. It gets only a third of the slowdown. */
@@ -251,6 +267,7 @@ export class WorkloadHarness {
     this.#running = false;
     for (const client of [...this.#connected.splice(0), ...this.#unrecorded.splice(0)]) client.destroy();
     await Promise.allSettled(this.#workers.splice(0));
+    for (const clients of this.#nodeClients.splice(0)) clients.close();
   }
 
   /** Returns a value that is unique within the run. */

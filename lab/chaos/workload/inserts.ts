@@ -186,7 +186,9 @@ export class LeaderAckWrites implements Workload {
         await this.#step(harness, worker);
         while (this.isAtFullLoad) {
           await delay(harness.options.paceMs);
-          await this.#step(harness, worker);
+          await this.#step(harness, worker).catch((error: unknown) => {
+            if (!(error instanceof RingkeepError)) throw error;
+          });
         }
       });
   }

@@ -23,6 +23,8 @@ import { mapAfter, modulusFor, rawRequest } from './raw-request.ts';
 
 const TIMEOUT_MS = 2_000;
 const POLL_MS = 20;
+/** The shortest time between two connections to one node, in ms. Spare nodes are down for most of a run. */
+const RECONNECT_MS = 1_000;
 const STALE_GET = { ...LINEARIZABLE_GET, level: 'READ_STALE' } as const;
 /** The maximum number of concurrent read requests to one node. */
 const IN_FLIGHT_MAX = 400;
@@ -159,6 +161,41 @@ export class NodeClient {
 
   close(): void {
     this.#session.close();
+  }
+}
+
+/** Keeps a `NodeClient` for each of several nodes. For deduplication, they count as one client. */
+export class NodeClients {
+  readonly #clients = new Map<string, { readonly client: NodeClient; readonly connectedAt: number }>();
+  readonly #addresses: readonly string[];
+  readonly #options: NodeClientOptions;
+  readonly #clientId: Uint8Array;
+
+  constructor(
+    addresses: readonly string[],
+    options: NodeClientOptions,
+    clientId: Uint8Array = randomBytes(CLIENT_ID_BYTES),
+  ) {
+    this.#addresses = addresses;
+    this.#options = options;
+    this.#clientId = clientId;
+  }
+
+  /** Returns the client of each node, after replacing those whose streams have ended. */
+  connect(): NodeClient[] {
+    const now = performance.now();
+    return this.#addresses.map((address) => {
+      const known = this.#clients.get(address);
+      if (known !== undefined && (!known.client.ended || now - known.connectedAt < RECONNECT_MS))
+        return known.client;
+      const client = new NodeClient(address, this.#options, this.#clientId);
+      this.#clients.set(address, { client, connectedAt: now });
+      return client;
+    });
+  }
+
+  close(): void {
+    for (const { client } of this.#clients.values()) client.close();
   }
 }
 

@@ -3,9 +3,13 @@
  * between clients, and stale reads with their staleness bound. Each partition also gets two probes: a write,
  * and a quorum read of a key that is never written.
  */
+import { setTimeout as delay } from 'node:timers/promises';
 import type { Workload, WorkloadHarness } from './harness.ts';
+import type { NodeClients } from './node-client.ts';
 
 const ACKS_KEPT = 4_000;
+/** The time from a write until all replicas are read, in ms. Staleness is rounded up, so it would excuse an immediate read. */
+const READ_BACK_MS = 10;
 
 /** A key that is written repeatedly, with its recent acknowledgements. */
 interface TrackedKey {
@@ -23,32 +27,16 @@ export class WeakReads implements Workload {
 
   start(harness: WorkloadHarness): void {
     const keys = harness.keysOf('seen', 1).map((key): TrackedKey => ({ key, acks: [] }));
+    const nodes = harness.connectToNodes();
     for (const [at, tracked] of keys.entries())
-      harness.startWorker(() => write(harness, at, tracked), harness.options.paceMs * 3);
-    harness.startWorker(() => this.#staleRead(harness, 1, harness.pick(keys)));
+      harness.startWorker(async () => {
+        await write(harness, at, tracked);
+        await delay(READ_BACK_MS);
+        readAllReplicas(harness, nodes, tracked);
+      }, harness.options.paceMs * 3);
+    harness.startWorker(() => readStale(harness, harness.pick(keys)));
     for (let worker = 0; worker < 2; worker += 1)
       harness.startWorker(() => this.#session(harness, worker), harness.options.paceMs * 2);
-  }
-
-  /**
-   * Checks that a `stale` read reflects every write acknowledged before its call time minus its reported
-   * staleness.
-   */
-  async #staleRead(harness: WorkloadHarness, worker: number, { key, acks }: TrackedKey): Promise<void> {
-    const calledAt = performance.now();
-    const entry = await harness.client(worker).getEntry(key, { read: 'stale' });
-    // A read of an absent key reports no staleness bound, so there is nothing to check.
-    if (entry === undefined) return;
-    const since = calledAt - (entry.stalenessMs ?? 0);
-    const floor = acks.findLast(({ at }) => at < since)?.version ?? 0;
-    harness.markExercised('stale');
-    if (entry.version < floor)
-      harness.addViolation(
-        'stale',
-        key,
-        `a stale read returned version ${entry.version} with a staleness of ${entry.stalenessMs} ms, ` +
-          `but version ${floor} was acknowledged earlier than that`,
-      );
   }
 
   /**
@@ -83,6 +71,41 @@ async function write(harness: WorkloadHarness, worker: number, { key, acks }: Tr
   const { version } = await harness.client(worker).put(key, harness.nextValue());
   acks.push({ at: performance.now(), version });
   if (acks.length > ACKS_KEPT) acks.shift();
+}
+
+/** Checks that a `stale` read reflects every write acknowledged before its call time minus its reported staleness. */
+function checkStaleRead(
+  harness: WorkloadHarness,
+  { key, acks }: TrackedKey,
+  calledAt: number,
+  { version, stalenessMs }: { readonly version: number; readonly stalenessMs: number | null },
+): void {
+  const since = calledAt - (stalenessMs ?? 0);
+  const floor = acks.findLast(({ at }) => at < since)?.version ?? 0;
+  harness.markExercised('stale');
+  if (version < floor)
+    harness.addViolation(
+      'stale',
+      key,
+      `a stale read returned version ${version} with a staleness of ${stalenessMs} ms, ` +
+        `but version ${floor} was acknowledged earlier than that`,
+    );
+}
+
+async function readStale(harness: WorkloadHarness, tracked: TrackedKey): Promise<void> {
+  const calledAt = performance.now();
+  const entry = await harness.client(1).getEntry(tracked.key, { read: 'stale' });
+  // A read of an absent key reports no staleness bound, so there is nothing to check.
+  if (entry !== undefined) checkStaleRead(harness, tracked, calledAt, entry);
+}
+
+/** Sends a stale read to every node. Under a light load, the SDK's choice of one would rarely meet a replica that lags. */
+function readAllReplicas(harness: WorkloadHarness, nodes: NodeClients, tracked: TrackedKey): void {
+  const calledAt = performance.now();
+  for (const node of nodes.connect())
+    node.sendProbe(tracked.key, 'stale read', ({ value }) => {
+      if (value?.found) checkStaleRead(harness, tracked, calledAt, value);
+    });
 }
 
 /** The key prefixes of the write probes and of the read probes. */
