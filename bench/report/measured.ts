@@ -2,6 +2,7 @@
  * Defines the subset of a benchmark document that a comparison needs, which is all that a baseline file must
  * contain. Every format 1 document has these fields. A field added to documents later must be optional here.
  */
+import { escapeText } from '#src/common/text.ts';
 import type { ClusterInfo } from '../experiment.ts';
 import type { Latency } from '../load/histogram.ts';
 import type { Commit, Machine } from '../servers/machine.ts';
@@ -55,11 +56,8 @@ export function kneeStep({ steps, sweep }: ComparableBenchmark): ComparableStep 
   return steps.find(({ rate }) => rate === sweep?.knee?.rate);
 }
 
-/**
- * Makes untrusted text safe to print: truncates it to `lengthMax` and replaces control characters, line
- * separators, bidirectional controls and lone surrogates.
- */
+/** Makes untrusted text fit into a line: truncates it to `lengthMax` and escapes its control characters. */
 export function printable(text: string, lengthMax = 100): string {
   const cut = text.length > lengthMax ? `${text.slice(0, lengthMax)}…` : text;
-  return cut.replace(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}\p{Surrogate}]/gu, '\ufffd');
+  return escapeText(cut);
 }
