@@ -52,6 +52,9 @@ export class InjectedFault {
 
   async #undo(): Promise<void> {
     await this.probes?.stop();
+    if ((await this.active.isActive?.()) === false)
+      this.evidence = { proof: '', problem: 'it was healed from outside the run, or `up` did not answer' };
+    else this.probes?.judge();
     try {
       await this.active.undo();
     } catch (error) {

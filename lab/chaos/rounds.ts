@@ -349,7 +349,7 @@ export class Rounds<C extends ChaosCluster> {
     const first = this.faults.length;
     for (const { driver, active, from, probes, evidence } of this.#injected.splice(0)) {
       const { proof, problem } = evidence;
-      this.minorityProbes += probes?.sentCount ?? 0;
+      this.minorityProbes += probes?.judgedCount ?? 0;
       this.faults.push({
         round: this.#round,
         kind: driver.kind,

@@ -143,6 +143,37 @@ describe('an existing cluster', () => {
     expect(await statusOf(up)).toMatchObject({ faults: [] });
   });
 
+  it('is not blamed for answering after its user has healed a split', { timeout: TIMEOUT_MS }, async () => {
+    const up = await clusterOfOthers();
+    const args = [
+      '--faults',
+      'split-one',
+      '--rounds',
+      '2',
+      '--seconds',
+      '150',
+      '--seed',
+      '2469460067',
+      '--json',
+    ];
+    const running = runCommand(['chaos', '--url', up.ready.url, ...args], { timeoutMs: TIMEOUT_MS });
+    await eventually(
+      'a split to heal',
+      async (missing) => {
+        const { stdout } = await runCommand(['fault', 'heal', '--data', up.ready.data]);
+        return stdout.includes('Healed') ? true : missing(stdout);
+      },
+      TIMEOUT_MS,
+    );
+    const { status, stdout, stderr } = await running;
+    expect(status, stderr + stdout).toBe(0);
+    const { faults } = JSON.parse(stdout) as ChaosSummary;
+    expect(faults.map(({ problem }) => problem)).toEqual([
+      expect.stringContaining('from outside the run'),
+      '',
+    ]);
+  });
+
   it('cannot be split unless `up` runs it', async () => {
     const cluster = await startCluster({ partitions: 4 });
     const { status, stderr } = await runCommand(['chaos', '--url', cluster.url, '--scenario', 'splits']);

@@ -59,7 +59,15 @@ function toDriver(kind: LocalFaultKind): ExternalDriver {
       );
       confirmed.catch(() => {});
       const undo = async (): Promise<void> => void (await faults.heal(id));
-      return { target: split ? text : nodes[0]!, cutOff: split?.cutOff ?? [], confirmed, undo };
+      const isActive = async (): Promise<boolean> =>
+        (await faults.list().catch(() => [])).some((fault) => fault.id === id);
+      return {
+        target: split ? text : nodes[0]!,
+        cutOff: split?.cutOff ?? [],
+        confirmed,
+        undo,
+        ...(split && { isActive }),
+      };
     },
   };
 }

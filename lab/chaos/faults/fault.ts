@@ -126,6 +126,8 @@ export interface ActiveFault {
    * evidence of `confirmed`. If it rejects with RingkeepError, the cluster has not recovered.
    */
   readonly finish?: () => Promise<string>;
+  /** Present if something other than the run can end the fault. Resolves with whether it is certainly still active. */
+  isActive?(): Promise<boolean>;
   /** Ends the fault. Idempotent. */
   undo(): Promise<void>;
   /**

@@ -24,7 +24,10 @@ interface IsolatedNode {
  * in that time violates guarantee G6 (splits).
  */
 export class MinorityProbes {
-  sentCount = 0;
+  /** The number of requests that `judge` has covered. */
+  judgedCount = 0;
+  #sentCount = 0;
+  readonly #answers: { readonly key: string; readonly text: string }[] = [];
   readonly #nodes: readonly IsolatedNode[];
   readonly #harness: WorkloadHarness;
   #stopped = false;
@@ -63,10 +66,10 @@ export class MinorityProbes {
     const call = nowUs();
     const sent = client.sendProbe(key, probe, (reply) => {
       if (this.#stopped || reply.result === 'failure') return;
-      this.#harness.addViolation('G6', key, `${node} is cut off from a quorum but answered a ${probe}`);
+      this.#answers.push({ key, text: `${node} is cut off from a quorum but answered a ${probe}` });
       if (probe !== 'write') this.#record(node, key, probe, call, reply);
     });
-    if (sent) this.sentCount += 1;
+    if (sent) this.#sentCount += 1;
   }
 
   #record(node: string, key: string, probe: Probe, call: number, reply: Reply): void {
@@ -89,5 +92,11 @@ export class MinorityProbes {
     this.#stopped = true;
     await this.#task;
     for (const { client } of this.#nodes) client.close();
+  }
+
+  /** Reports every answer as a violation. Call it after `stop`, and only if the nodes were cut off until then. */
+  judge(): void {
+    this.judgedCount = this.#sentCount;
+    for (const { key, text } of this.#answers) this.#harness.addViolation('G6', key, text);
   }
 }
