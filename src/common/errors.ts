@@ -128,11 +128,11 @@ export interface ErrorDetails {
    * voters.
    */
   readonly voters?: number | undefined;
-  /** For CONFLICT and UNIQUE_VIOLATION, the keyspace of `key`. */
+  /** The keyspace of `key`. */
   readonly keyspace?: string | undefined;
   /**
    * For CONFLICT, the bytes of the key on which the transaction last conflicted. For UNIQUE_VIOLATION, those of
-   * the key of the document that already has the value.
+   * the key of the document that already has the value. Otherwise those of the failed request's key, if it has only one.
    */
   readonly key?: Uint8Array | undefined;
   /** For UNIQUE_VIOLATION, INDEX_MISMATCH and INDEX_NOT_READY, the name of the collection's index. */
@@ -146,6 +146,21 @@ export interface ErrorDetails {
         readonly unit: 'requests' | 'bytes';
       }
     | undefined;
+}
+
+/**
+ * Makes `instanceof` hold for the objects of every copy of a class. Bundlers and hot reloads load a module several
+ * times, while the application keeps one client. Subclasses keep the usual test.
+ */
+export function recognizeAcrossCopies(type: { readonly prototype: object }, name: string): void {
+  const mark = Symbol.for(`ringkeep.${name}`);
+  Object.defineProperty(type.prototype, mark, { value: true });
+  Object.defineProperty(type, Symbol.hasInstance, {
+    value(this: object, value: unknown): boolean {
+      if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value);
+      return typeof value === 'object' && value !== null && mark in value;
+    },
+  });
 }
 
 /**
@@ -172,6 +187,10 @@ export class RingkeepError extends Error implements ErrorDetails {
   declare readonly key: Uint8Array | undefined;
   declare readonly index: string | undefined;
   declare readonly modulus: number | undefined;
+  /** The kind of the request that has failed, such as `get`, `put` or `transact`. Absent if the error is not that of a request. */
+  declare readonly operation?: string | undefined;
+  /** The key of that request for a log: its text, or `0x` and its bytes in hexadecimal. */
+  declare readonly keyText?: string | undefined;
 
   /**
    * Creates an error whose message is prefixed with `code`. Normally the SDK creates these errors;
@@ -202,6 +221,8 @@ export class RingkeepError extends Error implements ErrorDetails {
     if (details.modulus !== undefined) Object.assign(this, { modulus: details.modulus });
   }
 }
+
+recognizeAcrossCopies(RingkeepError, 'RingkeepError');
 
 /** Returns `error`'s text without the code that RingkeepError puts in front. */
 export function messageWithoutCode(error: RingkeepError): string {

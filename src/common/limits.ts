@@ -36,9 +36,11 @@ export const BATCH_DEPENDENT_MAX = 128;
  */
 export const COALESCED_OPERATIONS_MAX = 128;
 export const COALESCED_BYTES_TARGET = 128 * 1024;
-/** Maximum length of an idempotency key in bytes, inclusive, and how long the key is kept with its result. */
+/** Maximum length of an idempotency key on the wire in bytes, inclusive, and how long the key is kept with its result. */
 export const IDEMPOTENCY_KEY_BYTES_MAX = 64;
 export const IDEMPOTENCY_MS = 24 * 3_600_000;
+/** Maximum length of an idempotency key in the SDK, the command line and HTTP, which hash one that is too long for the wire. */
+export const CLIENT_IDEMPOTENCY_KEY_BYTES_MAX = 1_024;
 /**
  * Maximum time to live of a value, inclusive: ten years of 365 days. The minimum is 1 ms. It also limits
  * `delayMs`, `backoffMs` and `backoffMsMax` of queues and consumer groups.

@@ -243,10 +243,21 @@ describe('concurrent calls', () => {
     const nested = (at: number) => here.getOrLoad(`outer${at}`, () => here.getOrLoad(`inner${at}`, () => at));
     expect(await Promise.all(numbers(150).map(nested))).toEqual(numbers(150));
     expect(await here.getOrLoad('same', () => open().here.getOrLoad('same', () => 1))).toBe(1);
-    await expect(here.getOrLoad('k', () => here.getOrLoad('k', unused))).rejects.toThrow('wait for itself');
-    const a = await startLoad(here, () => here.getOrLoad('b', unused), {}, 'a');
-    const b = await startLoad(here, () => here.getOrLoad('a', unused), {}, 'b');
-    await Promise.all([a, b].map(({ finish }) => expect(finish()).rejects.toThrow('wait for itself')));
+    const limit = { timeoutMs: 20_000 };
+    const a = await startLoad(here, () => here.getOrLoad('b', unused), limit, 'a');
+    const b = await startLoad(here, () => here.getOrLoad('a', unused), limit, 'b');
+    const cycles = [here.getOrLoad('k', () => here.getOrLoad('k', unused), limit), a.finish(), b.finish()];
+    await Promise.all(cycles.map((call) => expect(call).rejects.toThrow('wait for itself')));
+  });
+
+  it('serves a call that has inherited the context of the loader of its key', async () => {
+    const { here } = open();
+    let inherited: Promise<unknown> | undefined;
+    const loaded = await here.getOrLoad('k', async () => {
+      inherited = (await startWaiting(here, unused)).call;
+      return 1;
+    });
+    expect([loaded, await inherited]).toEqual([1, 1]);
   });
 });
 

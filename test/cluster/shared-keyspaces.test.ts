@@ -196,7 +196,7 @@ describe('transactions', () => {
       'await',
     );
     await refused(
-      db.shared<{ n: number }>('bad').update('k', (value) => void value!.n++),
+      db.shared<{ n: number }>('bad').update('k', (value) => value!.n++ as never),
       'INVALID_ARGUMENT',
       'changed its argument',
     );

@@ -258,8 +258,6 @@ const SLIPS: Record<string, [RegExp, Record<string, unknown>, Record<string, Cal
   'function that changes its argument': [
     /changed its argument but returned/,
     {
-      'no return': (user: User) => void user.age++,
-      'no return, async': async (user: User) => void user.tags!.push('x'),
       'a number': (user: User) => user.age++,
       'an assigned date': (user: User) => (user.seen = new Date(0)),
       'an assigned list': (user: User) => (user.tags = []),

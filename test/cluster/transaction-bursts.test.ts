@@ -1,4 +1,5 @@
 /** Many transactions and updates of one client at once, and functions that never end. */
+import { AsyncResource } from 'node:async_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { CallOptions, RingkeepClient, RingkeepError, Transaction } from '../../src/client/index.ts';
@@ -110,6 +111,55 @@ describe('a burst', () => {
     );
     expect(results).toEqual({ ok: 200 });
   });
+
+  it('starts each function during its call', async () => {
+    const pending: Promise<void>[] = [];
+    let number = 0;
+    while (number++ < 200) pending.push(db.transaction((tx) => tx.put(`numbered:${number}`, 1)));
+    await Promise.all(pending);
+    expect(await db.count('numbered:')).toBe(200);
+  });
+
+  it('does not count functions that wait for a loader', async () => {
+    let reads = 0;
+    const allRead = eventually('all functions to read', () => reads >= 200);
+    const results = await tally(200, (at) =>
+      db.transaction(async (tx) => {
+        await tx.get(`priced:${at}`);
+        reads++;
+        tx.put(`priced:${at}`, await db.getOrLoad('rate', () => allRead));
+      }),
+    );
+    expect(results).toEqual({ ok: 200 });
+  });
+
+  it.each([
+    ['first', 0],
+    ['first', 25],
+    ['last', 0],
+    ['last', 25],
+  ])(
+    'repeats no slow function for a counter that it writes %s, with arrivals every %i ms',
+    async (order, gapMs) => {
+      const shop = cluster.connect({ requestTimeoutMs: 60_000 }).keyspace(`shop-${order}-${gapMs}`);
+      const rival = db.keyspace(shop.name);
+      const runs = await burst(100, async (at) => {
+        let count = 0;
+        const deposit = AsyncResource.bind(() => rival.put(`account:${at}`, 0));
+        await sleep(at * gapMs);
+        await shop.transaction(async (tx) => {
+          if (order === 'first') tx.increment('takings');
+          await addOne(tx, `account:${at}`);
+          if (++count === 1 && at < 10) await deposit();
+          await sleep(150);
+          if (order === 'last') tx.increment('takings');
+        });
+        return count;
+      });
+      expect(await shop.get('takings')).toBe(100);
+      expect(runs.reduce((sum, count) => sum + count)).toBeLessThanOrEqual(120);
+    },
+  );
 
   it('goes on when a function hangs in its turn', async () => {
     const controller = new AbortController();

@@ -48,7 +48,6 @@ const ordering = (body: Body): Promise<void> =>
 describe('a forgotten await', () => {
   it.each<[string, string, Body]>([
     ['forEach(async)', 'get', (tx) => ['a', 'b'].forEach((key) => void take(tx, key))],
-    ['a promise that is used as the value', 'get', (tx) => tx.put('b', tx.get('a') === undefined ? 0 : 1)],
     ['getEntry', 'getEntry', (tx) => void tx.getEntry('a').then(() => tx.delete('a'))],
     ['getMany', 'getMany', (tx) => void tx.getMany(['a']).then(() => tx.delete('a'))],
     ['a scan', 'scan', (tx) => void keysOf(tx.scan()).then(() => tx.delete('a'))],
@@ -59,11 +58,6 @@ describe('a forgotten await', () => {
     ],
     ['a send', 'get', (tx) => void tx.get('a').then((value) => tx.queue('mail').send(value))],
     ['update', 'update', (tx) => void users.within(tx).update('ada', debit)],
-    ['a document', 'get', (tx) => void users.within(tx).get('ada')],
-    ['documents', 'getMany', (tx) => void users.within(tx).getMany(['ada'])],
-    ['findOne', 'findOne', (tx) => void users.within(tx).findOne('credit', 100)],
-    ['find', 'find', (tx) => void keysOf(users.within(tx).find('credit', {}))],
-    ['a scan of documents', 'scan', (tx) => void keysOf(users.within(tx).scan())],
     [
       'an update that was started before other work',
       'update',
@@ -118,6 +112,20 @@ describe('a forgotten await', () => {
     expect(await state()).toEqual(UNCHANGED);
   });
 
+  it.each<[string, string, Body]>([
+    ['a promise that is used as the value', 'get', (tx) => tx.put('b', tx.get('a') === undefined ? 0 : 1)],
+    ['a document', 'get', (tx) => void users.within(tx).get('ada')],
+    ['documents', 'getMany', (tx) => void users.within(tx).getMany(['ada'])],
+    ['findOne', 'findOne', (tx) => void users.within(tx).findOne('credit', 100)],
+    ['find', 'find', (tx) => void keysOf(users.within(tx).find('credit', {}))],
+    ['a scan of documents', 'scan', (tx) => void keysOf(users.within(tx).scan())],
+  ])('is warned of once if it leads to no write: %s', async (_, method, body) => {
+    await ordering(body);
+    await ordering(body);
+    expect(await space.get('order')).toBe(1);
+    expect(warn.mock.calls).toEqual([[{}, expect.stringContaining(`its call of ${method} was pending`)]]);
+  });
+
   it('is refused inside complete', async () => {
     const queue = db.queue(space.name);
     await queue.send(1);
@@ -164,6 +172,19 @@ describe('a forgotten await', () => {
     await ordering(body);
     expect(await space.get('order')).toBe(1);
   });
+});
+
+it('lets an update decline after it has changed its argument, with one warning', async () => {
+  const plain = db.keyspace<User>(space.name);
+  const decline = (user: User | undefined): undefined => void user!.credit--;
+  await plain.put('ada', { credit: 100 });
+  expect(await plain.update('ada', decline)).toMatchObject({ value: { credit: 100 }, receipt: null });
+  expect(await users.update('ada', async (user) => decline(user))).toEqual({ credit: 100 });
+  await space.transaction((tx) => users.within(tx).update('ada', decline));
+  expect([await plain.get('ada'), await state()]).toEqual([{ credit: 100 }, UNCHANGED]);
+  expect(warn.mock.calls).toEqual([
+    [{}, expect.stringContaining('changed its argument but returned nothing')],
+  ]);
 });
 
 describe('a write through the client', () => {

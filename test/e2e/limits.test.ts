@@ -219,7 +219,7 @@ describe('keys, keyspaces and values', () => {
     });
   });
 
-  it('an idempotency key has up to 64 bytes', async () => {
+  it('an idempotency key has up to 64 bytes on the wire, and 1,024 in the SDK', async () => {
     const longest = limits.IDEMPOTENCY_KEY_BYTES_MAX;
     await onEach(async (prober, name) => {
       const put = (length: number) =>
@@ -232,7 +232,8 @@ describe('keys, keyspaces and values', () => {
     for (const [length, verdict] of [
       [0, INVALID],
       [longest, 'taken'],
-      [longest + 1, INVALID],
+      [limits.CLIENT_IDEMPOTENCY_KEY_BYTES_MAX, 'taken'],
+      [limits.CLIENT_IDEMPOTENCY_KEY_BYTES_MAX + 1, INVALID],
     ] as const) {
       expect(await verdictOf(db.put('once', key(1), { idempotencyKey: 'i'.repeat(length) }))).toBe(verdict);
     }

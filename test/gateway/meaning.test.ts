@@ -47,7 +47,6 @@ describe('headers', () => {
     ['PUT keys/k', 'X-HTTP-Method-Override: PATCH'],
     ['GET keys/k', 'X-HTTP-Method: DELETE'],
     ['POST counters/c', 'X-Method-Override: GET'],
-    ['DELETE queues/q/dead-letters', 'Idempotency-Key: a'],
     ['POST queues/q/cancel', 'Idempotency-Key: a'],
     ['PUT keys/k', 'Ringkeep-Expires-At: 1900000000000'],
     ['PUT keys/k', 'Ringkeep-Version: 1'],
@@ -81,6 +80,15 @@ describe('headers', () => {
     await db.put('k', 'old');
     expect(await send(request, lines)).toMatch(/^HTTP\/1.1 200 /);
   });
+
+  it.each(['DELETE queues/q/dead-letters', 'POST queues/q/dead-letters/retry'])(
+    'serves %s with an Idempotency-Key, and warns',
+    async (request) => {
+      expect(await send(request, 'Idempotency-Key: a')).toMatch(
+        /^HTTP\/1.1 200 .*^warning: 299 .*is ignored/ims,
+      );
+    },
+  );
 });
 
 describe('JSON', () => {

@@ -15,6 +15,7 @@ import {
   checkKeyspaceName,
   checkOptionNames,
   checkOptionsObject,
+  invalid,
   type ScanPage,
   Session,
   timeoutOf,
@@ -27,6 +28,7 @@ import {
   type NotInferred,
 } from '../collections/index.ts';
 import {
+  bindContext,
   CallTimer,
   type ClientEvents,
   ClientReporter,
@@ -416,7 +418,10 @@ export class RingkeepClient extends DefaultKeyspace {
    */
   on<E extends keyof ClientEvents>(event: E, listener: (...values: ClientEvents[E]) => void): this {
     const { emitter } = this.#reporter;
-    emitter.on<keyof ClientEvents>(event, listener as (...values: ClientEvents[keyof ClientEvents]) => void);
+    if (typeof listener !== 'function') throw invalid('on takes an event and a function');
+    const bound = bindContext(listener as (...values: ClientEvents[keyof ClientEvents]) => void);
+    // `off` finds the wrapper by this property, as it finds those of `once`.
+    emitter.on<keyof ClientEvents>(event, Object.assign(bound, { listener }));
     return this;
   }
 

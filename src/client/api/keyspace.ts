@@ -359,16 +359,14 @@ export class Keyspace<T = unknown> {
   /**
    * Writes many entries and resolves with one result per entry, in input order. A failed entry is reported in
    * its result and does not reject the call. Each entry is a separate write, so the call is not atomic. If a
-   * key appears twice, either value may win.
+   * key appears twice, either value may win. All entries are read and copied during the call.
    *
    * @example
    * const results = await db.putMany([['user:1', { name: 'Ada' }], ['user:2', { name: 'Alan' }]]);
    * const failed = results.filter((result) => !result.ok);
    */
   putMany(entries: Iterable<readonly [Key, T]>, options: LivingOptions = NO_OPTIONS): Promise<PutResult[]> {
-    return this.asOneCall((keyspace) =>
-      putMany(this.#context, entries, options, keyspace.put.bind(keyspace)),
-    );
+    return this.asOneCall((keyspace) => putMany(this.#context, entries, options, keyspace));
   }
 
   /**

@@ -44,7 +44,7 @@ import { type Attempt, type CallIdentity, runToCommit } from '../transactions/in
 export interface SharedWriteOptions extends CallOptions {
   /** The acknowledgement level within this region. Defaults to the client's, but at least to `quorum`. No write waits for another region. */
   readonly ack?: Exclude<Ack, 'leader'> | undefined;
-  /** A key of 1 to 64 bytes. For 24 hours, a repeat of the write in the same region has no effect. Another region applies it again. */
+  /** A key of 1 to 1,024 bytes. For 24 hours, a repeat of the write in the same region has no effect. Another region applies it again. */
   readonly idempotencyKey?: string | Uint8Array | undefined;
 }
 
@@ -130,7 +130,7 @@ export class SharedKeyspace<T = unknown> {
    * Calls `compute` with the value of a key (`undefined` if there is none) and its conflicts, and replaces them all with the result,
    * unless that is `undefined`. Resolves with the new value as it reads back, or else with the current one. It is atomic within this
    * region only. `compute` may be called again, so it must be free of side effects. Rejects with INVALID_ARGUMENT if `compute` changes
-   * the value and returns none, or with the errors of `put`.
+   * the value and returns only a part of it, or with the errors of `put`.
    */
   async update(key: Key, compute: SharedCompute<T>, options: SharedPutOptions = {}): Promise<T | undefined> {
     checkSharedOptions('update', options, PUT_NAMES);

@@ -4,7 +4,11 @@ import { ScriptedNetwork, ScriptedServer } from '../../../test/support/doubles/c
 import { clientFor, errorOf } from '../../../test/support/fixtures/client-fixtures.ts';
 import { receiptReply } from '../../../test/support/fixtures/wire.ts';
 import type { HistoryEvent } from '../../common/history.ts';
-import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, IDEMPOTENCY_KEY_BYTES_MAX } from '../../common/limits.ts';
+import {
+  BATCH_BYTES_MAX,
+  BATCH_OPERATIONS_MAX,
+  CLIENT_IDEMPOTENCY_KEY_BYTES_MAX,
+} from '../../common/limits.ts';
 import type { Receipt, Request } from '../../wire/protocol/messages.ts';
 import type { BatchOperation } from './batch.ts';
 
@@ -200,10 +204,10 @@ describe('an idempotency key', () => {
   it('is refused if it is empty, too long or not a string, on reads, and if several writes would share it', async () => {
     const { db, requests } = setUp();
     const put = (idempotencyKey: unknown) => db.put('k', 1, { idempotencyKey } as never);
-    await put('x'.repeat(IDEMPOTENCY_KEY_BYTES_MAX));
+    await put('x'.repeat(CLIENT_IDEMPOTENCY_KEY_BYTES_MAX));
     const calls = [
       put(''),
-      put('x'.repeat(IDEMPOTENCY_KEY_BYTES_MAX + 1)),
+      put('x'.repeat(CLIENT_IDEMPOTENCY_KEY_BYTES_MAX + 1)),
       put('\ud800'),
       put(7),
       db.get('k', { idempotencyKey: 'x' } as never),

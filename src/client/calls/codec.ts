@@ -23,6 +23,7 @@ import { Packr } from 'msgpackr';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { KEY_BYTES_MAX, KEY_BYTES_MIN } from '../../common/limits.ts';
 import { CODEC_COUNTER, narrowBigInt, parseCounter } from '../../common/text.ts';
+import { createUnpack } from './byte-order-marks.ts';
 import { builtInClassOf, invalid } from './invalid.ts';
 import { copyBytes, isBytesOrDate, isForeign, isPlain, toOwnRealm } from './realms.ts';
 
@@ -50,6 +51,7 @@ const PACKR_OPTIONS: object = {
   structuredClone: false,
 };
 const packr = new Packr(PACKR_OPTIONS);
+const unpack = createUnpack(packr);
 // `fatal` makes invalid UTF-8 an error instead of a value that was never stored. `ignoreBOM` keeps a leading
 // U+FEFF as part of the text.
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -317,7 +319,7 @@ export function decodeValue(tag: number, bytes: Uint8Array): unknown {
       case CODEC_TAGS.json:
         return JSON.parse(utf8.decode(bytes)) as unknown;
       case CODEC_TAGS.msgpack:
-        return packr.unpack(bytes) as unknown;
+        return unpack(bytes);
     }
   } catch (cause) {
     throw invalid(`the stored value cannot be decoded with codec ${tag}`, cause);

@@ -53,7 +53,7 @@ export interface WriteOptions extends CallOptions {
 /** Options of a write that the application can safely repeat in a later call. */
 export interface IdempotentOptions extends WriteOptions {
   /**
-   * A key of 1 to 64 bytes (UTF-8 for a string) that identifies this write among the writes to keys with the
+   * A key of 1 to 1,024 bytes (UTF-8 for a string) that identifies this write among the writes to keys with the
    * same hash tag. For 24 hours, repeating the same call with this key resolves with the result of the first
    * call, and a different call with this key rejects with IDEMPOTENCY_CONFLICT. Cannot be used with
    * `ack: 'leader'`.

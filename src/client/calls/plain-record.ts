@@ -56,7 +56,8 @@ export class PlainRecord {
 
   /** With 0 bytes, creates the head of a list of spare records. */
   private constructor(bytes: number) {
-    this.out = new ByteBuffer(Buffer.allocUnsafe(bytes));
+    // A spare record from Node's pool would keep a whole slab of 8 KiB alive.
+    this.out = new ByteBuffer(Buffer.allocUnsafeSlow(bytes));
   }
 
   /**

@@ -6,10 +6,12 @@
  * INVARIANT: this file sends nothing, so a failed check throws RingkeepError with outcome `not_applied`.
  */
 
+import { createHash } from 'node:crypto';
 import { isUint8Array } from 'node:util/types';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import {
+  CLIENT_IDEMPOTENCY_KEY_BYTES_MAX,
   IDEMPOTENCY_KEY_BYTES_MAX,
   KEYSPACE_BYTES_MAX,
   REQUEST_TIMEOUT_MS_MAX,
@@ -298,8 +300,13 @@ export function checkIdempotencyKey(key: string | Uint8Array | undefined): Uint8
   const isText = typeof key === 'string' && isWellFormed(key);
   if (!isText && !isUint8Array(key)) throw invalid('idempotencyKey must be well-formed text or bytes');
   const bytes = isText ? Buffer.from(key) : copyBytes(key as Uint8Array);
-  if (bytes.length >= 1 && bytes.length <= IDEMPOTENCY_KEY_BYTES_MAX) return bytes;
-  throw invalid(`idempotencyKey must have 1 to ${IDEMPOTENCY_KEY_BYTES_MAX} bytes, not ${bytes.length}`);
+  if (!isIntegerIn(bytes.length, 1, CLIENT_IDEMPOTENCY_KEY_BYTES_MAX))
+    throw invalid(
+      `idempotencyKey must have 1 to ${CLIENT_IDEMPOTENCY_KEY_BYTES_MAX} bytes, not ${bytes.length}`,
+    );
+  if (bytes.length <= IDEMPOTENCY_KEY_BYTES_MAX) return bytes;
+  // The cluster stores this form, so it must never change.
+  return Buffer.from(`sha256:${createHash('sha256').update(bytes).digest('base64url')}`);
 }
 
 /** Checks that a counter's delta is a signed 64-bit integer, and returns it. */

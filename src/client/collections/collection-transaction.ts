@@ -116,7 +116,7 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups =
       for (let runs = 0; runs < BATCH_OPERATIONS_MAX; runs++) {
         const lastWrite = lastWriteOf(this.#store, id);
         const stored = await this.#read(id);
-        const value = await computeValue(stored, compute);
+        const value = await computeValue(this.#store.context, stored, compute);
         if (lastWriteOf(this.#store, id) !== lastWrite) continue;
         if (value === undefined) return storedValue<T>(stored);
         const write = encodePut(this.#store.context, id, value);

@@ -19,12 +19,12 @@ import {
   timeoutOf,
   type WriteOptions,
 } from '../calls/index.ts';
-import { noteCall } from '../engine/index.ts';
+import { noteCall, warnOnce } from '../engine/index.ts';
 import { CallDeadline, type KeyspaceContext } from '../features/index.ts';
 import { splitOnFailure } from './batches.ts';
 import type { Definition } from './definitions.ts';
 import { encodeId } from './layout.ts';
-import { ReadAhead } from './read-ahead.ts';
+import { type BatchLimits, ReadAhead } from './read-ahead.ts';
 import { DirectStore } from './store.ts';
 import { type DocumentReceipt, type DocumentWrite, encodePut, putEach, refuseTtl } from './writes.ts';
 
@@ -64,27 +64,26 @@ const EXPECTED = 'putMany takes a list, an iterable or an async iterable of [key
 const BATCH_DOCUMENTS = 128;
 const BATCH_BYTES = 1024 * 1024;
 
-function checkEntry(entry: unknown): readonly [Key, unknown] {
-  if (!Array.isArray(entry)) throw invalid(EXPECTED);
-  return [entry[0], entry[1]];
-}
-
 function isAsync(entries: Entries): entries is AsyncIterable<unknown> {
   return Symbol.asyncIterator in Object(entries);
 }
 
-/** Copies a list, which the caller may go on to reuse. Its malformed entries are refused before any write. */
-function checkEntries(entries: Entries): Entries {
-  if (isAsync(entries)) return entries;
-  if (typeof entries !== 'object' || typeof entries?.[Symbol.iterator] !== 'function')
+/** Encodes a list at once, because the caller may go on to change it. Other sources are encoded as they are read. */
+function readEntries(context: KeyspaceContext, entries: Entries, limits: BatchLimits): ReadAhead<Item> {
+  if (!isAsync(entries) && (typeof entries !== 'object' || typeof entries?.[Symbol.iterator] !== 'function'))
     throw invalid(EXPECTED);
-  const isList = Array.isArray(entries) || isMap(entries) || isSet(entries);
-  return isList ? Array.from(entries as Iterable<unknown>, checkEntry) : entries;
+  const convert = (entry: unknown): Item => toItem(context, entry);
+  return Array.isArray(entries) || isMap(entries) || isSet(entries)
+    ? new ReadAhead(Array.from(entries as Iterable<unknown>, convert), (item) => item as Item, limits)
+    : new ReadAhead(entries, convert, limits);
 }
 
 function toItem(context: KeyspaceContext, entry: unknown): Item {
-  const [key, value] = checkEntry(entry);
+  if (!Array.isArray(entry)) throw invalid(EXPECTED);
+  const [key, value, third] = entry as [Key, unknown, unknown];
+  if (third !== undefined) warnOnce(context, "a collection's putMany ignores the third element of an entry");
   try {
+    refuseTtl(third);
     const write = encodePut(context, encodeId(key), value);
     return { key, write, bytes: write.content!.bytes.length };
   } catch (error) {
@@ -148,7 +147,7 @@ class BulkPut {
     // A put that replaces a document can remove and add an entry in every index.
     const fitting = Math.floor((BATCH_OPERATIONS_MAX - 1) / (1 + 2 * this.#definitions.length));
     const limits = { itemsMax: Math.min(BATCH_DOCUMENTS, fitting), bytesMax: BATCH_BYTES };
-    const batches = new ReadAhead(entries, (entry) => toItem(this.#context, entry), limits);
+    const batches = readEntries(this.#context, entries, limits);
     const release = this.#interrupt(batches);
     try {
       for (let batch = await batches.next(); batch.length > 0; batch = await batches.next()) {
@@ -216,8 +215,7 @@ export function putDocuments(
   entries: Entries,
   options: PutManyOptions,
 ): Promise<DocumentResult[]> {
-  const put = async (): Promise<DocumentResult[]> =>
-    new BulkPut(context, definitions, options).run(checkEntries(entries));
+  const put = async (): Promise<DocumentResult[]> => new BulkPut(context, definitions, options).run(entries);
   // An async source may never end, so `close` waits only for its current batch, and refuses the next.
   return isAsync(entries) && context.calls.admitsCall ? noteCall(put()) : context.calls.run(put);
 }

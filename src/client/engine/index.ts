@@ -4,6 +4,7 @@
  */
 export { AbortListeners } from './abort-listeners.ts';
 export { type AdmissionOptions, overloadedError } from './admission.ts';
+export { bindContext } from './async-context.ts';
 export { CallTimer } from './call-timer.ts';
 export {
   CIRCUIT_BREAKER_DEFAULTS,
@@ -13,13 +14,21 @@ export {
 } from './circuits.ts';
 export { ClusterInfo } from './cluster-view.ts';
 export type { Transport } from './dialer.ts';
+export { appendCallers } from './error-origin.ts';
 export { type CircuitEvent, type ClientEvents, type ClientLogger, ClientReporter } from './events.ts';
 export { type Linked, LinkedList } from './linked-list.ts';
 export { Operation } from './operation.ts';
 export { copyError } from './retry-decision.ts';
 export { isPermanentDataLoss, RETRY_DEFAULTS, type RetryOptions, retryClass } from './retry-policy.ts';
 export { OperationRunner, type Recorder } from './runner.ts';
-export { isInsideFunction, noteCall, noteSideWrite, SideWrites, type WrittenKey } from './side-writes.ts';
+export {
+  isInsideEarlyFunction,
+  isInsideFunction,
+  noteCall,
+  noteSideWrite,
+  SideWrites,
+  type WrittenKey,
+} from './side-writes.ts';
 export {
   type AttemptTrace,
   type Instrumentation,

@@ -286,5 +286,7 @@ export function operationError(
  * they catch.
  */
 export function copyError(error: RingkeepError): RingkeepError {
-  return new RingkeepError(error.code, messageWithoutCode(error), error.outcome, error);
+  const copy = new RingkeepError(error.code, messageWithoutCode(error), error.outcome, error);
+  const { operation, keyText } = error;
+  return Object.assign(copy, operation && { operation }, keyText && { keyText });
 }

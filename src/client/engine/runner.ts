@@ -27,6 +27,7 @@ import { Coalescer } from './coalescer.ts';
 import { hasMoved, SequenceWindows } from './dedup.ts';
 import { Dialer, type DialOptions } from './dialer.ts';
 import { DirectRoutes } from './direct.ts';
+import { nameOperation } from './error-origin.ts';
 import type { ClientReporter } from './events.ts';
 import { Hedging } from './hedging.ts';
 import { HotKeys } from './hot-keys.ts';
@@ -243,7 +244,7 @@ export class OperationRunner {
     const refusal = this.#admissionError(operation, mustWait);
     if (refusal !== null) {
       operation.state = 'ended';
-      operation.reject(refusal);
+      operation.reject(nameOperation(refusal, operation.spec));
       return;
     }
     operation.calledAt = this.#options.recorder?.clock() ?? 0;
@@ -536,6 +537,7 @@ export class OperationRunner {
         attempt?.sentGet ?? null,
         this.cluster.basePartitions,
       );
+    nameOperation(error, spec);
     this.#options.recorder?.failed(operation, error);
     if (spec instanceof PlainSpec) spec.release();
     operation.reject(error);

@@ -35,6 +35,8 @@ interface FunctionRun {
   onWrite: ((cluster: ClusterInfo, keys: readonly WrittenKey[]) => RingkeepError | null) | null;
   /** Receives the calls that the run makes through any client. Null once the run has ended. */
   onCall: CallObserver | null;
+  /** True if the run began while its call was queued. */
+  readonly isEarly: boolean;
   /** The run of the transaction within which this one was started. */
   readonly outer: FunctionRun | undefined;
 }
@@ -50,6 +52,11 @@ export function isInsideFunction(cluster?: ClusterInfo): boolean {
   for (let run = currentRun.getStore(); run !== undefined; run = run.outer)
     if ((cluster === undefined || run.cluster === cluster) && run.onWrite !== null) return true;
   return false;
+}
+
+/** Returns whether the caller is a part of a function that began while its call was queued. Nothing limits their number. */
+export function isInsideEarlyFunction(): boolean {
+  return currentRun.getStore()?.isEarly === true;
 }
 
 /** Reports a call of a client to the function that is making it, if there is one, and settles like the call. */
@@ -94,7 +101,7 @@ export class SideWrites {
   }
 
   /** Runs the function. Rejects with INVALID_ARGUMENT if a write of it was refused, even if it has caught that. */
-  async run<R>(body: () => Promise<R>, onCall: CallObserver | null = null): Promise<R> {
+  async run<R>(body: () => Promise<R>, onCall: CallObserver | null = null, isEarly = false): Promise<R> {
     let refusal: RingkeepError | null = null;
     const onWrite: FunctionRun['onWrite'] = (cluster, keys) => {
       this.#hasWritten = true;
@@ -108,6 +115,7 @@ export class SideWrites {
       cluster: this.#client.cluster,
       onWrite,
       onCall,
+      isEarly,
       outer: outer?.onWrite ? outer : undefined,
     };
     runningFunctions++;

@@ -262,12 +262,17 @@ export function startOperation<T, O extends TracedOperation>(
 ): Promise<T> {
   const started = instrumentation?.(operation.spec) || operation.traceParent;
   // A sampled operation needs a trace, so that a coalesced request links to it.
-  if (typeof started === 'string' && !isSampled(operation.traceParent) && !CHANNELS.some(hasSubscribers)) {
+  if (typeof started === 'string' && !isSampled(operation.traceParent) && !isPublishing()) {
     operation.traceParent = started;
     runner.start(operation);
     return promise;
   }
   return runTraced(runner, operation, started, promise);
+}
+
+/** Returns whether a diagnostics channel of operations has a subscriber. */
+export function isPublishing(): boolean {
+  return CHANNELS.some(hasSubscribers);
 }
 
 /**

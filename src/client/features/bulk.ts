@@ -8,6 +8,7 @@ import { isStringObject, isUint8Array } from 'node:util/types';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import {
   type CallOptions,
+  CODEC_TAGS,
   checkAck,
   checkOptionNames,
   invalid,
@@ -21,8 +22,10 @@ import {
 } from '../calls/index.ts';
 import { mapBounded } from './concurrency.ts';
 import type { KeyspaceContext } from './context.ts';
+import { copyKey, takeEntries } from './given-entries.ts';
 import { rangeOf } from './range.ts';
 import { scanQuery, scanRows } from './scan.ts';
+import type { UpdateTarget } from './update.ts';
 
 /**
  * The result for one entry of `putMany` or one key of `deleteMany`. `key` is the key as the caller passed it.
@@ -42,15 +45,17 @@ type TimedRunner<O> = <R>(operation: (options: O) => Promise<R>) => Promise<R>;
  * Makes the operations of a call share one deadline. An explicit `timeoutMs` limits the whole call. Without
  * it, the call continues until no operation has succeeded for `requestTimeoutMs`.
  */
-function withSharedDeadline<O extends CallOptions>(context: KeyspaceContext, options: O): TimedRunner<O> {
-  const timeoutMs = timeoutOf(context, options);
+function withSharedDeadline<O extends CallOptions>(context: KeyspaceContext, given: O): TimedRunner<O> {
+  const options = { ...given };
+  const timeoutMs = timeoutOf(context, given);
+  const isSliding = given.timeoutMs === undefined;
   let since = performance.now();
   return async (operation) => {
     const result = await operation({
       ...options,
       timeoutMs: Math.max(1, timeoutMs - (performance.now() - since)),
     });
-    if (options.timeoutMs === undefined) since = performance.now();
+    if (isSliding) since = performance.now();
     return result;
   };
 }
@@ -83,26 +88,27 @@ export async function getMany<R>(
   checkOptionNames('getMany', options, OPTION_NAMES.get);
   checkKeyList('getMany', keys);
   // Some reads start later, when the caller may have reused a buffer.
-  const list = Array.from(keys, (key) => (isUint8Array(key) ? Uint8Array.from(key) : key));
+  const list = Array.from(keys, copyKey);
   const runTimed = withSharedDeadline(context, options);
   return mapBounded(list, (key) => runTimed((callOptions) => get(key, callOptions)));
 }
 
-/** Implements `Keyspace.putMany` by calling `put` for each entry. */
+/** Implements `Keyspace.putMany` with one put for each entry. */
 export async function putMany<T>(
   context: KeyspaceContext,
   entries: Iterable<readonly [Key, T]>,
   options: LivingOptions,
-  put: (key: Key, value: T, options: LivingOptions) => Promise<Receipt>,
+  target: UpdateTarget,
 ): Promise<PutResult[]> {
   checkOptionNames('putMany', options, OPTION_NAMES.writeWithTtl);
-  // Destructure all entries first, so that a malformed entry is rejected before anything is written.
-  const list = [...entries].map(([key, value]) => ({ key, value }));
+  const list = takeEntries(context, entries);
   const runTimed = withSharedDeadline(context, options);
-  return mapBounded(list, ({ key, value }) =>
+  return mapBounded(list, ({ given, key, encode, options: own }) =>
     toPutResult(
-      key,
-      runTimed((callOptions) => put(key, value, callOptions)),
+      given,
+      runTimed((shared) =>
+        target.putEncoded(key, encode(), CODEC_TAGS[context.codec], own ? { ...shared, ...own } : shared),
+      ),
     ),
   );
 }
@@ -118,11 +124,11 @@ export async function deleteMany(
 ): Promise<PutResult[]> {
   checkOptionNames('deleteMany', options, OPTION_NAMES.write);
   checkKeyList('deleteMany', keys);
-  const list = [...keys];
+  const list = Array.from(keys, (given) => ({ given, key: copyKey(given) }));
   const runTimed = withSharedDeadline(context, options);
-  return mapBounded(list, (key) =>
+  return mapBounded(list, ({ given, key }) =>
     toPutResult(
-      key,
+      given,
       runTimed((callOptions) => deleteOne(key, callOptions)),
     ),
   );

@@ -6,7 +6,7 @@
  */
 
 import { RingkeepError } from '../../common/errors.ts';
-import { noteCall } from '../engine/index.ts';
+import { appendCallers, noteCall } from '../engine/index.ts';
 
 /** Returns the error of a call that a closed client refuses. */
 export function closedError(): RingkeepError {
@@ -50,6 +50,9 @@ export class PendingCalls {
     const release = this.isClosed ? null : this.hold();
     try {
       return await noteCall(Promise.resolve(steps()));
+    } catch (error) {
+      appendCallers(error);
+      throw error;
     } finally {
       release?.();
     }

@@ -3,14 +3,15 @@
  * (key-turns.ts), and for the application's function. Its timeout, its signal and `destroy` end each of them.
  * INVARIANT: no commit is in flight during a wait, so an interrupted call has the outcome `not_applied`.
  * INVARIANT: only an answer to another call extends the deadline of a waiting call, and never an explicit `timeoutMs`.
- * INVARIANT: a call that waits for a turn has no slot, and a call inside the function of another waits for neither.
+ * INVARIANT: a call that waits for a turn has no slot, and a call inside the function of another waits for neither,
+ * unless that function began without both.
  */
 
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { RESERVATION_MS_MAX } from '../../common/limits.ts';
 import { escapeText, keyText } from '../../common/text.ts';
 import { type CallOptions, checkSignal, timeoutOf } from '../calls/index.ts';
-import { isInsideFunction, retryClass, type WrittenKey } from '../engine/index.ts';
+import { isInsideEarlyFunction, isInsideFunction, retryClass, type WrittenKey } from '../engine/index.ts';
 import { CallDeadline, cancelled } from './call-deadline.ts';
 import type { KeyspaceContext } from './context.ts';
 import type { Turn } from './key-turns.ts';
@@ -34,6 +35,8 @@ export interface Queueing {
   readonly share?: number;
   /** True for the bookkeeping of workers and consumers, which limits itself and must not wait behind a burst. */
   readonly isUrgent?: boolean;
+  /** True if the steps begin during the call even without a slot, so that only their requests wait for one. */
+  readonly startsAtOnce?: boolean;
 }
 
 /** Keys by their names (key-name.ts). */
@@ -42,6 +45,8 @@ type NamedKeys = ReadonlyMap<string, WrittenKey>;
 /** What a call needs in order to take turns. */
 export interface TurnRequest {
   readonly keys: NamedKeys;
+  /** The size of the writes that the call keeps while it waits. */
+  readonly bytes?: number;
   /** The duration of the call's last attempt. */
   readonly attemptMs: number;
   /** The time that must remain at the commit. */
@@ -70,6 +75,8 @@ export class ScheduledCall implements SlotUser {
   readonly progress: SlotUser['progress'];
   readonly share: number;
   keyCount = 1;
+  /** The time that the call has spent in queues. */
+  waitedMs = 0;
   /** The error with which the call was interrupted, if it was. */
   interruption: RingkeepError | null = null;
   readonly #scheduler: Scheduler;
@@ -78,13 +85,14 @@ export class ScheduledCall implements SlotUser {
   /** True without an explicit `timeoutMs`: time in a queue then counts only while the queue stands still. */
   readonly #isSliding: boolean;
   readonly #mayWait: boolean;
+  readonly #startsAtOnce: boolean;
   #bytes: number;
   /** The time that the call has left when its current wait ends, if its timeout slides. */
   #budgetMs: number;
-  /** Settles when the call has got its slot back. */
+  /** Settles when the call has got the slot for which its requests wait. */
   #resuming: Promise<void> | null = null;
   #slot: Slot | null = null;
-  /** A call takes one turn at most, so this stays set after the turn. */
+  /** A call takes one turn at most, so this stays set after the turn, until `forgetTurn`. */
   #turn: Turn | null = null;
   #turnConflicts = 0;
   #turnMs = 0;
@@ -109,7 +117,8 @@ export class ScheduledCall implements SlotUser {
     this.#keyspace = context.name;
     this.#signal = options.signal ?? undefined;
     this.#isSliding = options.timeoutMs === undefined;
-    this.#mayWait = !queueing.isUrgent && !isInsideFunction();
+    this.#mayWait = !queueing.isUrgent && (!isInsideFunction() || isInsideEarlyFunction());
+    this.#startsAtOnce = queueing.startsAtOnce === true;
     this.#bytes = queueing.bytes ?? 0;
   }
 
@@ -123,7 +132,8 @@ export class ScheduledCall implements SlotUser {
         this.#enterQueue();
         // Nothing is sent while the application makes its calls in a synchronous loop, which may take seconds.
         queueMicrotask(() => this.#slide(performance.now()));
-        await this.#wait(null);
+        if (this.#startsAtOnce) this.#holdRequests();
+        else await this.#wait(null);
       }
       return await steps();
     } catch (error) {
@@ -149,11 +159,22 @@ export class ScheduledCall implements SlotUser {
     if (this.interruption !== null) return Promise.reject(this.interruption);
     if (this.#slot?.state === 'suspended' && !this.#scheduler.slots.resume(this.#slot)) {
       this.#budgetMs = this.deadline.remainingMs;
-      this.#resuming = this.#wait(null).then(() => {
-        this.#resuming = null;
-      });
+      this.#holdRequests();
     }
     return this.#resuming?.then(request) ?? request();
+  }
+
+  /** Settles when the call has its slot. Null unless its requests are waiting for one. */
+  get pendingSlot(): Promise<void> | null {
+    return this.#resuming;
+  }
+
+  #holdRequests(): void {
+    this.#resuming = this.#wait(null).then(() => {
+      this.#resuming = null;
+    });
+    // The call's next request gets the error.
+    this.#resuming.catch(() => {});
   }
 
   /** Returns whether other calls are taking turns on one of the keys, so that this one should join them. */
@@ -182,8 +203,9 @@ export class ScheduledCall implements SlotUser {
 
   async #waitForTurn(wait: TurnWait): Promise<void> {
     this.#releaseSlot('withdrawn');
-    this.#bytes += wait.keys.size * TURN_KEY_BYTES;
-    this.#scheduler.openBytes += wait.keys.size * TURN_KEY_BYTES;
+    const bytes = (wait.bytes ?? 0) + wait.keys.size * TURN_KEY_BYTES;
+    this.#bytes += bytes;
+    this.#scheduler.openBytes += bytes;
     this.#enterQueue();
     this.#slide(performance.now());
     await this.#wait(wait);
@@ -200,6 +222,17 @@ export class ScheduledCall implements SlotUser {
     clearTimeout(this.#turnTimer);
     if (this.#mayWait) this.#scheduler.slots.limit.recordConflict();
     if (this.#turn !== null && ++this.#turnConflicts === TURN_CONFLICTS_MAX) this.#endTurn(false);
+  }
+
+  get hasTakenTurn(): boolean {
+    return this.#turn !== null;
+  }
+
+  /** Ends the call's turn, and lets it take another on different keys. */
+  forgetTurn(): void {
+    this.#endTurn(true);
+    this.#turn = null;
+    this.#turnConflicts = 0;
   }
 
   /** Passes the call's turn on, if it has one. */
@@ -255,6 +288,7 @@ export class ScheduledCall implements SlotUser {
 
   /** Waits for the slot that the call has requested, or else for its turn. */
   async #wait(turn: TurnWait | null): Promise<void> {
+    const startedAt = performance.now();
     const graceMs = this.#isSliding ? REQUEST_GRACE_MS : 0;
     const woken = new Promise<void>((resolve) => {
       this.#onWake = resolve;
@@ -265,6 +299,7 @@ export class ScheduledCall implements SlotUser {
       () => this.#remainingMs() + graceMs,
       () => this.#queueTimeout(turn),
     );
+    this.waitedMs += performance.now() - startedAt;
     // Under lasting overload, every call would otherwise start just before its deadline, and none would commit.
     const neededMs = Math.min(
       this.#budgetMs / 2,

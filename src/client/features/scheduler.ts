@@ -24,6 +24,8 @@ export class Scheduler {
   /** The number of calls that wait or run, and the size of their keys and values. */
   openCount = 0;
   openBytes = 0;
+  /** The size of the writes that functions have buffered before their calls got a slot. */
+  earlyBytes = 0;
   readonly #limits: AdmissionOptions;
 
   constructor(limits: AdmissionOptions, destroySignal: AbortSignal) {

@@ -28,7 +28,7 @@ import {
   refuseLeaderAck,
   type StoredEntry,
 } from '../calls/index.ts';
-import { SideWrites, type WrittenKey } from '../engine/index.ts';
+import { SideWrites, type WarningSource, type WrittenKey, warnOnce } from '../engine/index.ts';
 import type { KeyspaceContext } from './context.ts';
 import { nameOf } from './key-name.ts';
 import { ScheduledCall } from './scheduled-call.ts';
@@ -73,15 +73,20 @@ export function storedValue<T>({ found, codec, value }: StoredEntry): T | undefi
 
 /**
  * Calls `compute` with a stored value, and resolves with its result. Rejects with INVALID_ARGUMENT if it changes that
- * value in place but returns no object or only the changed field, like `(user) => { user.visits++; }`,
- * `(user) => user.visits++` or `(user) => (user.tags = [])`.
+ * value in place but returns no object or only the changed field, like `(user) => user.visits++` or
+ * `(user) => (user.tags = [])`. Warns if it then returns `undefined`, which may be meant to write nothing.
  */
-export function computeValue<T>(stored: StoredEntry, compute: Compute<T>): Promise<T | undefined> {
-  return computeFrom(() => storedValue<T>(stored), compute);
+export function computeValue<T>(
+  client: WarningSource,
+  stored: StoredEntry,
+  compute: Compute<T>,
+): Promise<T | undefined> {
+  return computeFrom(client, () => storedValue<T>(stored), compute);
 }
 
 /** Calls `compute` like `computeValue`. `decode` returns a new copy of the current value each time. */
 export async function computeFrom<T>(
+  client: WarningSource,
   decode: () => T | undefined,
   compute: Compute<T>,
 ): Promise<T | undefined> {
@@ -90,13 +95,18 @@ export async function computeFrom<T>(
   const value = await compute(current);
   if (value === current || typeof current !== 'object') return value;
   const isAssigned = ([name, field]: [string, unknown]): boolean =>
-    field === value && fieldsBefore![name] !== value;
+    value !== undefined && field === value && fieldsBefore![name] !== value;
   if (fieldsBefore !== null && Object.entries(current!).some(isAssigned)) throw lostChange('only that field');
   if (typeof value === 'object') return value;
   const original = decode();
   // A value that holds an invalid date differs from every copy of itself.
   if (isDeepStrictEqual(current, original) || !isDeepStrictEqual(original, decode())) return value;
-  throw lostChange(value === undefined ? 'nothing' : `a ${typeof value}`);
+  if (value !== undefined) throw lostChange(`a ${typeof value}`);
+  warnOnce(
+    client,
+    'the function of update changed its argument but returned nothing, so nothing was written; to store the change, return the value',
+  );
+  return undefined;
 }
 
 function lostChange(returned: string): RingkeepError {
@@ -136,7 +146,7 @@ export async function runUpdate<T>(
     );
     isComputing = true;
     const value = await sideWrites.run(() =>
-      call.race(computeValue(stored, compute), 'the function of update'),
+      call.race(computeValue(context, stored, compute), 'the function of update'),
     );
     isComputing = false;
     if (value === undefined) return { value: storedValue<T>(stored), receipt: null, calls };

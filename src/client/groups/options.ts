@@ -8,6 +8,7 @@ import {
 } from '../../common/limits.ts';
 import { managedIn } from '../../common/managed-keyspaces.ts';
 import { checkNumber, checkOptionNames, encodeKey, invalid, type Key } from '../calls/index.ts';
+import { bindContext } from '../engine/index.ts';
 import {
   type Change,
   type ChangeValue,
@@ -152,8 +153,8 @@ export function checkConsumer<T>(
     concurrency: checkConcurrency(options.concurrency ?? CONSUMER_CONCURRENCY_MAX),
     leaseMs: Math.ceil(leaseMs),
     handlerTimeoutMs: checkHandlerTimeout(options.handlerTimeoutMs),
-    onGap,
-    handler,
-    onError: options.onError ?? errorLogger(context),
+    onGap: onGap && bindContext(onGap),
+    handler: bindContext(handler),
+    onError: bindContext(options.onError ?? errorLogger(context)),
   };
 }

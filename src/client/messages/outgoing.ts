@@ -33,7 +33,7 @@ export interface SendOptions {
    */
   readonly group?: string | undefined;
   /**
-   * A key of 1 to 64 bytes. For 24 hours, the queue ignores further messages with the same key, even if the first
+   * A key of 1 to 1,024 bytes. For 24 hours, the queue ignores further messages with the same key, even if the first
    * one has been handled.
    */
   readonly idempotencyKey?: string | Uint8Array | undefined;

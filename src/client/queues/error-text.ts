@@ -68,9 +68,12 @@ export function errorText(error: unknown): string {
   );
 }
 
-/** Omits fields that are objects, because HTTP clients attach whole requests to their errors, with credentials. */
+/**
+ * Omits fields that are objects, because HTTP clients attach whole requests to their errors, with credentials. Omits the key
+ * of a failed request too, because the readers of dead letters may have no right to it.
+ */
 function fieldsOf(error: Error & { code?: unknown }): string {
-  return Object.entries({ code: error.code, ...error })
+  return Object.entries({ code: error.code, ...error, keyText: undefined })
     .filter(([name, value]) => !STANDARD_FIELDS.has(name) && value !== undefined && Object(value) !== value)
     .map(([name, value]) => `${name}: ${inspect(value, { maxStringLength: FIELD_LENGTH_MAX })}`)
     .join(', ');

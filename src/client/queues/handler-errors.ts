@@ -1,10 +1,11 @@
 /** Defines the errors with which a handler decides whether and when it is called again. */
 
+import { recognizeAcrossCopies } from '../../common/errors.ts';
 import { TTL_MS_MAX } from '../../common/limits.ts';
 import { checkNumber, checkOptionNames } from '../calls/index.ts';
 import { causesOf } from './error-text.ts';
 
-/** Marks these errors. `instanceof` would miss those of a second copy of this package. */
+/** Holds the request of these errors, in every copy and version of this package. */
 const RETRY = Symbol.for('ringkeep.retry');
 const RETRY_LATER_NAMES: ReadonlySet<string> = new Set(['delayMs', 'cause']);
 
@@ -68,6 +69,9 @@ export class RetryLaterError extends Error {
     Object.defineProperty(this, RETRY, { value: this.delayMs });
   }
 }
+
+recognizeAcrossCopies(PermanentError, 'PermanentError');
+recognizeAcrossCopies(RetryLaterError, 'RetryLaterError');
 
 /** Returns the request of the outermost of these errors among `error` and its causes. */
 export function retryRequestOf(error: unknown): RetryRequest {

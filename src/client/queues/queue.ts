@@ -2,7 +2,7 @@
 
 import { CLAIM_MS, CLAIM_MS_MAX, CLAIM_MS_MIN, QUEUE_SHARDS } from '../../common/limits.ts';
 import { checkNumber, checkOptionNames, decodeOrBytes } from '../calls/index.ts';
-import { noteSideWrite } from '../engine/index.ts';
+import { bindContext, noteSideWrite } from '../engine/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import {
   cancelMessage,
@@ -184,8 +184,8 @@ export class Queue<T = unknown> {
         sentAt: timeOfId(row.id),
         ...(row.occurrence && { occurrence: { ...row.occurrence } }),
       }),
-      handler,
-      onError: options.onError ?? errorLogger(this.#context),
+      handler: bindContext(handler),
+      onError: bindContext(options.onError ?? errorLogger(this.#context)),
     };
     return new Worker(settings);
   }

@@ -10,7 +10,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import { ownerOf } from '../../common/partition-map.ts';
 import { escapeText, keyText } from '../../common/text.ts';
 import { decodeValue, encodeKey, invalid, type Key, type ReadOptions, timeoutOf } from '../calls/index.ts';
-import { AbortListeners } from '../engine/index.ts';
+import { AbortListeners, warnOnce } from '../engine/index.ts';
 import { CallDeadline, type KeyspaceContext } from '../features/index.ts';
 import type { Encoded } from './load-attempt.ts';
 import { LoaderScope } from './loader-scope.ts';
@@ -26,6 +26,9 @@ interface Call extends Pick<Waiter, 'context' | 'settings' | 'calledAt' | 'paren
   readonly options: ReadOptions;
 }
 
+/** A call in a suspected cycle waits for this share of the load's remaining time, so that its error precedes the timeout. */
+const CYCLE_WAIT_SHARE = 0.9;
+
 const AWAITED: Readonly<Record<SharedLoad['phase'], string>> = {
   reading: 'the cluster',
   polling: 'the loader of another client; raise timeoutMs if loading takes this long',
@@ -35,6 +38,12 @@ const AWAITED: Readonly<Record<SharedLoad['phase'], string>> = {
 
 function describeCall({ key }: Call): string {
   return `getOrLoad of "${escapeText(keyText(key))}"`;
+}
+
+function cycleError(call: Call): RingkeepError {
+  return invalid(
+    `${describeCall(call)} seems to wait for itself: the loader of that key has led to this call, and has not ended`,
+  );
 }
 
 function stopError(code: Parameters<Stop>[0], call: Call, { phase, mayStore }: SharedLoad): RingkeepError {
@@ -102,10 +111,7 @@ export class ReadThrough {
     const { context, key, parent } = call;
     const name = `${context.name.length}:${context.name}${toLatin1(key)}`;
     const running = this.#loads.get(name);
-    if (parent?.owner && running?.dependsOn(parent.owner))
-      throw invalid(
-        `${describeCall(call)} would wait for itself, because the loader of that key depends on this call`,
-      );
+    if (parent?.owner && running?.dependsOn(parent.owner)) return this.#waitInCycle(call, running);
     if (running !== undefined) return this.#wait(call, running);
     const partition = ownerOf(key, context.cluster);
     this.#steps[partition] ??= new StepQueue();
@@ -116,7 +122,16 @@ export class ReadThrough {
     return result;
   }
 
-  #wait(call: Call, load: SharedLoad): Promise<Encoded | null> {
+  /** A timer or a pool's next job inherits the context of a loader that does not await it, so only time can prove a cycle. */
+  #waitInCycle(call: Call, load: SharedLoad): Promise<Encoded | null> {
+    warnOnce(
+      call.context,
+      'a loader of getOrLoad has led to a call for its own key. If it awaits that call, both fail shortly before their timeout',
+    );
+    return this.#wait(call, load, performance.now() + CYCLE_WAIT_SHARE * load.remainingMs);
+  }
+
+  #wait(call: Call, load: SharedLoad, cycleAt: number = Infinity): Promise<Encoded | null> {
     const { context, calledAt, options } = call;
     const { signal, timeoutMs } = options;
     const missedAt = performance.now();
@@ -133,9 +148,11 @@ export class ReadThrough {
     const stop: Stop = (code) => load.fail(waiter, stopError(code, call, load));
     let timer: NodeJS.Timeout | undefined;
     const checkTime = (): void => {
-      const remainingMs = Math.ceil(endsAt() - performance.now());
+      const isInCycle = cycleAt <= endsAt() && Boolean(call.parent?.owner);
+      const remainingMs = Math.ceil((isInCycle ? cycleAt : endsAt()) - performance.now());
       if (remainingMs > 0) timer = setTimeout(checkTime, remainingMs);
-      else stop('DEADLINE_EXCEEDED');
+      else if (!isInCycle) stop('DEADLINE_EXCEEDED');
+      else load.fail(waiter, cycleError(call));
     };
     checkTime();
     this.#stops.add(stop);

@@ -59,7 +59,7 @@ export class SharedLoad {
 
   constructor(context: KeyspaceContext, key: Uint8Array, steps: StepQueue, scope: LoaderScope<SharedLoad>) {
     const timeoutMs = (): number | undefined => {
-      const remainingMs = this.#remainingMs;
+      const remainingMs = this.remainingMs;
       return remainingMs > context.requestTimeoutMs ? remainingMs : undefined;
     };
     this.#target = { context, key, leaseKey: trackLeaseKey(key, context.cluster), steps, timeoutMs };
@@ -77,7 +77,7 @@ export class SharedLoad {
   }
 
   /** The time until the last of the present calls times out, in ms. */
-  get #remainingMs(): number {
+  get remainingMs(): number {
     let endsAt = 0;
     for (const waiter of this.#waiters) endsAt = Math.max(endsAt, waiter.endsAt());
     return endsAt - performance.now();
@@ -209,7 +209,7 @@ export class SharedLoad {
     });
     const expire = (): void =>
       this.#interrupt?.(new RingkeepError('DEADLINE_EXCEEDED', 'the loader timed out'));
-    const timer = setTimeout(expire, Math.max(1, Math.ceil(this.#remainingMs)));
+    const timer = setTimeout(expire, Math.max(1, Math.ceil(this.remainingMs)));
     const { load } = owner.settings;
     const callLoader = async () => ({ value: await load({ signal: controller.signal }) });
     try {

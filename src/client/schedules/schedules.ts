@@ -9,6 +9,7 @@ import { checkOptionNames, decodeOrBytes, invalid } from '../calls/index.ts';
 import { countRows, getStored, type KeyspaceContext, scanStored } from '../features/index.ts';
 import { type Body, checkText, prepareMessage, RowEditor, shardClocksOf } from '../messages/index.ts';
 import { type Attempt, runToCommit } from '../transactions/index.ts';
+import { toVixieMeaning, warnOfAmbiguity } from './ambiguity.ts';
 import { parseCron } from './cron.ts';
 import { type LoadedSchedule, sendDue } from './firing.ts';
 import { CATCH_UP_POLICIES, type CatchUp } from './occurrences.ts';
@@ -122,7 +123,9 @@ export class Schedules<T = unknown> {
         const now = await shardClocksOf(context).readTimeOfDay(context, SCHEDULE_SHARD);
         const wanted = { name, body, state: { ...definition, nextAt: next(now), lastAt: null } };
         const state = await runToCommit(context, (attempt) => this.#store(attempt, wanted, now), {});
-        if (state !== null) return { name, ...state, value };
+        if (state === null) continue;
+        warnOfAmbiguity(context, definition.cron, state);
+        return { name, ...state, value };
       }
     });
   }
@@ -130,17 +133,20 @@ export class Schedules<T = unknown> {
   /** Stores a schedule. Resolves with null if its former timing has more due occurrences, which must be sent first. */
   async #store(attempt: Attempt, wanted: LoadedSchedule, now: number): Promise<ScheduleState | null> {
     const { name, body } = wanted;
-    const { cron, timeZone, catchUp, group } = wanted.state;
+    const { timeZone, catchUp, group } = wanted.state;
     const rows = new RowEditor(attempt, this.#context.name);
     const write = (state: ScheduleState): ScheduleState => {
       writeState(rows, name, state);
       return state;
     };
     const stored = await readState(rows, name);
+    // A schedule that version 0.3.0 has stored with this expression must not shift.
+    const cron = stored?.cron === wanted.state.cron ? stored.cron : toVixieMeaning(wanted.state.cron);
+    const next = parseCron(cron, timeZone);
     rows.putBody(valueKey(name), body);
     if (stored === null) {
       await this.#checkRoom();
-      return write(wanted.state);
+      return write({ ...wanted.state, cron, nextAt: next(now) });
     }
     let state = { ...stored, catchUp, group };
     // Processes that start together do not conflict, because they leave an equal state unwritten.
@@ -148,7 +154,6 @@ export class Schedules<T = unknown> {
       return stored.catchUp === catchUp && stored.group === group ? stored : write(state);
     if (state.nextAt <= now) state = write(await sendDue(this.#context, rows, { name, state, body }, now));
     if (state.nextAt <= now) return null;
-    const next = parseCron(cron, timeZone);
     return write({ ...state, cron, timeZone, nextAt: next(Math.max(now, state.lastAt ?? 0)) });
   }
 

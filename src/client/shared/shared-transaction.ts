@@ -110,7 +110,7 @@ export class SharedTransaction<T = unknown> {
         const [winner, ...losers] = await store.read(context, bytes);
         const current = (): T | undefined => winner && valueIn<T>(context, winner);
         const conflicts = losers.map((row) => valueIn<T>(context, row));
-        const value = await computeFrom(current, (given) => compute(given, conflicts));
+        const value = await computeFrom(context, current, (given) => compute(given, conflicts));
         if (store.lastWriteOf(context, bytes) !== lastWrite) continue;
         if (value === undefined) return current();
         const write = encodePut(context, bytes, value, ttlMs);

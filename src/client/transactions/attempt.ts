@@ -66,6 +66,8 @@ export class Attempt {
   readonly readErrors = new Set<unknown>();
   /** The pending calls of the application's function. */
   readonly calls = new OpenCalls();
+  /** True if the attempt runs a function of the application, which may be slow. */
+  hasFunction = false;
   readonly #sideWrites: SideWrites;
   readonly #context: KeyspaceContext;
   readonly #call: ScheduledCall;
@@ -100,21 +102,28 @@ export class Attempt {
         throw invalid(
           'the function of a transaction is a generator, which would never run; use an async function',
         );
+      this.hasFunction = true;
       this.#isInFunction = true;
       const value = await body(argument);
+      await this.calls.finish(this.#context, this.#call.deadline.remainingMs);
       this.#isInFunction = false;
-      await this.calls.finish(this.#call.deadline.remainingMs);
       return value;
     };
     return this.#sideWrites.run(
       () => this.#call.race(run(), 'the function of the transaction'),
       (call) => this.calls.trackClientCall(call),
+      this.#call.pendingSlot !== null,
     );
   }
 
-  /** True while the application's function waits for something other than the cluster. */
+  /** True while the application's function waits for something other than the transaction's own reads. */
   get isIdle(): boolean {
-    return this.#isInFunction && !this.#hasEnded && this.#pendingReads === 0 && !this.calls.hasClientCall;
+    return this.#isInFunction && !this.#hasEnded && this.#pendingReads === 0;
+  }
+
+  /** The size of the buffered writes. */
+  get writtenBytes(): number {
+    return this.#size.itemBytes;
   }
 
   /** Returns whether the attempt has read a key, alone or as a part of a range. */

@@ -7,14 +7,12 @@ import { isWithin, nameOf } from '../features/index.ts';
 import type { Attempt } from './attempt.ts';
 
 /**
- * Returns, by name, the keys on which an attempt would conflict with another like it: those that it reads and writes,
- * and those that it locks for writing. A range into which it writes is represented by its first key. Readers of a key
- * take no turns, and neither do its writers in their home partition, because they can commit at the same time.
+ * Returns, by name, the keys that an attempt both reads and writes. It conflicts on them for as long as its function
+ * runs. A range into which it writes is represented by its first key.
  */
-export function contendedKeys({ reads, writes }: Attempt, map: PartitionMap): Map<string, WrittenKey> {
+export function modifiedKeys({ reads, writes }: Attempt): Map<string, WrittenKey> {
   const keys = new Map<string, WrittenKey>();
   const written = [...writes].filter(([, { check }]) => !check);
-  if (written.length === 0) return keys;
   for (const { keyspace, key, to, isRange } of reads) {
     const name = nameOf(keyspace, key);
     const isWritten = isRange
@@ -25,6 +23,17 @@ export function contendedKeys({ reads, writes }: Attempt, map: PartitionMap): Ma
       : writes.has(name) && !writes.get(name)!.check;
     if (isWritten) keys.set(name, { keyspace, key });
   }
+  return keys;
+}
+
+/**
+ * Returns, by name, the keys that an attempt locks for writing. It conflicts on them only during its commit. The writers
+ * of a key in their home partition can commit at the same time.
+ */
+export function lockedKeys({ writes }: Attempt, map: PartitionMap): Map<string, WrittenKey> {
+  const keys = new Map<string, WrittenKey>();
+  const written = [...writes].filter(([, { check }]) => !check);
+  if (written.length === 0) return keys;
   const home = ownerOf(written[0]![1].key, map);
   for (const [name, { keyspace, key }] of written)
     if (ownerOf(key, map) !== home) keys.set(name, { keyspace, key });

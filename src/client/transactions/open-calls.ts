@@ -1,22 +1,28 @@
 /**
  * Finds a forgotten `await` in a transaction's function, by the calls that are pending when the function returns.
  * A correct function can leave reads pending too, such as the losers of `Promise.race`. So a read counts as forgotten
- * only if the function cannot have raced it against anything, or if it leads to a write.
+ * only if it leads to a write, or fails. One that the function cannot have raced against anything causes a warning.
  * A pending call of a client counts only if it leads to a write, because it need not belong to the transaction.
  * A *turn* is a stretch of promise callbacks, within which no I/O or timer can complete.
  */
 
+import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { RingkeepError } from '../../common/errors.ts';
 import { invalid } from '../calls/index.ts';
+import { type WarningSource, warnOnce } from '../engine/index.ts';
 
 /** The longest wait for pending calls. A read that takes longer has probably lost a race against a timer. */
 const WAIT_MS_MAX = 2_000;
+
+/** The calls that write after they have read. */
+const WRITING_CALLS: ReadonlySet<string> = new Set(['update', 'cancel']);
 
 interface OpenCall {
   /** The name of the method. */
   readonly name: string;
   /** The turn in which the call was made. */
   readonly turn: number;
+  readonly result: Promise<unknown>;
 }
 
 function afterTurn(callback: () => void): void {
@@ -52,7 +58,7 @@ export class OpenCalls {
 
   /** Counts a call of the method `name` as pending until its `result` settles, and settles like that. */
   async track<R>(name: string, result: Promise<R>): Promise<R> {
-    const call = { name, turn: this.#currentTurn() };
+    const call = { name, turn: this.#currentTurn(), result };
     this.#calls.add(call);
     try {
       return await result;
@@ -88,10 +94,10 @@ export class OpenCalls {
   }
 
   /**
-   * Resolves once the function, which has just returned, is known to be complete. Waits at most half of the
-   * `remainingMs` of the transaction. Rejects with INVALID_ARGUMENT if the function has forgotten an `await`.
+   * Resolves once the function, which has just returned, is known to be complete. `remainingMs` is the time that the
+   * transaction has left. Rejects with INVALID_ARGUMENT if the function has forgotten an `await`.
    */
-  async finish(remainingMs: number): Promise<void> {
+  async finish(client: WarningSource, remainingMs: number): Promise<void> {
     const lastTurn = this.#turn;
     const [unfinished] = this.#calls;
     this.#hasFailed = false;
@@ -99,19 +105,25 @@ export class OpenCalls {
     await new Promise<void>(afterTurn);
     this.#hasWritten = false;
     const calls = [...this.#calls];
-    const forgotten = calls.find(
-      ({ name, turn }) => name === 'update' || (turn >= lastTurn && this.#racedTurn < lastTurn),
-    );
+    const unused = calls.filter(({ turn }) => turn >= lastTurn && this.#racedTurn < lastTurn);
+    const forgotten =
+      calls.find(({ name }) => name === 'update') ?? unused.find(({ name }) => WRITING_CALLS.has(name));
+    if (forgotten === undefined && unused.length > 0) {
+      // However slow these reads are, only their ends show whether they lead to a write. The code after them may yield first.
+      await Promise.allSettled(unused.map(({ result }) => result));
+      await nextIteration().then(() => nextIteration());
+    }
     // Forgotten calls get this time too. If the client closed before they ended, nobody would handle their errors.
     if (this.#isPending) await this.#waitForCalls(Math.min(WAIT_MS_MAX, remainingMs / 2));
     const isUpdating = [...this.#calls].some(({ name }) => name === 'update');
     if (forgotten !== undefined || isUpdating || this.#hasFailed || this.#hasWritten)
-      throw this.#refuse(forgotten ?? calls[0] ?? unfinished);
-  }
-
-  /** True while the function waits for a call that it has made through a client. */
-  get hasClientCall(): boolean {
-    return this.#clientCalls > 0;
+      throw this.#refuse(forgotten ?? unused[0] ?? calls[0] ?? unfinished);
+    if (unused.length > 0)
+      warnOnce(
+        client,
+        `the function of a transaction returned while its call of ${unused[0]!.name} was pending, and commits without it; ` +
+          'if it needs the result, await it',
+      );
   }
 
   get #isPending(): boolean {

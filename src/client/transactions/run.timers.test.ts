@@ -15,7 +15,7 @@ it.each([
 ])('ends with $code if repeats take $laterAttemptMs of 2,000 ms', async ({ laterAttemptMs, code }) => {
   const router = new ScriptedServer('r:1');
   router.script = ({ id, transact }, session) => {
-    const conflict = transact ? { keyspace: '', key: Buffer.from('key'), reason: 'locked' as const } : null;
+    const conflict = transact ? { keyspace: '', key: Buffer.from('key'), reason: 'written' as const } : null;
     const receipt: Receipt = {
       partition: 0,
       epoch: 1,

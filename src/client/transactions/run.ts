@@ -3,6 +3,8 @@
  * body, and then commits its writes together with a list of its reads, or only validates the reads.
  * INVARIANT: another attempt follows only one that sent no commit, or a conflict, which is final for every retry of
  * that attempt's request. At most one attempt therefore takes effect.
+ * INVARIANT: a conflict on a key that a small attempt has not read repeats only its commit, so a slow function never
+ * holds up the other writers of that key. The cluster checks the reads in every commit.
  * INVARIANT: a value or an error of the body reaches the caller only if the body has seen a consistent state.
  */
 
@@ -27,10 +29,10 @@ import {
   lockChecks,
   OPTION_NAMES,
 } from '../calls/index.ts';
-import { isInsideFunction, SideWrites } from '../engine/index.ts';
+import { isInsideFunction, SideWrites, type WrittenKey } from '../engine/index.ts';
 import { type CallDeadline, type KeyspaceContext, type Queueing, ScheduledCall } from '../features/index.ts';
 import { Attempt } from './attempt.ts';
-import { contendedKeys } from './contended-keys.ts';
+import { lockedKeys, modifiedKeys } from './contended-keys.ts';
 import { includeExtraPuts, sendExtraPuts } from './extra-puts.ts';
 import { type CallIdentity, identifyFunction, Marker } from './marker.ts';
 import { TransactionRequests } from './requests.ts';
@@ -43,7 +45,7 @@ export interface TransactionOptions extends CallOptions {
    */
   readonly ack?: Ack | undefined;
   /**
-   * A key of 1 to 64 bytes that identifies the transaction within its keyspace. For 24 hours after it has
+   * A key of 1 to 1,024 bytes that identifies the transaction within its keyspace. For 24 hours after it has
    * committed, a repeat does not run the function, and resolves with the first result. The result is stored with
    * the `msgpack` codec, under the key `@transaction:` followed by this key.
    */
@@ -87,9 +89,19 @@ const COMMIT_MARGIN_MS = 500;
 /** Transactions that share their commits load the cluster less, and must run together to fill a request. */
 const COALESCED_SLOT_SHARE = 1 / 4;
 
+/** A larger attempt is dropped while it waits for a turn, and its function runs again. */
+const KEPT_BYTES_MAX = 64 * 1024;
+
+/** Returns whether the attempt can be committed again after a conflict that does not concern its reads. */
+function isWorthKeeping({ hasFunction, writtenBytes }: Attempt): boolean {
+  return hasFunction && writtenBytes <= KEPT_BYTES_MAX;
+}
+
 /** An attempt that must be repeated. Without a conflict, it has sent no commit because it is another's turn. */
 interface Repeat {
   readonly conflict: TransactionConflict | null;
+  /** True if only the commit is repeated. */
+  readonly keepsAttempt?: boolean;
 }
 
 type AttemptResult<R> = Outcome<R> | Repeat;
@@ -114,7 +126,9 @@ class Run<R> {
   readonly #mayCoalesce: boolean;
   #lastConflict: TransactionConflict | null = null;
   #conflicts = 0;
-  /** Null while the transaction waits in a queue, so that it holds no values there. */
+  /** A call takes one turn for a commit alone. In a second queue, its reads could become outdated again and again. */
+  #commitTurn: 'none' | 'taken' | 'over' = 'none';
+  /** Null while the transaction waits for a turn to run again, so that it holds no values there. */
   #attempt: Attempt | null = null;
 
   constructor(
@@ -156,6 +170,11 @@ class Run<R> {
     return this.#attempt?.isIdle ? null : this.#conflicts + (this.#attempt?.reads.length ?? 0);
   }
 
+  /** A time in ms that stands still while the call waits in a queue. */
+  get #activeMs(): number {
+    return performance.now() - this.#call.waitedMs;
+  }
+
   async #repeat(): Promise<Outcome<R>> {
     const { cluster, runner } = this.#context;
     if (cluster.partitions === 0)
@@ -165,7 +184,7 @@ class Run<R> {
     try {
       for (;;) {
         this.#deadline.throwIfAborted();
-        const startedAt = performance.now();
+        const startedAt = this.#activeMs;
         this.#call.beginAttempt();
         this.#attempt = new Attempt(this.#context, this.#call, sideWrites);
         this.#attempt.prefetch(reads);
@@ -173,39 +192,57 @@ class Run<R> {
         if (!('conflict' in result)) return result;
         reads = this.#attempt.reads;
         sideWrites.beforeRepeat((written) => this.#attempt!.hasRead(written));
-        await this.#prepareRepeat(result, performance.now() - startedAt);
+        await this.#prepareRepeat(result, this.#activeMs - startedAt);
       }
     } finally {
       this.#requests.release();
     }
   }
 
+  /** Returns the keys on which the call takes turns for its commit alone, or else for a whole attempt. */
+  #turnKeys(attempt: Attempt, keepsAttempt: boolean): Map<string, WrittenKey> {
+    const { cluster } = this.#context;
+    if (keepsAttempt) return this.#commitTurn === 'over' ? new Map() : lockedKeys(attempt, cluster);
+    const keys = modifiedKeys(attempt);
+    return isWorthKeeping(attempt) ? keys : new Map([...keys, ...lockedKeys(attempt, cluster)]);
+  }
+
   /** Waits for the client's other transactions on the same keys. If there are none, the rival is another writer. */
-  #prepareRepeat({ conflict }: Repeat, attemptMs: number): Promise<void> {
+  #prepareRepeat({ conflict, keepsAttempt = false }: Repeat, attemptMs: number): Promise<void> {
     if (conflict !== null) {
       this.#lastConflict = conflict;
       this.#conflicts++;
       this.#call.recordConflict();
     }
+    if (this.#commitTurn === 'taken' && !keepsAttempt) {
+      this.#call.forgetTurn();
+      this.#commitTurn = 'over';
+    } else if (this.#commitTurn === 'none' && keepsAttempt && !this.#call.hasTakenTurn)
+      this.#commitTurn = 'taken';
     const turn = this.#call.takeTurn({
-      keys: contendedKeys(this.#attempt!, this.#context.cluster),
+      keys: this.#turnKeys(this.#attempt!, keepsAttempt),
+      bytes: keepsAttempt ? this.#attempt!.writtenBytes : 0,
       attemptMs,
       marginMs: this.#marginMs,
       timeoutCode: 'CONFLICT',
     });
-    if (turn === null) return conflict === null ? Promise.resolve() : this.#backOff(conflict, attemptMs);
-    this.#attempt = null;
+    if (turn === null)
+      return conflict === null ? Promise.resolve() : this.#backOff(conflict, attemptMs, keepsAttempt);
+    if (!keepsAttempt) this.#attempt = null;
     this.#requests.release();
     return turn;
   }
 
-  async #backOff(conflict: TransactionConflict, attemptMs: number): Promise<void> {
+  async #backOff(conflict: TransactionConflict, attemptMs: number, keepsAttempt: boolean): Promise<void> {
     const reserves = this.#conflicts >= RESERVE_AFTER_CONFLICTS || attemptMs >= SLOW_ATTEMPT_MS;
     // Others wait behind a reservation, so pause only if the last few have not helped.
     if (!reserves || this.#conflicts > UNPAUSED_CONFLICTS_MAX) await this.#pause(conflict);
     this.#checkTime();
-    const { reads, writes } = this.#attempt!;
-    if (reserves) await this.#requests.reserve(reads, [...writes.values(), ...this.#fenceChecks], attemptMs);
+    if (!reserves) return;
+    const attempt = this.#attempt!;
+    const reservesAll = keepsAttempt || !isWorthKeeping(attempt);
+    const writes = [...attempt.writes.values()].filter((item) => reservesAll || attempt.hasRead(item));
+    await this.#requests.reserve(attempt.reads, [...writes, ...this.#fenceChecks], attemptMs);
   }
 
   async #pause(conflict: TransactionConflict): Promise<void> {
@@ -228,7 +265,7 @@ class Run<R> {
     try {
       const earlier = this.#marker && (await this.#marker.read(attempt));
       if (earlier) return { value: earlier.result as R, isRepeat: true, receipt: null, isFenced: false };
-      value = await this.#body(attempt);
+      value = await this.#untilSlot(attempt, this.#body(attempt));
       // More steps can be deferred while these run.
       for (let done = null, run = attempt.runDeferred(); run !== done; run = attempt.runDeferred()) {
         await run;
@@ -240,7 +277,25 @@ class Run<R> {
       return this.#onBodyError(attempt, error, performance.now() - startedAt);
     }
     attempt.end();
-    return this.#call.send(() => this.#commit(attempt, value));
+    for (;;) {
+      const result = await this.#call.send(() => this.#commit(attempt, value));
+      if (!('conflict' in result) || !result.keepsAttempt) return result;
+      await this.#prepareRepeat(result, 0);
+      this.#call.beginAttempt();
+    }
+  }
+
+  /** Settles like the `result` of a body, but not before the call has a slot, because deferred steps send requests of their own. */
+  #untilSlot({ writtenBytes }: Attempt, result: R | Promise<R>): R | Promise<R> {
+    const { pendingSlot } = this.#call;
+    if (pendingSlot === null) return result;
+    const { scheduler } = this.#context;
+    scheduler.earlyBytes += writtenBytes;
+    return Promise.resolve(result)
+      .then((value) => pendingSlot.then(() => value))
+      .finally(() => {
+        scheduler.earlyBytes -= writtenBytes;
+      });
   }
 
   async #commit(attempt: Attempt, value: R): Promise<AttemptResult<R>> {
@@ -249,8 +304,9 @@ class Run<R> {
     if (items.length === 0)
       return (await this.#validate(attempt)) ?? { value, isRepeat: false, receipt: null, isFenced: false };
     this.#checkTime();
-    if (this.#call.mustTakeTurn(() => contendedKeys(attempt, this.#context.cluster)))
-      return { conflict: null };
+    if (this.#call.mustTakeTurn(() => this.#turnKeys(attempt, false))) return { conflict: null };
+    if (this.#call.mustTakeTurn(() => this.#turnKeys(attempt, true)))
+      return { conflict: null, keepsAttempt: true };
     let receipt: Receipt | null = null;
     // A transaction that has conflicted is likely to conflict again, which would refuse its whole group.
     if (this.#mayCoalesce && this.#conflicts === 0) {
@@ -262,7 +318,9 @@ class Run<R> {
     const isFenced = receipt.items.slice(attempt.writes.size).some(({ conditionFailed }) => conditionFailed);
     if (attempt.extraPuts.length > 0 && !conflict && !receipt.conditionFailed)
       await sendExtraPuts(this.#context, attempt, this.#deadline);
-    return conflict ? { conflict } : { value, isRepeat: false, receipt, isFenced };
+    if (!conflict) return { value, isRepeat: false, receipt, isFenced };
+    const isBusy = conflict.reason === 'locked' || conflict.reason === 'reserved';
+    return { conflict, keepsAttempt: isBusy && isWorthKeeping(attempt) && !attempt.hasRead(conflict) };
   }
 
   /** Rethrows the body's error, unless the body may have thrown it because its reads were inconsistent. */

@@ -14,6 +14,7 @@ import {
   isCodecName,
   type Key,
 } from '../calls/index.ts';
+import { warnOnce } from '../engine/index.ts';
 import {
   getMany,
   type KeyspaceContext,
@@ -37,6 +38,8 @@ export interface TransactionKeyspaceOptions {
   readonly codec?: CodecName | undefined;
 }
 
+/** Once the queued transactions of a client have buffered this much, further functions wait for a slot before they start. */
+const EARLY_BYTES_MAX = 256 * 1024 * 1024;
 const KEYSPACE_NAMES: ReadonlySet<string> = new Set(['codec']);
 const WRITE_NAMES: ReadonlySet<string> = new Set(['ttlMs']);
 
@@ -250,6 +253,16 @@ export function checkTransaction<T>({ cluster }: KeyspaceContext, tx: Transactio
   return tx;
 }
 
+/** A function should start during its call, because it may read a variable that the caller goes on to change. */
+function canStartAtOnce(context: KeyspaceContext): boolean {
+  if (context.scheduler.earlyBytes < EARLY_BYTES_MAX) return context.cluster.partitions > 0;
+  warnOnce(
+    context,
+    'queued transactions hold so much memory that further functions start after their calls have returned; start fewer at a time',
+  );
+  return false;
+}
+
 /** Implements `Keyspace.transaction`. */
 export async function runTransaction<T, R>(
   context: KeyspaceContext,
@@ -261,6 +274,6 @@ export async function runTransaction<T, R>(
     context,
     (attempt) => attempt.runFunction(body, new Transaction<T>(context, attempt)),
     options,
-    { identity: identifyFunction(body) },
+    { identity: identifyFunction(body), startsAtOnce: canStartAtOnce(context) },
   );
 }

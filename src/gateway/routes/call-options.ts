@@ -6,7 +6,7 @@ import type { Ack, IdempotentOptions } from '../../client/index.ts';
 import { probeKeyOf } from '../../client/messages/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import {
-  IDEMPOTENCY_KEY_BYTES_MAX,
+  CLIENT_IDEMPOTENCY_KEY_BYTES_MAX,
   REQUEST_TIMEOUT_MS,
   REQUEST_TIMEOUT_MS_MAX,
   TTL_MS_MAX,
@@ -39,7 +39,7 @@ export const SESSION_HEADER = {
 };
 export const WRITE_HEADERS = {
   'Idempotency-Key': schema.text(
-    `Up to ${IDEMPOTENCY_KEY_BYTES_MAX} bytes. For 24 hours, repeating the request returns its first result and writes nothing.`,
+    `Up to ${CLIENT_IDEMPOTENCY_KEY_BYTES_MAX} bytes. For 24 hours, repeating the request returns its first result and writes nothing.`,
   ),
   ...SESSION_HEADER,
 };

@@ -108,11 +108,16 @@ function operationsOf(source: Source): Operation[] {
       path: `${path}${suffix}`,
       summary: `${verb} all dead letters`,
       description: 'This is not atomic. After an error, repeat the request for the remaining dead letters.',
-      isUnsafeToRepeat: true,
       problems: [409, 507],
-      handle: async (call) => ({
-        count: await find(call).deadLetters[`${action}All`]().catch(throwAsPartial),
-      }),
+      async handle(call) {
+        // Clients of version 0.2.0 may send the header with every write, so it cannot be refused.
+        if ('idempotency-key' in call.request.headers)
+          call.reply.header(
+            'warning',
+            '299 - "Idempotency-Key is ignored: a repeat also affects newer dead letters"',
+          );
+        return { count: await find(call).deadLetters[`${action}All`]().catch(throwAsPartial) };
+      },
     }),
   ]);
   return [listing, ...changes];

@@ -14,8 +14,8 @@ import {
   CLAIM_MS,
   CLAIM_MS_MAX,
   CLAIM_MS_MIN,
+  CLIENT_IDEMPOTENCY_KEY_BYTES_MAX,
   DEAD_LETTER_ERROR_LENGTH_MAX,
-  IDEMPOTENCY_KEY_BYTES_MAX,
   MESSAGE_GROUP_BYTES_MAX,
   MESSAGE_KEY_BYTES_MAX,
   RECEIVE_BYTES_TARGET,
@@ -172,7 +172,7 @@ const SEND = defineOperation<Pick<SendOptions, keyof typeof SEND_FIELDS> & { cod
   query: { ...SEND_FIELDS, ...CODEC_QUERY, ...NAME_QUERY },
   headers: {
     'Idempotency-Key': text(
-      `Up to ${IDEMPOTENCY_KEY_BYTES_MAX} bytes. For 24 hours, the queue drops further messages with this key.`,
+      `Up to ${CLIENT_IDEMPOTENCY_KEY_BYTES_MAX} bytes. For 24 hours, the queue drops further messages with this key.`,
     ),
   },
   body: { content: VALUE_CONTENT },

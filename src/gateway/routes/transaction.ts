@@ -9,8 +9,8 @@ import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { elementSources, fieldSource } from '../../common/json-source.ts';
 import {
   BATCH_OPERATIONS_MAX,
+  CLIENT_IDEMPOTENCY_KEY_BYTES_MAX,
   GATEWAY_BATCH_BYTES_MAX,
-  IDEMPOTENCY_KEY_BYTES_MAX,
 } from '../../common/limits.ts';
 import { toJson } from '../../common/text.ts';
 import { type Call, defineOperation, JSON_TYPE, Problem, schema } from '../http/index.ts';
@@ -141,7 +141,7 @@ export const TRANSACTION_OPERATION = defineOperation<WriteQuery, TransactionBody
   },
   headers: {
     'Idempotency-Key': schema.text(
-      `Up to ${IDEMPOTENCY_KEY_BYTES_MAX} bytes. For 24 hours after the transaction has taken effect, repeating the request writes nothing. The results of a repeat have no counter values.`,
+      `Up to ${CLIENT_IDEMPOTENCY_KEY_BYTES_MAX} bytes. For 24 hours after the transaction has taken effect, repeating the request writes nothing. The results of a repeat have no counter values.`,
     ),
     ...SESSION_HEADER,
   },

@@ -1,0 +1,75 @@
+/** Takes the entries of a keyspace's `putMany` as they are during the call, because most of their puts start later. */
+
+import { isUint8Array } from 'node:util/types';
+import { RingkeepError } from '../../common/errors.ts';
+import { encodeValue, invalid, isRecord, type Key, OPTION_NAMES, type PutOptions } from '../calls/index.ts';
+import { warnOnce } from '../engine/index.ts';
+import type { KeyspaceContext } from './context.ts';
+
+const EXPECTED =
+  "putMany takes a list of [key, value] pairs, such as [['a', 1], ['b', 2]] or Object.entries(values)";
+/** The entries that have one object of at least this size as their value share its bytes. */
+const SHARED_BYTES_MIN = 1_024;
+
+const ENTRY_NAMES: ReadonlySet<string> = new Set(
+  [...OPTION_NAMES.put].filter((name) => name !== 'timeoutMs' && name !== 'signal'),
+);
+
+/** An entry that the caller can no longer change. */
+export interface GivenEntry {
+  /** The key as the caller has passed it, for the result. */
+  readonly given: Key;
+  readonly key: Key;
+  readonly options: PutOptions | undefined;
+  /** Returns the encoded value. @throws RingkeepError INVALID_ARGUMENT */
+  encode(): Uint8Array;
+}
+
+/** Returns a key that stays the same when the caller reuses its buffer. */
+export function copyKey(key: Key): Key {
+  return isUint8Array(key) ? Uint8Array.from(key) : key;
+}
+
+function checkList(list: unknown): Iterable<unknown> {
+  if (typeof list !== 'object' || list === null || !(Symbol.iterator in list) || isUint8Array(list))
+    throw invalid(EXPECTED);
+  return list as Iterable<unknown>;
+}
+
+/** Returns the options in the third element of an entry. It may also be a further column of a row, so nothing is refused. */
+function optionsIn(context: KeyspaceContext, third: unknown): PutOptions | undefined {
+  if (third === undefined) return undefined;
+  if (isRecord(third) && Object.keys(third).every((name) => ENTRY_NAMES.has(name)))
+    return Object.fromEntries(Object.entries(third).filter(([, value]) => value !== undefined));
+  warnOnce(
+    context,
+    'putMany ignores the third element of an entry unless it has only options of put, such as ttlMs, and no timeoutMs or signal',
+  );
+  return undefined;
+}
+
+/** Reads all entries. @throws RingkeepError INVALID_ARGUMENT if one is not a pair */
+export function takeEntries(context: KeyspaceContext, entries: unknown): GivenEntry[] {
+  const encodings = new WeakMap<object, Uint8Array>();
+  const take = (value: unknown): GivenEntry['encode'] => {
+    if (typeof value !== 'object' || value === null) return () => encodeValue(context.codec, value);
+    try {
+      let bytes = encodeValue(context.codec, value);
+      if (bytes.length >= SHARED_BYTES_MIN) {
+        const known = encodings.get(value);
+        if (known !== undefined && Buffer.compare(known, bytes) === 0) bytes = known;
+        encodings.set(value, bytes);
+      }
+      return () => bytes;
+    } catch (error) {
+      if (!(error instanceof RingkeepError)) throw error;
+      return () => {
+        throw error;
+      };
+    }
+  };
+  return Array.from(checkList(entries), (entry) => {
+    const [key, value, third] = checkList(entry) as [Key, unknown, unknown];
+    return { given: key, key: copyKey(key), options: optionsIn(context, third), encode: take(value) };
+  });
+}
