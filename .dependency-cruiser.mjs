@@ -138,9 +138,9 @@ const DIRECTIONS = {
     messages: ['features', 'engine', 'calls'],
     shared: ['features', 'engine', 'calls'],
     transactions: ['shared', 'messages', 'features', 'engine', 'calls'],
-    schedules: ['transactions', 'messages', 'features', 'calls'],
+    schedules: ['transactions', 'messages', 'features', 'engine', 'calls'],
     queues: ['schedules', 'transactions', 'messages', 'features', 'engine', 'calls'],
-    groups: ['queues', 'transactions', 'messages', 'features', 'calls'],
+    groups: ['queues', 'transactions', 'messages', 'features', 'engine', 'calls'],
     collections: ['transactions', 'features', 'engine', 'calls'],
     'read-through': ['transactions', 'features', 'engine', 'calls'],
     api: [

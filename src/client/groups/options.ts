@@ -155,6 +155,6 @@ export function checkConsumer<T>(
     handlerTimeoutMs: checkHandlerTimeout(options.handlerTimeoutMs),
     onGap: onGap && bindContext(onGap),
     handler: bindContext(handler),
-    onError: bindContext(options.onError ?? errorLogger(context)),
+    onError: bindContext<[unknown, GroupChange<T>?], void>(options.onError ?? errorLogger(context)),
   };
 }

@@ -185,7 +185,7 @@ export class Queue<T = unknown> {
         ...(row.occurrence && { occurrence: { ...row.occurrence } }),
       }),
       handler: bindContext(handler),
-      onError: bindContext(options.onError ?? errorLogger(this.#context)),
+      onError: bindContext<[unknown, Message<T>?], void>(options.onError ?? errorLogger(this.#context)),
     };
     return new Worker(settings);
   }
