@@ -13,7 +13,7 @@ export function shorten(text: string, length = VALUE_LENGTH_MAX): string {
 export function describeCall(event: HistoryEvent): string {
   const { op, input, condition, ttlMs } = event;
   const ttl = ttlMs === undefined ? '' : ` for ${ttlMs} ms`;
-  const value = `${input === undefined ? '' : ` ${shorten(toJson(input))}`}${ttl}`;
+  const value = `${input === undefined ? '' : ` ${shorten(toJson(input))}`}${ttl}${event.keepTtl ? ' keeping its expiry' : ''}`;
   if (condition === undefined) return `${op}${value}`;
   if (condition.ifVersion !== undefined) return `${op}${value} if version ${condition.ifVersion}`;
   return `${op}${value} if ${condition.ifAbsent ? 'absent' : 'present'}`;

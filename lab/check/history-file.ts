@@ -209,6 +209,10 @@ function checkOperation(event: Fields): HistoryEvent {
   ensure(event.spread === undefined || event.op === 'increment', `${event.op} cannot be spread`);
   ensure(event.spread === undefined || event.spread === true, 'spread must be true or omitted');
   ensure(event.ttlMs === undefined || isVersion(event.ttlMs, 1), 'ttlMs must be a positive integer');
+  ensure(
+    event.keepTtl === undefined || (event.keepTtl === true && event.op === 'put'),
+    'keepTtl must be true or omitted, and only a put can have it',
+  );
   ensure(event.op !== 'expire' || !event.output, 'an expire cannot have an output');
   ensure(event.op !== 'watch' || isOk(event.output), 'a watch event must have an output whose result is ok');
   ensureOneOf(event, 'level', LEVELS);

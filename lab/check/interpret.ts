@@ -110,24 +110,40 @@ export function interpret(event: HistoryEvent): TimedAction | null {
 /** The client name given to synthetic expiry events. */
 const EXPIRY_CLIENT = 'expiry';
 
+function mayHaveWrittenValue({ op, output }: HistoryEvent): boolean {
+  if (op === 'get' || op === 'delete' || op === 'expire') return false;
+  return output?.result !== 'not_applied' && output?.applied !== false;
+}
+
+/** Returns the earliest time at which a write's own TTL can end, or infinity if it has none. */
+function endOfTtl({ call, ttlMs = Number.POSITIVE_INFINITY }: HistoryEvent): number {
+  return call + ttlMs * 1_000;
+}
+
 /**
- * Returns a synthetic `expire` event for a write that may have set a TTL, or null for any other event. The
+ * Returns a synthetic `expire` event for each write of one key that may have set or kept a TTL. The
  * expiry may happen at any time after the TTL has passed on the caller's clock, or never, because no client
- * observes it directly.
+ * observes it directly. A put with `keepTtl` may have kept any TTL of the key.
  */
-export function expiryOf(event: HistoryEvent): HistoryEvent | null {
-  const { op, ttlMs, output, keyspace, key, input, call } = event;
-  if (ttlMs === undefined || op === 'get' || op === 'delete' || op === 'expire') return null;
-  if (output?.result === 'not_applied' || output?.applied === false) return null;
-  const expiringValue = op === 'put' ? { input } : {};
-  const open = { return: null, output: null };
-  return {
-    client: EXPIRY_CLIENT,
-    keyspace,
-    key,
-    op: 'expire',
-    ...expiringValue,
-    call: call + ttlMs * 1_000,
-    ...open,
-  };
+export function expiriesOf(events: readonly HistoryEvent[]): HistoryEvent[] {
+  const writes = events.filter(mayHaveWrittenValue);
+  const firstEnd = writes.reduce((end, write) => Math.min(end, endOfTtl(write)), Number.POSITIVE_INFINITY);
+  return writes.flatMap((write): HistoryEvent[] => {
+    const { op, keyspace, key, input } = write;
+    const call = write.keepTtl ? Math.max(write.call, firstEnd) : endOfTtl(write);
+    if (call === Number.POSITIVE_INFINITY) return [];
+    const expiringValue = op === 'put' ? { input } : {};
+    return [
+      {
+        client: EXPIRY_CLIENT,
+        keyspace,
+        key,
+        op: 'expire',
+        ...expiringValue,
+        call,
+        return: null,
+        output: null,
+      },
+    ];
+  });
 }

@@ -277,6 +277,19 @@ describe('checkKey', () => {
     expect([resultOf(2_000, 5), resultOf(500, 6)]).toEqual(['illegal', 'illegal']);
   });
 
+  it('lets a value that was put with keepTtl expire, but only after a TTL of its key', () => {
+    const [first, second] = [put('a', 1, [0, 1], { version: 5 }), put('a', 2, [2, 3], { version: 6 })];
+    const [expiring, keeping] = [
+      { ...first, ttlMs: 1 },
+      { ...second, keepTtl: true as const },
+    ];
+    const absentAt = (call: number) => putIf('b', 3, { ifAbsent: true }, [call, call + 1], { version: 7 });
+    expect(check([expiring, keeping, absentAt(2_000)]).result).toBe('ok');
+    expect(check([expiring, keeping, absentAt(500)]).result).toBe('illegal');
+    expect(check([expiring, second, absentAt(2_000)]).result).toBe('illegal');
+    expect(check([first, keeping, absentAt(2_000)]).result).toBe('illegal');
+  });
+
   it('names a write that was reported as not applied, but is read', () => {
     const { illegal } = check(ILLEGAL['a dirty read: a value whose put was reported as not_applied']![1]);
     expect(illegal!.events.map(({ client, op }) => `${client} ${op}`)).toEqual(['b put', 'c get']);

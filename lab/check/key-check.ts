@@ -8,7 +8,7 @@ import { assert } from '#src/common/errors.ts';
 import type { HistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
 import { describeCall } from './describe.ts';
-import { expiryOf, type InterpretedEvent, interpret, stripUnreliableVersions } from './interpret.ts';
+import { expiriesOf, type InterpretedEvent, interpret, stripUnreliableVersions } from './interpret.ts';
 import { minimize } from './minimize.ts';
 import { type SearchLimits, search, searchWithoutPruning } from './search.ts';
 import { findWatchAnomaly } from './watch-check.ts';
@@ -151,7 +151,7 @@ export function checkKey(recorded: readonly HistoryEvent[], limits: KeyLimits): 
     const illegal = { ...anomaly, order: [], stuck: anomaly.events.length - 1 };
     return { ...identity, result: 'illegal', steps: 0, elapsedMs: now() - start, illegal };
   }
-  const expiries = events.map(expiryOf).filter((expiry) => expiry !== null);
+  const expiries = expiriesOf(events);
   const history = [...events, ...expiries]
     .map((event) => ({ event, action: interpret(event) }))
     .filter((one): one is InterpretedEvent => one.action !== null);

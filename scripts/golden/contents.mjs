@@ -205,6 +205,19 @@ export async function renew(db, key) {
   }
 }
 
+/** Replaces expiring values with `keepTtl`: alone, in a batch, and in a transaction across partitions. */
+export async function keepExpiries(db) {
+  const keys = ['far', 'cart:a', 'cart:b', 'cart:c', 'cart:d'];
+  const puts = keys.map((key) => ({ type: 'put', key, value: 3, keepTtl: true }));
+  await db.put('far', 3, { keepTtl: true });
+  await db.batch(puts.slice(1, 2));
+  await db.transact(puts.slice(2));
+  for (const key of keys) {
+    const { expiresAt } = entries.find((entry) => entry.keyspace === nameOf(db) && entry.key === key);
+    note(db, key, { value: 3, version: (await db.getEntry(key)).version, expiresAt });
+  }
+}
+
 /** Writes values to the value log, and turns some of them into garbage by overwriting and deleting them. */
 export async function putLargeValues(db) {
   for (let at = 0; at < 8; at += 1) await putLarge(db, `large:${at}`, 1);

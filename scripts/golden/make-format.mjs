@@ -26,6 +26,7 @@ import { GoldenCluster, ROOT } from './cluster.mjs';
 import {
   entries,
   fillWithLargeValues,
+  keepExpiries,
   putBasics,
   putIncompressible,
   putLarge,
@@ -62,6 +63,7 @@ await cluster.make(async () => {
   await putLarge(db, 'large:4', 2);
   // Its head gets the new data key, and its record keeps the old one.
   await renew(db, 'large:6');
+  await keepExpiries(db);
   await commitTransaction(db, 'late');
   await stallTransactions(db, 'late');
   await putTail(db);

@@ -31,6 +31,7 @@ const OPTIONAL = {
   NodeVitals: ['oldLocks', 'clockAheadMs', 'clockBehindMs', 'logAheadMs'],
   ServerMessage: ['routers', 'partitions'],
   ControllerMessage: ['routers'],
+  PutOperation: ['keepTtl'],
   Request: [
     'condition',
     'idempotencyKey',

@@ -152,6 +152,7 @@ export {
   type CounterReceipt,
   decodeValue,
   type Entry,
+  type ExpiryOptions,
   encodeValue,
   type Fence,
   type FencedOptions,

@@ -77,6 +77,8 @@ export interface HistoryEvent {
   readonly condition?: HistoryCondition;
   /** The time to live that a write set, in ms. Absent if the value does not expire. */
   readonly ttlMs?: number;
+  /** Present if a put kept the expiry of an existing key, so that its value may expire without `ttlMs`. */
+  readonly keepTtl?: true;
   /** The acknowledgement level that a write requested. Absent if the default applied. */
   readonly ack?: 'leader' | 'quorum' | 'all';
   /** The consistency level of a read. Absent means `linearizable`. */

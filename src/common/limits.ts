@@ -25,8 +25,8 @@ export const VALUE_BYTES_CEILING = 8 * 1024 * 1024;
 export const BATCH_OPERATIONS_MAX = 1_024;
 export const BATCH_BYTES_MAX = 8 * 1024 * 1024;
 /**
- * Maximum number of operations in a batch that depend on the key's current value: increments and conditional
- * operations. For each one, every replica must read that value before it can compute the batch's result.
+ * Maximum number of operations in a batch that depend on the key's current value: increments, conditional
+ * operations and puts with `keepTtl`. For each one, every replica must read that value before it can compute the batch's result.
  */
 export const BATCH_DEPENDENT_MAX = 128;
 /**

@@ -5,7 +5,7 @@
  * each version adds.
  */
 export const PROTOCOL_MIN = 1;
-export const PROTOCOL_MAX = 8;
+export const PROTOCOL_MAX = 9;
 /** The first protocol version that supports on-demand scrubs. */
 export const SCRUB_PROTOCOL = 2;
 /** The first protocol version that supports salted keys. */
@@ -77,3 +77,5 @@ export const RENEWAL_PROTOCOL = 8;
 export const SPLIT_PROTOCOL = 8;
 /** The first protocol version with roles and links. A linked cluster cannot go back to an earlier one. */
 export const LINK_PROTOCOL = 8;
+/** The first protocol version in which a put can keep its key's expiry. Leaders refuse such a put below this gate. */
+export const KEEP_TTL_PROTOCOL = 9;

@@ -59,6 +59,8 @@ it('prints the moments just before a clear and a transaction, amid other writes 
     for (const [key] of orders) tx.keyspace('shop').delete(key);
   });
   await db.put('lease', 1, { ttlMs: HOUR_MS });
+  const { expiresAt } = (await db.getEntry('lease'))!;
+  await db.put('lease', 2, { keepTtl: true });
   await db.persist('lease');
   isBusy = false;
   await traffic;
@@ -85,6 +87,7 @@ it('prints the moments just before a clear and a transaction, amid other writes 
   );
   expect((await changes('--default-keyspace')).changes).toMatchObject([
     { kind: 'put', key: 'lease', expiresAt: expect.any(Number) },
+    { kind: 'put', key: 'lease', expiresAt },
     { kind: 'touch', key: 'lease', expiresAt: null },
   ]);
 });

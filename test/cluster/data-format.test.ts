@@ -3,6 +3,7 @@ import { dirname } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import {
   EXPIRY_PROTOCOL,
+  KEEP_TTL_PROTOCOL,
   RENEWAL_PROTOCOL,
   TRANSACTION_PROTOCOL,
   UNGATED_PROTOCOL,
@@ -184,5 +185,31 @@ it.each([
     expect(formatsAtRemoval).toEqual([raised]);
     await restartHeld();
     expect(await client.getMany(values.keys(), { timeoutMs: 60_000 })).toEqual([...values.values()]);
+  },
+);
+
+it.each([
+  { protocolMax: RENEWAL_PROTOCOL, lowered: 5 },
+  { protocolMax: VALUE_LOG_PROTOCOL, lowered: 4 },
+])(
+  'rises to 7 only with the first keepTtl, and falls to $lowered again',
+  async ({ protocolMax, lowered }) => {
+    const site = new InProcessCluster();
+    await site.router('r1', { protocolMax: KEEP_TTL_PROTOCOL, initialNodes: 1, replicationFactor: 1 });
+    await site.startNodes(['r1'], ['n1'], SHORT_LOG);
+    const client = site.client('r1');
+    await client.put('k', 'x'.repeat(5_000), { ttlMs: 3_600_000 });
+    const { expiresAt } = (await client.getEntry('k'))!;
+    await soon(() => expect(formatOf(site, 'n1')).toBe(5));
+    const value = 'y'.repeat(5_000);
+    await client.put('k', value, { keepTtl: true });
+    expect(formatOf(site, 'n1')).toBe(7);
+
+    await setGate(site, protocolMax);
+    await site.nodes.get('n1')!.stop();
+    await site.startNodes(['r1'], ['n1'], { protocolMax, ...SHORT_LOG });
+    await shortenLogs(site, client, ['n1']);
+    await soon(() => expect(formatOf(site, 'n1')).toBe(lowered));
+    expect(await client.getEntry('k')).toMatchObject({ value, expiresAt });
   },
 );

@@ -108,6 +108,23 @@ describe('values', () => {
     expect(await own.count('ttl:')).toBe(1);
   });
 
+  it('keeps its expiry with keepTtl, and is not revived by an update that outlasts it', async () => {
+    const shared = db.shared<number>('keep');
+    const options = { keepTtl: true, ttlMs: 600_000 };
+    await shared.put('k', 1, options);
+    const { expiresAt } = (await shared.getEntry('k'))!;
+    await cluster.advance(1_000);
+    await shared.put('k', 2, options);
+    await shared.update('k', (n) => n! + 1, { keepTtl: true });
+    await db.transaction(async (tx) => {
+      tx.shared('keep').put('k', 4, options);
+      await tx.shared<number>('keep').update('k', (n) => n! + 1, options);
+    });
+    expect(await shared.getEntry('k')).toMatchObject({ value: 5, expiresAt });
+    await shared.update('k', (n) => cluster.advance(600_000).then(() => n), options);
+    expect(await shared.get('k')).toBeUndefined();
+  });
+
   it('records the losers of a put and a delete for 7 days, but not those of an update', async () => {
     const shared = db.shared<string>('lost');
     for (const key of ['put', 'delete', 'update', 'chosen']) {

@@ -131,6 +131,7 @@ describe('a following standby', () => {
     const stop = await pair.follow();
     await eu.put('followed', 2, { ttlMs: 60_000 });
     await eu.put('ends', 3, { ttlMs: 60_000 });
+    await eu.put('ends', 4, { keepTtl: true });
     const { time } = await pair.caughtUp();
     await soon(async () => expect((await pair.position()).time).toBeGreaterThan(time + 1_000));
     await eu.expire('copied', 600_000);

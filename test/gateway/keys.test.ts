@@ -131,6 +131,19 @@ describe('values', () => {
     expect((await get('records?keyspace=other')).bytes).toEqual(body);
   });
 
+  it('keeps an expiry with keepTtl, also in a batch and a transaction', async () => {
+    await put('code?ttlMs=600000', 0);
+    const { expiresAt } = (await db.getEntry('code'))!;
+    expect((await put('code?keepTtl=true', 1)).status).toBe(200);
+    for (const value of ['batch', 'transaction']) {
+      const operations = [{ type: 'put', key: 'code', value, keepTtl: true }];
+      await http.send('POST', `/v1/${value}`, { json: { operations } });
+      expect(await db.getEntry('code')).toMatchObject({ value, expiresAt });
+    }
+    await put('code?keepTtl=false', 2);
+    expect(await db.getEntry('code')).toMatchObject({ value: 2, expiresAt: null });
+  });
+
   it('answers HEAD with the headers of GET, and deletes', async () => {
     await put('brief?ttlMs=600000&ack=all', 'abc');
     const [head, entry] = [await http.send('HEAD', '/v1/keys/brief'), await db.getEntry('brief')];

@@ -45,6 +45,7 @@ it('returns a value byte for byte until it expires', async () => {
   const body = '[9007199254740993, 1.10]';
   expect((await send('PUT', 'values/keys/a/b?ttlMs=600000', { body, headers: AS_JSON })).status).toBe(204);
   const { expiresAt } = (await db.shared('values').getEntry('a/b'))!;
+  expect((await send('PUT', 'values/keys/a/b?keepTtl=true', { body, headers: AS_JSON })).status).toBe(204);
   expect(await send('GET', 'values/keys/a/b')).toMatchObject({
     text: body,
     headers: { 'ringkeep-codec': 'json', 'ringkeep-conflicts': '0', 'ringkeep-expires-at': `${expiresAt}` },

@@ -34,7 +34,7 @@ interface BatchFlags extends WriteFlags {
 }
 
 const HELP = `
-Each line is one operation: put (value, ttlMs), delete, increment (delta, ttlMs) or check, with a key.
+Each line is one operation: put (value, ttlMs, keepTtl), delete, increment (delta, ttlMs) or check, with a key.
 Any operation except increment can have a condition: ifAbsent, ifExists or ifVersion.
 All keys must have the same {tag}. With --transaction they need not, and an operation can name its keyspace.
 

@@ -130,6 +130,7 @@ export function addKeyCommands(program: Command, setStatus: SetStatus): void {
     .argument('<value>', 'the value; - reads it from stdin')
     .addOption(codecOption())
     .option('--ttl <time>', 'expire the key after this time, as in 30s, 15m or 7d', parseTtl)
+    .option('--keep-ttl', 'keep the expiry of an existing key; --ttl then applies only to a new key')
     .addHelpText(
       'after',
       '\nExamples:\n  ringkeep put user:1 \'{"name":"Ada"}\'\n  ringkeep put photo:1 - --codec bytes < photo.jpg\n  ringkeep put lock:1 me --if-absent\n',

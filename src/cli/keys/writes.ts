@@ -22,14 +22,23 @@ export interface WriteFlags extends KeyspaceFlags {
   readonly ifExists?: boolean;
   readonly ifVersion?: number;
   readonly ttl?: number;
+  readonly keepTtl?: boolean;
 }
 
 /** Describes, for each durability level, which disks hold an acknowledged write. */
 export const DURABILITY_TEXT = { leader: "the leader's disk", quorum: 'a quorum of disks', all: 'all disks' };
 
 /** Converts the write flags that were given into the SDK's write options. */
-export function writeOptions({ ack, idempotencyKey, ifAbsent, ifExists, ifVersion, ttl }: WriteFlags) {
-  return omitUndefined({ ack, idempotencyKey, ifAbsent, ifExists, ifVersion, ttlMs: ttl });
+export function writeOptions({
+  ack,
+  idempotencyKey,
+  ifAbsent,
+  ifExists,
+  ifVersion,
+  ttl,
+  keepTtl,
+}: WriteFlags) {
+  return omitUndefined({ ack, idempotencyKey, ifAbsent, ifExists, ifVersion, ttlMs: ttl, keepTtl });
 }
 
 /** Adds `--ack` and `--idempotency-key`. */

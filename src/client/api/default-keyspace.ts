@@ -7,6 +7,7 @@ import type {
   ConditionalOptions,
   CounterReceipt,
   Entry,
+  ExpiryOptions,
   FencedOptions,
   IncrementOptions,
   Key,
@@ -69,7 +70,7 @@ export class DefaultKeyspace {
   }
 
   /** Writes a value in the default keyspace; see {@link Keyspace.put}. */
-  put(key: Key, value: unknown, options?: PutOptions): Promise<Receipt> {
+  put(key: Key, value: unknown, options?: PutOptions & ExpiryOptions): Promise<Receipt> {
     return this.#default.put(key, value, options);
   }
 
@@ -97,7 +98,7 @@ export class DefaultKeyspace {
   update<T = unknown>(
     key: Key,
     compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
-    options?: LivingOptions,
+    options?: LivingOptions & ExpiryOptions,
   ): Promise<UpdateResult<T>> {
     return (this.#default as Keyspace<T>).update(key, compute, options);
   }
@@ -118,7 +119,10 @@ export class DefaultKeyspace {
   }
 
   /** Writes many entries of the default keyspace, with a result for each; see {@link Keyspace.putMany}. */
-  putMany(entries: Iterable<readonly [Key, unknown]>, options?: LivingOptions): Promise<PutResult[]> {
+  putMany(
+    entries: Iterable<readonly [Key, unknown]>,
+    options?: LivingOptions & ExpiryOptions,
+  ): Promise<PutResult[]> {
     return this.#default.putMany(entries, options);
   }
 
@@ -237,7 +241,12 @@ export class DefaultKeyspace {
    *
    * @internal For `ringkeep put` and `ringkeep import`.
    */
-  putEncoded(key: Key, value: Uint8Array, codec: number, options?: PutOptions): Promise<Receipt> {
+  putEncoded(
+    key: Key,
+    value: Uint8Array,
+    codec: number,
+    options?: PutOptions & ExpiryOptions,
+  ): Promise<Receipt> {
     return this.#default.putEncoded(key, value, codec, options);
   }
 }

@@ -23,6 +23,7 @@ import {
   checkOptionsObject,
   checkTtl,
   type Entry,
+  type ExpiryOptions,
   type FencedOptions,
   getSpec,
   type IncrementOptions,
@@ -225,7 +226,8 @@ export class Keyspace<T = unknown> {
    * condition is not an error: the receipt has `applied: false` and the version of the existing value, or 0
    * if the key is absent. Conditions cannot be combined with `ack: 'leader'` (CONDITION_UNSUPPORTED), because
    * their result is only known at commit. With `ttlMs`, the value expires after that time. Without it, the
-   * value never expires, even if the previous value had a time to live.
+   * value never expires, even if the previous value had a time to live. With `keepTtl`, an existing key keeps its
+   * expiry instead, and `ttlMs` applies only to an absent key.
    *
    * Rejects with RingkeepError. `error.outcome` reports whether the write took effect: `not_applied`,
    * `unknown` (it may have), or `applied` (ACK_NOT_REACHED: it did, but fewer voters than requested stored it
@@ -236,7 +238,7 @@ export class Keyspace<T = unknown> {
    * const { applied } = await db.put('user:1', { name: 'Eve' }, { ifAbsent: true });
    * await db.put('session:1', { user: 1 }, { ttlMs: 30 * 60_000 });
    */
-  put(key: Key, value: T, options: PutOptions = NO_OPTIONS): Promise<Receipt> {
+  put(key: Key, value: T, options: PutOptions & ExpiryOptions = NO_OPTIONS): Promise<Receipt> {
     return write(this.#context, specOfPut, key, value, options);
   }
 
@@ -324,7 +326,8 @@ export class Keyspace<T = unknown> {
 
   /**
    * Performs an atomic read-modify-write. Calls `compute` with the `current` value (`undefined` if the key is
-   * absent) and writes the result, with `ttlMs` if given. If another write changed the key in between,
+   * absent) and writes the result. As with `put`, the key loses its expiry unless you pass `keepTtl` or `ttlMs`.
+   * If the key was changed or has expired in between,
    * `compute` is called again with the newer value, so it must be free of side effects. If `compute` returns
    * `undefined`, nothing is written.
    *
@@ -338,7 +341,7 @@ export class Keyspace<T = unknown> {
   update(
     key: Key,
     compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
-    options: LivingOptions = NO_OPTIONS,
+    options: LivingOptions & ExpiryOptions = NO_OPTIONS,
   ): Promise<UpdateResult<T>> {
     return this.asOneCall((keyspace) => runUpdate(this.#context, keyspace, key, compute, options));
   }
@@ -365,7 +368,10 @@ export class Keyspace<T = unknown> {
    * const results = await db.putMany([['user:1', { name: 'Ada' }], ['user:2', { name: 'Alan' }]]);
    * const failed = results.filter((result) => !result.ok);
    */
-  putMany(entries: Iterable<readonly [Key, T]>, options: LivingOptions = NO_OPTIONS): Promise<PutResult[]> {
+  putMany(
+    entries: Iterable<readonly [Key, T]>,
+    options: LivingOptions & ExpiryOptions = NO_OPTIONS,
+  ): Promise<PutResult[]> {
     return this.asOneCall((keyspace) => putMany(this.#context, entries, options, keyspace));
   }
 
@@ -454,7 +460,7 @@ export class Keyspace<T = unknown> {
    *
    * All keys must have the same hash tag (`{...}` in the key), which puts them in one partition (otherwise
    * CROSS_PARTITION), and no key may appear twice (INVALID_ARGUMENT). A batch is limited to 1,024 operations,
-   * of which 128 may be increments or have conditions, and to 8 MiB of keys and values (BATCH_TOO_LARGE).
+   * of which 128 may be increments or have conditions or `keepTtl`, and to 8 MiB of keys and values (BATCH_TOO_LARGE).
    * Other errors are the same as for `put` and `increment`. `ack: 'leader'` is allowed only if no operation
    * depends on the current values.
    *
@@ -694,7 +700,12 @@ export class Keyspace<T = unknown> {
    *
    * @internal For `ringkeep import`.
    */
-  putEncoded(key: Key, value: Uint8Array, codec: number, options: PutOptions = NO_OPTIONS): Promise<Receipt> {
+  putEncoded(
+    key: Key,
+    value: Uint8Array,
+    codec: number,
+    options: PutOptions & ExpiryOptions = NO_OPTIONS,
+  ): Promise<Receipt> {
     return write(this.#context, (defaults) => {
       if (!isIntegerIn(codec, 0, CODEC_TAG_MAX))
         throw invalid(`a codec tag must be from 0 to ${CODEC_TAG_MAX}`);

@@ -6,6 +6,7 @@ import {
   checkDelta,
   checkOptionNames,
   type EncodedValue,
+  type ExpiryOptions,
   type Key,
   timeoutOf,
   writeSpec,
@@ -58,7 +59,7 @@ type EntryCheck<T> = (entry: SharedEntry<T> | undefined) => void;
 
 const READ_NAMES: ReadonlySet<string> = new Set(['timeoutMs', 'signal', 'session']);
 const WRITE_NAMES: ReadonlySet<string> = new Set([...READ_NAMES, 'ack', 'idempotencyKey']);
-const PUT_NAMES: ReadonlySet<string> = new Set([...WRITE_NAMES, 'ttlMs']);
+const PUT_NAMES: ReadonlySet<string> = new Set([...WRITE_NAMES, 'ttlMs', 'keepTtl']);
 
 /**
  * Keys and counters that every region can write, also while the regions are cut off from each other
@@ -100,21 +101,21 @@ export class SharedKeyspace<T = unknown> {
    * region was removed; IDEMPOTENCY_CONFLICT if a different write of this key has used the idempotency key (all `not_applied`);
    * or the same errors as `db.transaction`.
    */
-  async put(key: Key, value: T, options: SharedPutOptions = {}): Promise<void> {
+  async put(key: Key, value: T, options: SharedPutOptions & ExpiryOptions = {}): Promise<void> {
     checkSharedOptions('put', options, PUT_NAMES);
-    const { ttlMs, ...others } = options;
-    await this.#write(encodePut(this.#context, key, value, ttlMs), others);
+    const { ttlMs, keepTtl, ...others } = options;
+    await this.#write(encodePut(this.#context, key, value, { ttlMs, keepTtl }), others);
   }
 
   /** @internal For the gateway. With a `check`, which throws unless the caller knows the entry, no conflict is recorded. */
   async putEncoded(
     key: Key,
     value: EncodedValue,
-    { ttlMs, ...others }: SharedPutOptions,
+    { ttlMs, keepTtl, ...others }: SharedPutOptions & ExpiryOptions,
     check: EntryCheck<T> | null,
   ): Promise<void> {
     await this.#write(
-      { ...encodePut(this.#context, key, value, ttlMs), resolves: check !== null },
+      { ...encodePut(this.#context, key, value, { ttlMs, keepTtl }), resolves: check !== null },
       others,
       check,
     );
@@ -132,13 +133,17 @@ export class SharedKeyspace<T = unknown> {
    * region only. `compute` may be called again, so it must be free of side effects. Rejects with INVALID_ARGUMENT if `compute` changes
    * the value and returns only a part of it, or with the errors of `put`.
    */
-  async update(key: Key, compute: SharedCompute<T>, options: SharedPutOptions = {}): Promise<T | undefined> {
+  async update(
+    key: Key,
+    compute: SharedCompute<T>,
+    options: SharedPutOptions & ExpiryOptions = {},
+  ): Promise<T | undefined> {
     checkSharedOptions('update', options, PUT_NAMES);
-    const { ttlMs, ...others } = options;
+    const { ttlMs, keepTtl, ...others } = options;
     const bytes = encodeSharedKey(key);
     const body = (attempt: Attempt): Promise<T | undefined> =>
       attempt.runFunction(
-        (shared) => shared.update(bytes, compute, { ttlMs }),
+        (shared) => shared.update(bytes, compute, { ttlMs, keepTtl }),
         new SharedTransaction<T>(this.#context, attempt),
       );
     return this.#commit(bytes, 0, body, others, () => ({ fingerprint: 'update', body: compute }));

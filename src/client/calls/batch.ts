@@ -38,7 +38,7 @@ import {
   checkDelta,
   checkIdempotencyKey,
   checkOptionNames,
-  checkSize,
+  checkPut,
   checkTtl,
   refuseLeaderAck,
 } from './specs.ts';
@@ -50,7 +50,8 @@ export type BatchConditions = Pick<ConditionalOptions, 'ifAbsent' | 'ifExists' |
  * One operation of a batch, distinguished by its `type`. A `check` writes nothing and only makes the batch
  * depend on its condition. Each `key` may appear in only one operation, and all keys must have the same hash
  * tag. A put's `value` is encoded with the keyspace's codec. An increment's `delta` defaults to 1. `ttlMs` is
- * the time to live, in ms, of the value or of a counter that the increment creates.
+ * the time to live, in ms, of the value or of a counter that the increment creates. A put with `keepTtl` keeps
+ * the expiry of an existing key ({@link ExpiryOptions}).
  */
 export type BatchOperation<T = unknown> =
   | ({
@@ -58,6 +59,14 @@ export type BatchOperation<T = unknown> =
       readonly key: Key;
       readonly value: T;
       readonly ttlMs?: number | undefined;
+    } & BatchConditions)
+  // A separate member, so that `Required<BatchOperation>` does not demand `keepTtl`.
+  | ({
+      readonly type: 'put';
+      readonly key: Key;
+      readonly value: T;
+      readonly ttlMs?: number | undefined;
+      readonly keepTtl: boolean | undefined;
     } & BatchConditions)
   | ({ readonly type: 'delete'; readonly key: Key } & BatchConditions)
   | {
@@ -94,7 +103,7 @@ export interface BatchReceipt extends Receipt {
 }
 
 const FIELD_NAMES: Readonly<Record<BatchItem['operation'], ReadonlySet<string>>> = {
-  put: new Set(['type', 'key', 'value', 'ttlMs', ...CONDITION_NAMES]),
+  put: new Set(['type', 'key', 'value', 'ttlMs', 'keepTtl', ...CONDITION_NAMES]),
   delete: new Set(['type', 'key', ...CONDITION_NAMES]),
   increment: new Set(['type', 'key', 'delta', 'ttlMs']),
   check: new Set(['type', 'key', ...CONDITION_NAMES]),
@@ -168,7 +177,7 @@ function encodeItems(
   if (fence !== undefined) for (const check of fenceChecks(fence, defaults.name, first.key)) add(check);
   checkKeys(items, first.key);
   if (items.filter(dependsOnValue).length > BATCH_DEPENDENT_MAX) {
-    const text = `at most ${BATCH_DEPENDENT_MAX} operations of a batch may be increments or have conditions`;
+    const text = `at most ${BATCH_DEPENDENT_MAX} operations of a batch may be increments or have conditions or keepTtl`;
     throw new RingkeepError('BATCH_TOO_LARGE', text);
   }
   return items;
@@ -193,7 +202,7 @@ export function encodeItem(defaults: CallDefaults, operation: BatchOperation, na
       operation.value instanceof EncodedValue
         ? operation.value
         : { codec: CODEC_TAGS[defaults.codec], bytes: encodeValue(defaults.codec, operation.value) };
-    const put = { value: checkSize(defaults, bytes), codec, ttlMs: checkTtl(operation.ttlMs) };
+    const put = checkPut(defaults, bytes, codec, operation);
     return { key, condition, operation: 'put', put };
   }
   if (operation.type === 'delete') return { key, condition, operation: 'delete', delete: {} };

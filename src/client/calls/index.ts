@@ -44,6 +44,7 @@ export {
   type AddOptions,
   type CallOptions,
   type ConditionalOptions,
+  type ExpiryOptions,
   type FencedOptions,
   type IdempotentOptions,
   type IncrementOptions,

@@ -93,6 +93,17 @@ export interface LivingOptions extends WriteOptions {
   readonly ttlMs?: number | undefined;
 }
 
+/** The options of a put or an update that decide when the value expires. */
+export interface ExpiryOptions {
+  /** The value's time to live in ms, from 1 ms to ten years. By default, the value never expires. */
+  readonly ttlMs?: number | undefined;
+  /**
+   * If true, the new value expires exactly when the value that it replaces would have, or never if that had no time
+   * to live. `ttlMs` then applies only if the key is absent or has expired. Cannot be used with `ack: 'leader'`.
+   */
+  readonly keepTtl?: boolean | undefined;
+}
+
 /** Options of an increment. */
 export interface IncrementOptions extends FencedOptions {
   /**
@@ -144,6 +155,7 @@ export function levelFromWireName<L extends string>(
 
 const CALL = ['timeoutMs', 'signal', 'session'];
 const WRITE = [...CALL, 'ack'];
+const EXPIRY = ['ttlMs', 'keepTtl'];
 const FENCED = [...WRITE, 'idempotencyKey', 'ifFence'];
 
 /** The names of the options that make a write conditional. */
@@ -155,14 +167,15 @@ export const CONDITION_NAMES = ['ifAbsent', 'ifExists', 'ifVersion'];
  */
 export const OPTION_NAMES = {
   get: new Set([...CALL, 'read', 'maxStalenessMs']),
-  put: new Set([...FENCED, ...CONDITION_NAMES, 'ttlMs']),
+  put: new Set([...FENCED, ...CONDITION_NAMES, ...EXPIRY]),
   delete: new Set([...FENCED, ...CONDITION_NAMES]),
   increment: new Set([...FENCED, 'ttlMs']),
   touch: new Set([...WRITE, 'idempotencyKey', 'ifExists', 'ifVersion']),
   batch: new Set(FENCED),
   transaction: new Set([...FENCED, 'coalesce']),
   write: new Set(WRITE),
-  writeWithTtl: new Set([...WRITE, 'ttlMs']),
+  writeWithTtl: new Set([...WRITE, ...EXPIRY]),
+  expiry: new Set(EXPIRY),
   lease: new Set([...CALL, 'ttlMs']),
 };
 

@@ -31,6 +31,7 @@ import { isRecord } from './invalid.ts';
 import type { OperationSpec, ResultOf } from './operation-spec.ts';
 import {
   type ConditionalOptions,
+  type ExpiryOptions,
   NO_OPTIONS,
   OPTION_NAMES,
   type PutOptions,
@@ -215,7 +216,7 @@ function plainPut(
   return spec;
 }
 
-function hasPlainOptions(options: ConditionalOptions): boolean {
+function hasPlainOptions(options: ConditionalOptions & ExpiryOptions): boolean {
   if (options === NO_OPTIONS) return true;
   return (
     isRecord(options) &&
@@ -223,6 +224,7 @@ function hasPlainOptions(options: ConditionalOptions): boolean {
     options.ifExists === undefined &&
     options.ifVersion === undefined &&
     options.ifFence === undefined &&
+    (options.keepTtl === undefined || options.keepTtl === false) &&
     options.idempotencyKey === undefined
   );
 }

@@ -19,7 +19,7 @@ import {
   TTL_MS_MAX,
 } from '../../common/limits.ts';
 import { isInt64 } from '../../common/text.ts';
-import type { AckName, Condition, ReadLevelName, Reply } from '../../wire/protocol/index.ts';
+import type { AckName, Condition, PutOperation, ReadLevelName, Reply } from '../../wire/protocol/index.ts';
 import { type CodecName, decodeValue, detachBytes, encodeKey, isWellFormed, type Key } from './codec.ts';
 import { toFencedBatch } from './fence.ts';
 import { checkOptionsObject, invalid, isIntegerIn } from './invalid.ts';
@@ -34,6 +34,7 @@ import {
   type Ack,
   type CallOptions,
   type ConditionalOptions,
+  type ExpiryOptions,
   NO_OPTIONS,
   OPTION_NAMES,
   type PutOptions,
@@ -148,8 +149,19 @@ export function putSpec(
   options: PutOptions,
 ): OperationSpec<Receipt> {
   checkOptionsObject('put', options);
-  const put = { value: checkSize(defaults, value), codec, ttlMs: checkTtl(options.ttlMs) };
-  return writeSpec(defaults, 'put', key, options, { put });
+  return writeSpec(defaults, 'put', key, options, { put: checkPut(defaults, value, codec, options) });
+}
+
+/** Validates the size and the expiry of an encoded value, and returns its put. */
+export function checkPut(
+  defaults: CallDefaults,
+  value: Uint8Array,
+  codec: number,
+  options: ExpiryOptions,
+): PutOperation {
+  const put: PutOperation = { value: checkSize(defaults, value), codec, ttlMs: checkTtl(options.ttlMs) };
+  if (checkFlag('keepTtl', options.keepTtl)) put.keepTtl = true;
+  return put;
 }
 
 /**
@@ -170,7 +182,7 @@ export function writeSpec(
   const { ifFence } = options;
   const isConditional =
     condition !== null || kind === 'increment' || kind === 'touch' || ifFence !== undefined;
-  if (isConditional || idempotencyKey.length > 0) refuseLeaderAck(ack);
+  if (isConditional || fields.put?.keepTtl || idempotencyKey.length > 0) refuseLeaderAck(ack);
   const resultOf = kind === 'increment' && !fields.unread ? asCounter : asReceipt;
   const spec = callSpec(defaults, kind, resultOf, encodeKey(key), options);
   spec.ack = ackName(ack);

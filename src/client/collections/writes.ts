@@ -101,11 +101,12 @@ export function encodePut(context: KeyspaceContext, id: Uint8Array, value: unkno
   return { id, content: new EncodedValue(CODEC_TAGS[context.codec], put!.value), isOpaque };
 }
 
-/** Throws INVALID_ARGUMENT if the options of a write have a time to live. */
+/** Throws INVALID_ARGUMENT if the options of a write set or keep a time to live. */
 export function refuseTtl(options: unknown): void {
-  if ((options as { readonly ttlMs?: unknown } | null | undefined)?.ttlMs !== undefined)
+  const { ttlMs, keepTtl } = (options ?? {}) as { readonly ttlMs?: unknown; readonly keepTtl?: unknown };
+  if (ttlMs !== undefined || keepTtl === true)
     throw invalid(
-      'a collection does not support ttlMs, because expiry would remove a document but not its index entries; ' +
+      `a collection does not support ${ttlMs === undefined ? 'keepTtl' : 'ttlMs'}, because expiry would remove a document but not its index entries; ` +
         'index an expiry date instead, and delete the documents that are past it',
     );
 }

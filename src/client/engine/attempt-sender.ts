@@ -7,7 +7,7 @@
 import type { Clock } from '../../common/clock.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { modulusOf } from '../../common/partition-map.ts';
-import { describeOlderServer, LINEARIZABLE_GET } from '../../wire/protocol/index.ts';
+import { describeOlderServer, KEEP_TTL_UNSUPPORTED, LINEARIZABLE_GET } from '../../wire/protocol/index.ts';
 import type { ClusterInfo } from './cluster-view.ts';
 import { hasMoved, type SequenceWindows, type WindowUser } from './dedup.ts';
 import type { Hedging } from './hedging.ts';
@@ -201,6 +201,7 @@ export class AttemptSender {
 
   #refuseUnsupported(operation: Operation, address: string): void {
     const { kind, transactional, isCoalesced } = operation.spec;
+    if (operation.keepsTtl) return this.#failWith(operation, 'VERSION_MISMATCH', KEEP_TTL_UNSUPPORTED);
     if (transactional !== null)
       return this.#failWith(operation, 'VERSION_MISMATCH', describeOlderServer(address));
     const text = `${address} uses an older protocol version, which does not support this ${kind}`;

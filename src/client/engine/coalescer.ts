@@ -197,10 +197,11 @@ export class Coalescer {
     if (canCoalesce) lane.addOpen(group);
   }
 
-  #canCoalesce({ spec, bytes, partition }: Operation, now: number): boolean {
+  #canCoalesce(call: Operation, now: number): boolean {
+    const { spec, bytes, partition } = call;
     if (now < (this.#disabledUntil.get(partition) ?? now)) return false;
     if (spec.kind === 'get') return this.#valueBytes <= VALUE_BYTES_SMALL;
-    if (spec.condition !== null || spec.idempotencyKey.length > 0) return false;
+    if (spec.condition !== null || spec.idempotencyKey.length > 0 || call.keepsTtl) return false;
     return (spec.kind === 'put' || spec.kind === 'delete') && bytes <= VALUE_BYTES_SMALL;
   }
 

@@ -14,6 +14,7 @@ import {
   type GetOperation,
   isDeduplicatedOperation,
   isWriteOperation,
+  keepsTtl,
   namedPartition,
   nodeOfView,
   type Reply,
@@ -209,6 +210,14 @@ export class Operation implements SequencedWrite, AnsweredOperation, Linked<Oper
     const { spec } = this;
     if (spec.kind === 'get') return !this.isReplicaRead && spec.transactional === null;
     return spec.unread && spec.ttlMs === 0 && spec.idempotencyKey.length === 0;
+  }
+
+  /** True if the operation is, or contains, a put with `keepTtl`. */
+  get keepsTtl(): boolean {
+    const { spec } = this;
+    // Reading the put of a plain call would copy its value.
+    if (spec instanceof PlainSpec) return false;
+    return keepsTtl(spec) || (spec.batch ?? spec.transactional?.transact?.items)?.some(keepsTtl) === true;
   }
 
   /** The partition of an operation that names one instead of a key, such as a scan. Otherwise undefined. */

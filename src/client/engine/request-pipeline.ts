@@ -13,7 +13,7 @@
  */
 
 import { assert, RingkeepError } from '../../common/errors.ts';
-import { COALESCING_PROTOCOL, PLAIN_PROTOCOL } from '../../common/protocol-versions.ts';
+import { COALESCING_PROTOCOL, KEEP_TTL_PROTOCOL, PLAIN_PROTOCOL } from '../../common/protocol-versions.ts';
 import type { RouterRecord } from '../../common/topology.ts';
 import {
   type PlainReplies,
@@ -143,6 +143,7 @@ export class RequestPipeline {
    */
   supports(operation: Operation): boolean {
     const { scan, watch, isCoalesced, transactional } = operation.spec;
+    if (this.#protocol < KEEP_TTL_PROTOCOL && operation.keepsTtl) return false;
     if (transactional !== null) return this.#protocol >= requiredProtocol(transactional);
     if (operation.coalescing !== null || isCoalesced) return operation.isProbe || this.supportsCoalescing;
     const { saltSet } = operation;

@@ -11,6 +11,7 @@ import {
   CODEC_TAGS,
   checkAck,
   checkOptionNames,
+  type ExpiryOptions,
   invalid,
   type Key,
   type LivingOptions,
@@ -97,7 +98,7 @@ export async function getMany<R>(
 export async function putMany<T>(
   context: KeyspaceContext,
   entries: Iterable<readonly [Key, T]>,
-  options: LivingOptions,
+  options: LivingOptions & ExpiryOptions,
   target: UpdateTarget,
 ): Promise<PutResult[]> {
   checkOptionNames('putMany', options, OPTION_NAMES.writeWithTtl);

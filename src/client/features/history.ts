@@ -224,6 +224,7 @@ export class HistoryRecorder implements Recorder {
       ...(unread ? { spread: true as const } : {}),
       ...(condition === null ? {} : { condition: historyCondition(condition) }),
       ...(ttlMs === 0 ? {} : { ttlMs }),
+      ...(put?.keepTtl ? { keepTtl: true as const } : {}),
       ...levelOf(operation.spec),
       call: operation.calledAt,
       return: this.clock(),

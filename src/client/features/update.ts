@@ -12,9 +12,11 @@ import {
   asStored,
   CODEC_TAGS,
   checkAck,
+  checkFlag,
   checkOptionNames,
   checkTtl,
   decodeValue,
+  type ExpiryOptions,
   encodeKey,
   encodeValue,
   getSpec,
@@ -53,7 +55,12 @@ export type Compute<T> = (current: T | undefined) => T | undefined | Promise<T |
 
 /** The keyspace method through which the update loop writes. */
 export interface UpdateTarget {
-  putEncoded(key: Key, value: Uint8Array, codec: number, options: PutOptions): Promise<Receipt>;
+  putEncoded(
+    key: Key,
+    value: Uint8Array,
+    codec: number,
+    options: PutOptions & ExpiryOptions,
+  ): Promise<Receipt>;
 }
 
 /**
@@ -122,11 +129,12 @@ export async function runUpdate<T>(
   target: UpdateTarget,
   given: Key,
   compute: Compute<T>,
-  options: LivingOptions,
+  options: LivingOptions & ExpiryOptions,
 ): Promise<UpdateResult<T>> {
   checkOptionNames('update', options, OPTION_NAMES.writeWithTtl);
-  const { ack, ttlMs } = options;
+  const { ack, ttlMs, keepTtl } = options;
   checkTtl(ttlMs);
+  checkFlag('keepTtl', keepTtl);
   if (typeof compute !== 'function') throw invalid('update takes a function that computes the value');
   refuseLeaderAck(checkAck(ack, context.ack));
   let isComputing = false;
@@ -134,7 +142,7 @@ export async function runUpdate<T>(
   const { deadline } = call;
   const key = encodeKey(given);
   const codec = CODEC_TAGS[context.codec];
-  const writeOptions = { ...(ack === undefined ? {} : { ack }), ...(ttlMs === undefined ? {} : { ttlMs }) };
+  const writeOptions = { ack, ttlMs, keepTtl };
   const sideWrites = new SideWrites(context, 'update');
   const keys = (): Map<string, WrittenKey> =>
     new Map([[nameOf(context.name, key), { keyspace: context.name, key }]]);

@@ -9,11 +9,13 @@ import { SEPARATORS, SHARED_NAME } from '../../common/managed-keyspaces.ts';
 import {
   CODEC_TAGS,
   type CodecName,
+  checkFlag,
   checkOptionNames,
   checkOptionsObject,
   checkTtl,
   decodeValue,
   EncodedValue,
+  type ExpiryOptions,
   encodeKey,
   encodeValue,
   invalid,
@@ -49,6 +51,8 @@ export interface SharedWrite {
   readonly value: Stored | null;
   /** 0 means that the value never expires. */
   readonly ttlMs: number;
+  /** If true, the value gets the expiry of the key's winning value, and `ttlMs` applies only if there is none. */
+  readonly keepTtl: boolean;
   /** True if the writer has been given the conflicts, so that they need no record. */
   readonly resolves: boolean;
 }
@@ -110,26 +114,32 @@ export function encodePut(
   context: SharedContext,
   key: Key,
   given: unknown,
-  ttlMs: number | undefined,
+  { ttlMs, keepTtl }: ExpiryOptions,
 ): SharedWrite {
   const value =
     given instanceof EncodedValue
       ? { codec: given.codec, value: given.bytes }
       : { codec: CODEC_TAGS[context.codec], value: encodeValue(context.codec, given) };
   checkSharedValue(context, value);
-  return { key: encodeSharedKey(key), value, ttlMs: checkTtl(ttlMs), resolves: false };
+  return {
+    key: encodeSharedKey(key),
+    value,
+    ttlMs: checkTtl(ttlMs),
+    keepTtl: checkFlag('keepTtl', keepTtl),
+    resolves: false,
+  };
 }
 
 /** Checks and encodes a delete. @throws RingkeepError INVALID_ARGUMENT, KEY_TOO_LARGE */
 export function encodeDelete(key: Key): SharedWrite {
-  return { key: encodeSharedKey(key), value: null, ttlMs: 0, resolves: false };
+  return { key: encodeSharedKey(key), value: null, ttlMs: 0, keepTtl: false, resolves: false };
 }
 
 /** Returns what tells apart the writes of one key that have the same idempotency key. */
-export function fingerprintOfWrite({ value, ttlMs }: SharedWrite): string {
+export function fingerprintOfWrite({ value, ttlMs, keepTtl }: SharedWrite): string {
   return value === null
     ? 'delete'
-    : `put ${value.codec} ${ttlMs} ${createHash('sha256').update(value.value).digest('base64')}`;
+    : `put ${value.codec} ${ttlMs}${keepTtl ? ' keepTtl' : ''} ${createHash('sha256').update(value.value).digest('base64')}`;
 }
 
 /** Returns the key that a caller's key has in every region's keyspace. */

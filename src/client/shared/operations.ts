@@ -21,7 +21,7 @@ export interface SharedStep {
 }
 
 const FIELD_NAMES = {
-  put: new Set(['type', 'key', 'value', 'ttlMs']),
+  put: new Set(['type', 'key', 'value', 'ttlMs', 'keepTtl']),
   delete: new Set(['type', 'key']),
   increment: new Set(['type', 'key', 'delta']),
 };
@@ -50,7 +50,7 @@ export function sharedStep(
     };
   }
   const write =
-    operation.type === 'put' ? encodePut(context, key, operation.value, operation.ttlMs) : encodeDelete(key);
+    operation.type === 'put' ? encodePut(context, key, operation.value, operation) : encodeDelete(key);
   return {
     bytes: key.length + (write.value?.value.length ?? 0),
     identify: () => [name, [...key], fingerprintOfWrite(write)],

@@ -1,5 +1,5 @@
 /** Presents the keys under a prefix of a shared keyspace as a set of strings. */
-import { type CallOptions, CODEC_TAGS, EncodedValue, invalid } from '../calls/index.ts';
+import { type CallOptions, CODEC_TAGS, EncodedValue, type ExpiryOptions, invalid } from '../calls/index.ts';
 
 /** Every member has this value, whatever the codec, so that concurrent additions are no conflict. */
 const PRESENT = new EncodedValue(CODEC_TAGS.json, Buffer.from('true'));
@@ -14,7 +14,7 @@ interface Keys<W> {
 
 /**
  * A set of strings that every region can change. An addition survives a concurrent removal. Each member is a key with the value
- * `true`, so the errors are those of the shared keyspace. In a transaction, the only option is `ttlMs`. A write throws
+ * `true`, so the errors are those of the shared keyspace. In a transaction, the only options are `ttlMs` and `keepTtl`. A write throws
  * INVALID_ARGUMENT at once if its member is not a string.
  *
  * @typeParam W The result of a write: a promise, or nothing in a transaction.
@@ -41,8 +41,8 @@ export class SharedSet<W = Promise<void>> {
     return this.#prefix + member;
   }
 
-  /** Adds a member. With `ttlMs`, it leaves the set after that time. */
-  add(member: string, options?: CallOptions & { readonly ttlMs?: number | undefined }): W {
+  /** Adds a member. With `ttlMs`, it leaves the set after that time. With `keepTtl`, an existing member keeps its expiry. */
+  add(member: string, options?: CallOptions & ExpiryOptions): W {
     return this.#keys.put(this.#keyOf(member), PRESENT, options);
   }
 

@@ -1,6 +1,16 @@
 /** Defines the reads and writes of a shared keyspace within a transaction. */
 import { BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
-import { checkDelta, checkOptionNames, checkTtl, invalid, isRecord, type Key } from '../calls/index.ts';
+import {
+  checkDelta,
+  checkFlag,
+  checkOptionNames,
+  checkTtl,
+  type ExpiryOptions,
+  invalid,
+  isRecord,
+  type Key,
+  OPTION_NAMES,
+} from '../calls/index.ts';
 import { computeFrom, prepareIterator, type ScanOptions, TRANSACTION_SCAN_NAMES } from '../features/index.ts';
 import { type ScannedSharedEntry, type SharedEntry, toEntry, valueIn } from './entries.ts';
 import {
@@ -19,8 +29,6 @@ export type SharedCompute<T> = (
   value: T | undefined,
   conflicts: T[],
 ) => T | undefined | Promise<T | undefined>;
-
-const TTL_NAMES: ReadonlySet<string> = new Set(['ttlMs']);
 
 /** Arguments that are not options pass, because `forEach` adds them. */
 function refuseOptions(callName: string, options: unknown): void {
@@ -74,9 +82,9 @@ export class SharedTransaction<T = unknown> {
    *
    * @throws RingkeepError INVALID_ARGUMENT, KEY_TOO_LARGE, VALUE_TOO_LARGE, CONDITION_UNSUPPORTED
    */
-  put(key: Key, value: T, options: { readonly ttlMs?: number | undefined } = {}): void {
-    checkSharedOptions('put in a transaction', options, TTL_NAMES);
-    this.#store.write(this.#context, encodePut(this.#context, key, value, options.ttlMs));
+  put(key: Key, value: T, options: ExpiryOptions = {}): void {
+    checkSharedOptions('put in a transaction', options, OPTION_NAMES.expiry);
+    this.#store.write(this.#context, encodePut(this.#context, key, value, options));
   }
 
   /** Buffers a deletion like `SharedKeyspace.delete`. */
@@ -93,17 +101,14 @@ export class SharedTransaction<T = unknown> {
    * Reads a key and buffers a write like `SharedKeyspace.update`. If the transaction writes the key meanwhile, as a concurrent
    * `update` does, `compute` is called again.
    */
-  update(
-    key: Key,
-    compute: SharedCompute<T>,
-    options: { readonly ttlMs?: number | undefined } = {},
-  ): Promise<T | undefined> {
+  update(key: Key, compute: SharedCompute<T>, options: ExpiryOptions = {}): Promise<T | undefined> {
     const [context, store] = [this.#context, this.#store];
     return this.#call('update', async () => {
       if (typeof compute !== 'function') throw invalid('update takes a function that computes the value');
-      checkSharedOptions('update in a transaction', options, TTL_NAMES);
-      const { ttlMs } = options;
+      checkSharedOptions('update in a transaction', options, OPTION_NAMES.expiry);
+      const { ttlMs, keepTtl } = options;
       checkTtl(ttlMs);
+      checkFlag('keepTtl', keepTtl);
       const bytes = encodeSharedKey(key);
       for (let runs = 0; runs < BATCH_OPERATIONS_MAX; runs++) {
         const lastWrite = store.lastWriteOf(context, bytes);
@@ -113,7 +118,7 @@ export class SharedTransaction<T = unknown> {
         const value = await computeFrom(context, current, (given) => compute(given, conflicts));
         if (store.lastWriteOf(context, bytes) !== lastWrite) continue;
         if (value === undefined) return current();
-        const write = encodePut(context, bytes, value, ttlMs);
+        const write = encodePut(context, bytes, value, { ttlMs, keepTtl });
         store.write(context, { ...write, resolves: true });
         return context.decode(write.value!.codec, Buffer.from(write.value!.value)) as T;
       }

@@ -102,7 +102,9 @@ export class SharedStore {
     const rows = rowsIn(stored);
     if (value !== null) checkSharedValue(context, value);
     else if (hasDeleted(rows, region)) return;
-    const content = value && { ...value, expiresAt: ttlMs === 0 ? 0 : this.now + ttlMs };
+    const [winner, ...losers] = distinctRows(rows, this.now);
+    const kept = write.keepTtl ? winner?.content?.expiresAt : undefined;
+    const content = value && { ...value, expiresAt: kept ?? (ttlMs === 0 ? 0 : this.now + ttlMs) };
     const row = nextRow(rows, stored.get(region)!.seenIndex, { region, time: this.now, content });
     this.attempt.write({
       keyspace,
@@ -111,7 +113,7 @@ export class SharedStore {
       put: { value: encodeRow(row), codec: CODEC_TAGS.msgpack, ttlMs: 0 },
     });
     if (write.resolves) return;
-    for (const loser of distinctRows(rows, this.now).slice(1))
+    for (const loser of losers)
       if (!isSameValue(loser.content!, value))
         this.attempt.extraPuts.push(recordOf(context, keyspace, write.key, loser));
   }

@@ -238,7 +238,8 @@ export class Attempt {
 
   async #readWritten(name: string, write: TransactionItem): Promise<StoredEntry> {
     const { keyspace, key } = write;
-    const stored = write.increment ? await this.#readStored(name, keyspace, key) : ABSENT;
+    const stored =
+      write.increment || write.put?.keepTtl ? await this.#readStored(name, keyspace, key) : ABSENT;
     const content = patchOf(write).apply(stored.found ? stored : undefined);
     const partition = ownerOf(key, this.#context.cluster);
     return { ...ABSENT, ...content, found: content !== undefined, partition };

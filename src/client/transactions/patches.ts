@@ -21,7 +21,7 @@ export type Content = Pick<ScanRow, 'value' | 'codec' | 'version' | 'expiresAt'>
 export interface Patch {
   readonly keyspace: string;
   readonly key: Uint8Array;
-  /** True if the patch adds to a counter. Otherwise its result does not depend on the content before it. */
+  /** True if a snapshot's patch adds to a counter. Its other patches do not depend on the content before them. */
   readonly isAddition?: boolean;
   /** Returns the key's content after the change, given that before it. */
   apply(before: Content | undefined): Content | undefined;

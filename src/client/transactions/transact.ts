@@ -115,6 +115,7 @@ function fingerprintOf(
       ]),
     );
     hash.update(key).update(put?.value ?? '');
+    if (put?.keepTtl) hash.update('keepTtl');
   }
   for (const { queue, value, delayMs, group, idempotencyKey, at, key, replaces } of messages) {
     hash.update(JSON.stringify([queue, value.codec, value.bytes.length, delayMs, group, idempotencyKey]));

@@ -8,11 +8,13 @@ import {
   checkOptionNames,
   decodeEntry,
   type Entry,
+  type ExpiryOptions,
   encodeItem,
   encodeKey,
   invalid,
   isCodecName,
   type Key,
+  OPTION_NAMES,
 } from '../calls/index.ts';
 import { warnOnce } from '../engine/index.ts';
 import {
@@ -41,7 +43,7 @@ export interface TransactionKeyspaceOptions {
 /** Once the queued transactions of a client have buffered this much, further functions wait for a slot before they start. */
 const EARLY_BYTES_MAX = 256 * 1024 * 1024;
 const KEYSPACE_NAMES: ReadonlySet<string> = new Set(['codec']);
-const WRITE_NAMES: ReadonlySet<string> = new Set(['ttlMs']);
+const INCREMENT_NAMES: ReadonlySet<string> = new Set(['ttlMs']);
 
 /**
  * Throws INVALID_ARGUMENT if a call that takes no options is given one, such as a condition, which it would ignore.
@@ -157,16 +159,17 @@ export class Transaction<T = unknown> {
   }
 
   /**
-   * Buffers a write of `value`. With `ttlMs`, the value expires that long after the commit.
+   * Buffers a write of `value`. With `ttlMs`, the value expires that long after the commit. With `keepTtl`, an
+   * existing key keeps its expiry instead.
    *
    * @throws RingkeepError INVALID_ARGUMENT, KEY_TOO_LARGE, VALUE_TOO_LARGE, or BATCH_TOO_LARGE beyond 1,024 keys
    * or 8 MiB
    * @example
    * await db.transaction((tx) => tx.put('session:1', { user: 1 }, { ttlMs: 60_000 }));
    */
-  put(key: Key, value: T, options: { readonly ttlMs?: number | undefined } = {}): void {
-    checkOptionNames('put in a transaction', options, WRITE_NAMES);
-    this.#write({ type: 'put', key, value, ttlMs: options.ttlMs } as BatchOperation);
+  put(key: Key, value: T, options: ExpiryOptions = {}): void {
+    checkOptionNames('put in a transaction', options, OPTION_NAMES.expiry);
+    this.#write({ type: 'put', key, value, ttlMs: options.ttlMs, keepTtl: options.keepTtl });
   }
 
   /**
@@ -195,7 +198,7 @@ export class Transaction<T = unknown> {
     delta: number | bigint = 1,
     options: { readonly ttlMs?: number | undefined } = {},
   ): void {
-    checkOptionNames('increment in a transaction', options, WRITE_NAMES);
+    checkOptionNames('increment in a transaction', options, INCREMENT_NAMES);
     this.#write({ type: 'increment', key, delta, ttlMs: options.ttlMs } as BatchOperation);
   }
 

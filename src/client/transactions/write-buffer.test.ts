@@ -14,7 +14,7 @@ const TTL_MS = 60_000;
 /** A counter, text, or an absent key, and whether the value expires. */
 type Model = { value: bigint | string; expires: boolean } | undefined;
 type Write = {
-  type: 'put' | 'delete' | 'increment';
+  type: 'put' | 'keep' | 'delete' | 'increment';
   value: bigint | string;
   delta: bigint;
   expires: boolean;
@@ -22,7 +22,7 @@ type Write = {
 
 const numbers = fc.bigInt(-(2n ** 60n), 2n ** 60n);
 const values = fc.oneof(numbers, fc.constant('text'));
-const types = fc.constantFrom<Write['type']>('put', 'delete', 'increment', 'increment');
+const types = fc.constantFrom<Write['type']>('put', 'keep', 'delete', 'increment', 'increment');
 const writes = fc.record({ type: types, value: values, delta: numbers, expires: fc.boolean() });
 
 function encode(value: bigint | string): Pick<Content, 'value' | 'codec'> {
@@ -35,6 +35,7 @@ function encode(value: bigint | string): Pick<Content, 'value' | 'codec'> {
 function toItem({ type, value, delta, expires }: Write): TransactionItem {
   const ttlMs = expires ? TTL_MS : 0;
   if (type === 'put') return { ...KEY, operation: type, put: { ...encode(value), ttlMs } };
+  if (type === 'keep') return { ...KEY, operation: 'put', put: { ...encode(value), ttlMs, keepTtl: true } };
   if (type === 'delete') return { ...KEY, operation: type, delete: {} };
   return { ...KEY, operation: type, increment: { delta, ttlMs } };
 }
@@ -58,7 +59,8 @@ it('has the value and the expiry of its writes in sequence', () => {
     fc.property(stored, fc.array(writes, { minLength: 1, maxLength: 5 }), (before: Model, all) => {
       let model = before;
       for (const { type, value, delta, expires } of all) {
-        if (type !== 'increment') model = type === 'put' ? { value, expires } : undefined;
+        if (type === 'keep') model = { value, expires: model?.expires ?? expires };
+        else if (type !== 'increment') model = type === 'put' ? { value, expires } : undefined;
         else {
           fc.pre(typeof model?.value !== 'string');
           model = { value: BigInt(model?.value ?? 0) + delta, expires: model?.expires ?? expires };

@@ -5,7 +5,7 @@
 
 import { RingkeepError } from '../../common/errors.ts';
 import { CODEC_COUNTER, isInt64, keyText, narrowBigInt } from '../../common/text.ts';
-import type { TransactionItem } from '../../wire/protocol/index.ts';
+import type { PutOperation, TransactionItem } from '../../wire/protocol/index.ts';
 import { addToCounter, type Content, type Patch } from './patches.ts';
 
 function expiryOf(ttlMs: number): number {
@@ -16,11 +16,17 @@ function expiryOf(ttlMs: number): number {
 export function patchOf({ keyspace, key, put, increment }: TransactionItem): Patch {
   const apply = (before: Content | undefined): Content | undefined => {
     if (increment) return addToCounter(key, before, BigInt(increment.delta), expiryOf(increment.ttlMs));
-    return put
-      ? { value: put.value, codec: put.codec, version: 0, expiresAt: expiryOf(put.ttlMs) }
-      : undefined;
+    if (!put) return undefined;
+    const expiresAt = put.keepTtl && before !== undefined ? before.expiresAt : expiryOf(put.ttlMs);
+    return { value: put.value, codec: put.codec, version: 0, expiresAt };
   };
   return { keyspace, key, apply };
+}
+
+/** Returns the expiry of a write that keeps the one which `first` leaves. `ttlMs` applies if that deletes the key. */
+function expiryAfter(first: TransactionItem, ttlMs: number): Pick<PutOperation, 'ttlMs' | 'keepTtl'> {
+  const expiry = { ttlMs: (first.put ?? first.increment)?.ttlMs ?? ttlMs };
+  return first.increment || first.put?.keepTtl ? { ...expiry, keepTtl: true } : expiry;
 }
 
 /**
@@ -28,8 +34,11 @@ export function patchOf({ keyspace, key, put, increment }: TransactionItem): Pat
  * @throws RingkeepError NOT_A_COUNTER or COUNTER_OVERFLOW
  */
 export function combineWrites(first: TransactionItem | undefined, second: TransactionItem): TransactionItem {
-  const { keyspace, key, increment } = second;
-  if (first === undefined || !increment) return second;
+  const { keyspace, key, put, increment } = second;
+  if (first === undefined) return second;
+  if (put?.keepTtl)
+    return { ...second, put: { value: put.value, codec: put.codec, ...expiryAfter(first, put.ttlMs) } };
+  if (!increment) return second;
   if (first.increment) {
     const delta = BigInt(first.increment.delta) + BigInt(increment.delta);
     if (!isInt64(delta))
@@ -44,6 +53,6 @@ export function combineWrites(first: TransactionItem | undefined, second: Transa
     keyspace,
     key,
     operation: 'put',
-    put: { value, codec: CODEC_COUNTER, ttlMs: (first.put ?? increment).ttlMs },
+    put: { value, codec: CODEC_COUNTER, ...expiryAfter(first, increment.ttlMs) },
   };
 }

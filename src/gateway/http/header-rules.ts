@@ -77,7 +77,7 @@ const RULES: readonly HeaderRule[] = [
     names: ['Ringkeep-Expires-At'],
     advice: 'the parameter ttlMs sets the time to live of a key',
     appliesTo: (operation) => isWrite(operation) && operation.body !== undefined,
-    isHarmless: (_, { query }) => 'ttlMs' in (query as object),
+    isHarmless: (_, { query }) => 'ttlMs' in (query as object) || 'keepTtl' in (query as object),
   },
   {
     names: ['Ringkeep-Codec'],

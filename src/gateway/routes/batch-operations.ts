@@ -4,7 +4,7 @@ import { elementSources, fieldSource } from '../../common/json-source.ts';
 import { BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
 import { type Call, Problem, type Schema, schema } from '../http/index.ts';
 import { DELTA, KEY_FIELDS, VALUE_FIELDS } from '../schemas/index.ts';
-import { TTL } from './call-options.ts';
+import { EXPIRY } from './call-options.ts';
 import { deltaIn } from './counters.ts';
 import { type EntryFields, parseKeyFields, parseValueFields } from './entries.ts';
 
@@ -43,7 +43,7 @@ export function operationsSchema(
       ...KEY_FIELDS,
       ...VALUE_FIELDS,
       ...DELTA,
-      ...TTL,
+      ...EXPIRY,
       ifAbsent: schema.flag(`${onlyIf} the key does not exist.`),
       ifExists: schema.flag(`${onlyIf} the key exists.`),
       ifVersion: schema.integer(`${onlyIf} the key has this version.`, 1),

@@ -24,6 +24,12 @@ export const TIMEOUT = {
 export const TTL = {
   ttlMs: schema.integer('The time to live. By default, the key never expires.', 1, TTL_MS_MAX),
 };
+export const EXPIRY = {
+  ...TTL,
+  keepTtl: schema.flag(
+    'A put keeps the expiry of an existing key. `ttlMs` then applies only to an absent key.',
+  ),
+};
 export const WRITE_QUERY = {
   ack: schema.choice("Whose disks must have the write. Defaults to the cluster's setting.", [
     'leader',

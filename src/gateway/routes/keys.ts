@@ -5,12 +5,12 @@ import { STALENESS_MS_MAX } from '../../common/limits.ts';
 import { type Call, defineOperation, type Operation, Problem, schema, sendProblem } from '../http/index.ts';
 import { CODEC_LABELS, type JsonCodec } from '../schemas/index.ts';
 import {
+  EXPIRY,
   inSession,
   RECEIPT_FIELDS,
   receiptOf,
   SESSION_HEADER,
   TIMEOUT,
-  TTL,
   WRITE_HEADERS,
   WRITE_QUERY,
   type WriteQuery,
@@ -126,7 +126,10 @@ const HEAD: Operation = {
   responses: { ...GET.responses, 200: { description: 'The key exists.', headers: VALUE_HEADERS } },
 };
 
-const PUT = defineOperation<WriteQuery & BatchConditions & { ttlMs?: number; codec?: JsonCodec }, Buffer>({
+const PUT = defineOperation<
+  WriteQuery & BatchConditions & { ttlMs?: number; keepTtl?: boolean; codec?: JsonCodec },
+  Buffer
+>({
   ...WRITE,
   id: 'putValue',
   method: 'PUT',
@@ -135,7 +138,7 @@ const PUT = defineOperation<WriteQuery & BatchConditions & { ttlMs?: number; cod
     '`Content-Type` says whether the body is JSON, text or MessagePack. Any other type is stored as bytes.',
   query: {
     ...CONDITION_QUERY,
-    ...TTL,
+    ...EXPIRY,
     ...CODEC_QUERY,
     ...WRITE_QUERY,
   },
@@ -143,7 +146,7 @@ const PUT = defineOperation<WriteQuery & BatchConditions & { ttlMs?: number; cod
   responses: { 200: { description: 'The value is written.', content: RECEIPT, headers: VERSION_HEADERS } },
   async handle(call) {
     const { request, query, keyspace, key, body } = call;
-    const more = { ...conditionOfWrite(request.headers, query), ...(query.ttlMs && { ttlMs: query.ttlMs }) };
+    const more = { ...conditionOfWrite(request.headers, query), ttlMs: query.ttlMs, keepTtl: query.keepTtl };
     const { bytes, codec } = fromRequestBody(body, request.headers['content-type'], query.codec);
     const receipt = await write(call, (options) =>
       keyspace.putEncoded(key, bytes, codec, { ...options, ...more }),

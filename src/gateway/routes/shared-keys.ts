@@ -5,10 +5,10 @@ import { toJson } from '../../common/text.ts';
 import { type Call, defineOperation, JSON_TYPE, type Operation, Problem, schema } from '../http/index.ts';
 import type { JsonCodec } from '../schemas/index.ts';
 import {
+  EXPIRY,
   inSession,
   SESSION_HEADER,
   TIMEOUT,
-  TTL,
   WRITE_HEADERS,
   type WriteQuery,
   write,
@@ -97,7 +97,10 @@ const GET_ENTRY = defineOperation<ReadQuery>({
   },
 });
 
-const PUT = defineOperation<WriteQuery & { ttlMs?: number; codec?: JsonCodec; resolves?: string }, Buffer>({
+const PUT = defineOperation<
+  WriteQuery & { ttlMs?: number; keepTtl?: boolean; codec?: JsonCodec; resolves?: string },
+  Buffer
+>({
   ...WRITE,
   id: 'putSharedValue',
   method: 'PUT',
@@ -110,14 +113,14 @@ const PUT = defineOperation<WriteQuery & { ttlMs?: number; codec?: JsonCodec; re
       'The `token` of the entry from which the body was computed, or `none` if the key was absent. The put fails if this region has other values by now.',
       { minLength: 1 },
     ),
-    ...TTL,
+    ...EXPIRY,
     ...CODEC_QUERY,
     ...WRITE.query,
   },
   body: { content: VALUE_CONTENT },
   problems: [...WRITE.problems, 412],
   handle(call) {
-    const { ttlMs, codec, resolves } = call.query;
+    const { ttlMs, keepTtl, codec, resolves } = call.query;
     const value = fromRequestBody(call.body, call.request.headers['content-type'], codec);
     const check = (entry: SharedEntry<Stored> | undefined): void => {
       if (resolves !== (entry === undefined ? 'none' : tokenOf(entry)))
@@ -131,7 +134,7 @@ const PUT = defineOperation<WriteQuery & { ttlMs?: number; codec?: JsonCodec; re
       sharedIn(call).putEncoded(
         call.key,
         value,
-        { ...options, ttlMs },
+        { ...options, ttlMs, keepTtl },
         resolves === undefined ? null : check,
       ),
     );

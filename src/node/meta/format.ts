@@ -16,7 +16,12 @@
 
 import { LOG_END_LOST } from '../../common/damage.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
-import { RENEWAL_PROTOCOL, TRANSACTION_PROTOCOL, UNGATED_PROTOCOL } from '../../common/protocol-versions.ts';
+import {
+  KEEP_TTL_PROTOCOL,
+  RENEWAL_PROTOCOL,
+  TRANSACTION_PROTOCOL,
+  UNGATED_PROTOCOL,
+} from '../../common/protocol-versions.ts';
 import { encodeCheckedLine, readCheckedLine } from '../../disk/checked-line.ts';
 import { type Disk, DiskError, TEST_FILE_PREFIX } from '../../disk/disk.ts';
 import { type DirectoryKeys, KEYS_NAMES, type MasterKeys, readKeys } from '../../disk/encryption/index.ts';
@@ -35,13 +40,16 @@ export const TRANSACTION_FORMAT = 3;
 export const VALUE_LOG_FORMAT = 4;
 /** The format of a directory that may contain entries of protocol 8, compressed values, and the heads of renewed values. */
 export const RENEWAL_FORMAT = 5;
-/** The format of an encrypted directory, from its creation on. It may contain all that format 5 allows. */
+/** The lowest format of an encrypted directory. It may contain all that format 5 allows. */
 export const ENCRYPTED_FORMAT = 6;
+/** The format of a directory, encrypted or not, that may contain entries of protocol 9. */
+export const KEEP_TTL_FORMAT = 7;
 /** The highest data format that this build reads. */
-export const FORMAT_VERSION = ENCRYPTED_FORMAT;
+export const FORMAT_VERSION = KEEP_TTL_FORMAT;
 
 /** Returns the data format of a directory that may contain entries and state of this protocol version. */
 export function formatOfProtocol(protocol: number): number {
+  if (protocol >= KEEP_TTL_PROTOCOL) return KEEP_TTL_FORMAT;
   if (protocol >= RENEWAL_PROTOCOL) return RENEWAL_FORMAT;
   if (protocol >= TRANSACTION_PROTOCOL) return TRANSACTION_FORMAT;
   return protocol > UNGATED_PROTOCOL ? EXPIRY_FORMAT : UNGATED_FORMAT;
@@ -114,6 +122,7 @@ export interface Format {
   setClusterId(clusterId: string): void;
   /** The number of the directory's data format. */
   readonly version: number;
+  readonly isEncrypted: boolean;
   /** False if the directory's logs and replicas cannot contain a transaction. */
   readonly usesTransactions: boolean;
   /**
@@ -342,6 +351,7 @@ export function openFormat(disk: Disk, options: FormatOptions): Format {
     admittedBoot: fields.admitted.boot,
     runs: [fields.admitted.run, ...fields.runs],
     created: found === null,
+    isEncrypted,
     get clusterId() {
       return fields.cluster;
     },

@@ -160,7 +160,10 @@ export class NodeDirectory {
           isHolding ? this.#log.warn('store_waits_for_space') : this.#log.info('store_caught_up'),
         onVersionCheck: (bytes) => this.#log.info('version_check_started', { bytes }),
         // Below this protocol, `inlinesValues` removes all pointers.
-        shortensPointers: protocolMax === VALUE_LOG_PROTOCOL && this.format.version === RENEWAL_FORMAT,
+        shortensPointers:
+          protocolMax === VALUE_LOG_PROTOCOL &&
+          !this.format.isEncrypted &&
+          this.format.version >= RENEWAL_FORMAT,
         ...callbacks,
         ...(cipher && ENCRYPTED_VALUE_RULES),
         ...checkInterval,

@@ -35,9 +35,10 @@ function forgetEntry(index: number): WalAppend {
 }
 
 /** Opens a directory whose only partition has the entries up to index 10. */
-function open({ version = 1, protocolMax = PROTOCOL_MAX }) {
+function open({ version = 1, protocolMax = PROTOCOL_MAX, isEncrypted = false }) {
   const format = {
     version,
+    isEncrypted,
     isFull: false,
     usesTransactions: version >= 3,
     setVersion(wanted: number, usesTransactions = true): void {
@@ -67,6 +68,17 @@ describe('FormatUpgrader', () => {
     });
     expect(formats).toEqual([1, 2, 3, 3]);
   });
+
+  it.each([
+    { isEncrypted: false, lowered: 5 },
+    { isEncrypted: true, lowered: 6 },
+  ])(
+    'lowers format 7 to $lowered for protocol 8, once the old entries are gone',
+    ({ isEncrypted, lowered }) => {
+      const { check } = open({ version: 7, protocolMax: SPLIT_PROTOCOL, isEncrypted });
+      expect([check(10), check(11)]).toEqual([7, lowered]);
+    },
+  );
 
   it('leaves the format of transactions to their first entry or state', () => {
     const { format, upgrader } = open({});
@@ -128,7 +140,7 @@ describe('FormatUpgrader', () => {
     const head = { epoch: 1, index: 11, timestamp: 1, ack: 'quorum', requestId: null } as const;
     const payload = encodeEntry({ ...head, command, removesExpiryRows: true });
     upgrader.beforeAppend(appendOfEntry({ partition: 0, index: 11, epoch: 1, payload }));
-    expect(format).toMatchObject({ version: 5, usesTransactions: false });
+    expect(format).toMatchObject({ version: 5, isEncrypted: false, usesTransactions: false });
     // A node that is held at protocol 7 stores no heads, although its store cannot tell.
     const held = open({ version: 4, protocolMax: TRANSACTION_PROTOCOL });
     held.upgrader.beforeAppend(appendOfEntry({ partition: 0, index: 11, epoch: 1, payload }));
@@ -182,7 +194,7 @@ describe('FormatUpgrader', () => {
 });
 
 it('keeps format 5 for a split partition, and says once why', () => {
-  const format = { version: 5, usesTransactions: false, setVersion: vi.fn() };
+  const format = { version: 5, isEncrypted: false, usesTransactions: false, setVersion: vi.fn() };
   const log = { info: vi.fn(), warn: vi.fn() };
   const upgrader = new FormatUpgrader(format, [], TRANSACTION_PROTOCOL, log);
   for (const lsn of [1, 2]) {

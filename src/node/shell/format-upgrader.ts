@@ -28,7 +28,7 @@ import {
 import type { LevelStoreStats } from '../store/index.ts';
 import type { RecoveredReplica, Wal, WalAppend } from '../wal/index.ts';
 
-type VersionedFormat = Pick<Format, 'version' | 'usesTransactions' | 'setVersion'>;
+type VersionedFormat = Pick<Format, 'version' | 'isEncrypted' | 'usesTransactions' | 'setVersion'>;
 
 /** The LSNs of the WAL's last appended record and last fsynced record. */
 interface LogPosition {
@@ -76,8 +76,8 @@ export class FormatUpgrader {
     this.#targetFormat = Math.max(
       formatOfProtocol(protocolMax),
       protocolMax >= VALUE_LOG_PROTOCOL ? VALUE_LOG_FORMAT : 0,
-      // No older build can open an encrypted directory, whatever it contains.
-      format.version === ENCRYPTED_FORMAT ? ENCRYPTED_FORMAT : 0,
+      // No build before that format can open an encrypted directory, whatever it contains.
+      format.isEncrypted ? ENCRYPTED_FORMAT : 0,
     );
     this.#log = log;
     this.#usesTransactions = format.usesTransactions;

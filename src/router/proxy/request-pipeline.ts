@@ -16,6 +16,7 @@ import { assert, type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import type { Log } from '../../common/log.ts';
 import {
   COALESCING_PROTOCOL,
+  KEEP_TTL_PROTOCOL,
   PLAIN_PROTOCOL,
   PROTOCOL_MAX,
   TRANSACTION_PROTOCOL,
@@ -27,6 +28,7 @@ import {
   type Connector,
   describeOlderServer,
   type Hello,
+  KEEP_TTL_UNSUPPORTED,
   type PlainReplies,
   type PlainRequests,
   type Reply,
@@ -325,6 +327,10 @@ export class RequestPipeline {
       return this.#reject(forward, 'DEADLINE_EXCEEDED', text);
     }
     if (this.#protocol < PROTOCOL_MAX && this.#protocol < requiredProtocol(request)) {
+      if (requiredProtocol(request) === KEEP_TTL_PROTOCOL) {
+        const { code, message } = new RingkeepError('VERSION_MISMATCH', KEEP_TTL_UNSUPPORTED);
+        return this.#reject(forward, code, message);
+      }
       if (requiredProtocol(request) === TRANSACTION_PROTOCOL) {
         const { code, message } = new RingkeepError(
           'VERSION_MISMATCH',

@@ -454,13 +454,15 @@ function writePutOperation(writer: ProtoWriter, message: wire.PutOperation): voi
   writer.bytes(1, message.value);
   writer.uint(2, message.codec);
   writer.uint(3, message.ttlMs);
+  if (message.keepTtl) writer.bool(4, message.keepTtl);
 }
 function readPutOperation(reader: ProtoReader, outer: number): wire.PutOperation {
-  const message: Writable<wire.PutOperation> = { value: EMPTY_BYTES, codec: 0, ttlMs: 0 };
+  const message: Writable<wire.PutOperation> = { value: EMPTY_BYTES, codec: 0, ttlMs: 0, keepTtl: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.value = reader.bytes();
     else if (field === 2) message.codec = reader.uint();
     else if (field === 3) message.ttlMs = reader.uint();
+    else if (field === 4) message.keepTtl = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;

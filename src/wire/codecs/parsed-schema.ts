@@ -16,7 +16,7 @@ export const PARSED_SCHEMA: Readonly<Record<string, string>> = {
   GetOperation: '{"fields":{"level":{"type":"ReadLevel","id":1},"sessionIndex":{"type":"uint64","id":2},"early":{"rule":"repeated","type":"SessionMark","id":3},"maxStalenessMs":{"type":"uint32","id":4}}}',
   GetsOperation: '{"fields":{"keys":{"rule":"repeated","type":"bytes","id":1}}}',
   SessionMark: '{"fields":{"index":{"type":"uint64","id":1},"epoch":{"type":"uint64","id":2}}}',
-  PutOperation: '{"fields":{"value":{"type":"bytes","id":1},"codec":{"type":"uint32","id":2},"ttlMs":{"type":"uint64","id":3}}}',
+  PutOperation: '{"fields":{"value":{"type":"bytes","id":1},"codec":{"type":"uint32","id":2},"ttlMs":{"type":"uint64","id":3},"keepTtl":{"type":"bool","id":4}}}',
   DeleteOperation: '{"fields":{}}',
   IncrementOperation: '{"fields":{"delta":{"type":"sint64","id":1},"ttlMs":{"type":"uint64","id":2},"unread":{"type":"bool","id":3}}}',
   TouchOperation: '{"fields":{"ttlMs":{"type":"uint64","id":1}}}',

@@ -140,6 +140,7 @@ export interface PutOperation {
   value: Uint8Array;
   codec: number;
   ttlMs: number; // Time to live, measured by the leader's clock. 0 means no expiry.
+  keepTtl?: boolean; // If true, an existing key keeps its expiry, and ttl_ms applies only to an absent key. Since protocol 9. Older servers ignore it, so do not send it to them.
 }
 export type DeleteOperation = Record<string, never>;
 export interface IncrementOperation {

@@ -463,7 +463,7 @@ function isCoalescing(count: number, key: Uint8Array, firstKey: Uint8Array | und
 }
 
 function isPlainWrite({ operation, key, condition, put }: BatchItem | Request): boolean {
-  if (condition || !isPlainKey(key)) return false;
+  if (condition || put?.keepTtl || !isPlainKey(key)) return false;
   if (operation !== 'put') return operation === 'delete' && !put;
   return !!put && put.codec <= CODEC_TAG_MAX && put.codec !== CODEC_COUNTER && isCount(put.ttlMs);
 }

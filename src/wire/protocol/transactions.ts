@@ -58,7 +58,11 @@ export interface TransactionSize {
 const LIMITS: readonly { measure: keyof TransactionSize; limit: number; unit: string }[] = [
   { measure: 'reads', limit: TRANSACTION_READS_MAX, unit: 'reads of keys and ranges' },
   { measure: 'items', limit: BATCH_OPERATIONS_MAX, unit: 'writes and checks' },
-  { measure: 'dependentItems', limit: BATCH_DEPENDENT_MAX, unit: 'increments and conditions' },
+  {
+    measure: 'dependentItems',
+    limit: BATCH_DEPENDENT_MAX,
+    unit: 'increments and conditions, including puts with keepTtl',
+  },
   { measure: 'itemBytes', limit: BATCH_BYTES_MAX, unit: 'bytes of written keys and values' },
   { measure: 'keyBytes', limit: TRANSACTION_KEY_BYTES_MAX, unit: 'bytes of keys' },
 ];

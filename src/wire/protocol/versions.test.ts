@@ -40,3 +40,22 @@ it('with the current version, messages are unchanged', () => {
   for (const each of [HASHED, MISMATCH, DAMAGED, UNDER_WAY])
     expect(downgradeMessage(PROTOCOL_MAX, each)).toBe(each);
 });
+
+it('sends no part of a transaction with keepTtl to a node that would ignore the field', () => {
+  const prepare = (keepTtl: boolean): PeerMessage => {
+    const put = { value: Buffer.of(1), codec: 1, ttlMs: 0, keepTtl };
+    const item = { keyspace: '', key: Buffer.of(1), operation: 'put', put } as const;
+    const part = { items: [item], reads: [], reservation: '' };
+    const transactionRequest = {
+      step: 'TRANSACTION_PREPARE',
+      sender: 0,
+      number: 1,
+      id: '0.1.1',
+      part,
+    } as const;
+    return { partition: 1, from: 'r1', to: 'r2', epoch: 3, body: 'transactionRequest', transactionRequest };
+  };
+  expect(downgradeMessage(8, prepare(true))).toBeNull();
+  expect(downgradeMessage(8, prepare(false))).toEqual(prepare(false));
+  expect(downgradeMessage(9, prepare(true))).toEqual(prepare(true));
+});

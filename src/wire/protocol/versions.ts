@@ -49,6 +49,8 @@
  *         once all nodes and the controller speak version 8
  *         Also Admin.ReportReach, which routers send only to a controller of this version
  *         Also Admin.Profile; and Heartbeat.profiling, which earlier versions ignore
+ *     9   PutOperation.keep_ttl, which is never sent under an earlier version; and its log entries. Leaders append
+ *         them only once all nodes and the controller speak version 9
  *
  * A new version gets a constant in common/protocol-versions.ts, and its predecessor remains available through `--protocol-max`
  * (docs/reference/compatibility.md).
@@ -61,6 +63,7 @@ import { unpackEntries } from '../../common/packed-entries.ts';
 import {
   BACKUP_PROTOCOL,
   COALESCING_PROTOCOL,
+  KEEP_TTL_PROTOCOL,
   KEYSPACE_LIST_PROTOCOL,
   LINK_PROTOCOL,
   PLAIN_PROTOCOL,
@@ -70,7 +73,13 @@ import {
   SCRUB_PROTOCOL,
   TRANSACTION_PROTOCOL,
 } from '../../common/protocol-versions.ts';
+import { keepsTtl } from './batch-items.ts';
 import type { PeerMessage, Request, ScanOperation } from './messages.ts';
+
+/** The message of the error for a put with `keepTtl` that reaches an older server, or a leader below that gate. */
+export const KEEP_TTL_UNSUPPORTED =
+  `keepTtl needs protocol ${KEEP_TTL_PROTOCOL} on all nodes and routers; ` +
+  'finish the upgrade first, see `ringkeep upgrade plan`';
 
 const SALT_BODIES = new Set<PeerMessage['body']>(['copyOrder', 'copyReply', 'counterOrder', 'counterReply']);
 
@@ -80,6 +89,8 @@ const SALT_BODIES = new Set<PeerMessage['body']>(['copyOrder', 'copyReply', 'cou
  */
 export function downgradeMessage(protocol: number, message: PeerMessage): PeerMessage | null {
   if (SALT_BODIES.has(message.body) && protocol < SALT_PROTOCOL) return null;
+  // A coordinator may not have learned yet that the gate has fallen. Without this vote, it aborts the transaction.
+  if (protocol < KEEP_TTL_PROTOCOL && message.transactionRequest?.part?.items.some(keepsTtl)) return null;
   if (protocol < PLAIN_PROTOCOL && message.append?.packedEntries?.length) {
     const entries = unpackEntries(message.append.packedEntries);
     return { ...message, append: { ...message.append, entries, packedEntries: NO_BYTES } };
@@ -107,6 +118,7 @@ function isRanged(scan: ScanOperation): boolean {
 export function requiredProtocol(
   request: Pick<
     Request,
+    | 'put'
     | 'scan'
     | 'watch'
     | 'saltSet'
@@ -120,6 +132,7 @@ export function requiredProtocol(
   >,
 ): number {
   const { scan, watch, saltSet, gets, batch } = request;
+  if (keepsTtl(request) || (batch ?? request.transact)?.items.some(keepsTtl)) return KEEP_TTL_PROTOCOL;
   if (request.transact?.link) return LINK_PROTOCOL;
   if (request.tracked || (request.transact ?? request.validate ?? request.reserve ?? request.snapshot))
     return TRANSACTION_PROTOCOL;

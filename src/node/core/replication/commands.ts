@@ -64,7 +64,9 @@ export function buildKeyCommand(keyOperation: KeyOperation, keyspace: string, ti
   const condition = conditionOf(keyOperation.condition);
   switch (keyOperation.operation) {
     case 'put': {
-      const { codec, value, ttlMs } = keyOperation.put!;
+      const { codec, value, ttlMs, keepTtl } = keyOperation.put!;
+      if (keepTtl)
+        return { kind: 'put', key, codec, expiresAt: expiry(ttlMs), value, condition, keepsExpiry: true };
       return { kind: 'put', key, codec, expiresAt: expiry(ttlMs), value, condition };
     }
     case 'increment': {

@@ -12,7 +12,12 @@
 
 import { assert } from '../../../common/errors.ts';
 import { QUORUM_LOST_MS } from '../../../common/limits.ts';
-import { EXPIRY_PROTOCOL, QUIESCENCE_PROTOCOL, RENEWAL_PROTOCOL } from '../../../common/protocol-versions.ts';
+import {
+  EXPIRY_PROTOCOL,
+  KEEP_TTL_PROTOCOL,
+  QUIESCENCE_PROTOCOL,
+  RENEWAL_PROTOCOL,
+} from '../../../common/protocol-versions.ts';
 import { IDLE_HEARTBEAT_MS } from '../../../common/ticks.ts';
 import type { ChildPartition, PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
 import type {
@@ -29,6 +34,7 @@ import {
   type Entry,
   involvesExpiry,
   isRemoval,
+  keepsExpiry,
   keyCommands,
   mayLeaveExpiryRows,
   ownsKey,
@@ -171,6 +177,11 @@ export class Leader {
     return this.#host.protocolGate >= EXPIRY_PROTOCOL;
   }
 
+  /** Returns true if a command has a put that keeps its key's expiry, and some node may not understand that. */
+  cannotKeepExpiry(command: Command): boolean {
+    return this.#host.protocolGate < KEEP_TTL_PROTOCOL && keepsExpiry(command);
+  }
+
   /** Returns true if the entry of a command should read its keys to remove their expiry rows, and all nodes can do that. */
   #removesExpiryRows(command: Command): boolean {
     if (!('items' in command) || this.#host.protocolGate < RENEWAL_PROTOCOL) return false;
@@ -190,6 +201,7 @@ export class Leader {
   ): number {
     const { epoch, replica } = this;
     assert(epoch === replica.meta.promiseEpoch, 'a leader appends in the epoch it has promised');
+    assert(!this.cannotKeepExpiry(command), 'a put keeps an expiry only once all nodes support that');
     if (this.modulus > 0)
       for (const { key } of keyCommands(command))
         assert(this.owns(key), 'a leader writes only keys that it owns');

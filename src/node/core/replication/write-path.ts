@@ -22,7 +22,13 @@ import {
 } from '../../../common/limits.ts';
 import { narrowBigInt } from '../../../common/text.ts';
 import { isSampled } from '../../../common/trace-parent.ts';
-import type { PlainRequests, Receipt, ReceiptItem, Request } from '../../../wire/protocol/index.ts';
+import {
+  KEEP_TTL_UNSUPPORTED,
+  type PlainRequests,
+  type Receipt,
+  type ReceiptItem,
+  type Request,
+} from '../../../wire/protocol/index.ts';
 import { type Host, markReplicated, type RequestHandle } from '../host/index.ts';
 import {
   type Ack,
@@ -246,6 +252,8 @@ export class WritePath {
     // This follows the search for a duplicate, so that the retry of an applied write still gets its receipt.
     const refusal = findRoleRefusal(this.#host.role, proposal.link);
     if (refusal !== null) return this.#refuse(handle, ...refusal);
+    if (this.#leader.cannotKeepExpiry(command))
+      return this.#refuse(handle, 'VERSION_MISMATCH', KEEP_TTL_UNSUPPORTED);
     const { lost } = this.#replica.meta;
     if (lost !== undefined && dependsOnLostKey(lost, command))
       return this.#host.fail(handle, lostKeyError(this.#replica.partition));

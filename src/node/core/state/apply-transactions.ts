@@ -77,7 +77,7 @@ export function applyStep(
 }
 
 /**
- * Returns a conflict if a condition or an increment meets a value that has expired but has not been removed.
+ * Returns a conflict if an item depends on a value that has expired but has not been removed.
  * Reads still return such a value, and plain writes treat it as absent, so a transaction can agree with
  * neither. The leader removes the value shortly.
  */

@@ -8,7 +8,14 @@
 
 import { assert, type ErrorCode } from '../../../common/errors.ts';
 import { CODEC_COUNTER, isInt64, parseCounter } from '../../../common/text.ts';
-import { type Command, type Entry, isSaltCommand, type KeyCommand, keyCommands } from './entry.ts';
+import {
+  type Command,
+  type Entry,
+  isSaltCommand,
+  type KeyCommand,
+  keepsExpiry,
+  keyCommands,
+} from './entry.ts';
 import { encodeRecord, replayRecord } from './idempotency.ts';
 import { isArchivedSessionKey, preparedRowKey, type StoredValue } from './layout.ts';
 import type { ItemResult, WriteResult } from './result.ts';
@@ -92,8 +99,8 @@ function currentFor(command: KeyCommand, values: Values): StoredValue | null {
 
 /**
  * Evaluates a single-key command at a log position. `current` is the key's value, or null if the key is
- * absent. It is used only by increments, touches and conditional commands, and only a touch needs the value's
- * bytes (see `commandDependencies`).
+ * absent. It is used only by increments, touches, conditional commands and puts that keep the expiry. Only a touch
+ * needs the value's bytes (see `commandDependencies`).
  */
 export function decide(
   command: KeyCommand,
@@ -105,8 +112,10 @@ export function decide(
     return { kind: 'condition', version: current?.version ?? 0 };
   }
   switch (command.kind) {
-    case 'put':
-      return writeDecision(valueOfPut(command, index, epoch));
+    case 'put': {
+      const { expiresAt } = command.keepsExpiry === true && current !== null ? current : command;
+      return writeDecision(valueOfPut(command, index, epoch, expiresAt));
+    }
     case 'delete':
       return DELETION;
     case 'check':
@@ -131,11 +140,12 @@ export function decide(
   }
 }
 
-/** Returns the value that a put stores at a log position. */
+/** Returns the value that a put stores at a log position, with the given expiry time. */
 export function valueOfPut(
-  { codec, expiresAt, value }: Extract<KeyCommand, { kind: 'put' }>,
+  { codec, value }: Extract<KeyCommand, { kind: 'put' }>,
   index: number,
   epoch: number,
+  expiresAt: number,
 ): StoredValue {
   if (codec === CODEC_COUNTER) return { ...encodeCounterDigits(value), version: index, epoch, expiresAt };
   return { kind: 'value', codec, value, version: index, epoch, expiresAt };
@@ -244,7 +254,8 @@ const NO_DEPENDENCIES: readonly Dependency[] = [];
 
 /** Returns true if the effect of a single-key command depends on the key's current value. */
 function dependsOnValue(command: KeyCommand): boolean {
-  return command.kind === 'increment' || command.kind === 'touch' || command.condition.kind !== 'none';
+  if (command.kind === 'increment' || command.kind === 'touch') return true;
+  return command.condition.kind !== 'none' || keepsExpiry(command);
 }
 
 /** Returns the keys whose current values are needed to decide a command. A blind write needs none. */

@@ -15,7 +15,8 @@
  *   2       1      acknowledgement level: 0 leader, 1 quorum, 2 all
  *   3       1      flags: bit 0 a request id follows, bits 1-2 condition (0 none, 1 absent, 2 exists,
  *                  3 version); since protocol 6: bit 3 the write checks expiry (apply-expiry.ts);
- *                  since protocol 8: bit 4 the entry removes the expiry rows of all values that it replaces
+ *                  since protocol 8: bit 4 the entry removes the expiry rows of all values that it replaces;
+ *                  since protocol 9: bit 5 the put, or at least one nested put, keeps its key's expiry
  *   4       8      epoch
  *   12      8      index
  *   20      8      leader timestamp, ms; never decreases within a log
@@ -42,6 +43,7 @@
  *                    one nested command per item, the step's fields (transaction-steps.ts), u32 their length
  *
  * A nested command is: u32 length of the remainder, u8 command, u8 condition, u64 expected version, body.
+ * Since protocol 9, a nested put that keeps its key's expiry has bit 5 set in the byte of its condition.
  * Every key is a user key of the store: u8 keyspace length, keyspace, key (layout.ts).
  * A set id identifies the set of sub-counters of a salted counter (`CounterSet` in salt-sets.ts).
  */
@@ -50,6 +52,7 @@ import { asBuffer, readU64, writeU64 } from '../../../common/bytes.ts';
 import { CLIENT_ID_BYTES } from '../../../common/limits.ts';
 import {
   EXPIRY_PROTOCOL,
+  KEEP_TTL_PROTOCOL,
   RENEWAL_PROTOCOL,
   SESSION_ARCHIVE_PROTOCOL,
   SPLIT_PROTOCOL,
@@ -71,6 +74,7 @@ const NESTED_HEADER_BYTES = 14;
 export const HAS_REQUEST_ID = 1;
 export const CHECKS_EXPIRY = 8;
 const REMOVES_EXPIRY_ROWS = 16;
+const KEEPS_EXPIRY = 32;
 /** The size in bytes of the hash that tells apart different requests with the same idempotency key. */
 export const FINGERPRINT_BYTES = 8;
 const COMMANDS = [
@@ -136,6 +140,8 @@ export type KeyCommand =
       readonly expiresAt: number;
       readonly value: Uint8Array;
       readonly condition: Condition;
+      /** If true, an existing key keeps its expiry time, and `expiresAt` applies only to an absent key. */
+      readonly keepsExpiry?: boolean;
     }
   | { readonly kind: 'delete'; readonly key: Uint8Array; readonly condition: Condition }
   | {
@@ -282,6 +288,12 @@ export function keyCommands(command: Command): readonly KeyCommand[] {
   return 'items' in command ? command.items : [];
 }
 
+/** Returns true if a command is, or contains, a put that keeps its key's expiry time. */
+export function keepsExpiry(command: Command): boolean {
+  if ('key' in command) return command.kind === 'put' && command.keepsExpiry === true;
+  return keyCommands(command).some(keepsExpiry);
+}
+
 /** Thrown for an entry that this build cannot decode. The replica must stop rather than skip the entry. */
 export class UnknownEntryError extends Error {}
 
@@ -347,7 +359,8 @@ export function encodeEntry(entry: Entry, allocate: (size: number) => Buffer = B
   buffer[2] = ACKS.indexOf(entry.ack);
   const flags = (requestId === null ? 0 : HAS_REQUEST_ID) | (entry.checksExpiry === true ? CHECKS_EXPIRY : 0);
   const rowFlag = entry.removesExpiryRows === true ? REMOVES_EXPIRY_ROWS : 0;
-  buffer[3] = flags | rowFlag | (CONDITIONS.indexOf(condition.kind) << 1);
+  const keepFlag = keepsExpiry(command) ? KEEPS_EXPIRY : 0;
+  buffer[3] = flags | rowFlag | keepFlag | (CONDITIONS.indexOf(condition.kind) << 1);
   writeU64(buffer, 4, entry.epoch);
   writeU64(buffer, 12, entry.index);
   writeU64(buffer, 20, entry.timestamp);
@@ -448,7 +461,8 @@ function putNested(buffer: Buffer, offset: number, command: WriteCommand): numbe
   const end = offset + nestedBytes(command);
   buffer.writeUInt32LE(end - offset - 4, offset);
   buffer[offset + 4] = COMMANDS.indexOf(command.kind);
-  buffer[offset + 5] = CONDITIONS.indexOf(condition.kind);
+  const keepFlag = command.kind === 'put' && command.keepsExpiry === true ? KEEPS_EXPIRY : 0;
+  buffer[offset + 5] = CONDITIONS.indexOf(condition.kind) | keepFlag;
   writeU64(buffer, offset + 6, condition.kind === 'version' ? condition.version : 0);
   encodeBody(buffer, offset + NESTED_HEADER_BYTES, command);
   return end;
@@ -460,7 +474,8 @@ function readNested(bytes: Buffer): WriteCommand[] {
   for (let offset = 0; offset < bytes.length; ) {
     const end = offset + 4 + bytes.readUInt32LE(offset);
     const kind = COMMANDS[bytes.readUInt8(offset + 4)];
-    const condition = CONDITIONS[bytes.readUInt8(offset + 5)];
+    const flags = bytes.readUInt8(offset + 5);
+    const condition = CONDITIONS[kind === 'put' ? flags & ~KEEPS_EXPIRY : flags];
     const isWrite = kind !== undefined && WRITES.has(kind);
     if (!isWrite || condition === undefined || end > bytes.length) {
       throw new UnknownEntryError(`entry with a nested command ${bytes[offset + 4]}`);
@@ -468,7 +483,7 @@ function readNested(bytes: Buffer): WriteCommand[] {
     const nestedCondition = readCondition(bytes, offset + 6, condition);
     const body = offset + NESTED_HEADER_BYTES;
     // Puts and deletes are the most common commands, so decode them without allocating a subarray.
-    if (kind === 'put') commands.push(readPut(bytes, body, end, nestedCondition));
+    if (kind === 'put') commands.push(readPut(bytes, body, end, nestedCondition, flags));
     else if (kind === 'delete')
       commands.push({ kind, key: readKey(bytes, body, end), condition: nestedCondition });
     else
@@ -476,7 +491,7 @@ function readNested(bytes: Buffer): WriteCommand[] {
         decodeBody(
           bytes.subarray(body, end),
           0,
-          kind as WriteCommand['kind'],
+          kind as Exclude<WriteCommand['kind'], 'put'>,
           nestedCondition,
         ) as WriteCommand,
       );
@@ -491,19 +506,22 @@ function readCondition(bytes: Buffer, offset: number, kind: Condition['kind']): 
   return kind === 'version' ? { kind, version: readU64(bytes, offset) } : { kind };
 }
 
-function readPut(bytes: Buffer, offset: number, end: number, condition: Condition): KeyCommand {
+function readPut(
+  bytes: Buffer,
+  offset: number,
+  end: number,
+  condition: Condition,
+  flags: number,
+): KeyCommand {
   const key = readKey(bytes, offset);
   const keyEnd = offset + 4 + key.length;
   if (keyEnd + 9 > end) throw new RangeError('a put extends beyond the end of its entry');
   const expiresAt = readU64(bytes, keyEnd + 1);
-  return {
-    kind: 'put',
-    key,
-    codec: bytes[keyEnd]!,
-    expiresAt,
-    value: bytes.subarray(keyEnd + 9, end),
-    condition,
-  };
+  const codec = bytes[keyEnd]!;
+  const value = bytes.subarray(keyEnd + 9, end);
+  return (flags & KEEPS_EXPIRY) === 0
+    ? { kind: 'put', key, codec, expiresAt, value, condition }
+    : { kind: 'put', key, codec, expiresAt, value, condition, keepsExpiry: true };
 }
 
 const WRITES: ReadonlySet<string> = new Set(['put', 'delete', 'increment', 'touch', 'check', 'batch']);
@@ -627,6 +645,7 @@ export function isTransactionEntry(bytes: Uint8Array, at = 0): boolean {
 export function protocolOfEntry(bytes: Uint8Array, at = 0): number {
   const command = bytes[at + 1] ?? 0;
   const flags = bytes[at + 3] ?? 0;
+  if ((flags & KEEPS_EXPIRY) !== 0) return KEEP_TTL_PROTOCOL;
   if ((flags & REMOVES_EXPIRY_ROWS) !== 0) return RENEWAL_PROTOCOL;
   if (command >= SPLIT) return SPLIT_PROTOCOL;
   if (command >= PREPARE) return TRANSACTION_PROTOCOL;
@@ -645,7 +664,7 @@ export function decodeEntry(bytes: Uint8Array): Entry {
   const flags = buffer[3] ?? 0;
   const isKnown = kind !== undefined && kind !== '' && kind !== 'check';
   const checksExpiry = (flags & CHECKS_EXPIRY) !== 0;
-  if (!isKnown || ack === undefined || flags > 31 || (checksExpiry && (flags & 1) === 0)) {
+  if (!isKnown || ack === undefined || flags > 63 || (checksExpiry && (flags & 1) === 0)) {
     throw new UnknownEntryError(`entry with command ${buffer[1]}, level ${buffer[2]}, flags ${flags}`);
   }
   try {
@@ -662,7 +681,12 @@ export function decodeEntry(bytes: Uint8Array): Entry {
     }
     const condition = readCondition(buffer, offset, CONDITIONS[(flags >> 1) & 3]!);
     if (condition.kind === 'version') offset += 8;
-    const command = decodeBody(buffer, offset, kind, condition);
+    const command =
+      kind === 'put'
+        ? readPut(buffer, offset, buffer.length, condition, flags)
+        : decodeBody(buffer, offset, kind, condition);
+    if (keepsExpiry(command) !== ((flags & KEEPS_EXPIRY) !== 0))
+      throw new UnknownEntryError(`entry ${index} has the flags ${flags}, which do not match its puts`);
     const timestamp = readU64(buffer, 20);
     const removesExpiryRows = (flags & REMOVES_EXPIRY_ROWS) !== 0;
     return { epoch, index, timestamp, ack, requestId, command, checksExpiry, removesExpiryRows };
@@ -675,10 +699,9 @@ export function decodeEntry(bytes: Uint8Array): Entry {
 function decodeBody(
   buffer: Buffer,
   offset: number,
-  kind: Exclude<(typeof COMMANDS)[number], ''>,
+  kind: Exclude<(typeof COMMANDS)[number], '' | 'put'>,
   condition: Condition,
 ): Command {
-  if (kind === 'put') return readPut(buffer, offset, buffer.length, condition);
   if (kind === 'establish' || kind === 'tick' || kind === 'scrub') return { kind };
   if (kind === 'expireSessions' || kind === 'archiveSessions')
     return { kind, before: readU64(buffer, offset) };

@@ -46,6 +46,7 @@ export function fingerprintOf({ operation, keyspace, batch, ...request }: Reques
     // An increment that asks for the counter's new value must not match an earlier increment that did not ask
     // for it.
     if (item.increment?.unread) add('unread');
+    if (item.put?.keepTtl) add('keepTtl');
   };
   // Include the operation, because a batch of one item has another kind of result than that item on its own.
   add(operation, keyspace);

@@ -33,6 +33,7 @@ export {
   isTransactionCommand,
   isTransactionEntry,
   type KeyCommand,
+  keepsExpiry,
   keyCommands,
   NO_CONDITION,
   type PlainHeader,

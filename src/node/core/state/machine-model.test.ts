@@ -38,8 +38,9 @@ const condition = fc.oneof(
   fc.constant('exists' as const),
   fc.constantFrom(0, 1),
 );
+const keepsExpiry = fc.constantFrom(false, false, true);
 const item = fc.oneof(
-  fc.record({ kind: fc.constant('put' as const), key: keys, ttl, condition }),
+  fc.record({ kind: fc.constant('put' as const), key: keys, ttl, condition, keepsExpiry }),
   fc.record({ kind: fc.constant('delete' as const), key: keys, condition }),
   fc.record({ kind: fc.constant('increment' as const), key: keys, ttl }),
   // A check without a condition is refused before it reaches the machine.
@@ -51,7 +52,7 @@ const item = fc.oneof(
 );
 const batch = fc.uniqueArray(item, { minLength: 1, maxLength: 3, selector: ({ key: name }) => name });
 const step = fc.oneof(
-  fc.record({ kind: fc.constant('put' as const), key: keys, ttl, condition }),
+  fc.record({ kind: fc.constant('put' as const), key: keys, ttl, condition, keepsExpiry }),
   fc.record({ kind: fc.constant('delete' as const), key: keys, condition }),
   fc.record({ kind: fc.constant('increment' as const), key: keys, ttl }),
   fc.record({ kind: fc.constant('touch' as const), key: keys, ttl, condition }),
@@ -71,6 +72,10 @@ type Item = typeof item extends fc.Arbitrary<infer I> ? I : never;
 
 /** How the store keys of records begin. */
 const RECORDS = storeKey(1, 1, TABLE_VALUES, Buffer.of(INTERNAL_KEY_PREFIX)).toString('latin1');
+
+function readsNothing(one: KeyCommand): boolean {
+  return ((one.kind === 'put' && !one.keepsExpiry) || one.kind === 'delete') && one.condition.kind === 'none';
+}
 
 /** The expected state of the machine. */
 class Model {
@@ -103,8 +108,9 @@ class Model {
     if (command.kind === 'put') {
       if (!this.holds(name, command.condition)) return this.refuse(name, index);
       const text = Buffer.from(command.value).toString();
+      const { expiresAt } = command.keepsExpiry && held !== undefined ? held : command;
       return {
-        ...this.write(name, { ...command, text, counter: false, version: index }),
+        ...this.write(name, { expiresAt, text, counter: false, version: index }),
         counter: null,
       } as WriteResult;
     }
@@ -144,8 +150,7 @@ class Model {
       return result?.kind === 'applied' ? result.counter : null;
     });
     const applied = { kind: 'applied', index, epoch: 1, counter: null } as const;
-    const isBlind = items.every((one) => 'condition' in one && one.condition.kind === 'none');
-    if (isBlind && items.every(({ kind }) => kind !== 'check')) return applied;
+    if (items.every(readsNothing)) return applied;
     const told = names.map((name, at) => ({
       failed: false,
       version: this.held.get(name)?.version ?? 0,
@@ -174,9 +179,7 @@ class Model {
   /** Applies a write that checks expiry at `clock`. `apply` performs the write without that check. */
   checkingExpiry(command: Command, clock: number, apply: () => WriteResult): WriteResult {
     const commands = keyCommands(command);
-    const isBlind =
-      command.kind !== 'once' &&
-      commands.every((one) => (one.kind === 'put' || one.kind === 'delete') && one.condition.kind === 'none');
+    const isBlind = command.kind !== 'once' && commands.every(readsNothing);
     const read = commands.filter((one) => !isBlind || (one.kind === 'put' && one.expiresAt > 0));
     const names = KEYS.filter((name) => read.some((one) => Buffer.from(one.key).equals(key(name))));
     const before = names.map((name) => this.held.get(name)?.expiresAt ?? 0);
@@ -235,7 +238,15 @@ function commandOf(
   if (one.kind === 'delete') return { kind: 'delete', key: name, condition: asked };
   if (one.kind === 'check') return { kind: 'check', key: name, condition: asked };
   if (one.kind === 'touch') return { kind: 'touch', key: name, expiresAt, condition: asked };
-  return { kind: 'put', key: name, codec: 2, expiresAt, value: Buffer.from(`v${next}`), condition: asked };
+  return {
+    kind: 'put',
+    key: name,
+    codec: 2,
+    expiresAt,
+    value: Buffer.from(`v${next}`),
+    condition: asked,
+    keepsExpiry: one.keepsExpiry,
+  };
 }
 
 const KEPT_MS = 8;

@@ -23,7 +23,7 @@ const CONDITIONS = fc.oneof(
   fc.record({ kind: fc.constant('version' as const), version: fc.integer({ min: 1, max: 20 }) }),
 );
 const ITEMS = fc.record({
-  kind: fc.constantFrom('put', 'put', 'delete', 'increment', 'touch'),
+  kind: fc.constantFrom('put', 'put', 'keep', 'delete', 'increment', 'touch'),
   name: fc.constantFrom(...NAMES),
   condition: CONDITIONS,
   ttl: fc.constantFrom(0, 0, TTL_MAX),
@@ -45,7 +45,15 @@ type Step = typeof STEPS extends fc.Arbitrary<infer T> ? T : never;
 function commandOf({ kind, name, condition, ttl }: Item, index: number): KeyCommand {
   const expiresAt = ttl === 0 ? 0 : index + ttl;
   const base = { key: key(name), condition };
-  if (kind === 'put') return { ...base, kind, codec: 2, expiresAt, value: Buffer.from(`v${index}`) };
+  if (kind === 'put' || kind === 'keep')
+    return {
+      ...base,
+      kind: 'put',
+      keepsExpiry: kind === 'keep',
+      codec: 2,
+      expiresAt,
+      value: Buffer.from(`v${index}`),
+    };
   if (kind === 'increment') return { kind, key: base.key, delta: 1n, expiresAt };
   return kind === 'touch' ? { ...base, kind, expiresAt } : { ...base, kind: 'delete' };
 }

@@ -10,6 +10,7 @@
  *   row key       row
  *   u64 BE index  per effect, either: u16 position of the command that implies the effect
  *                 or: u16 0xffff, u32 key length, key, u32 value length (0 = deleted), value row (layout.ts)
+ *                 or, since protocol 9: u16 0xfffe, u16 position of a put that keeps the expiry, u64 that expiry time
  *   empty         u64 since, u64 through: the table is complete for entries with since < index <= through
  *
  * INVARIANT: an entry without a row has the effects of its command if it is a blind write, and no effect
@@ -23,7 +24,7 @@ import { asBuffer, NO_BYTES, readU64, writeU64 } from '../../../common/bytes.ts'
 import { VALUE_LOG_BYTES_MIN } from '../../../common/limits.ts';
 import type { RowBatch } from '../../../common/row-batch.ts';
 import { hasImplicitOutcome, valueOfPut } from './apply.ts';
-import { type Entry, type KeyCommand, keyCommands } from './entry.ts';
+import { type Entry, type KeyCommand, keepsExpiry, keyCommands } from './entry.ts';
 import {
   DamagedRowError,
   decodeValue,
@@ -48,6 +49,9 @@ export interface KeyEffect {
 }
 
 const EXPLICIT_EFFECT_MARKER = 0xffff;
+const KEPT_EXPIRY_MARKER = 0xfffe;
+/** The size of the fields after that marker. */
+const KEPT_EXPIRY_BYTES = 10;
 
 /** Returns the row key under which the outcomes table stores the changes made by the entry at `index`. */
 export function outcomeRow(index: number): Buffer {
@@ -79,7 +83,7 @@ export function encodeOutcome(entry: Entry, effects: readonly KeyEffect[]): Buff
     // log. If the key of a put or touch was removed instead, because it had expired, the row must contain the
     // effect itself.
     const matchesCommand = stored === null ? kind === 'delete' : kind === 'put' || kind === 'touch';
-    const part = matchesCommand ? position : encodeExplicitEffect(key, stored);
+    const part = matchesCommand ? referTo(commands, position, stored) : encodeExplicitEffect(key, stored);
     parts.push(part);
     bytes += typeof part === 'number' ? 2 : part.length;
   }
@@ -90,6 +94,20 @@ export function encodeOutcome(entry: Entry, effects: readonly KeyEffect[]): Buff
   for (const part of parts)
     end = typeof part === 'number' ? row.writeUInt16LE(part, end) : end + part.copy(row, end);
   return row;
+}
+
+/** Returns the part of a row that refers to a command. A kept expiry time is not in the log, so the row must have it. */
+function referTo(
+  commands: readonly KeyCommand[],
+  position: number,
+  stored: StoredValue | null,
+): number | Buffer {
+  if (stored === null || !keepsExpiry(commands[position]!)) return position;
+  const part = Buffer.allocUnsafe(2 + KEPT_EXPIRY_BYTES);
+  part.writeUInt16LE(KEPT_EXPIRY_MARKER, 0);
+  part.writeUInt16LE(position, 2);
+  writeU64(part, 4, stored.expiresAt);
+  return part;
 }
 
 function encodeExplicitEffect(key: Uint8Array, stored: StoredValue | null): Buffer {
@@ -118,6 +136,13 @@ export function decodeEffects(entry: Entry, row: Uint8Array | null): readonly Ke
   for (let at = 0; at < buffer.length; ) {
     const position = buffer.readUInt16LE(at);
     at += 2;
+    if (position === KEPT_EXPIRY_MARKER) {
+      const command = commands[buffer.readUInt16LE(at)];
+      if (command?.kind !== 'put') throw new DamagedRowError('a stored outcome refers to a missing put');
+      effects.push(effectOfCommand({ ...command, expiresAt: readU64(buffer, at + 2) }, entry, transaction));
+      at += KEPT_EXPIRY_BYTES;
+      continue;
+    }
     if (position !== EXPLICIT_EFFECT_MARKER) {
       const command = commands[position];
       if (command === undefined) throw new DamagedRowError('a stored outcome refers to a missing command');
@@ -148,8 +173,9 @@ export function holdsLargeValue(batch: RowBatch, number: number): boolean {
   if (table !== TABLE_OUTCOMES) return table === TABLE_VALUES;
   const row = batch.value(number)!;
   for (let at = ROW_CHECKSUM_BYTES; at < row.length; ) {
-    at += 2;
-    if (row.readUInt16LE(at - 2) !== EXPLICIT_EFFECT_MARKER) continue;
+    const marker = row.readUInt16LE(at);
+    at += marker === KEPT_EXPIRY_MARKER ? 2 + KEPT_EXPIRY_BYTES : 2;
+    if (marker !== EXPLICIT_EFFECT_MARKER) continue;
     at += 4 + row.readUInt32LE(at);
     const valueBytes = row.readUInt32LE(at);
     if (valueBytes >= VALUE_LOG_BYTES_MIN) return true;
@@ -166,7 +192,7 @@ function effectOfCommand(command: KeyCommand, { index, epoch }: Entry, transacti
     const stored = { kind: 'value', codec: 0, version: index, epoch, expiresAt, value: NO_BYTES } as const;
     return { key, stored, touched: true, transaction };
   }
-  const stored = command.kind === 'put' ? valueOfPut(command, index, epoch) : null;
+  const stored = command.kind === 'put' ? valueOfPut(command, index, epoch, command.expiresAt) : null;
   return { key, stored, touched: false, transaction };
 }
 

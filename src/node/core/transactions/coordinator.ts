@@ -16,10 +16,12 @@
 import { assert, type ErrorCode } from '../../../common/errors.ts';
 import { OVERLOADED_RETRY_AFTER_MS, PARTITION_LOCK_BYTES_MAX } from '../../../common/limits.ts';
 import type { PartitionMap } from '../../../common/partition-map.ts';
-import { TRANSACTION_PROTOCOL } from '../../../common/protocol-versions.ts';
+import { KEEP_TTL_PROTOCOL, TRANSACTION_PROTOCOL } from '../../../common/protocol-versions.ts';
 import {
   batchBytes,
   isErrorCode,
+  KEEP_TTL_UNSUPPORTED,
+  keepsTtl,
   type Receipt,
   type Request,
   type TransactionReply,
@@ -256,6 +258,8 @@ export class Coordinator {
     if (replica.machine.transactions.decisionBytes >= PARTITION_LOCK_BYTES_MAX)
       return this.#fail(attempt, 'OVERLOADED');
     const { id, others, own, request, proposal } = attempt;
+    if (host.protocolGate < KEEP_TTL_PROTOCOL && request.transact!.items.some(keepsTtl))
+      return this.#fail(attempt, 'VERSION_MISMATCH', undefined, KEEP_TTL_UNSUPPORTED);
     for (const partition of others.keys()) {
       if (!isStartingChild(this.#context, partition)) continue;
       this.#postpone(attempt, partition);
@@ -292,7 +296,9 @@ export class Coordinator {
     if (code === 'PARTITION_SPLIT') return this.#postpone(attempt, partition);
     if (code === 'NOT_A_COUNTER' || code === 'COUNTER_OVERFLOW') attempt.code = code;
     else if (code !== '') {
-      this.#fail(attempt, isErrorCode(code) ? code : 'INTERNAL', partition);
+      const message =
+        code === 'VERSION_MISMATCH' && part.items.some(keepsTtl) ? KEEP_TTL_UNSUPPORTED : undefined;
+      this.#fail(attempt, isErrorCode(code) ? code : 'INTERNAL', partition, message);
       return;
     } else {
       const results = items.map((item, at) => fromReceiptItem(item, part.items[at]));

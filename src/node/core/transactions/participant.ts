@@ -125,7 +125,8 @@ export class Participant {
   #findRefusal(command: TransactionCommand, part: Part): ErrorCode | null {
     const { host, leader, replica, usage } = this.#context;
     const { lost } = replica.meta;
-    if (host.protocolGate < TRANSACTION_PROTOCOL) return 'VERSION_MISMATCH';
+    if (host.protocolGate < TRANSACTION_PROTOCOL || leader.cannotKeepExpiry(command))
+      return 'VERSION_MISMATCH';
     if (isHinderedBySplit(this.#context, part)) return 'PARTITION_SPLIT';
     if (this.#control.coversSaltedCounter(part.footprint)) return 'COUNTER_SALTED';
     if (lost !== undefined && dependsOnLostKey(lost, command)) return 'DAMAGED';
