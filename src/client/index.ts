@@ -187,6 +187,7 @@ export {
   type IndexRange,
   type IndexStatus,
   type IndexValue,
+  type KeyReuseOptions,
   type LiteralIndexes,
   type Lookups,
   type LookupsOf,

@@ -29,6 +29,7 @@ const METHODS: HTTPMethods[] = ['GET', 'HEAD', 'PUT', 'POST', 'DELETE'];
 const EXPOSED_HEADERS = [
   ...[
     'ETag',
+    'Warning',
     'Retry-After',
     'RateLimit',
     'RateLimit-Policy',

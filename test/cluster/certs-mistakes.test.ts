@@ -17,22 +17,26 @@ async function newCa(days?: number): Promise<string> {
 
 const certsIn = (directory: string, ...args: string[]) => runInProcess('certs', ...args, '--dir', directory);
 
-it('refuses hosts that cannot match, and spells the others so that they do', async () => {
+it('leaves out hosts that cannot match, and spells the others so that they do', async () => {
   const ca = await newCa();
   const node = (...hosts: string[]) =>
     certsIn(ca, 'node', 'n1', ...hosts.flatMap((host) => ['--host', host]));
   const reasons = {
     '0.0.0.0': 'all interfaces',
     'fe80::1%eth0': 'zone id',
-    'https://db': 'URL',
     '*': 'whole first part',
     'db*.example.com': 'whole first part',
     '*.*.example.com': 'whole first part',
     '*.internal': 'two parts',
     '*.10.0.0.1': 'IP address',
   };
-  for (const [host, reason] of Object.entries(reasons))
-    await expect(node(host), host).rejects.toThrow(reason);
+  for (const [host, reason] of Object.entries(reasons)) {
+    const { stderr, stdout } = await certsIn(ca, 'node', 'n2', '--host', host, '--force', '--json');
+    expect(stderr, host).toMatch(new RegExp(`is left out: .*${reason}`));
+    expect(JSON.parse(stdout).hosts).not.toContain(host);
+  }
+  await expect(node('https://db')).rejects.toThrow('URL');
+  await expect(node('db:7400')).rejects.toThrow('port');
   await expect(certsIn(ca, 'node', 'n1@db')).rejects.toThrow('cannot contain @');
   expect(existsSync(join(ca, 'node-n1.key'))).toBe(false);
 

@@ -33,7 +33,7 @@ const NOT_BOOLEANS = [...OF_SOME_CLASS, 'true', 'false', 1, 0, null];
 const NOT_FUNCTIONS = [...OF_SOME_CLASS, 'handle', {}, 1];
 const NOT_VALUES = [undefined, new Map(), Promise.resolve(1), /a/, handle, { nested: Promise.resolve(1) }];
 const FILTERS = ['abc', { group: 'a' }, ['abc']];
-const SELECTORS = [...FILTERS, undefined];
+const SELECTORS = [...FILTERS, { id: undefined }, { limit: 1 }, []];
 
 /** A call, the wrong arguments to try in it, and the expected error message. */
 type Slip = [name: string, call: (wrong: never) => unknown, wrong: unknown[], message: RegExp];
@@ -172,7 +172,7 @@ describe('a wrong argument', () => {
       leaseMs: NOT_NUMBERS,
       onGap: NOT_FUNCTIONS,
     }),
-    ...optionSlips('reset', (options) => group().reset(options), { snapshot: NOT_BOOLEANS }),
+    ...optionSlips('reset', (options) => group().reset(options), { snapshot: [...OF_SOME_CLASS, 'true', 1] }),
     ['a selector of queue.stats', (wrong) => given(queue(), 'stats')(wrong), FILTERS, /whole queue/],
     ['a selector of group.stats', (wrong) => given(group(), 'stats')(wrong), FILTERS, /whole group/],
     ['a selector of group.delete', (wrong) => given(group(), 'delete')(wrong), SELECTORS, /whole group/],

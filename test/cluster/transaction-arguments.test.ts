@@ -3,14 +3,7 @@
  * intended result, or an error that names it and leaves the data unchanged.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import {
-  type Collection,
-  type Keyspace,
-  type RingkeepClient,
-  Session,
-  type Snapshot,
-  type Transaction,
-} from '../../src/client/index.ts';
+import type { Collection, Keyspace, RingkeepClient, Snapshot, Transaction } from '../../src/client/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { keysOf, storageOf } from '../support/collections.ts';
 
@@ -80,7 +73,7 @@ const NOT_TEXT = {
   ...OBJECTS,
   Date: new Date(0),
   instance: new Id(),
-  array: [],
+  array: ['ada'],
   function: () => 'ada',
   NaN: Number.NaN,
   null: null,
@@ -142,7 +135,6 @@ const SLIPS: Record<string, [RegExp, Record<string, unknown>, Record<string, Cal
   'list of keys': [
     /takes a list of keys/,
     {
-      text: 'ada',
       boxed: Object('ada'),
       bytes: Buffer.from('ada'),
       Promise: OPAQUE.Promise,
@@ -161,17 +153,22 @@ const SLIPS: Record<string, [RegExp, Record<string, unknown>, Record<string, Cal
     OPAQUE,
     {
       'tx.put': (age) => inTx((tx) => tx.put('ada', { age })),
-      'tx.put as json': (age) => json.transaction((tx) => tx.put('ada', { age })),
-      'transact as json': (age) => json.transact([{ type: 'put', key: 'ada', value: { age } }]),
-      'update as json': (age) => json.update('ada', () => ({ age })),
       'users.put': (age) => users.put('ada', { age }),
-      'users.put as json': (age) => db.collection('users', { indexes, codec: 'json' }).put('ada', { age }),
       'users.update': (age) => users.update('ada', () => ({ age })),
+    },
+  ],
+  'value for json': [
+    /an object of class \w+ cannot be stored \(at value\)/,
+    OPAQUE,
+    {
+      'tx.put': (value) => json.transaction((tx) => tx.put('ada', value)),
+      transact: (value) => json.transact([{ type: 'put', key: 'ada', value }]),
+      'users.put': (value) => db.collection('users', { indexes, codec: 'json' }).put('ada', value),
     },
   ],
   delta: [
     /delta must be/,
-    { ...NOT_TEXT, text: '1', fraction: 0.5 },
+    { ...OBJECTS, array: [], NaN: Number.NaN, text: '1', fraction: 0.5 },
     { 'tx.increment': (delta) => inTx((tx) => tx.increment('n', delta)) },
   ],
   'looked-up value': [
@@ -216,8 +213,8 @@ const SLIPS: Record<string, [RegExp, Record<string, unknown>, Record<string, Cal
     },
   ],
   'option that a write lacks': [
-    /there is no option|does not support ttlMs/,
-    { condition: { ifVersion: 1 }, ttlMs: { ttlMs: 1 } },
+    /there is no option/,
+    { ifVersion: { ifVersion: 1 }, ifAbsent: { ifAbsent: true } },
     {
       'tx.delete': (options) => inTx((tx) => Reflect.apply(tx.delete, tx, ['ada', options])),
       'within.delete': (options) =>
@@ -295,6 +292,14 @@ it.each<[string, RegExp, () => unknown]>([
     /no option "limit"/,
     () => within((documents) => keysOf(Reflect.apply(documents.find, documents, ['age', {}, { limit: 1 }]))),
   ],
+  [
+    'an expiry of an update',
+    /does not support ttlMs/,
+    () =>
+      within((documents) =>
+        Reflect.apply(documents.update, documents, ['ada', () => ({ age: 1 }), { ttlMs: 1 }]),
+      ),
+  ],
   ['a second key', /takes one key/, () => inTx((tx) => Reflect.apply(tx.delete, tx, ['ada', 'alan']))],
   [
     'tx as the options of a put',
@@ -311,7 +316,6 @@ it.each<[string, RegExp, () => unknown]>([
     /class Transaction/,
     () => inTx((tx) => db.queue('mail').send(1, tx as never)),
   ],
-  ['a session as options', /class Session/, () => users.get('ada', new Session() as never)],
   [
     'a lock as options',
     /class Lease/,

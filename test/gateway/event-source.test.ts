@@ -33,8 +33,10 @@ it('sends an EventSource no id without data or before its change, and other read
   const cluster = await openCluster(SMALL);
   const { http } = await openGateway(cluster.url);
   await cluster.connect().put('a', 1);
-  const expectStream = async (query: string, accept: string, pattern: RegExp): Promise<void> => {
-    const response = await http.open('GET', `/v1/watch?snapshot=true${query}`, { headers: { accept } });
+  const expectStream = async (query: string, accept: string, pattern: RegExp, others = {}): Promise<void> => {
+    const response = await http.open('GET', `/v1/watch?snapshot=true${query}`, {
+      headers: { accept, ...others },
+    });
     onTestFinished(() => void response.destroy());
     let text = '';
     response.on('data', (chunk) => {
@@ -43,7 +45,12 @@ it('sends an EventSource no id without data or before its change, and other read
     await soon(() => expect(text).toMatch(pattern), { timeout: 60_000 });
   };
   await Promise.all([
-    expectStream('', headers.accept, /\n\ndata: .+\nid: .+\n\nevent: position\nid: .+\ndata: {}\n\n/),
+    expectStream('', headers.accept, /\n\ndata: .+\nid: .+\n\nevent: position\nid: .+\ndata: {}\n\n/, {
+      pragma: 'no-cache',
+    }),
+    expectStream('', headers.accept, /\n\ndata: .+\nid: .+\n\nid: .+\n\n/, { 'cache-control': 'no-cache' }),
+    expectStream('&positions=true', '*/*', /\n\nevent: position\nid: .+\ndata: {}\n\n/),
+    expectStream('&ids=periodic&positions=false', '*/*', /\n\ndata: .+\n\nid: .+\n\n/),
     expectStream('&ids=periodic', '*/*', /\n\ndata: .+\n\nevent: position\nid: .+\ndata: {}\n\n/),
     expectStream('', '*/*', /\n\nid: .+\ndata: .+\n\nid: .+\n\n/),
   ]);

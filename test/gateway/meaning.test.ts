@@ -1,4 +1,4 @@
-/** A request does what its headers and its JSON say, or is refused. */
+/** A request does what its headers and its JSON say, or is refused, or gets a warning. */
 
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
@@ -37,23 +37,15 @@ describe('headers', () => {
   it.each([
     ['PUT keys/k', 'Content-Range: bytes 6-8/9'],
     ['PUT keys/k', 'Content-Range: bytes 0-2/9'],
-    ['PUT keys/k', 'Content-Range: bytes 0-2/*'],
     ['POST queues/q/messages', 'Content-Range: bytes */9'],
     ['DELETE keys/k', 'Range: bytes=0-1'],
     ['PUT keys/k', 'Transfer-Encoding: gzip, chunked'],
-    ['PUT keys/k', `If-Unmodified-Since: ${DATE}`],
-    ['DELETE keys/k', `If-Unmodified-Since: ${DATE}`],
     ['POST queues/q/pause', 'If-Match: "1"'],
     ['PUT keys/k', 'X-HTTP-Method-Override: PATCH'],
     ['GET keys/k', 'X-HTTP-Method: DELETE'],
     ['POST counters/c', 'X-Method-Override: GET'],
     ['POST queues/q/cancel', 'Idempotency-Key: a'],
-    ['PUT keys/k', 'Ringkeep-Expires-At: 1900000000000'],
     ['PUT keys/k', 'Ringkeep-Version: 1'],
-    ['PUT keys/k', 'Ringkeep-Codec: counter'],
-    ['PUT keys/k', 'Content-Type: text/plain\r\ncontent-type: application/json'],
-    ['PUT keys/k', 'Idempotency-Key: a\r\nIdempotency-Key: b'],
-    ['PUT keys/k', 'Authorization: Bearer a\r\nAuthorization: Bearer b'],
   ])('refuses %s with %j', async (request, lines) => {
     await db.put('k', 'old');
     const name = lines.split(':')[0];
@@ -81,6 +73,23 @@ describe('headers', () => {
     expect(await send(request, lines)).toMatch(/^HTTP\/1.1 200 /);
   });
 
+  it.each([
+    ['PUT keys/k', 'Content-Range: bytes 0-2/*'],
+    ['PUT keys/k', `If-Unmodified-Since: ${DATE}`],
+    ['DELETE keys/k', `If-Unmodified-Since: ${DATE}`],
+    ['PUT keys/k', 'Ringkeep-Expires-At: 1900000000000'],
+    ['PUT keys/k', 'Ringkeep-Codec: counter'],
+    ['PUT keys/k', 'Content-Type: text/plain\r\ncontent-type: application/json'],
+    ['PUT keys/k', 'Idempotency-Key: a\r\nIdempotency-Key: b'],
+    ['PUT keys/k', 'Authorization: Bearer a\r\nAuthorization: Bearer b'],
+  ])('serves %s with %j, and warns', async (request, lines) => {
+    await db.put('k', 'old');
+    expect(await send(request, lines)).toMatch(
+      new RegExp(`^HTTP/1.1 200 .*^warning: 299 - "${lines.split(':')[0]} is`, 'ims'),
+    );
+    expect(await db.get('k')).not.toBe('old');
+  });
+
   it.each(['DELETE queues/q/dead-letters', 'POST queues/q/dead-letters/retry'])(
     'serves %s with an Idempotency-Key, and warns',
     async (request) => {
@@ -96,9 +105,6 @@ describe('JSON', () => {
   const put = (fields: string): string => `{"operations":[{"type":"put",${fields}}]}`;
 
   it.each([
-    ['counters/c', '{"delta":1,"d\\u0065lta":2}', 'delta is given twice'],
-    ['batch', put('"key":"a","value":1,"key":"b"'), 'operations[0].key is given twice'],
-    ['transaction', `{"operations":7,${put('"key":"a","value":1').slice(1)}`, 'operations is given twice'],
     ['counters/c', '{"delta":9007199254740990.5}', 'delta must be integer'],
     ['counters/c', '{"delta":1e-400}', 'delta must be integer'],
     ['batch', put('"key":"a","value":1,"ifVersion":9007199254740993'), 'ifVersion must be'],
@@ -109,6 +115,15 @@ describe('JSON', () => {
       status: 400,
       detail: expect.stringContaining(detail),
     });
+  });
+
+  it.each([
+    ['counters/a', '{"delta":1,"d\\u0065lta":2}', 'delta', 'a'],
+    ['batch', put('"key":"x","value":1,"key":"b","value":2'), 'operations[0].key', 'b'],
+    ['transaction', `{"operations":7,${put('"key":"t","value":2').slice(1)}`, 'operations', 't'],
+  ])('takes the last value in %s with %s, and warns', async (path, body, field, key) => {
+    expect((await post(path, body)).headers.warning).toContain(`${field} is given twice`);
+    expect(await db.get(key)).toBe(2);
   });
 
   it('accepts any spelling of an integer, and leaves values as they are', async () => {

@@ -20,6 +20,7 @@ import {
   issue,
   LOOPBACK_HOSTS,
   listCertificates,
+  parseHostPattern,
   renew,
 } from '../../tools/certs/index.ts';
 import { parseHost } from '../../tools/shared/index.ts';
@@ -68,16 +69,15 @@ const CA_KEY_WARNING =
  * @throws RingkeepError INVALID_ARGUMENT
  */
 function hostsFor(role: CertificateRole, name: string, given: readonly string[]): string[] {
-  const isAnyInterface = (host: string): boolean => ['0.0.0.0', '::', '[::]'].includes(host);
-  const ignored = given.every(isAnyInterface) ? [] : given.filter(isAnyInterface);
-  for (const host of ignored)
-    printNote(`warning: ${host} is left out: it stands for all interfaces, and is not a host`);
+  const usable = given.filter((host) => {
+    const parsed = parseHostPattern(role, host);
+    // With a port or in a URL, the host is one that clients need, so `certificateHosts` refuses it.
+    if ('host' in parsed || /^[^:]*:[^:]*$|:\/\/|\]:/.test(host)) return true;
+    printNote(`warning: ${escapeText(host) || 'an empty host'} is left out: ${parsed.reason}`);
+    return false;
+  });
   const ownName = 'host' in parseHost(name) ? [name] : [];
-  return certificateHosts(role, [
-    ...given.filter((host) => !ignored.includes(host)),
-    ...ownName,
-    ...LOOPBACK_HOSTS,
-  ]);
+  return certificateHosts(role, [...usable, ...ownName, ...LOOPBACK_HOSTS]);
 }
 
 /** Warns of certificates that outlive their CA. They are not refused, because a renewal of the CA keeps its key. */

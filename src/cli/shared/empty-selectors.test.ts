@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { commandPath, leavesOf } from '../../../test/support/command-tree.ts';
 import { buildProgram } from '../main.ts';
 import { effectsOf } from './effects.ts';
-import { NOT_SELECTORS } from './empty-selectors.ts';
+import { NOT_SELECTORS, WARNED } from './empty-selectors.ts';
 
 /** The words with which a command removes something, or that it requires. */
 const WORDS: Readonly<Record<string, string>> = {
@@ -78,19 +78,19 @@ it.each(removing.map((command) => [commandPath(command), command] as const))(
     for (const [at, argument] of registeredArguments.entries())
       expect(await parse([...start, ...samples.with(at, '')])).toContain(`argument '${argument.name()}'`);
     for (const option of options.filter((each) => each.required && !NOT_SELECTORS.has(each.name())))
-      expect(await parse([...start, ...samples, option.long!, ''])).toContain(`option '${option.long}`);
+      if (!WARNED[path]?.includes(option.name()))
+        expect(await parse([...start, ...samples, option.long!, ''])).toContain(`option '${option.long}`);
   },
 );
 
 it.each([
   ["del a '' b", "argument 'key' is empty, so nothing was changed"],
-  ["clear '' --all", 'use --all instead'],
+  ["clear ''", 'use --all instead'],
   ["clear --all --keyspace=''", 'for the default keyspace, omit the option'],
   ["backup restore --from b --overwrite --keyspace ''", 'use --default-keyspace'],
   ["backup restore --from b --clean --dry-run --prefix ''", 'use only --keyspace or --default-keyspace'],
   ["backup restore --from b --clean --keyspace a --as-keyspace ''", 'use --as-default-keyspace'],
   ["backup restore --from b --clean --prefix a --as-prefix ''", 'use --strip-prefix'],
-  ["rate remove --keyspace ''", 'use --default-keyspace'],
   ['rate remove --keyspace a --default-keyspace', 'cannot be used with'],
   ['rate remove --user a --default-keyspace', 'cannot be used with'],
   ['backup restore --from b --default-keyspace --overwrite-settings', 'cannot be used with'],
@@ -126,6 +126,21 @@ it.each([
   expect(await parse(line)).toMatch(new RegExp(`^error: ${variable}.* is empty`));
   expect(await parse(`${line} ${override}`)).toBeTypeOf('object');
   expect(await parse('get a')).toBeTypeOf('object');
+});
+
+it.each([
+  ["del a --keyspace ''", ''],
+  ["expire a 5s --keyspace ''", ''],
+  ["batch a --keyspace ''", ''],
+  ["rate remove --keyspace ''", ''],
+  ["rebalance --leader-zone ''", ''],
+  ["clear '' --all", ''],
+  ["clear --all --keyspace ''", '1'],
+  ["backup restore --from b --clean --keyspace ''", '1'],
+])('runs `%s` with a warning if RINGKEEP_ALLOW_EMPTY is "%s"', async (line, setting) => {
+  vi.stubEnv('RINGKEEP_ALLOW_EMPTY', setting);
+  expect(await parse(line)).toBeTypeOf('object');
+  expect(vi.mocked(process.stderr.write).mock.calls.join()).toMatch(/warning: .* is empty/);
 });
 
 it('refuses an empty RINGKEEP_CONFIG, which would choose among the usual contexts', async () => {

@@ -1,11 +1,13 @@
 /**
  * Makes commands that remove data or state refuse empty arguments and options. A script passes an unset variable as
- * an empty value, which would select every key, or another keyspace or cluster than it meant.
+ * an empty value, which would select every key, or another keyspace or cluster than it meant. Where the empty value
+ * has a meaning, and a mistake can affect only what the command names, it causes a warning.
  * INVARIANT: A command is checked unless it declares that it removes nothing, and so is every value unless
  * `NOT_SELECTORS` exempts it. A new command or option therefore needs no declaration to be safe.
  */
 import { type Command, Option } from 'commander';
 import { hasEffect } from './effects.ts';
+import { printNote } from './output.ts';
 
 /** The options that select nothing, and may be empty. */
 export const NOT_SELECTORS: ReadonlySet<string> = new Set(['note', 'tls-servername', 's3-ca', 's3-region']);
@@ -31,6 +33,17 @@ const ADVICE: readonly { readonly name: string; readonly flag: string; readonly 
   { name: 'as-prefix', flag: '--strip-prefix', text: 'to remove --prefix from the keys, use --strip-prefix' },
   { name: 'leader-zone', flag: '--no-leader-zone', text: 'to prefer no zone, use --no-leader-zone' },
 ];
+
+const TARGET = ['keyspace', 'RINGKEEP_CONFIG', 'RINGKEEP_CONTEXT'];
+
+/** The values that may be empty with a warning, by command. */
+export const WARNED: Readonly<Record<string, readonly string[]>> = {
+  del: TARGET,
+  expire: TARGET,
+  batch: TARGET,
+  'rate remove': TARGET,
+  rebalance: [...TARGET, 'leader-zone'],
+};
 
 /** A value of an invocation. `label` says where it comes from. */
 interface Selector {
@@ -75,18 +88,33 @@ function isEmpty({ name, value }: Selector): boolean {
   return typeof value === 'string' && (MAY_BE_BLANK.test(name) ? value : value.trim()) === '';
 }
 
-/** Makes each command of `program` that removes something end with a usage error if one of its values is empty. */
+function isTolerated(command: Command, { name }: Selector): boolean {
+  if (process.env.RINGKEEP_ALLOW_EMPTY === '1') return true;
+  const path = command.parent?.parent ? `${command.parent.name()} ${command.name()}` : command.name();
+  // --all takes no other prefix than the empty one.
+  if (path === 'clear') return name === 'prefix' && command.opts().all === true;
+  return WARNED[path]?.includes(name) ?? false;
+}
+
+function adviceFor(command: Command, empty: Selector): string {
+  const advice = ADVICE.find(
+    ({ name, flag }) => name === empty.name && command.options.some(({ long }) => long === flag),
+  );
+  return `check for an unset variable${advice ? `; ${advice.text}` : ''}`;
+}
+
+/** Makes each command of `program` that removes something end with a usage error, or warn, if a value is empty. */
 export function refuseEmptySelectors(program: Command): void {
   program.hook('preAction', (_, command) => {
     if (!hasEffect(command, 'removes')) return;
-    const empty = [...argumentsOf(command), ...optionsOf(command), ...variablesOf(command)].find(isEmpty);
-    if (empty === undefined) return;
-    const advice = ADVICE.find(
-      ({ name, flag }) => name === empty.name && command.options.some(({ long }) => long === flag),
-    );
-    command.error(
-      `error: ${empty.label} is empty, so nothing was changed; check for an unset variable${advice ? `; ${advice.text}` : ''}`,
-    );
+    const empty = [...argumentsOf(command), ...optionsOf(command), ...variablesOf(command)].filter(isEmpty);
+    const refused = empty.find((selector) => !isTolerated(command, selector));
+    if (refused !== undefined)
+      command.error(
+        `error: ${refused.label} is empty, so nothing was changed; ${adviceFor(command, refused)}`,
+      );
+    for (const selector of empty)
+      printNote(`warning: ${selector.label} is empty; ${adviceFor(command, selector)}`);
   });
 }
 

@@ -24,6 +24,7 @@ import {
   Collection,
   type CollectionOptions,
   type Indexes,
+  type KeyReuseOptions,
   type LiteralIndexes,
   type NotInferred,
 } from '../collections/index.ts';
@@ -184,18 +185,20 @@ export class RingkeepClient extends DefaultKeyspace {
    */
   collection<T = unknown, I extends Indexes<T> = Indexes<T>>(
     name: string,
-    options: Pick<CollectionOptions, 'codec'> & Record<'indexes', NotInferred<I>>,
+    options: Pick<CollectionOptions, 'codec'> & KeyReuseOptions & Record<'indexes', NotInferred<I>>,
   ): Collection<T, I>;
   /** Makes every use of a collection fail to compile if the path of one of its indexes is not a field of `T`. */
   collection<T = unknown>(
     name: string,
-    options: Pick<CollectionOptions, 'codec'> & Record<'indexes', LiteralIndexes<NotInferred<T>>>,
+    options: Pick<CollectionOptions, 'codec'> &
+      KeyReuseOptions &
+      Record<'indexes', LiteralIndexes<NotInferred<T>>>,
     // A stub of this method is compared with each overload, with `any` as `T`. The condition lets it pass.
   ): unknown extends T
     ? Collection<T>
     : 'an index of this collection is on a path that the type of its documents does not have';
   /** Returns a collection without indexes, or with paths that the compiler knows only as strings. */
-  collection<T = unknown>(name: string, options?: CollectionOptions): Collection<T>;
+  collection<T = unknown>(name: string, options?: CollectionOptions & KeyReuseOptions): Collection<T>;
   collection(name: string, options: object = {}): unknown {
     return new Collection(this.context, name, options);
   }

@@ -354,9 +354,7 @@ export class Keyspace<T = unknown> {
    * const [ada, alan] = await db.getMany(['user:1', 'user:2']);
    */
   getMany(keys: Iterable<Key>, options: ReadOptions = NO_OPTIONS): Promise<(T | undefined)[]> {
-    // A string is an iterable of one-character keys, and released programs may use it so.
-    const list = typeof keys === 'string' ? [...keys] : keys;
-    return this.asOneCall((keyspace) => getMany(this.#context, list, options, keyspace.get.bind(keyspace)));
+    return this.asOneCall((keyspace) => getMany(this.#context, keys, options, keyspace.get.bind(keyspace)));
   }
 
   /**

@@ -27,6 +27,7 @@ import {
   OPTION_NAMES,
   type WriteOptions,
 } from './options.ts';
+import { warnProcessOnce } from './process-warnings.ts';
 import type { Receipt } from './results.ts';
 import {
   ackName,
@@ -192,7 +193,9 @@ export function encodeItem(defaults: CallDefaults, operation: BatchOperation, na
   checkOptionNames(name, operation, FIELD_NAMES[operation.type]);
   const key = encodeKey(operation.key);
   if (operation.type === 'increment') {
-    const { delta = 1 } = operation;
+    if (operation.delta === null)
+      warnProcessOnce('a delta that is null counts as 1; pass a number, or omit it');
+    const delta = operation.delta ?? 1;
     const increment = { delta: checkDelta(delta), ttlMs: checkTtl(operation.ttlMs) };
     return { key, operation: 'increment', increment };
   }

@@ -25,6 +25,7 @@ import { KEY_BYTES_MAX, KEY_BYTES_MIN } from '../../common/limits.ts';
 import { CODEC_COUNTER, narrowBigInt, parseCounter } from '../../common/text.ts';
 import { createUnpack } from './byte-order-marks.ts';
 import { builtInClassOf, invalid } from './invalid.ts';
+import { warnProcessOnce } from './process-warnings.ts';
 import { copyBytes, isBytesOrDate, isForeign, isPlain, toOwnRealm } from './realms.ts';
 
 /** A key, given as a string or as bytes. Strings are encoded as UTF-8. */
@@ -273,6 +274,14 @@ function refuseViolation(codec: CodecName, violation: Violation | null): void {
     throw encodeError(codec, `${violation.description} cannot be stored (at value${violation.path})`);
 }
 
+/** Refuses a value of which JSON would keep nothing. A lost field may be one that no reader needs, such as a cache. */
+function checkLossInJson(value: unknown): void {
+  const loss = findLossInJson(value);
+  if (loss === null || loss.path === '') refuseViolation('json', loss);
+  else
+    warnProcessOnce(`codec json: ${loss.description} within a value is stored as {}; convert it, or omit it`);
+}
+
 function pack(value: unknown): Uint8Array {
   const state = { anotherRealm: false };
   refuseViolation('msgpack', findViolation(value, state));
@@ -284,7 +293,7 @@ function encodeStructure(codec: 'json' | 'msgpack', value: unknown): Content {
   try {
     if (codec === 'msgpack') return pack(value);
     text = value instanceof JsonText ? value.text : JSON.stringify(value);
-    if (text?.includes('{}')) refuseViolation(codec, findLossInJson(value));
+    if (text?.includes('{}')) checkLossInJson(value);
   } catch (cause) {
     if (cause instanceof RingkeepError) throw cause;
     throw encodeError(codec, 'the value cannot be encoded', cause);

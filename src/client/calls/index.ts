@@ -30,7 +30,7 @@ export {
 } from './codec.ts';
 export { type Fence, lockChecks, lockKeys } from './fence.ts';
 export { formatValue } from './format-value.ts';
-export { checkOptionsObject, invalid, isIntegerIn, isRecord } from './invalid.ts';
+export { checkOptionsObject, hasOnlyProperties, invalid, isIntegerIn, isRecord } from './invalid.ts';
 export {
   type AnsweredOperation,
   type OperationSpec,
@@ -63,6 +63,7 @@ export {
 } from './options.ts';
 export type { PlainRecord } from './plain-record.ts';
 export { PlainSpec, specOfDelete, specOfEncodedPut, specOfGet, specOfPut } from './plain-specs.ts';
+export { warnProcessOnce } from './process-warnings.ts';
 export { isPlain } from './realms.ts';
 export * from './results.ts';
 export { Session } from './session.ts';

@@ -3,6 +3,7 @@
  * import it.
  */
 import { RingkeepError } from '../../common/errors.ts';
+import { warnProcessOnce } from './process-warnings.ts';
 
 /** Returns the error for a bad argument. */
 export function invalid(text: string, cause?: unknown): RingkeepError {
@@ -26,13 +27,37 @@ export function isRecord(value: unknown): value is object {
   return prototype === Object.prototype || prototype === null || builtInClassOf(value) === 'Object';
 }
 
+/** The classes whose objects stand for something that a call cannot find in their properties. */
+const OPAQUE_CLASS = /^(Array|Map|Set|Promise|Date|RegExp|String|Number|Boolean|BigInt|Transaction)$/;
+
+/** Returns whether reading the properties of `value` misses nothing. An empty array or Map has nothing to miss. */
+export function hasOnlyProperties(value: unknown): value is object {
+  if (value === null || typeof value !== 'object') return false;
+  if (Array.isArray(value)) return value.length === 0;
+  const name = builtInClassOf(value);
+  return name === 'Map' ? (value as Map<unknown, unknown>).size === 0 : !OPAQUE_CLASS.test(name);
+}
+
+/** Returns whether `value` is an aborted signal or a lock that is not held, with which a call must not run. */
+function isAborted(value: { readonly aborted?: boolean; readonly held?: boolean }): boolean {
+  return value.aborted === true || value.held === false;
+}
+
 /**
  * Checks that a call's options can be read. JavaScript callers can pass null, which no default replaces, or an object
- * such as a Map or an AbortSignal, which would look like no options at all.
+ * such as a Map, which would look like no options at all. An object with which the call may still do what is meant,
+ * such as a session or a signal, causes only a warning.
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function checkOptionsObject(callName: string, options: unknown): asserts options is object {
   if (isRecord(options)) return;
+  if (hasOnlyProperties(options) && !isAborted(options)) {
+    warnProcessOnce(
+      `a call was given an object of class ${builtInClassOf(options)} as its options, and reads only its properties; ` +
+        'name each option, as in { signal }, { session } or { ifFence }',
+    );
+    return;
+  }
   const found =
     options !== null && typeof options === 'object'
       ? ` with named properties, but have the class ${builtInClassOf(options)}`

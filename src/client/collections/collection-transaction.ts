@@ -1,14 +1,7 @@
 /** Defines the reads and writes of a collection within a transaction. */
 
 import { BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
-import {
-  checkOptionNames,
-  decodeValue,
-  invalid,
-  isRecord,
-  type Key,
-  type StoredEntry,
-} from '../calls/index.ts';
+import { checkOptionNames, decodeValue, invalid, type Key, type StoredEntry } from '../calls/index.ts';
 import {
   type Compute,
   computeValue,
@@ -21,13 +14,13 @@ import {
   storedValue,
   TRANSACTION_SCAN_NAMES,
 } from '../features/index.ts';
-import { checkNoOptions, checkOneKey } from '../transactions/index.ts';
+import { checkOneKey, ignoreOptions, ignoreWriteOptions } from '../transactions/index.ts';
 import type { Definition } from './definitions.ts';
 import type { Indexes, Lookups, LookupsOf } from './index-types.ts';
 import { documentKey, documentRange, encodeId, quoteId, toDocument } from './layout.ts';
 import { type FoundEntry, findDocument, findDocuments } from './lookup.ts';
-import { exactLookupOf, lookupOf } from './query.ts';
-import { CALL_NAMES, type TransactionStore } from './store.ts';
+import { exactLookupOf, lookupOf, RANGE_NAMES } from './query.ts';
+import type { TransactionStore } from './store.ts';
 import { deferWrite, encodePut, flushWrites, lastWriteOf, refuseTtl } from './writes.ts';
 
 /**
@@ -62,6 +55,13 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups =
     return this.#store.attempt.calls.track(name, (async () => steps())());
   }
 
+  #hasRead(key: Key): boolean {
+    return this.#store.attempt.hasRead({
+      keyspace: this.#store.context.name,
+      key: documentKey(encodeId(key)),
+    });
+  }
+
   async #readValue(key: Key): Promise<T | undefined> {
     return storedValue<T>(await this.#read(encodeId(key)));
   }
@@ -93,8 +93,8 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups =
 
   /** Buffers the deletion of a document. */
   delete(key: Key): void;
-  delete(key: Key, second?: unknown): void {
-    checkOneKey(key, second);
+  delete(key: Key, ...extra: unknown[]): void {
+    checkOneKey(this.#store.context, key, extra, () => this.#hasRead(key));
     deferWrite(this.#store, this.#definitions, { id: encodeId(key), content: null });
   }
 
@@ -111,7 +111,7 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups =
     return this.#call('update', async () => {
       if (typeof compute !== 'function') throw invalid('update takes a function that computes the value');
       refuseTtl(options);
-      checkNoOptions('update', options);
+      ignoreWriteOptions(this.#store.context, 'update', options, () => this.#hasRead(key));
       const id = encodeId(key);
       for (let runs = 0; runs < BATCH_OPERATIONS_MAX; runs++) {
         const lastWrite = lastWriteOf(this.#store, id);
@@ -173,7 +173,7 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups =
   find(index: string, query: unknown, options?: unknown): AsyncGenerator<FoundEntry<T>, void, undefined> {
     return this.#iterate('find', () => {
       // A limit or a bound in this place would be ignored. The options of `Collection.find` do not change the result.
-      if (isRecord(options)) checkOptionNames('find in a transaction', options, CALL_NAMES);
+      ignoreOptions(this.#store.context, 'find', options, (name) => RANGE_NAMES.has(name));
       const lookup = lookupOf(this.#definitions, index, query);
       return () => findDocuments<T>(this.#store, lookup);
     });

@@ -59,13 +59,22 @@ export interface CollectionOptions {
   readonly codec?: CodecName | undefined;
 }
 
+/** The option of a collection that says what a reused idempotency key does. */
+export interface KeyReuseOptions {
+  /**
+   * Skips a write whose idempotency key a different write of the document has used, as version 0.2.0 does, and warns.
+   * By default, and always with `ifAbsent`, such a write rejects with IDEMPOTENCY_CONFLICT.
+   */
+  readonly skipReusedKeys?: boolean | undefined;
+}
+
 /** Options of a collection's `put`. */
 export interface DocumentPutOptions extends TransactionOptions {
   /** Writes the document only if its key has none. With this option, the call resolves with a receipt. */
   readonly ifAbsent?: boolean | undefined;
 }
 
-const OPTION_NAMES: ReadonlySet<string> = new Set(['indexes', 'codec']);
+const OPTION_NAMES: ReadonlySet<string> = new Set(['indexes', 'codec', 'skipReusedKeys']);
 const VERIFY_NAMES: ReadonlySet<string> = new Set([...CALL_NAMES, 'repair']);
 
 /**
@@ -85,9 +94,10 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
   readonly name: string;
   readonly #context: KeyspaceContext;
   readonly #definitions: readonly Definition[];
+  readonly #skipsIfReused: boolean;
 
   /** @internal Use `db.collection(name)`. */
-  constructor(context: KeyspaceContext, name: string, options: CollectionOptions) {
+  constructor(context: KeyspaceContext, name: string, options: CollectionOptions & KeyReuseOptions) {
     refuseTtl(options);
     checkOptionNames('collection', options, OPTION_NAMES);
     const { indexes = {}, codec = context.codec } = options;
@@ -95,6 +105,7 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
     this.name = name;
     this.#context = { ...context, name: keyspaceOf(name), codec };
     this.#definitions = checkDefinitions(indexes);
+    this.#skipsIfReused = checkFlag('skipReusedKeys', options.skipReusedKeys);
   }
 
   /** Reads a document, with the options and errors of `db.get`. Resolves with `undefined` if there is none. */
@@ -186,7 +197,10 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
 
   #write(write: DocumentWrite, options: TransactionOptions): Promise<void> {
     refuseTtl(options);
-    const identity = options?.idempotencyKey === undefined ? null : identifyWrite(this.#context, write);
+    const identity =
+      options?.idempotencyKey === undefined
+        ? null
+        : { ...identifyWrite(this.#context, write), skipsIfReused: this.#skipsIfReused };
     return this.#commit((attempt) => deferWrite(this.#storeIn(attempt), this.#definitions, write), options, {
       identity,
       bytes: write.id.length + (write.content?.bytes.length ?? 0),
@@ -212,7 +226,7 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
     return this.#commit(
       (attempt) => attempt.runFunction((documents) => documents.update(id, compute), this.#within(attempt)),
       options,
-      { identity: identifyUpdate(this.#context, id, compute) },
+      { identity: { ...identifyUpdate(this.#context, id, compute), skipsIfReused: this.#skipsIfReused } },
     );
   }
 

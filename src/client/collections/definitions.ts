@@ -1,7 +1,7 @@
 /** Validates the index definitions that a process declares, and converts them to a form that can be compared. */
 
 import { COLLECTION_INDEXES_MAX, INDEX_FIELDS_MAX } from '../../common/limits.ts';
-import { checkOptionNames, invalid, isRecord } from '../calls/index.ts';
+import { checkOptionNames, hasOnlyProperties, invalid } from '../calls/index.ts';
 import { foldCase } from './case-folding.ts';
 
 /** The definition of one index of a collection. */
@@ -74,7 +74,8 @@ function checkDefinition(name: string, definition: IndexDefinition): Definition 
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function checkDefinitions(indexes: Readonly<Record<string, IndexDefinition>>): Definition[] {
-  if (!isRecord(indexes)) throw invalid('indexes must be an object that maps names to definitions');
+  if (!hasOnlyProperties(indexes) || Array.isArray(indexes))
+    throw invalid('indexes must be an object that maps names to definitions');
   const entries = Object.entries(indexes);
   if (entries.length > COLLECTION_INDEXES_MAX)
     throw invalid(`a collection has at most ${COLLECTION_INDEXES_MAX} indexes`);

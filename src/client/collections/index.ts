@@ -3,7 +3,12 @@
  * (docs/internals/collections.md). Start reading at collection.ts, and at writes.ts for a write.
  */
 export type { IndexStatus } from './catalog.ts';
-export { Collection, type CollectionOptions, type DocumentPutOptions } from './collection.ts';
+export {
+  Collection,
+  type CollectionOptions,
+  type DocumentPutOptions,
+  type KeyReuseOptions,
+} from './collection.ts';
 export { CollectionTransaction } from './collection-transaction.ts';
 export type { IndexDefinition } from './definitions.ts';
 export type { IndexValue } from './field-encoding.ts';

@@ -1,6 +1,13 @@
 /** Validates the query of a lookup, and converts it to a range of index entries. */
 
-import { checkOptionNames, invalid, isIntegerIn, isPlain, isRecord } from '../calls/index.ts';
+import {
+  checkOptionNames,
+  invalid,
+  isIntegerIn,
+  isPlain,
+  isRecord,
+  warnProcessOnce,
+} from '../calls/index.ts';
 import { type Range, rangeOf } from '../features/index.ts';
 import { checkIndexName, comparedValue, type Definition } from './definitions.ts';
 import { encodeField, INDEXABLE, type IndexValue } from './field-encoding.ts';
@@ -49,7 +56,8 @@ export interface Lookup {
   readonly after: string | null;
 }
 
-const RANGE_NAMES: ReadonlySet<string> = new Set([
+/** The names of the fields of an `IndexRange`. */
+export const RANGE_NAMES: ReadonlySet<string> = new Set([
   'prefix',
   'gt',
   'gte',
@@ -82,10 +90,18 @@ function boundOf(definition: Definition, at: number, exclusive: unknown, inclusi
   return { field: checkValue(definition, at, exclusive), isInclusive: false };
 }
 
+/** Returns whether an instance without bounds may be a range, and then warns. An id has a conversion of its own. */
+function isUnsetRange(query: object): boolean {
+  if ('toJSON' in query || Object.keys(query).length > 0) return false;
+  if (query.valueOf?.() !== query || String(query) !== '[object Object]') return false;
+  warnProcessOnce('find was given an instance of a class without any bound, which matches the whole index');
+  return true;
+}
+
 /** Returns whether an object is meant as a range. One of another class, such as an id, would match the whole index. */
 function isRange(query: object): query is IndexRange {
   const prototype = Object.getPrototypeOf(query);
-  if (!isPlain(prototype)) return [...RANGE_NAMES].some((name) => name in query);
+  if (!isPlain(prototype)) return [...RANGE_NAMES].some((name) => name in query) || isUnsetRange(query);
   // Some query builders use symbols as their operators.
   return Object.keys(query).length > 0 || Object.getOwnPropertySymbols(query).length === 0;
 }

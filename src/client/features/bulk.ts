@@ -21,6 +21,7 @@ import {
   timeoutOf,
   type WriteOptions,
 } from '../calls/index.ts';
+import { warnOnce } from '../engine/index.ts';
 import { mapBounded } from './concurrency.ts';
 import type { KeyspaceContext } from './context.ts';
 import { copyKey, takeEntries } from './given-entries.ts';
@@ -87,7 +88,10 @@ export async function getMany<R>(
   get: (key: Key, options: ReadOptions) => Promise<R>,
 ): Promise<R[]> {
   checkOptionNames('getMany', options, OPTION_NAMES.get);
-  checkKeyList('getMany', keys);
+  // A string is an iterable of one-character keys, and released programs may use it so.
+  if (typeof keys === 'string')
+    warnOnce(context, 'getMany reads each character of a string as a key; pass a list of keys');
+  else checkKeyList('getMany', keys);
   // Some reads start later, when the caller may have reused a buffer.
   const list = Array.from(keys, copyKey);
   const runTimed = withSharedDeadline(context, options);

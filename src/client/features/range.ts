@@ -7,7 +7,7 @@
 import { isUint8Array } from 'node:util/types';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { hashTag } from '../../common/hash.ts';
-import { checkOptionsObject, encodeKey, invalid, type Key } from '../calls/index.ts';
+import { checkOptionsObject, encodeKey, invalid, type Key, warnProcessOnce } from '../calls/index.ts';
 
 /** Bounds of a range, besides its prefix. */
 export interface RangeOptions {
@@ -70,7 +70,7 @@ export function rangeOf(prefix: Key, options: RangeOptions): Range {
   const { gt, gte, lt, lte } = options;
   if ((gt !== undefined && gte !== undefined) || (lt !== undefined && lte !== undefined))
     throw invalid('gt and gte are mutually exclusive, as are lt and lte');
-  const begin = prefix === '' || (isUint8Array(prefix) && prefix.length === 0) ? NO_BYTES : encodeKey(prefix);
+  const begin = isEmptyPrefix(prefix) ? NO_BYTES : encodeKey(prefix);
   let from = begin;
   let to = prefixEnd(begin);
   if (gte !== undefined) from = maxKey(from, encodeKey(gte));
@@ -98,4 +98,11 @@ export function isWithin({ from, to }: Range, key: Uint8Array): boolean {
 /** Returns whether all keys of a range share one hash tag. */
 export function hasOneTag({ prefix }: Range): boolean {
   return hashTag(prefix).length < prefix.length;
+}
+
+function isEmptyPrefix(prefix: Key): boolean {
+  if (!Array.isArray(prefix) || prefix.length > 0)
+    return prefix === '' || (isUint8Array(prefix) && prefix.length === 0);
+  warnProcessOnce("an empty array as a prefix selects every key; write '' for that");
+  return true;
 }

@@ -5,6 +5,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import { GROUP_LAG_COUNTED_MAX } from '../../common/limits.ts';
 import type { Slice } from '../../common/partition-map.ts';
 import { checkOptionNames, invalid, type Key, type WriteOptions, writeSpec } from '../calls/index.ts';
+import { warnOnce } from '../engine/index.ts';
 import {
   clearPrefix,
   type KeyspaceContext,
@@ -13,7 +14,7 @@ import {
   unlessSplit,
   WatchFeed,
 } from '../features/index.ts';
-import { checkNoArguments, checkNoFilter, DeadLetters, readStats } from '../queues/index.ts';
+import { checkNoFilter, checkNoSelector, DeadLetters, readStats } from '../queues/index.ts';
 import { resetOffsets } from './first-offsets.ts';
 import {
   DEAD_LETTER_SHARDS,
@@ -69,6 +70,8 @@ export interface GroupStats {
   readonly partitions: readonly GroupPartition[];
 }
 
+/** What a setting that is off can look like in a program without types. */
+const FALSE_SPELLINGS: ReadonlySet<unknown> = new Set([null, 0, '', '0', 'false']);
 const RESET_NAMES: ReadonlySet<string> = new Set(['snapshot']);
 /** Counting a lag reads the node's log, which other watches need too. */
 const PARTITIONS_AT_A_TIME = 16;
@@ -149,7 +152,7 @@ export class ConsumerGroup {
    */
   stats(): Promise<GroupStats | null>;
   async stats(...given: unknown[]): Promise<GroupStats | null> {
-    checkNoFilter(given, 'describes the whole group');
+    checkNoFilter(this.#context, given, 'describes the whole group');
     return this.#context.calls.run(async () => {
       const context = this.#context;
       const definition = await readDefinition(context);
@@ -202,7 +205,9 @@ export class ConsumerGroup {
   reset(options: { readonly snapshot?: boolean | undefined } = {}): Promise<boolean> {
     return this.#context.calls.run(async () => {
       checkOptionNames('reset', options, RESET_NAMES);
-      const snapshot = checkInitialScanOption(options.snapshot);
+      const meansFalse = FALSE_SPELLINGS.has(options.snapshot);
+      if (meansFalse) warnOnce(this.#context, 'reset takes a snapshot that is not a boolean for false');
+      const snapshot = !meansFalse && checkInitialScanOption(options.snapshot);
       const context = this.#context;
       const definition = await readDefinition(context);
       if (definition === null) return false;
@@ -217,7 +222,8 @@ export class ConsumerGroup {
    */
   delete(): Promise<boolean>;
   async delete(...given: unknown[]): Promise<boolean> {
-    checkNoArguments(
+    checkNoSelector(
+      this.#context,
       given,
       'delete',
       'deletes the whole group; use deadLetters.delete(id) for a dead letter',

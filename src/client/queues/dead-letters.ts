@@ -14,7 +14,7 @@ import {
   shardOf,
   unpackRow,
 } from '../messages/index.ts';
-import { checkNoArguments } from './argument-checks.ts';
+import { checkNoSelector } from './argument-checks.ts';
 import { readBody } from './claim.ts';
 import { writerOf } from './registry.ts';
 import { REFUSED } from './step-batcher.ts';
@@ -147,14 +147,14 @@ export class DeadLetters<T = unknown> {
   /** Retries all dead letters, each once and in the order of the list, and resolves with their number. */
   retryAll(): Promise<number>;
   async retryAll(...given: unknown[]): Promise<number> {
-    checkNoArguments(given, 'retryAll', 'retries every dead letter; use retry(id) for one');
+    checkNoSelector(this.#context, given, 'retryAll', 'retries every dead letter; use retry(id) for one');
     return this.#apply(DEAD_PREFIX, resendStep);
   }
 
   /** Deletes all dead letters, and resolves with their number. */
   deleteAll(): Promise<number>;
   async deleteAll(...given: unknown[]): Promise<number> {
-    checkNoArguments(given, 'deleteAll', 'deletes every dead letter; use delete(id) for one');
+    checkNoSelector(this.#context, given, 'deleteAll', 'deletes every dead letter; use delete(id) for one');
     return this.#apply(DEAD_PREFIX, discardStep);
   }
 

@@ -2,7 +2,7 @@
  * Implements queues (docs/internals/queues.md), and the parts that consumer groups share with them: handlers,
  * retries and dead letters. Start reading at queue.ts, and at receiver.ts for the way of a message to its handler.
  */
-export { checkHandler, checkNoArguments, checkNoFilter } from './argument-checks.ts';
+export { checkHandler, checkNoFilter, checkNoSelector } from './argument-checks.ts';
 export { isFatal, pause, RETRY_PAUSE_MS, retryTransient } from './background.ts';
 export type { Claim, Delivery } from './claim.ts';
 export {

@@ -198,7 +198,7 @@ export class Queue<T = unknown> {
    */
   stats(): Promise<QueueStatus>;
   async stats(...given: unknown[]): Promise<QueueStatus> {
-    checkNoFilter(given, 'counts the whole queue');
+    checkNoFilter(this.#context, given, 'counts the whole queue');
     const context = this.#context;
     const [stats, paused] = await context.calls.run(() =>
       Promise.all([readStats(context, QUEUE_SHARDS), readPaused(context)]),

@@ -28,6 +28,8 @@ export interface CallIdentity {
   readonly fingerprint: string;
   /** The call's function. A deployment may change its text, so a repeat with another only causes a warning. */
   readonly body?: unknown;
+  /** True if a different call within the scope counts as a repeat, with a warning, instead of being refused. */
+  readonly skipsIfReused?: boolean;
   /** Returns whether this call has written a marker of version 0.2.0, which holds only its `result`. */
   hasWritten(result: unknown, attempt: Attempt): boolean | Promise<boolean>;
 }
@@ -87,21 +89,28 @@ export class Marker {
     const [shared] = contents;
     if (own !== undefined) {
       const [result, , fingerprint, bodyHash] = own;
-      if (fingerprint !== this.#identity.fingerprint) throw idempotencyConflict(USED);
+      if (fingerprint !== this.#identity.fingerprint) return this.#skipOrRefuse(USED, result);
       if (bodyHash !== this.#bodyHash) warnOnce(this.#context, OTHER_FUNCTION);
       return { result };
     }
     if (shared !== undefined && shared.length <= 1) {
       if (await this.#identity.hasWritten(shared[0], attempt)) return { result: shared[0] };
       if (this.#scope === '') throw idempotencyConflict(USED);
-      throw idempotencyConflict(
+      return this.#skipOrRefuse(
         'version 0.2.0 has used this idempotency key, either for another document or for this one before it ' +
           'changed again; check the document, and use a new key if the write is still needed',
+        shared[0],
       );
     }
     this.#freeKey = this.#keys[contents.indexOf(undefined)];
     if (this.#freeKey !== undefined) return null;
     throw idempotencyConflict(USED);
+  }
+
+  #skipOrRefuse(reason: string, result: unknown): { readonly result: unknown } {
+    if (!this.#identity.skipsIfReused) throw idempotencyConflict(reason);
+    warnOnce(this.#context, `a write was skipped, because ${reason}`);
+    return { result };
   }
 
   async #readContent(attempt: Attempt, key: Uint8Array): Promise<Content | undefined> {

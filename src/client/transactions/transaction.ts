@@ -31,6 +31,7 @@ import {
 import { type QueueOptions, queueContext, TransactionQueue } from '../messages/index.ts';
 import { type SharedOptions, SharedTransaction, sharedContext } from '../shared/index.ts';
 import type { Attempt } from './attempt.ts';
+import { checkOneKey } from './extra-arguments.ts';
 import { identifyFunction } from './marker.ts';
 import { runToCommit, type TransactionOptions } from './run.ts';
 
@@ -44,22 +45,6 @@ export interface TransactionKeyspaceOptions {
 const EARLY_BYTES_MAX = 256 * 1024 * 1024;
 const KEYSPACE_NAMES: ReadonlySet<string> = new Set(['codec']);
 const INCREMENT_NAMES: ReadonlySet<string> = new Set(['ttlMs']);
-
-/**
- * Throws INVALID_ARGUMENT if a call that takes no options is given one, such as a condition, which it would ignore.
- * Arguments that are not objects pass, because `forEach` adds them.
- */
-export function checkNoOptions(callName: string, options: unknown): void {
-  if (typeof options === 'object' && options !== null)
-    checkOptionNames(`${callName} in a transaction`, options, new Set());
-}
-
-/** Throws INVALID_ARGUMENT if a delete is given options or another key. `Set.forEach` passes the same key twice. */
-export function checkOneKey(key: Key, second: unknown): void {
-  if (second === key) return;
-  if (typeof second === 'string') throw invalid('delete takes one key; call it once for each');
-  checkNoOptions('delete', second);
-}
 
 /**
  * The reads and writes of one run of a transaction's function, in one keyspace. Writes are buffered until the
@@ -179,8 +164,10 @@ export class Transaction<T = unknown> {
    * await db.transaction((tx) => tx.delete('user:1'));
    */
   delete(key: Key): void;
-  delete(key: Key, second?: unknown): void {
-    checkOneKey(key, second);
+  delete(key: Key, ...extra: unknown[]): void {
+    checkOneKey(this.#context, key, extra, () =>
+      this.#attempt.hasRead({ keyspace: this.#context.name, key: encodeKey(key) }),
+    );
     this.#write({ type: 'delete', key });
   }
 

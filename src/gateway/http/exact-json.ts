@@ -1,5 +1,5 @@
 /**
- * Refuses a JSON body of which `JSON.parse` has dropped a part: one of two fields with the same name, or the
+ * Finds the parts of a JSON body that `JSON.parse` has dropped: one of two fields with the same name, or the
  * fraction of a number that must be an integer. The caller's own values have no type in the schema, and are not checked.
  */
 import { elementSources, memberSources } from '../../common/json-source.ts';
@@ -12,24 +12,31 @@ function hasFraction(literal: string): boolean {
   return /[1-9]/.test((whole! + fraction).slice(Math.max(0, whole!.length + Number(exponent))));
 }
 
-function checkObject(source: string, fields: Fields, prefix: string): void {
+function checkObject(source: string, fields: Fields, prefix: string): string | undefined {
   const members = new Map<string, string>();
+  let repeated: string | undefined;
   for (const [name, value] of memberSources(source)) {
-    if ((members.get(name) ?? value) !== value)
-      throw invalid(`the field ${prefix}${name} is given twice, with different values`);
+    if ((members.get(name) ?? value) !== value && Object.hasOwn(fields, name)) repeated ??= prefix + name;
     members.set(name, value);
   }
-  for (const [name, value] of members) checkExactJson(value, fields[name] ?? {}, prefix + name);
+  const inner = [...members].map(([name, value]) => checkExactJson(value, fields[name] ?? {}, prefix + name));
+  return repeated ?? inner.find(Boolean);
 }
 
 /**
- * Checks the text of a body whose parsed form is valid for `schema`.
- * @throws Problem
+ * Checks the text of a body whose parsed form is valid for `schema`. Returns the path of the first field that has
+ * different values. The last one applies, as a template that overrides its defaults expects.
+ * @throws Problem if an integer has a fraction
  */
-export function checkExactJson(source: string, { type, properties = {}, items }: Schema, path = ''): void {
+export function checkExactJson(
+  source: string,
+  { type, properties = {}, items }: Schema,
+  path = '',
+): string | undefined {
   if (type === 'integer' && hasFraction(source)) throw invalid(`the field ${path} must be integer`);
-  if (type === 'object') checkObject(source, properties as Fields, path && `${path}.`);
-  if (type === 'array')
-    for (const [index, element] of elementSources(source).entries())
-      checkExactJson(element, items as Schema, `${path}[${index}]`);
+  if (type === 'object') return checkObject(source, properties as Fields, path && `${path}.`);
+  if (type !== 'array') return undefined;
+  return elementSources(source)
+    .map((element, index) => checkExactJson(element, items as Schema, `${path}[${index}]`))
+    .find(Boolean);
 }

@@ -1,13 +1,14 @@
 /**
  * Refuses the headers that would change what a request does, but that its operation does not implement.
  * INVARIANT: a header is refused only if ignoring it would do something that the caller has not asked for. So a
- * read ignores `Range` and dates: its 200 says that the response is complete and current.
+ * read ignores `Range` and dates: its 200 says that the response is complete and current. A header that a
+ * correct request may have, such as one that it has copied from a response, causes a warning.
  */
-import type { IncomingMessage } from 'node:http';
-import type { FastifyRequest } from 'fastify';
+import type { FastifyReply, FastifyRequest } from 'fastify';
 import { codecOfType } from './media-types.ts';
 import type { Operation } from './operation.ts';
 import { invalid } from './problems.ts';
+import { addWarning } from './warnings.ts';
 
 /** Says when some headers are refused. It does not apply to an operation that declares the header. */
 interface HeaderRule {
@@ -18,6 +19,8 @@ interface HeaderRule {
   appliesTo?(operation: Operation): boolean;
   /** Returns true if the header asks for what happens anyway. */
   isHarmless?(value: string, request: FastifyRequest): boolean;
+  /** Returns true if the request may be correct all the same, and so is served with a warning. */
+  mayBeCorrect?(value: string, request: FastifyRequest): boolean;
 }
 
 const WHOLE_VALUES = 'a value is always written or deleted as a whole';
@@ -33,8 +36,20 @@ const RULES: readonly HeaderRule[] = [
     // `curl -C -` sends the range of the whole body.
     isHarmless: (value, { headers: { 'content-length': length } }) =>
       length !== undefined && value === `bytes 0-${Number(length) - 1}/${length}`,
+    mayBeCorrect: (value, { headers: { 'content-length': length } }) => {
+      const [, last, total] = /^bytes[ =]0-(\d+)\/(\d+|\*)$/.exec(value) ?? [];
+      const size = `${Number(last) + 1}`;
+      return (total === '*' || total === size) && (length ?? size) === size;
+    },
   },
-  { names: ['Range'], advice: WHOLE_VALUES, appliesTo: isWrite, isHarmless: (value) => value === 'bytes=0-' },
+  {
+    names: ['Range'],
+    advice: WHOLE_VALUES,
+    appliesTo: isWrite,
+    isHarmless: (value) => value === 'bytes=0-',
+    // In a POST, it can only refer to the response.
+    mayBeCorrect: (_, { method }) => method === 'POST',
+  },
   {
     names: ['Transfer-Encoding'],
     advice: 'the only transfer coding is chunked',
@@ -52,6 +67,8 @@ const RULES: readonly HeaderRule[] = [
     appliesTo: isWrite,
     // If-Match takes precedence (RFC 9110, section 13.1.4).
     isHarmless: (_, { headers }) => headers['if-match'] !== undefined,
+    // That section also has a server ignore the header if it knows no modification date.
+    mayBeCorrect: () => true,
   },
   {
     names: ['X-HTTP-Method-Override', 'X-HTTP-Method', 'X-Method-Override'],
@@ -78,6 +95,7 @@ const RULES: readonly HeaderRule[] = [
     advice: 'the parameter ttlMs sets the time to live of a key',
     appliesTo: (operation) => isWrite(operation) && operation.body !== undefined,
     isHarmless: (_, { query }) => 'ttlMs' in (query as object) || 'keepTtl' in (query as object),
+    mayBeCorrect: () => true,
   },
   {
     names: ['Ringkeep-Codec'],
@@ -85,6 +103,7 @@ const RULES: readonly HeaderRule[] = [
     appliesTo: takesValue,
     isHarmless: (value, { headers, query }) =>
       value === ((query as { codec?: string }).codec ?? codecOfType(headers['content-type'])),
+    mayBeCorrect: () => true,
   },
 ];
 
@@ -97,29 +116,33 @@ const SINGLE_VALUED = [
   'Ringkeep-Session',
 ];
 
-/** Reduces each such header to its one value. @throws Problem if it has different ones */
-function mergeRepeatedHeaders(request: IncomingMessage): void {
+/** Reduces each such header to its one value. If it has different ones, warns and leaves the choice to Node.js. */
+function mergeRepeatedHeaders({ raw: request }: FastifyRequest, reply: FastifyReply): void {
   const { headers, rawHeaders } = request;
   if (rawHeaders.length === 2 * Object.keys(headers).length) return;
   for (const name of SINGLE_VALUED) {
     const [value, other] = new Set(request.headersDistinct[name.toLowerCase()]);
-    if (other !== undefined) throw invalid(`the header ${name} is given twice, with different values`);
-    if (value !== undefined) headers[name.toLowerCase()] = value;
+    if (other !== undefined) addWarning(reply, `${name} is given twice, with different values`);
+    else if (value !== undefined) headers[name.toLowerCase()] = value;
   }
 }
 
 /** Returns the function that checks the headers of an operation's requests. That function throws a Problem. */
-export function createHeaderCheck(operation: Operation): (request: FastifyRequest) => void {
+export function createHeaderCheck(
+  operation: Operation,
+): (request: FastifyRequest, reply: FastifyReply) => void {
   const checks = RULES.filter((rule) => rule.appliesTo?.(operation) ?? true)
     .flatMap((rule) => rule.names.map((name) => ({ name, field: name.toLowerCase(), rule })))
     .filter(({ name }) => operation.headers?.[name] === undefined);
-  return (request) => {
-    mergeRepeatedHeaders(request.raw);
+  return (request, reply) => {
+    mergeRepeatedHeaders(request, reply);
     const { headers } = request;
     for (const { name, field, rule } of checks) {
       const value = headers[field] as string | undefined;
-      if (value !== undefined && !rule.isHarmless?.(value, request))
+      if (value === undefined || rule.isHarmless?.(value, request)) continue;
+      if (!rule.mayBeCorrect?.(value, request))
         throw invalid(`this operation does not support this ${name} header; ${rule.advice}`);
+      addWarning(reply, `${name} is ignored: ${rule.advice}`);
     }
   };
 }

@@ -24,3 +24,4 @@ export { hasBody } from './request-body.ts';
 export { addOperations } from './serve.ts';
 export { StreamSlots } from './stream-slots.ts';
 export { bytesOfUrlText, parseQuery, protectPath } from './url-text.ts';
+export { addWarning } from './warnings.ts';

@@ -18,6 +18,7 @@ import type { Call, GatewayContext, Operation } from './operation.ts';
 import { Problem, problemOf, sendProblem } from './problems.ts';
 import { hasBody, receiveBody } from './request-body.ts';
 import { type Validator, Validators } from './validation.ts';
+import { addWarning } from './warnings.ts';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
@@ -69,7 +70,8 @@ function parseBody(
   call.source = bytes.length === 0 && spec.isOptional ? '{}' : bodyText(bytes).replace(/^\ufeff/, '');
   call.body = parseJsonBody(call.source);
   validate!(call.body);
-  checkExactJson(call.source, spec.json);
+  const repeated = checkExactJson(call.source, spec.json);
+  if (repeated) addWarning(call.reply, `the field ${repeated} is given twice, and its last value applies`);
 }
 
 function sendFailure(operation: Operation, error: unknown, call: RequestCall): void {
@@ -109,7 +111,7 @@ function routeOf(
       traceRequest(call, operation, endpoint);
       refuseAlteredUrl(request, endpoint);
       validateQuery(request.query);
-      checkHeaders(request);
+      checkHeaders(request, reply);
       if (isAnonymous || call.authenticated !== null) done();
       else authenticate(call).then(() => done(), done);
     },

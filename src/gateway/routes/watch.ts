@@ -26,6 +26,7 @@ interface WatchQuery extends RangeQuery {
   readonly snapshot: boolean;
   readonly values: boolean;
   readonly ids: 'each' | 'periodic';
+  readonly positions?: boolean;
   readonly from?: string;
 }
 
@@ -55,16 +56,29 @@ interface EventFormat {
 }
 
 /**
+ * Returns whether the periodic id comes as an event. `Accept` alone does not tell, because programs that read the lines
+ * send it too. An `EventSource` also fetches in the cache mode `no-store`, for which `fetch` adds `Pragma`.
+ */
+function wantsPositionEvents(call: Call<WatchQuery>): boolean {
+  const { query, request } = call;
+  return (
+    query.positions ??
+    (query.ids === 'periodic' || (isEventSource(call) && request.headers.pragma === 'no-cache'))
+  );
+}
+
+/**
  * Chooses the format that the caller can resume from. Programs that read the lines themselves may take all data for
  * changes, and expect an id before its data. The npm package `eventsource` needs the opposite of both: versions 3
  * and 4 ignore an id without data, and version 2 keeps an id even if the connection breaks before its data.
  */
 function formatFor(call: Call<WatchQuery>, watch: Watch<Stored>): EventFormat {
   const id = (): string => `id: ${watch.token}\n`;
-  const position = (): string => `event: position\n${id()}data: {}\n\n`;
+  const isEvent = wantsPositionEvents(call);
+  const position = (): string => (isEvent ? `event: position\n${id()}data: {}\n\n` : `${id()}\n`);
   if (call.query.ids === 'periodic') return { change: (data) => `data: ${data}\n\n`, position };
   if (isEventSource(call)) return { change: (data) => `data: ${data}\n${id()}\n`, position };
-  return { change: (data) => `${id()}data: ${data}\n\n`, position: () => `${id()}\n` };
+  return { change: (data) => `${id()}data: ${data}\n\n`, position };
 }
 
 async function sendChanges(
@@ -146,6 +160,9 @@ export const WATCH_OPERATION = defineOperation<WatchQuery>({
       ),
       default: 'each',
     },
+    positions: schema.flag(
+      'Whether the id that is sent every 5 s comes in an event named `position`, or alone. By default, only an `EventSource` and `ids=periodic` get the event.',
+    ),
   },
   headers: { 'Last-Event-ID': schema.text('The id of the event after which to continue.') },
   responses: { 200: eventStreamOf(CHANGE) },

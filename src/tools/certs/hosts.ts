@@ -3,7 +3,8 @@ import { isIP } from 'node:net';
 import type { CertificateRole } from '../../disk/certificate-files.ts';
 import { invalidArgument, type ParsedHost, parseHost } from '../shared/index.ts';
 
-function parsePattern(role: CertificateRole, text: string): ParsedHost {
+/** Parses a name, a wildcard name or an IP address, or says why no connection could match it. */
+export function parseHostPattern(role: CertificateRole, text: string): ParsedHost {
   if (!text.includes('*')) return parseHost(text);
   if (!/^\*\.[^*]+$/.test(text))
     return { reason: '* can only be the whole first part of a name, as in *.example.com' };
@@ -22,7 +23,7 @@ function parsePattern(role: CertificateRole, text: string): ParsedHost {
  */
 export function certificateHosts(role: CertificateRole, texts: readonly string[]): string[] {
   const hosts = texts.map((text) => {
-    const parsed = parsePattern(role, text);
+    const parsed = parseHostPattern(role, text);
     if ('reason' in parsed)
       throw invalidArgument(`${JSON.stringify(text)} is not a valid host: ${parsed.reason}`);
     return parsed.host;

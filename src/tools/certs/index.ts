@@ -11,7 +11,7 @@ export {
   renew,
   writeRevocationList,
 } from './ca.ts';
-export { certificateHosts } from './hosts.ts';
+export { certificateHosts, parseHostPattern } from './hosts.ts';
 export {
   CERTS_DEFAULT,
   type CertificateSummary,

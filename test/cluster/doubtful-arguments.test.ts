@@ -1,0 +1,128 @@
+/** Calls with arguments that may be a mistake, but with which version 0.2.0 gave the intended result, still give it. */
+import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
+import type { RingkeepClient } from '../../src/client/index.ts';
+import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
+import { keysOf } from '../support/collections.ts';
+import { eventually } from '../support/wait.ts';
+
+let cluster: OperatedCluster;
+let db: RingkeepClient;
+let warnings: string[];
+const { signal } = new AbortController();
+const people = () => db.collection('people', { indexes: { age: { on: 'age' } } });
+
+/** Calls a method with arguments that its type does not have. */
+function call<T>(object: T, method: keyof T, ...given: unknown[]): never {
+  return Reflect.apply(object[method] as () => never, object, given) as never;
+}
+
+beforeAll(async () => {
+  cluster = await sharedCluster({ nodes: 1, partitions: 2 });
+});
+afterAll(() => cluster.close());
+beforeEach(async () => {
+  db = cluster.connect();
+  await Promise.all([db.put('a', 1), people().put('ada', { age: 36 })]);
+  warnings = [];
+  const spy = vi.spyOn(process, 'emitWarning').mockImplementation((text) => void warnings.push(`${text}`));
+  return () => spy.mockRestore();
+});
+
+it.each<[string, () => unknown, unknown]>([
+  ['class Array', () => call(db, 'get', 'a', []), 1],
+  ['class Map', () => call(db, 'get', 'a', new Map()), 1],
+  ['class AbortSignal', () => call(db, 'get', 'a', signal), 1],
+  ['class Session', () => call(db, 'get', 'a', db.session()), 1],
+  [
+    'class Settings',
+    () =>
+      db.put(
+        'a',
+        2,
+        new (class {
+          readonly ifAbsent = true;
+          readonly [Symbol.toStringTag] = 'Settings';
+        })(),
+      ),
+    expect.objectContaining({ applied: false }),
+  ],
+  ['each character', () => db.transaction((tx) => tx.getMany('az')), [1, undefined]],
+  ['empty array as a prefix', () => keysOf(call(people(), 'scan', [])), ['ada']],
+  ['without any bound', () => keysOf(people().find('age', new (class {})())), ['ada']],
+  [
+    'find in a transaction',
+    () => db.transaction((tx) => keysOf(call(people().within(tx), 'find', 'age', 36, { read: 'quorum' }))),
+    ['ada'],
+  ],
+  [
+    'update in a transaction',
+    () => db.transaction((tx) => call(people().within(tx), 'update', 'ada', () => ({ age: 1 }), { signal })),
+    { age: 1 },
+  ],
+  [
+    'counts as 1',
+    () =>
+      db.transaction((tx) => {
+        tx.delete('n');
+        tx.increment('n', null as never);
+        return tx.get('n');
+      }),
+    1,
+  ],
+  [
+    'stored as {}',
+    async () => {
+      const json = db.keyspace('json', { codec: 'json' });
+      await json.put('a', { age: 1, cache: new Set([1]) });
+      return json.get('a');
+    },
+    { age: 1, cache: {} },
+  ],
+  [
+    'stats has ignored',
+    () => call(db.queue('empty'), 'stats', { signal }),
+    expect.objectContaining({ dead: 0 }),
+  ],
+  ['retryAll has ignored', () => call(db.queue('empty').deadLetters, 'retryAll', 'SIGUSR2', 12), 0],
+  ['delete has ignored', () => call(db.group('absent'), 'delete', { force: true }), false],
+  ['not a boolean', () => call(db.group('absent'), 'reset', { snapshot: null }), false],
+])('a call succeeds, and warns once with "%s"', async (text, run, result) => {
+  expect([await run(), await run()]).toEqual([result, result]);
+  expect(warnings).toEqual([expect.stringContaining(text)]);
+});
+
+it('deleteAll works as a callback', async () => {
+  const queue = db.queue('failing');
+  const worker = queue.consume(() => Promise.reject(new Error('failed')), {
+    attemptsMax: 1,
+    onError: () => {},
+  });
+  await queue.send(1);
+  await eventually('a dead letter', async () => (await queue.stats()).dead === 1);
+  expect(await worker.close().then(queue.deadLetters.deleteAll.bind(queue.deadLetters))).toBe(1);
+  expect(warnings).toEqual([expect.stringContaining('deleteAll has ignored')]);
+});
+
+it("a transaction's delete takes the arguments of forEach, and options that change nothing", async () => {
+  await Promise.all([db.put('b', 1), db.put('c', 1)]);
+  await db.transaction(async (tx) => {
+    call(tx, 'delete', 'a', { ifVersion: (await tx.getEntry('a'))!.version });
+  });
+  await db.transaction((tx) => new Map([['name', 'b']]).forEach(tx.delete, tx));
+  await db.transaction((tx) => call(tx, 'delete', 'c', { signal, ttlMs: 1, ifExists: true }));
+  expect(await db.getMany(['a', 'b', 'c'])).toEqual([undefined, undefined, undefined]);
+  expect(warnings).toEqual([expect.stringContaining('delete in a transaction ignores')]);
+});
+
+it('skipReusedKeys takes a different write of the same document for a repeat', async () => {
+  const [orders, options] = [
+    db.collection('orders', { skipReusedKeys: true }),
+    { idempotencyKey: 'request' },
+  ];
+  for (const [at, key] of ['a', 'a', 'b'].entries()) await orders.put(key, { at }, options);
+  expect(await orders.getMany(['a', 'b'])).toEqual([{ at: 0 }, { at: 2 }]);
+  expect(warnings).toEqual([expect.stringContaining('a write was skipped')]);
+  await expect(db.collection('orders').put('a', { at: 3 }, options)).rejects.toMatchObject({
+    code: 'IDEMPOTENCY_CONFLICT',
+  });
+});
