@@ -219,6 +219,7 @@ export {
   type Lease,
   type Lock,
   type PageOptions,
+  type PutEntry,
   type PutResult,
   type RangeOptions,
   ReadView,

@@ -187,9 +187,9 @@ export class RingkeepError extends Error implements ErrorDetails {
   declare readonly key: Uint8Array | undefined;
   declare readonly index: string | undefined;
   declare readonly modulus: number | undefined;
-  /** The kind of the request that has failed, such as `get`, `put` or `transact`. Absent if the error is not that of a request. */
+  /** The call or request that has failed, such as `put`, `lock` or `queue.send`. */
   declare readonly operation?: string | undefined;
-  /** The key of that request for a log: its text, or `0x` and its bytes in hexadecimal. */
+  /** `key` as text, or `0x` and its bytes in hexadecimal. It is not enumerable, so a logger prints it only if you pass it. */
   declare readonly keyText?: string | undefined;
 
   /**
@@ -228,6 +228,16 @@ recognizeAcrossCopies(RingkeepError, 'RingkeepError');
 export function messageWithoutCode(error: RingkeepError): string {
   const prefix = `${error.code}: `;
   return error.message.startsWith(prefix) ? error.message.slice(prefix.length) : error.message;
+}
+
+/**
+ * Returns `error`'s text for the log of a server. An error that was created with a key quotes it, as may those that it has
+ * caused, so the meaning of the code replaces their text.
+ */
+export function messageWithoutKeys(error: RingkeepError): string {
+  for (let each: unknown = error; each instanceof RingkeepError; each = each.cause)
+    if (Object.keys(each).includes('key')) return ERROR_CODES[error.code];
+  return messageWithoutCode(error);
 }
 
 /**

@@ -5,6 +5,8 @@
  * INVARIANT: a legacy entry without the prefix, as Ringkeep 0.1.0 wrote for Keyv 6, takes precedence on
  * reads. Writes and deletes remove it.
  */
+
+import { CODEC_TAGS } from '../client/calls/index.ts';
 import type { Entry, Keyspace, PutOptions } from '../client/index.ts';
 
 export class NamespaceEntries {
@@ -33,13 +35,13 @@ export class NamespaceEntries {
     return unprefixed ?? entry;
   }
 
-  async put(key: string, value: unknown, options: PutOptions): Promise<void> {
+  async put(key: string, packed: Uint8Array, options: PutOptions): Promise<void> {
     const [storedKey, unprefixed] = this.#storedKeysOf(key);
     // An old entry without the namespace prefix must be deleted, but it rarely exists, so read it first: a
     // read is cheaper than a delete, which goes through the log.
     const [legacy] = await Promise.all([
       unprefixed === undefined ? undefined : this.#keyspace.getEntry(unprefixed),
-      this.#keyspace.put(storedKey, value, options),
+      this.#keyspace.putEncoded(storedKey, packed, CODEC_TAGS.msgpack, options),
     ]);
     if (legacy !== undefined) await this.#keyspace.delete(key);
   }

@@ -7,9 +7,9 @@
  * is set.
  */
 import { EventEmitter } from 'node:events';
-import { type Ack, checkAck, checkOptionNames, invalid } from '../client/calls/index.ts';
+import { type Ack, checkAck, checkOptionNames, copyOptions, invalid } from '../client/calls/index.ts';
 import { retryClass } from '../client/engine/index.ts';
-import { mapBounded } from '../client/features/index.ts';
+import { mapBounded, takeEntries } from '../client/features/index.ts';
 import { connect, type Keyspace, type PutOptions, type RingkeepClient } from '../client/index.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { TTL_MS_MAX } from '../common/limits.ts';
@@ -122,7 +122,7 @@ export class KeyvRingkeep extends EventEmitter {
     super();
     checkOptionNames('KeyvRingkeep', options, OPTION_NAMES);
     checkAck(options.ack, null);
-    this.#options = options;
+    this.#options = copyOptions(options);
     this.#url = typeof target === 'string' ? target : null;
     if (options.acceptNewCluster === true && this.#url === null)
       throw invalid(
@@ -221,14 +221,16 @@ export class KeyvRingkeep extends EventEmitter {
   }
 
   #put(writes: readonly KeyvRingkeepEntry[]): Promise<boolean[]> {
-    const put = async (
-      entries: NamespaceEntries,
-      { key, value, ttl }: KeyvRingkeepEntry,
-    ): Promise<boolean> => {
-      await entries.put(key, value, ttlOptions(ttl));
-      return true;
-    };
-    return this.#mapItems(writes, put, false);
+    // Most puts of a long list start later, when the caller may have changed it.
+    const values = takeEntries(
+      this.#keyspace.context,
+      writes.map(({ key, value }) => [key, value]),
+    );
+    return this.#mapItems(
+      writes.map(({ key, ttl }, at) => ({ key, ttl, encode: values[at]!.encode })),
+      (entries, { key, ttl, encode }) => entries.put(key, encode(), ttlOptions(ttl)).then(() => true),
+      false,
+    );
   }
 
   /** Deletes `key`. Resolves with whether the key existed. */
@@ -333,7 +335,7 @@ export class KeyvRingkeep extends EventEmitter {
     };
     const results = await this.#keyspace.asOneCall((keyspace) => {
       const entries = this.#entriesIn(keyspace, this.#namespace);
-      return mapBounded(items, (item) => runOne(entries, item));
+      return mapBounded(Array.from(items), (item) => runOne(entries, item));
     });
     if (failures.length > 0) this.#reportError(failures[0]);
     return results;

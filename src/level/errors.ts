@@ -2,7 +2,7 @@
  * Translates SDK errors to abstract-level's error codes where an equivalent code exists. All other errors are
  * passed on as SDK errors, with their code and outcome.
  */
-import { type ErrorCode, RingkeepError } from '../common/errors.ts';
+import { type ErrorCode, RingkeepError, recognizeAcrossCopies } from '../common/errors.ts';
 
 const CODES: Partial<Record<ErrorCode, string>> = {
   CANCELLED: 'LEVEL_ABORTED',
@@ -25,6 +25,8 @@ export class LevelError extends Error {
     this.code = code;
   }
 }
+
+recognizeAcrossCopies(LevelError, 'LevelError');
 
 /**
  * Converts an SDK error to a LevelError if abstract-level has a matching code. Returns other errors

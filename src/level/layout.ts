@@ -56,7 +56,7 @@ export function layoutOf(name: unknown, isSpread: boolean): Layout {
 
 function encodeStoredKey({ isSpread, prefix }: Layout, key: Buffer): Buffer {
   if (!isSpread) return Buffer.concat([prefix, key]);
-  return key.every((byte) => byte === 0) ? Buffer.concat([key, ZERO]) : key;
+  return key.every((byte) => byte === 0) ? Buffer.concat([key, ZERO]) : Buffer.from(key);
 }
 
 /**

@@ -25,6 +25,7 @@ import { connect } from '../client/index.ts';
 import { asBuffer, toLatin1 } from '../common/bytes.ts';
 import { assert, RingkeepError } from '../common/errors.ts';
 import { SCAN_BYTES_MAX } from '../common/limits.ts';
+import { ChainedBatch, type EncodedOperation } from './chained-batch.ts';
 import { clearCurrent, clearSnapshot, clearSpread } from './clear.ts';
 import { LevelError, levelError } from './errors.ts';
 import { type IteratorPlan, RingkeepIterator } from './iterator.ts';
@@ -66,19 +67,12 @@ interface RangeReadOptions extends ReadOptions, Bounds {
   readonly highWaterMarkBytes?: number;
 }
 
-interface EncodedOperation {
-  readonly type: 'put' | 'del';
-  readonly key: Buffer;
-  readonly value?: Buffer;
-}
-
 type Write =
   | { readonly type: 'put'; readonly key: Buffer; readonly value: Buffer }
   | { readonly type: 'delete'; readonly key: Buffer };
 
 function copyWrite(write: Write): Write {
-  const key = Buffer.from(write.key);
-  return write.type === 'put' ? { ...write, key, value: Buffer.from(write.value) } : { ...write, key };
+  return write.type === 'put' ? { ...write, value: Buffer.from(write.value) } : write;
 }
 
 /**
@@ -224,7 +218,13 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
 
   /** @internal */
   async _getMany(keys: Buffer[], { snapshot }: ReadOptions): Promise<(Buffer | undefined)[]> {
-    if (this.#layout.isSpread) return this.#run(() => mapBounded(keys, (key) => this.#getCurrent(key)));
+    if (this.#layout.isSpread)
+      return this.#run(() =>
+        mapBounded(
+          keys.map((key) => Buffer.from(key)),
+          (key) => this.#getCurrent(key),
+        ),
+      );
     const rows = await this.#run(() => this.#readRows(keys, true, snapshot));
     return rows.map((row) => row && asBuffer(row.value));
   }
@@ -297,6 +297,11 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
   /** @internal */
   async _batch(operations: EncodedOperation[]): Promise<void> {
     await this.#run(() => this.#write(operations));
+  }
+
+  /** @internal */
+  _chainedBatch(): ChainedBatch {
+    return new ChainedBatch(this, (operations) => this._batch(operations));
   }
 
   /** Applies the operations atomically, after the earlier reads that they could affect have finished. */

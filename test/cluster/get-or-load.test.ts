@@ -261,6 +261,39 @@ describe('concurrent calls', () => {
   });
 });
 
+describe('a missing record', () => {
+  it('is loaded once for the early and late calls of all clients, and again for the next call', async () => {
+    const { here, there } = open();
+    const third = cluster.connect(PATIENT).keyspace(here.name);
+    const first = await startLoad(here, () => undefined);
+    const calls: Promise<unknown>[] = [];
+    for (const keys of [there, third, there, third, here, here])
+      calls.push((await startWaiting(keys, unused)).call);
+    await first.finish();
+    const next = there.getOrLoad('k', () => Promise.reject(new Error('loaded again')));
+    await expect(next).rejects.toThrow('loaded again');
+    expect([await Promise.all(calls), await here.count()]).toEqual([calls.map(() => undefined), 0]);
+  });
+
+  it('is loaded once for a call whose first get outlasts the load', async () => {
+    const [{ here }, reply] = [open(), gate()];
+    const slow = { get: () => reply.opened.then(() => undefined) };
+    const late = here.context.readThrough.getOrLoad(here.context, slow, 'k', unused, {});
+    await here.getOrLoad('k', () => undefined);
+    reply.open();
+    expect([await late, await here.getOrLoad('k', () => 1)]).toEqual([undefined, 1]);
+  });
+
+  it("is loaded again for another client's call that follows a delete", async () => {
+    const { here, there } = open();
+    const slow = await startLoad(here, () => undefined);
+    await there.delete('k');
+    const later = await startWaiting(there, () => 'new');
+    await slow.finish();
+    expect(await later.call).toBe('new');
+  });
+});
+
 describe('writes during a load', () => {
   it('keeps and returns a newer value', async () => {
     const { here, there } = open();

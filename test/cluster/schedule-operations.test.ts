@@ -84,6 +84,32 @@ it('manages and fires schedules for callers that use only HTTP', async () => {
   expect((await send('GET', 'dead-letters')).json.deadLetters).toMatchObject(expected);
 });
 
+it('warns each caller of the command line and of HTTP of an ambiguous declaration', async () => {
+  const { url } = await openCluster(SMALL);
+  const { http } = await openGateway(url);
+  const put = async (timeZone: string) =>
+    (await http.send('PUT', '/v1/queues/q/schedules/s', { json: { cron: '@daily', timeZone, value: 1 } }))
+      .json.warnings;
+  const warned = [expect.stringContaining('read as Asia/Dhaka')];
+  expect([await put('BST'), await put('BST'), await put('UTC')]).toEqual([warned, warned, undefined]);
+  const { stdout, stderr } = await runInProcess(
+    'queue',
+    'schedule',
+    'q',
+    's',
+    '1',
+    '--cron',
+    '0 0 */2 * 1',
+    '--json',
+    '--url',
+    url,
+  );
+  expect([JSON.parse(stdout).cron, stderr]).toEqual([
+    '0 0 */2 * 1',
+    expect.stringMatching(/warning: .*both match/),
+  ]);
+});
+
 it('treats the time since a restored backup as downtime', async () => {
   const [source, target] = [await openCluster(SMALL), await openCluster({ nodes: 1, partitions: 5 })];
   const location = temporaryFolder();

@@ -65,7 +65,12 @@ async function set(queue: string, name: string, text: string, flags: SetFlags): 
   const { value: _, ...schedule } = await withClient(flags, (client) =>
     client
       .queue(queue)
-      .schedules.set(name, new EncodedValue(codec, bytes), { cron, timeZone, catchUp, group }),
+      .schedules.setAndWarn(
+        name,
+        new EncodedValue(codec, bytes),
+        { cron, timeZone, catchUp, group },
+        (warning) => printNote(`warning: ${escapeText(warning)}`),
+      ),
   );
   await printOutcome(
     flags,

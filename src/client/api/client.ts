@@ -4,6 +4,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
+import { recognizeAcrossCopies } from '../../common/errors.ts';
 import { CLIENT_ID_BYTES, QUEUE_NAME_BYTES_MAX } from '../../common/limits.ts';
 import { MANAGED_PREFIXES } from '../../common/managed-keyspaces.ts';
 import { type PartitionMap, partitionMapOf } from '../../common/partition-map.ts';
@@ -15,9 +16,11 @@ import {
   checkKeyspaceName,
   checkOptionNames,
   checkOptionsObject,
+  copyOptions,
   invalid,
   type ScanPage,
   Session,
+  type StoredEntry,
   timeoutOf,
 } from '../calls/index.ts';
 import {
@@ -38,6 +41,7 @@ import {
   type Transport,
 } from '../engine/index.ts';
 import {
+  getStored,
   HistoryRecorder,
   type KeyspacesOptions,
   leaseClockFor,
@@ -99,7 +103,8 @@ export class RingkeepClient extends DefaultKeyspace {
     allowManyListeners(closeController.signal);
     const { endpoints, codec, ack, requestTimeoutMs } = options;
     const reporter = new ClientReporter(options.logger);
-    const recorder = options.recorder === undefined ? null : new HistoryRecorder(clientId, options.recorder);
+    const recorder =
+      options.recorder === undefined ? null : new HistoryRecorder(clientId, bindContext(options.recorder));
     const ackAllClientId = randomBytes(CLIENT_ID_BYTES);
     const runner = new OperationRunner({
       ...options,
@@ -108,6 +113,8 @@ export class RingkeepClient extends DefaultKeyspace {
       recorder,
       clientId,
       ackAllClientId,
+      readKey: (keyspace, key, callOptions): Promise<StoredEntry> =>
+        getStored({ ...context, name: keyspace }, key, callOptions),
     });
     const clientDefaults = { name: '', codec, ack };
     const readThrough = new ReadThrough();
@@ -272,7 +279,7 @@ export class RingkeepClient extends DefaultKeyspace {
   }
 
   #listKeyspaces(options: KeyspacesOptions): Promise<string[]> {
-    return this.context.calls.run(() => listKeyspaces(this.context, options));
+    return this.context.calls.run(() => listKeyspaces(this.context, options), 'keyspaces');
   }
 
   async #namesAfter(prefix: string, options: KeyspacesOptions): Promise<string[]> {
@@ -297,7 +304,7 @@ export class RingkeepClient extends DefaultKeyspace {
    * }
    */
   snapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
-    return this.context.calls.run(() => Snapshot.take(this.context, options));
+    return this.context.calls.run(() => Snapshot.take(this.context, options), 'snapshot');
   }
 
   /**
@@ -332,7 +339,7 @@ export class RingkeepClient extends DefaultKeyspace {
    * }
    */
   waitFor(token: string, options: WaitOptions = {}): Promise<void> {
-    return this.context.calls.run(() => waitForSession(this.context, token, options));
+    return this.context.calls.run(() => waitForSession(this.context, token, options), 'waitFor');
   }
 
   /**
@@ -342,7 +349,7 @@ export class RingkeepClient extends DefaultKeyspace {
    * @internal For `ringkeep export`.
    */
   pages(options: PageOptions): AsyncGenerator<ScanPage, void, undefined> {
-    return this.context.calls.iterate(scanPages(this.context, options));
+    return this.context.calls.iterate(scanPages(this.context, copyOptions(options)));
   }
 
   /**
@@ -410,7 +417,7 @@ export class RingkeepClient extends DefaultKeyspace {
    */
   async ready(options: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
     checkOptionsObject('ready', options);
-    await this.context.calls.run(() => this.#runner.ready(timeoutOf(this.context, options)));
+    await this.context.calls.run(() => this.#runner.ready(timeoutOf(this.context, options)), 'ready');
   }
 
   /**
@@ -466,6 +473,8 @@ export class RingkeepClient extends DefaultKeyspace {
     return this.close();
   }
 }
+
+recognizeAcrossCopies(RingkeepClient, 'RingkeepClient');
 
 /** Returns the connector that has the credentials of `options`. */
 export function connectorOf({ credentials }: ResolvedOptions): Connector {

@@ -17,6 +17,7 @@ import {
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { type Credentials, parseUrlAccess, protocolOptions } from '../../wire/dial/index.ts';
 import { checkOptionNames, invalid } from '../calls/index.ts';
+import { bindContext } from '../engine/index.ts';
 
 /**
  * The TLS settings of a client: the CA that it trusts and the certificate that it presents. Certificates and
@@ -90,9 +91,10 @@ function authorizationOf({ token, username, password }: LoginOptions): Credentia
   if (token !== undefined && (username ?? password) !== undefined)
     throw invalid('give a token, or a username and a password, not both');
   if (typeof token === 'function') {
+    const provide = bindContext(token);
     return async () => {
       try {
-        return bearerHeader(await token());
+        return bearerHeader(await provide());
       } catch (cause) {
         // UNAVAILABLE is retried, so a brief outage of the token provider is tolerated.
         throw new RingkeepError('UNAVAILABLE', `the token function failed: ${String(cause)}`, 'not_applied', {

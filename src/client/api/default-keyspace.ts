@@ -25,6 +25,7 @@ import type {
   CountOptions,
   Lease,
   Lock,
+  PutEntry,
   PutResult,
   ReadView,
   ScannedEntry,
@@ -119,8 +120,8 @@ export class DefaultKeyspace {
   }
 
   /** Writes many entries of the default keyspace, with a result for each; see {@link Keyspace.putMany}. */
-  putMany(
-    entries: Iterable<readonly [Key, unknown]>,
+  putMany<E extends readonly unknown[] = readonly unknown[]>(
+    entries: Iterable<PutEntry<unknown, E>>,
     options?: LivingOptions & ExpiryOptions,
   ): Promise<PutResult[]> {
     return this.#default.putMany(entries, options);

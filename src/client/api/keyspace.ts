@@ -46,7 +46,7 @@ import {
   type WriteOptions,
   writeSpec,
 } from '../calls/index.ts';
-import { noteCall } from '../engine/index.ts';
+import { nameCall, noteCall } from '../engine/index.ts';
 import {
   admitted,
   type CacheFigures,
@@ -63,6 +63,7 @@ import {
   type Lease,
   type Lock,
   type NearCache,
+  type PutEntry,
   type PutResult,
   putMany,
   ReadView,
@@ -129,42 +130,43 @@ export type CachedContext = KeyspaceContext & {
  * Converts an argument validation error into a rejected promise, so that callers receive all errors in the
  * same way.
  */
-function rejectInvalid(error: unknown): Promise<never> {
+function rejectInvalid(error: unknown, operation: string, keyspace: string, key: unknown): Promise<never> {
   assert(error instanceof RingkeepError, `checking arguments threw ${String(error)}`);
-  return Promise.reject(error);
+  return Promise.reject(nameCall(error, operation, keyspace, key));
 }
 
 /** Sends a get, or passes it to the near cache. A get with an explicit read level bypasses the cache. */
 function read<R>(context: CachedContext, resultOf: ResultOf<R>, key: Key, options: ReadOptions): Promise<R> {
   const { runner, cache, calls } = context;
-  if (calls.isDraining && !calls.admitsCall) return Promise.reject(closedError());
   try {
+    if (calls.isDraining && !calls.admitsCall) throw closedError();
     if (cache === null || options?.read !== undefined)
       return noteCall(runner.submit(specOfGet(context, resultOf, key, options)));
     return noteCall(cache.read(getSpec(context, resultOf, key, options)));
   } catch (error) {
-    return rejectInvalid(error);
+    return rejectInvalid(error, 'get', context.name, key);
   }
 }
 
 /**
  * Sends the write that `buildSpec` creates, through the near cache if the keyspace has one. It passes on up to three
- * arguments, so that the most frequent calls need no closure.
+ * arguments, so that the most frequent calls need no closure. The first is the key.
  */
 function write<R extends Receipt, A, B, C>(
   context: CachedContext,
+  kind: OperationSpec['kind'],
   buildSpec: (defaults: CallDefaults, first: A, second: B, third: C) => OperationSpec<R>,
   first?: A,
   second?: B,
   third?: C,
 ): Promise<R> {
   const { runner, cache, calls } = context;
-  if (calls.isDraining && !calls.admitsCall) return Promise.reject(closedError());
   try {
+    if (calls.isDraining && !calls.admitsCall) throw closedError();
     const spec = buildSpec(context, first as A, second as B, third as C);
     return noteCall(cache === null ? runner.submit(spec) : cache.write(spec));
   } catch (error) {
-    return rejectInvalid(error);
+    return rejectInvalid(error, kind, context.name, first);
   }
 }
 
@@ -239,7 +241,7 @@ export class Keyspace<T = unknown> {
    * await db.put('session:1', { user: 1 }, { ttlMs: 30 * 60_000 });
    */
   put(key: Key, value: T, options: PutOptions & ExpiryOptions = NO_OPTIONS): Promise<Receipt> {
-    return write(this.#context, specOfPut, key, value, options);
+    return write(this.#context, 'put', specOfPut, key, value, options);
   }
 
   /**
@@ -286,7 +288,12 @@ export class Keyspace<T = unknown> {
   ): Promise<T | undefined> {
     const { calls, readThrough } = this.#context;
     // The call ends at its timeout even if the loader hangs, so `close` needs no limit of its own.
-    return calls.run(() => readThrough.getOrLoad<T>(this.#context, this.admitted, key, load, options));
+    return calls.run(
+      () => readThrough.getOrLoad<T>(this.#context, this.admitted, key, load, options),
+      'getOrLoad',
+      this.name,
+      key,
+    );
   }
 
   /**
@@ -297,7 +304,7 @@ export class Keyspace<T = unknown> {
    * await db.delete('user:1');
    */
   delete(key: Key, options: ConditionalOptions = NO_OPTIONS): Promise<Receipt> {
-    return write(this.#context, specOfDelete, key, options);
+    return write(this.#context, 'delete', specOfDelete, key, options);
   }
 
   /**
@@ -309,8 +316,11 @@ export class Keyspace<T = unknown> {
    * await db.expire('session:1', 30 * 60_000);
    */
   expire(key: Key, ttlMs: number, options: TouchOptions = NO_OPTIONS): Promise<Receipt> {
-    return write(this.#context, (defaults) =>
-      writeSpec(defaults, 'touch', key, options, { ttlMs: checkTtl(ttlMs) }),
+    return write(
+      this.#context,
+      'touch',
+      (defaults) => writeSpec(defaults, 'touch', key, options, { ttlMs: checkTtl(ttlMs) }),
+      key,
     );
   }
 
@@ -321,7 +331,7 @@ export class Keyspace<T = unknown> {
    * await db.persist('session:1');
    */
   persist(key: Key, options: TouchOptions = NO_OPTIONS): Promise<Receipt> {
-    return write(this.#context, (defaults) => writeSpec(defaults, 'touch', key, options));
+    return write(this.#context, 'touch', (defaults) => writeSpec(defaults, 'touch', key, options), key);
   }
 
   /**
@@ -366,8 +376,8 @@ export class Keyspace<T = unknown> {
    * const results = await db.putMany([['user:1', { name: 'Ada' }], ['user:2', { name: 'Alan' }]]);
    * const failed = results.filter((result) => !result.ok);
    */
-  putMany(
-    entries: Iterable<readonly [Key, T]>,
+  putMany<E extends readonly unknown[] = readonly unknown[]>(
+    entries: Iterable<PutEntry<T, E>>,
     options: LivingOptions & ExpiryOptions = NO_OPTIONS,
   ): Promise<PutResult[]> {
     return this.asOneCall((keyspace) => putMany(this.#context, entries, options, keyspace));
@@ -401,7 +411,12 @@ export class Keyspace<T = unknown> {
    */
   clear(prefix: Key, options: WriteOptions = NO_OPTIONS): Promise<number> {
     const remove = this.admitted.delete.bind(this.admitted);
-    return this.#context.calls.run(() => clearPrefix(this.#context, prefix, options, remove));
+    return this.#context.calls.run(
+      () => clearPrefix(this.#context, prefix, options, remove),
+      'clear',
+      this.name,
+      prefix,
+    );
   }
 
   /**
@@ -423,11 +438,16 @@ export class Keyspace<T = unknown> {
     delta: number | bigint = 1,
     options: IncrementOptions = NO_OPTIONS,
   ): Promise<CounterReceipt> {
-    return write(this.#context, (defaults) => {
-      checkOptionsObject('increment', options);
-      const fields = { delta: checkDelta(delta), ttlMs: checkTtl(options.ttlMs) };
-      return writeSpec(defaults, 'increment', key, options, fields) as OperationSpec<CounterReceipt>;
-    });
+    return write(
+      this.#context,
+      'increment',
+      (defaults) => {
+        checkOptionsObject('increment', options);
+        const fields = { delta: checkDelta(delta), ttlMs: checkTtl(options.ttlMs) };
+        return writeSpec(defaults, 'increment', key, options, fields) as OperationSpec<CounterReceipt>;
+      },
+      key,
+    );
   }
 
   /**
@@ -443,11 +463,16 @@ export class Keyspace<T = unknown> {
    * await db.add('visits');
    */
   add(key: Key, delta: number | bigint = 1, options: AddOptions = NO_OPTIONS): Promise<Receipt> {
-    return write(this.#context, (defaults) => {
-      checkOptionsObject('add', options);
-      const fields = { delta: checkDelta(delta), ttlMs: checkTtl(options.ttlMs), unread: true };
-      return writeSpec(defaults, 'increment', key, options, fields);
-    });
+    return write(
+      this.#context,
+      'increment',
+      (defaults) => {
+        checkOptionsObject('add', options);
+        const fields = { delta: checkDelta(delta), ttlMs: checkTtl(options.ttlMs), unread: true };
+        return writeSpec(defaults, 'increment', key, options, fields);
+      },
+      key,
+    );
   }
 
   /**
@@ -469,7 +494,7 @@ export class Keyspace<T = unknown> {
    * ]);
    */
   batch(operations: Iterable<BatchOperation<T>>, options: FencedOptions = NO_OPTIONS): Promise<BatchReceipt> {
-    return write(this.#context, (defaults) => batchSpec(defaults, operations, options));
+    return write(this.#context, 'batch', (defaults) => batchSpec(defaults, operations, options));
   }
 
   /**
@@ -548,7 +573,12 @@ export class Keyspace<T = unknown> {
    */
   scan(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedEntry<T>, void, undefined> {
     const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_ROWS', options);
-    return this.#context.calls.iterate(scanMapped(this.#context, query, toScannedEntry<T>));
+    return this.#context.calls.iterate(
+      scanMapped(this.#context, query, toScannedEntry<T>),
+      'scan',
+      this.name,
+      query.range.prefix,
+    );
   }
 
   /**
@@ -559,7 +589,12 @@ export class Keyspace<T = unknown> {
    */
   keys(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedKey, void, undefined> {
     const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_KEYS', options);
-    return this.#context.calls.iterate(scanMapped(this.#context, query, toScannedKey));
+    return this.#context.calls.iterate(
+      scanMapped(this.#context, query, toScannedKey),
+      'scan',
+      this.name,
+      query.range.prefix,
+    );
   }
 
   /**
@@ -570,7 +605,12 @@ export class Keyspace<T = unknown> {
    * const users = await db.count('user:');
    */
   count(prefix: Key = '', options: CountOptions = {}): Promise<number> {
-    return this.#context.calls.run(() => countRows(this.#context, prefix, options));
+    return this.#context.calls.run(
+      () => countRows(this.#context, prefix, options),
+      'count',
+      this.name,
+      prefix,
+    );
   }
 
   /**
@@ -588,7 +628,7 @@ export class Keyspace<T = unknown> {
    * }
    */
   view(key: Key): Promise<ReadView<T>> {
-    return this.#context.calls.run(() => ReadView.open<T>(this.#context, key));
+    return this.#context.calls.run(() => ReadView.open<T>(this.#context, key), 'view', this.name, key);
   }
 
   /**
@@ -655,7 +695,12 @@ export class Keyspace<T = unknown> {
    * await lease.release();
    */
   lease(key: Key, value: T, options: LeaseOptions = NO_OPTIONS): Promise<Lease> {
-    return this.#context.calls.run(() => takeLease(this.#context, key, value, options));
+    return this.#context.calls.run(
+      () => takeLease(this.#context, key, value, options),
+      'lease',
+      this.name,
+      key,
+    );
   }
 
   /**
@@ -679,7 +724,7 @@ export class Keyspace<T = unknown> {
    * }
    */
   lock(name: Key, options: LeaseOptions = NO_OPTIONS): Promise<Lock> {
-    return this.#context.calls.run(() => takeLock(this.#context, name, options));
+    return this.#context.calls.run(() => takeLock(this.#context, name, options), 'lock', this.name, name);
   }
 
   /**
@@ -690,7 +735,7 @@ export class Keyspace<T = unknown> {
    * await lock?.release();
    */
   tryLock(name: Key, options: LeaseOptions = NO_OPTIONS): Promise<Lock | null> {
-    return this.#context.calls.run(() => tryLock(this.#context, name, options));
+    return this.#context.calls.run(() => tryLock(this.#context, name, options), 'tryLock', this.name, name);
   }
 
   /**
@@ -704,10 +749,15 @@ export class Keyspace<T = unknown> {
     codec: number,
     options: PutOptions & ExpiryOptions = NO_OPTIONS,
   ): Promise<Receipt> {
-    return write(this.#context, (defaults) => {
-      if (!isIntegerIn(codec, 0, CODEC_TAG_MAX))
-        throw invalid(`a codec tag must be from 0 to ${CODEC_TAG_MAX}`);
-      return specOfEncodedPut(defaults, key, value, codec, options);
-    });
+    return write(
+      this.#context,
+      'put',
+      (defaults) => {
+        if (!isIntegerIn(codec, 0, CODEC_TAG_MAX))
+          throw invalid(`a codec tag must be from 0 to ${CODEC_TAG_MAX}`);
+        return specOfEncodedPut(defaults, key, value, codec, options);
+      },
+      key,
+    );
   }
 }

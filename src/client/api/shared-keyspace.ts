@@ -5,6 +5,7 @@ import {
   type CallOptions,
   checkDelta,
   checkOptionNames,
+  copyOptions,
   type EncodedValue,
   type ExpiryOptions,
   type Key,
@@ -146,7 +147,7 @@ export class SharedKeyspace<T = unknown> {
         (shared) => shared.update(bytes, compute, { ttlMs, keepTtl }),
         new SharedTransaction<T>(this.#context, attempt),
       );
-    return this.#commit(bytes, 0, body, others, () => ({ fingerprint: 'update', body: compute }));
+    return this.#commit('update', bytes, 0, body, others, () => ({ fingerprint: 'update', body: compute }));
   }
 
   /** Yields the entries whose keys begin with `prefix` in key order, with the options and guarantees of `db.scan`. It omits counters. */
@@ -154,6 +155,9 @@ export class SharedKeyspace<T = unknown> {
     return prepareIterator(() =>
       this.#context.calls.iterate(
         scanEntries<T>(this.#context, prefix, options, this.#pageTransaction({ ...options })),
+        'shared.scan',
+        this.name,
+        prefix,
       ),
     );
   }
@@ -169,6 +173,9 @@ export class SharedKeyspace<T = unknown> {
     return prepareIterator(() =>
       this.#context.calls.iterate(
         scanConflicts<T>(this.#context, prefix, options, this.#pageTransaction({ ...options })),
+        'shared.conflicts',
+        this.name,
+        prefix,
       ),
     );
   }
@@ -182,7 +189,7 @@ export class SharedKeyspace<T = unknown> {
     checkSharedOptions('add', options, WRITE_NAMES);
     const counter = storedKey(this.#context, 'counter', encodeSharedKey(key));
     const fields = { delta: checkDelta(delta), unread: true };
-    await this.#inOwnRegion({ ...options }, (own, remaining) =>
+    await this.#inOwnRegion('add', key, { ...options }, (own, remaining) =>
       own.runner.submit(writeSpec(own, 'increment', counter, remaining, fields)),
     );
   }
@@ -192,7 +199,7 @@ export class SharedKeyspace<T = unknown> {
     checkOptionNames('total', options, READ_NAMES);
     const counter = storedKey(this.#context, 'counter', encodeSharedKey(key));
     // Shares are never cleaned away, so they need no transaction.
-    const shares = await this.#withRegions(options, (regions, remaining) =>
+    const shares = await this.#withRegions('total', key, options, (regions, remaining) =>
       regions.readEach((name) => getStored({ ...this.#context, name }, counter, remaining())),
     );
     return sumShares(shares);
@@ -207,6 +214,8 @@ export class SharedKeyspace<T = unknown> {
     checkOptionNames(callName, options, READ_NAMES);
     const [context, bytes] = [this.#context, encodeSharedKey(key)];
     return this.#withRegions(
+      callName,
+      key,
       options,
       async (regions, remaining) =>
         (await tryPlainRead(context, regions, bytes, remaining)) ??
@@ -229,13 +238,21 @@ export class SharedKeyspace<T = unknown> {
       if (check !== null) check(await new SharedTransaction<T>(this.#context, attempt).getEntry(write.key));
       SharedStore.of(this.#context, attempt).write(this.#context, write);
     };
-    return this.#commit(write.key, write.value?.value.length ?? 0, body, options, () => ({
-      fingerprint: fingerprintOfWrite(write),
-    }));
+    return this.#commit(
+      write.value ? 'put' : 'delete',
+      write.key,
+      write.value?.value.length ?? 0,
+      body,
+      options,
+      () => ({
+        fingerprint: fingerprintOfWrite(write),
+      }),
+    );
   }
 
   /** Runs a write of one key. Its idempotency key is scoped to that key, and recorded in the keyspace of the region. */
   #commit<R>(
+    callName: string,
     key: Uint8Array,
     valueBytes: number,
     body: (attempt: Attempt) => R | Promise<R>,
@@ -245,7 +262,12 @@ export class SharedKeyspace<T = unknown> {
     const context = this.#context;
     const bytes = key.length + valueBytes;
     if (options.idempotencyKey === undefined)
-      return context.calls.run(() => runToCommit(context, body, options, { bytes }));
+      return context.calls.run(
+        () => runToCommit(context, body, options, { bytes }),
+        `shared.${callName}`,
+        this.name,
+        key,
+      );
     const identity = {
       ...identify(),
       scope: storedKey(context, 'value', key),
@@ -253,23 +275,28 @@ export class SharedKeyspace<T = unknown> {
       markerPrefix: this.name + SEPARATORS.counter,
       hasWritten: () => false,
     };
-    return this.#inOwnRegion(options, (own, remaining) =>
+    return this.#inOwnRegion(callName, key, options, (own, remaining) =>
       runToCommit(own, body, remaining, { bytes, identity }),
     );
   }
 
   #inOwnRegion<R>(
+    callName: string,
+    key: Key,
     options: SharedWriteOptions,
     write: (own: SharedContext, remaining: SharedWriteOptions) => Promise<R>,
   ): Promise<R> {
-    return this.#withRegions(options, async (regions, remaining) => {
+    const given = copyOptions(options);
+    return this.#withRegions(callName, key, options, async (regions, remaining) => {
       const name = REGION_PREFIX + (await regions.writer());
-      return write({ ...this.#context, name }, { ...options, ...remaining() });
+      return write({ ...this.#context, name }, { ...given, ...remaining() });
     });
   }
 
   /** Runs a call that needs the list of regions outside a transaction. `remaining` returns the options of its next request. */
   #withRegions<R>(
+    callName: string,
+    key: Key,
     options: CallOptions,
     steps: (regions: RegionList, remaining: () => CallOptions) => Promise<R>,
   ): Promise<R> {
@@ -278,8 +305,11 @@ export class SharedKeyspace<T = unknown> {
     // The default timeout is left to each request, because it does not run while a burst waits in the client.
     const remaining = (): CallOptions =>
       timeoutMs === undefined ? { signal, session } : deadline.nextOptions;
-    return this.#context.calls.run(() =>
-      steps(new RegionList(this.#context, (request) => request(remaining())), remaining),
+    return this.#context.calls.run(
+      () => steps(new RegionList(this.#context, (request) => request(remaining())), remaining),
+      `shared.${callName}`,
+      this.name,
+      key,
     );
   }
 }

@@ -53,6 +53,10 @@ const PACKR_OPTIONS: object = {
 };
 const packr = new Packr(PACKR_OPTIONS);
 const unpack = createUnpack(packr);
+/** The initial size of msgpackr's buffer, and the size of a value after which it returns to that. */
+const PACK_BUFFER_BYTES = 8_192;
+const LARGE_BYTES = 512 * 1024;
+let isReleasing = false;
 // `fatal` makes invalid UTF-8 an error instead of a value that was never stored. `ignoreBOM` keeps a leading
 // U+FEFF as part of the text.
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -285,7 +289,24 @@ function checkLossInJson(value: unknown): void {
 function pack(value: unknown): Uint8Array {
   const state = { anotherRealm: false };
   refuseViolation('msgpack', findViolation(value, state));
-  return packr.pack(state.anotherRealm ? toOwnRealm(value) : value);
+  let packed: Uint8Array | undefined;
+  try {
+    packed = packr.pack(state.anotherRealm ? toOwnRealm(value) : value);
+    return packed;
+  } finally {
+    if (packed === undefined || packed.length > LARGE_BYTES) releaseBuffersSoon();
+  }
+}
+
+/** Makes msgpackr drop its last input and its output buffer, which grows to four times a value and never shrinks. */
+function releaseBuffersSoon(): void {
+  if (isReleasing) return;
+  isReleasing = true;
+  setImmediate(() => {
+    isReleasing = false;
+    packr.useBuffer(Buffer.allocUnsafeSlow(PACK_BUFFER_BYTES));
+    packr.unpack(packr.pack(null));
+  });
 }
 
 function encodeStructure(codec: 'json' | 'msgpack', value: unknown): Content {
@@ -328,6 +349,7 @@ export function decodeValue(tag: number, bytes: Uint8Array): unknown {
       case CODEC_TAGS.json:
         return JSON.parse(utf8.decode(bytes)) as unknown;
       case CODEC_TAGS.msgpack:
+        if (bytes.length > LARGE_BYTES) releaseBuffersSoon();
         return unpack(bytes);
     }
   } catch (cause) {

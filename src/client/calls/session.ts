@@ -13,6 +13,7 @@
  * observed.
  */
 
+import { recognizeAcrossCopies } from '../../common/errors.ts';
 import { xxh64 } from '../../common/hash.ts';
 import { isCount } from '../../common/json-shape.ts';
 import { PARTITIONS_MAX, SESSION_MARKS_MAX } from '../../common/limits.ts';
@@ -281,6 +282,8 @@ export class Session {
     return 'Session';
   }
 }
+
+recognizeAcrossCopies(Session, 'Session');
 
 /** Removes the mark of an epoch, unless its write lies beyond `index`. */
 function dropMarks(progress: PartitionProgress, epoch: number, index: number): void {

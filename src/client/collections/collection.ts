@@ -110,7 +110,7 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
 
   /** Reads a document, with the options and errors of `db.get`. Resolves with `undefined` if there is none. */
   get(key: Key, options: ReadOptions = {}): Promise<T | undefined> {
-    return this.#context.calls.run(() => this.#read(key, options));
+    return this.#context.calls.run(() => this.#read(key, options), 'collection.get', this.#context.name, key);
   }
 
   async #read(key: Key, options: ReadOptions): Promise<T | undefined> {
@@ -121,7 +121,11 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
 
   /** Reads many documents like `db.getMany`, and resolves with them in the order of the keys. */
   getMany(keys: Iterable<Key>, options: ReadOptions = {}): Promise<(T | undefined)[]> {
-    return this.#context.calls.run(() => getMany(this.#context, keys, options, this.#read.bind(this)));
+    return this.#context.calls.run(
+      () => getMany(this.#context, keys, options, this.#read.bind(this)),
+      'collection.getMany',
+      this.#context.name,
+    );
   }
 
   /**
@@ -159,6 +163,8 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
   #putIfAbsent(write: DocumentWrite, options: TransactionOptions): Promise<boolean> {
     refuseTtl(options);
     return this.#commit(
+      'put',
+      write.id,
       async (attempt) => {
         const [outcome] = await putEach(this.#storeIn(attempt), this.#definitions, [write], true);
         if (outcome instanceof RingkeepError) throw outcome;
@@ -201,10 +207,16 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
       options?.idempotencyKey === undefined
         ? null
         : { ...identifyWrite(this.#context, write), skipsIfReused: this.#skipsIfReused };
-    return this.#commit((attempt) => deferWrite(this.#storeIn(attempt), this.#definitions, write), options, {
-      identity,
-      bytes: write.id.length + (write.content?.bytes.length ?? 0),
-    });
+    return this.#commit(
+      write.content === null ? 'delete' : 'put',
+      write.id,
+      (attempt) => deferWrite(this.#storeIn(attempt), this.#definitions, write),
+      options,
+      {
+        identity,
+        bytes: write.id.length + (write.content?.bytes.length ?? 0),
+      },
+    );
   }
 
   /**
@@ -224,6 +236,8 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
     refuseTtl(options);
     const id = encodeId(key);
     return this.#commit(
+      'update',
+      id,
       (attempt) => attempt.runFunction((documents) => documents.update(id, compute), this.#within(attempt)),
       options,
       { identity: { ...identifyUpdate(this.#context, id, compute), skipsIfReused: this.#skipsIfReused } },
@@ -234,7 +248,12 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
   scan(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedEntry<T>, void, undefined> {
     return prepareIterator(() => {
       const query = scanQuery(this.#context, documentRange(prefix, options), 'SCAN_ROWS', options);
-      return this.#context.calls.iterate(scanMapped(this.#context, query, toDocument<T>));
+      return this.#context.calls.iterate(
+        scanMapped(this.#context, query, toDocument<T>),
+        'collection.scan',
+        this.#context.name,
+        prefix,
+      );
     });
   }
 
@@ -249,8 +268,10 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
     options: CollectionCallOptions = {},
   ): Promise<ScannedEntry<T> | undefined> {
     const store = this.#store('findOne', options);
-    return this.#context.calls.run(() =>
-      findDocument<T>(store, exactLookupOf(this.#definitions, index, value)),
+    return this.#context.calls.run(
+      () => findDocument<T>(store, exactLookupOf(this.#definitions, index, value)),
+      'collection.findOne',
+      this.#context.name,
     );
   }
 
@@ -274,7 +295,11 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
   ): AsyncGenerator<FoundEntry<T>, void, undefined> {
     return prepareIterator(() => {
       const store = this.#store('find', options);
-      return this.#context.calls.iterate(findDocuments<T>(store, lookupOf(this.#definitions, index, query)));
+      return this.#context.calls.iterate(
+        findDocuments<T>(store, lookupOf(this.#definitions, index, query)),
+        'collection.find',
+        this.#context.name,
+      );
     });
   }
 
@@ -298,8 +323,10 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
    * until it is dropped. Other errors are those of `put`.
    */
   async buildIndexes(options: CollectionCallOptions = {}): Promise<void> {
-    await this.#context.calls.run(() =>
-      buildIndexes(this.#store('buildIndexes', options), this.#definitions),
+    await this.#context.calls.run(
+      () => buildIndexes(this.#store('buildIndexes', options), this.#definitions),
+      'collection.buildIndexes',
+      this.#context.name,
     );
   }
 
@@ -309,12 +336,20 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
    */
   async dropIndex(name: string, options: CollectionCallOptions = {}): Promise<boolean> {
     checkIndexName(name);
-    return this.#context.calls.run(() => dropIndex(this.#store('dropIndex', options), name));
+    return this.#context.calls.run(
+      () => dropIndex(this.#store('dropIndex', options), name),
+      'collection.dropIndex',
+      this.#context.name,
+    );
   }
 
   /** Resolves with the indexes that the collection has, whatever this process defines. */
   async indexes(options: CollectionCallOptions = {}): Promise<IndexStatus[]> {
-    const { indexes } = await this.#context.calls.run(() => readCatalog(this.#store('indexes', options)));
+    const { indexes } = await this.#context.calls.run(
+      () => readCatalog(this.#store('indexes', options)),
+      'collection.indexes',
+      this.#context.name,
+    );
     return indexes.map(({ generation: _, ...status }) => status);
   }
 
@@ -330,17 +365,26 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
     checkOptionNames('verify', options, VERIFY_NAMES);
     const { repair = false, ...callOptions } = options;
     if (typeof repair !== 'boolean') throw invalid('repair must be true or false');
-    return this.#context.calls.run(() =>
-      verifyIndexes(this.#store('verify', callOptions), this.#definitions, repair),
+    return this.#context.calls.run(
+      () => verifyIndexes(this.#store('verify', callOptions), this.#definitions, repair),
+      'collection.verify',
+      this.#context.name,
     );
   }
 
   #commit<R>(
+    callName: string,
+    id: Uint8Array,
     body: (attempt: Attempt) => R | Promise<R>,
     options: TransactionOptions,
     settings: RunSettings,
   ): Promise<R> {
-    return this.#context.calls.run(() => runToCommit(this.#context, body, options, settings));
+    return this.#context.calls.run(
+      () => runToCommit(this.#context, body, options, settings),
+      `collection.${callName}`,
+      this.#context.name,
+      id,
+    );
   }
 
   #store(callName: string, options: CollectionCallOptions): DirectStore {

@@ -5,7 +5,7 @@
  */
 
 import { inspect } from 'node:util';
-import { isMap, isNativeError, isSet } from 'node:util/types';
+import { isMap, isMapIterator, isNativeError, isSet, isSetIterator } from 'node:util/types';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
 import {
@@ -19,7 +19,7 @@ import {
   timeoutOf,
   type WriteOptions,
 } from '../calls/index.ts';
-import { noteCall, warnOnce } from '../engine/index.ts';
+import { nameCall, noteCall, warnOnce } from '../engine/index.ts';
 import { CallDeadline, type KeyspaceContext } from '../features/index.ts';
 import { splitOnFailure } from './batches.ts';
 import type { Definition } from './definitions.ts';
@@ -73,17 +73,43 @@ function readEntries(context: KeyspaceContext, entries: Entries, limits: BatchLi
   if (!isAsync(entries) && (typeof entries !== 'object' || typeof entries?.[Symbol.iterator] !== 'function'))
     throw invalid(EXPECTED);
   const convert = (entry: unknown): Item => toItem(context, entry);
-  return Array.isArray(entries) || isMap(entries) || isSet(entries)
-    ? new ReadAhead(Array.from(entries as Iterable<unknown>, convert), (item) => item as Item, limits)
+  return isList(entries)
+    ? new ReadAhead(convertAll(entries, convert), (item) => item as Item, limits)
     : new ReadAhead(entries, convert, limits);
+}
+
+/** Returns whether all entries are in memory already. */
+function isList(entries: Entries): entries is Iterable<unknown> {
+  const isArrayIterator = Object.prototype.toString.call(entries) === '[object Array Iterator]';
+  return (
+    isArrayIterator || [Array.isArray, isMap, isSet, isMapIterator, isSetIterator].some((is) => is(entries))
+  );
+}
+
+/** Converts a list now. The result lets go of each item that it yields, and fails where the list has failed. */
+function convertAll(entries: Iterable<unknown>, convert: (entry: unknown) => Item): Iterable<Item> {
+  const items: Item[] = [];
+  const failures: unknown[] = [];
+  try {
+    for (const entry of entries) items.push(convert(entry));
+  } catch (error) {
+    failures.push(error);
+  }
+  return (function* () {
+    for (items.reverse(); items.length > 0; ) yield items.pop()!;
+    if (failures.length > 0) throw failures[0];
+  })();
 }
 
 function toItem(context: KeyspaceContext, entry: unknown): Item {
   if (!Array.isArray(entry)) throw invalid(EXPECTED);
   const [key, value, third] = entry as [Key, unknown, unknown];
-  if (third !== undefined) warnOnce(context, "a collection's putMany ignores the third element of an entry");
+  if (third !== undefined)
+    warnOnce(
+      context,
+      "a collection's putMany ignores the third element of an entry; documents do not expire",
+    );
   try {
-    refuseTtl(third);
     const write = encodePut(context, encodeId(key), value);
     return { key, write, bytes: write.content!.bytes.length };
   } catch (error) {
@@ -161,7 +187,7 @@ class BulkPut {
         if (!(error instanceof RingkeepError)) throw error;
         this.#settle(() => error);
       }
-      throw stoppedError(error, this.#results);
+      throw nameCall(stoppedError(error, this.#results), 'collection.putMany', this.#context.name);
     } finally {
       release();
     }

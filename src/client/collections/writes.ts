@@ -18,7 +18,7 @@ import {
   invalid,
   type StoredEntry,
 } from '../calls/index.ts';
-import { warnOnce } from '../engine/index.ts';
+import { nameCall, warnOnce } from '../engine/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import type { Attempt } from '../transactions/index.ts';
 import {
@@ -96,9 +96,13 @@ export function lastWriteOf(store: TransactionStore, id: Uint8Array): DocumentWr
  * @throws RingkeepError INVALID_ARGUMENT, VALUE_TOO_LARGE
  */
 export function encodePut(context: KeyspaceContext, id: Uint8Array, value: unknown): DocumentWrite {
-  const { put } = encodeItem(context, { type: 'put', key: id, value }, 'put');
-  const isOpaque = typeof value === 'string' || isUint8Array(value);
-  return { id, content: new EncodedValue(CODEC_TAGS[context.codec], put!.value), isOpaque };
+  try {
+    const { put } = encodeItem(context, { type: 'put', key: id, value }, 'put');
+    const isOpaque = typeof value === 'string' || isUint8Array(value);
+    return { id, content: new EncodedValue(CODEC_TAGS[context.codec], put!.value), isOpaque };
+  } catch (error) {
+    throw nameCall(error, 'collection.put', context.name, id);
+  }
 }
 
 /** Throws INVALID_ARGUMENT if the options of a write set or keep a time to live. */

@@ -11,6 +11,7 @@ import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { ownerOf } from '../../common/partition-map.ts';
 import { partitionOfRead } from '../../wire/protocol/index.ts';
 import { createSpec, type WithDefaults } from '../calls/index.ts';
+import { runDetached } from './async-context.ts';
 import { type CircuitBreakerOptions, type CircuitChange, Circuits, type ProbeResult } from './circuits.ts';
 import type { ClusterInfo } from './cluster-view.ts';
 import type { ClientReporter } from './events.ts';
@@ -136,7 +137,8 @@ export class CircuitBreaker {
   }
 
   #scheduleTick(): void {
-    if (this.#timer === null && !this.#isStopped) this.#timer = setTimeout(this.#onTimer, TICK_MS).unref();
+    if (this.#timer === null && !this.#isStopped)
+      this.#timer = runDetached(() => setTimeout(this.#onTimer, TICK_MS).unref());
   }
 
   #tick(): void {

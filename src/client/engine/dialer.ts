@@ -12,6 +12,7 @@ import {
   type Subscription,
   type WatchHandlers,
 } from '../../wire/protocol/index.ts';
+import { runDetached } from './async-context.ts';
 import type { ClusterInfo } from './cluster-view.ts';
 import { type PipelineOwner, type PipelineSink, RequestPipeline } from './request-pipeline.ts';
 
@@ -55,7 +56,9 @@ export class Dialer {
       owner.onEnd(pipeline, this.#cluster.explainRefusal(address, error));
       this.#finishClose();
     };
-    const pipeline = new RequestPipeline(address, clientId, open, { ...owner, onEnd: ended }, this.#sink);
+    const pipeline = runDetached(
+      () => new RequestPipeline(address, clientId, open, { ...owner, onEnd: ended }, this.#sink),
+    );
     this.#pipelines.add(pipeline);
     return pipeline;
   }
@@ -66,7 +69,9 @@ export class Dialer {
     const hello = makeHello({ role: 'client', clusterId: this.#cluster.clusterId, clientId });
     const onEnd = (error: RingkeepError): void =>
       handlers.onEnd(this.#cluster.explainRefusal(address, error));
-    return transport.watchTopology(address, hello, { ...handlers, onEnd }, { connectTimeoutMs });
+    return runDetached(() =>
+      transport.watchTopology(address, hello, { ...handlers, onEnd }, { connectTimeoutMs }),
+    );
   }
 
   /** Updates, for every pipeline, whether data is moving on its stream. */

@@ -8,6 +8,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { type Channel, channel } from 'node:diagnostics_channel';
 import { EventEmitter } from 'node:events';
 import type { RingkeepError } from '../../common/errors.ts';
+import { bindContext } from './async-context.ts';
 import type { CircuitChange } from './circuits.ts';
 
 /** A change of state in the circuit breaker (docs/reference/circuit-breaker.md). */
@@ -65,7 +66,9 @@ export class ClientReporter {
   readonly #asyncResource = new AsyncResource('RingkeepClient');
 
   constructor(logger: ClientLogger | undefined) {
-    this.#logger = logger;
+    const bind = (level: keyof ClientLogger): ClientLogger['warn'] =>
+      bindContext((fields, message) => logger?.[level](fields, message));
+    this.#logger = logger && { debug: bind('debug'), info: bind('info'), warn: bind('warn') };
   }
 
   connected(address: string, role: 'router' | 'node', nodeId: string): void {
@@ -94,7 +97,7 @@ export class ClientReporter {
     else if (state === 'closed') this.#logger?.info({ partition }, 'circuit closed');
     else this.#logger?.debug(fields, state === 'open' ? 'circuit still open' : 'circuit half-open');
     this.#publish(circuits, event);
-    this.#asyncResource.runInAsyncScope(() => this.emitter.emit('circuit', event));
+    this.emitter.emit('circuit', event);
   }
 
   connectionFailed(address: string, error: RingkeepError): void {

@@ -4,7 +4,7 @@
  */
 export { AbortListeners } from './abort-listeners.ts';
 export { type AdmissionOptions, overloadedError } from './admission.ts';
-export { bindContext } from './async-context.ts';
+export { BoundAbortController, bindContext, runDetached } from './async-context.ts';
 export { CallTimer } from './call-timer.ts';
 export {
   CIRCUIT_BREAKER_DEFAULTS,
@@ -14,7 +14,7 @@ export {
 } from './circuits.ts';
 export { ClusterInfo } from './cluster-view.ts';
 export type { Transport } from './dialer.ts';
-export { appendCallers } from './error-origin.ts';
+export { appendCallers, keepOrigin, nameCall } from './error-origin.ts';
 export { type CircuitEvent, type ClientEvents, type ClientLogger, ClientReporter } from './events.ts';
 export { type Linked, LinkedList } from './linked-list.ts';
 export { Operation } from './operation.ts';

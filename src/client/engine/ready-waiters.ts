@@ -3,6 +3,7 @@
  * their own; the periodic timeout check in runner.ts enforces their deadlines.
  */
 import { RingkeepError } from '../../common/errors.ts';
+import { copyError } from './retry-decision.ts';
 
 interface Waiter {
   readonly deadline: number;
@@ -33,7 +34,7 @@ export class ReadyWaiters {
   }
 
   rejectAll(error: RingkeepError): void {
-    for (const waiter of this.#waiters.splice(0)) waiter.reject(error);
+    for (const waiter of this.#waiters.splice(0)) waiter.reject(copyError(error));
   }
 
   /**
@@ -48,6 +49,6 @@ export class ReadyWaiters {
     const error = new RingkeepError('UNAVAILABLE', text, 'not_applied', {
       cause: connectionError ?? undefined,
     });
-    for (const waiter of due) waiter.reject(error);
+    for (const waiter of due) waiter.reject(copyError(error));
   }
 }

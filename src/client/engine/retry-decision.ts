@@ -13,6 +13,7 @@ import {
   DISK_FULL_HANDOVER_RETRY_MS,
   REQUEST_TIMEOUT_MS_MAX,
 } from '../../common/limits.ts';
+import { nameKey } from './error-origin.ts';
 import type { Operation } from './operation.ts';
 import {
   backoffDelayMs,
@@ -286,7 +287,7 @@ export function operationError(
  * they catch.
  */
 export function copyError(error: RingkeepError): RingkeepError {
-  const copy = new RingkeepError(error.code, messageWithoutCode(error), error.outcome, error);
-  const { operation, keyText } = error;
-  return Object.assign(copy, operation && { operation }, keyText && { keyText });
+  const { code, outcome, cause, operation, keyspace, key } = error;
+  const copy = new RingkeepError(code, messageWithoutCode(error), outcome, { ...error, cause });
+  return operation === undefined ? copy : nameKey(Object.assign(copy, { operation }), keyspace, key);
 }

@@ -27,13 +27,14 @@ import { Coalescer } from './coalescer.ts';
 import { hasMoved, SequenceWindows } from './dedup.ts';
 import { Dialer, type DialOptions } from './dialer.ts';
 import { DirectRoutes } from './direct.ts';
-import { nameOperation } from './error-origin.ts';
+import { isOfCounter, nameOperation } from './error-origin.ts';
 import type { ClientReporter } from './events.ts';
 import { Hedging } from './hedging.ts';
 import { HotKeys } from './hot-keys.ts';
 import { LinkedList } from './linked-list.ts';
 import { type Attempt, Operation } from './operation.ts';
 import { ReadyWaiters } from './ready-waiters.ts';
+import { type KeyReader, nameRefusedCounter } from './refused-counter.ts';
 import { cancelledError, decideRetry, operationError, type RetryDecision } from './retry-decision.ts';
 import { RetryBudget, type RetryOptions, retryClass } from './retry-policy.ts';
 import { RoutedRoutes } from './routed.ts';
@@ -58,6 +59,8 @@ export interface RunnerOptions extends AdmissionOptions, DialOptions, RoutesOpti
   readonly mode: 'routed' | 'direct';
   readonly reporter: ClientReporter;
   readonly recorder: Recorder | null;
+  /** Lets an error name the refused one of several counters. */
+  readonly readKey?: KeyReader;
   readonly retry: RetryOptions;
   /** The client id for the separate deduplication sessions of writes that wait for every voter (dedup.ts). */
   readonly ackAllClientId: Uint8Array;
@@ -540,7 +543,10 @@ export class OperationRunner {
     nameOperation(error, spec);
     this.#options.recorder?.failed(operation, error);
     if (spec instanceof PlainSpec) spec.release();
-    operation.reject(error);
+    const { readKey } = this.#options;
+    const reject = (): void => operation.reject(error);
+    if (!readKey || !isOfCounter(error) || error.key !== undefined || spec.isCoalesced) reject();
+    else nameRefusedCounter(error, spec, readKey).then(reject, reject);
   }
 
   #end(operation: Operation): void {

@@ -6,6 +6,7 @@
  */
 import { type Clock, every } from '../../common/clock.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
+import { runDetached } from './async-context.ts';
 import type { AttemptSender } from './attempt-sender.ts';
 import type { Backlog } from './backlog.ts';
 import type { Dialer } from './dialer.ts';
@@ -55,7 +56,7 @@ export class Timeouts {
 
   /** Starts the periodic check, unless it is running. */
   start(): void {
-    this.#cancel ??= every(this.#host.clock, SWEEP_MS, this.#onTick);
+    this.#cancel ??= runDetached(() => every(this.#host.clock, SWEEP_MS, this.#onTick));
   }
 
   stop(): void {

@@ -132,13 +132,17 @@ export interface OperationSpan {
  */
 export type Instrumentation = (spec: Pick<OperationSpec, 'kind' | 'keyspace'>) => OperationSpan | string;
 
-let instrumentation: Instrumentation | null = null;
+const INSTRUMENTATION = Symbol.for('ringkeep.instrumentation');
+const shared = globalThis as { [INSTRUMENTATION]?: { current: Instrumentation | null } };
+shared[INSTRUMENTATION] ??= { current: null };
+/** All copies of this module share it, because a framework may bundle its tracing setup apart from its routes. */
+const instrumentation = shared[INSTRUMENTATION];
 
 /** Sets the instrumentation of all clients. Returns a function that removes it, unless it was replaced. */
 export function setInstrumentation(next: Instrumentation): () => void {
-  instrumentation = next;
+  instrumentation.current = next;
   return () => {
-    if (instrumentation === next) instrumentation = null;
+    if (instrumentation.current === next) instrumentation.current = null;
   };
 }
 
@@ -260,7 +264,7 @@ export function startOperation<T, O extends TracedOperation>(
   operation: O,
   promise: Promise<T>,
 ): Promise<T> {
-  const started = instrumentation?.(operation.spec) || operation.traceParent;
+  const started = instrumentation.current?.(operation.spec) || operation.traceParent;
   // A sampled operation needs a trace, so that a coalesced request links to it.
   if (typeof started === 'string' && !isSampled(operation.traceParent) && !isPublishing()) {
     operation.traceParent = started;
@@ -271,7 +275,7 @@ export function startOperation<T, O extends TracedOperation>(
 }
 
 /** Returns whether a diagnostics channel of operations has a subscriber. */
-export function isPublishing(): boolean {
+function isPublishing(): boolean {
   return CHANNELS.some(hasSubscribers);
 }
 

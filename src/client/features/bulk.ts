@@ -99,14 +99,14 @@ export async function getMany<R>(
 }
 
 /** Implements `Keyspace.putMany` with one put for each entry. */
-export async function putMany<T>(
+export async function putMany(
   context: KeyspaceContext,
-  entries: Iterable<readonly [Key, T]>,
+  entries: unknown,
   options: LivingOptions & ExpiryOptions,
   target: UpdateTarget,
 ): Promise<PutResult[]> {
   checkOptionNames('putMany', options, OPTION_NAMES.writeWithTtl);
-  const list = takeEntries(context, entries);
+  const list = takeEntries(context, entries, options);
   const runTimed = withSharedDeadline(context, options);
   return mapBounded(list, ({ given, key, encode, options: own }) =>
     toPutResult(
@@ -148,7 +148,8 @@ export async function clearPrefix(
 ): Promise<number> {
   if (!isKey(prefix)) throw invalid("clear takes a prefix; clear('') deletes every key of the keyspace");
   checkOptionNames('clear', options, OPTION_NAMES.write);
-  const { ack, session: _, ...readOptions } = options;
+  const { ack, session, ...readOptions } = options;
+  const deleteOptions = { ...readOptions, ack, session };
   checkAck(ack, null);
   const found = scanRows(context, scanQuery(context, rangeOf(prefix, {}), 'SCAN_KEYS', readOptions));
   const keys: Uint8Array[] = [];
@@ -159,7 +160,7 @@ export async function clearPrefix(
   const remove = async (batch: readonly Uint8Array[]): Promise<void> => {
     await mapBounded(batch, async (key) => {
       if (failures.length > 0) return;
-      await deleteOne(key, options).then(
+      await deleteOne(key, deleteOptions).then(
         () => deleted++,
         (error: RingkeepError) => failures.push(error),
       );

@@ -9,6 +9,7 @@ export { CallDeadline } from './call-deadline.ts';
 export { mapBounded } from './concurrency.ts';
 export type { KeyspaceContext } from './context.ts';
 export { type PageOptions, scanPages } from './export-scan.ts';
+export { type PutEntry, takeEntries } from './given-entries.ts';
 export { HistoryRecorder } from './history.ts';
 export { prepareIterator } from './iterators.ts';
 export { nameOf } from './key-name.ts';

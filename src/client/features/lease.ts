@@ -9,6 +9,7 @@
 
 import { RingkeepError } from '../../common/errors.ts';
 import type { Fence, Receipt } from '../calls/index.ts';
+import { BoundAbortController } from '../engine/index.ts';
 import type { LeaseClock } from './lease-clock.ts';
 import type { PendingCalls } from './pending-calls.ts';
 
@@ -60,7 +61,7 @@ export class Lease<F extends Fence | null = null> {
   readonly #ttlMs: number;
   readonly #clock: LeaseClock;
   readonly #calls: PendingCalls;
-  readonly #lostController = new AbortController();
+  readonly #lostController = new BoundAbortController();
   #version = 0;
   /** The earliest time at which the lease's row may expire in the cluster, in ms on the monotonic clock. */
   #expiresAt = 0;

@@ -22,6 +22,7 @@ import {
   type StoredEntry,
   type WithDefaults,
 } from '../calls/index.ts';
+import { runDetached } from '../engine/index.ts';
 import { CacheState, type Subscription } from './cache-state.ts';
 import type { KeyspaceContext } from './context.ts';
 import { rangeOf } from './range.ts';
@@ -90,7 +91,10 @@ export class NearCache {
 
   constructor(context: KeyspaceContext, options: WithDefaults<CacheOptions>) {
     this.#context = context;
-    this.#state = new CacheState(options, (subscription) => void this.#watch(subscription));
+    this.#state = new CacheState(
+      options,
+      (subscription) => void runDetached(() => this.#watch(subscription)),
+    );
   }
 
   get stats(): CacheFigures {

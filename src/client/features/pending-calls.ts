@@ -5,8 +5,10 @@
  * INVARIANT: draining ends, because no further call is counted meanwhile, and none waits for other code without a limit.
  */
 
+import { isUint8Array } from 'node:util/types';
 import { RingkeepError } from '../../common/errors.ts';
-import { appendCallers, noteCall } from '../engine/index.ts';
+import type { Key } from '../calls/index.ts';
+import { appendCallers, nameCall, noteCall } from '../engine/index.ts';
 
 /** Returns the error of a call that a closed client refuses. */
 export function closedError(): RingkeepError {
@@ -42,17 +44,18 @@ export class PendingCalls {
 
   /**
    * Runs the `steps` of a new call, or rejects with CLOSED. A call that runs a function of the application must end
-   * even if that function does not.
+   * even if that function does not. With an `operation`, its error names the call instead of the failed request.
    */
-  async run<R>(steps: () => R | Promise<R>): Promise<R> {
-    if (!this.admitsCall) throw closedError();
+  async run<R>(steps: () => R | Promise<R>, operation?: string, keyspace?: string, key?: Key): Promise<R> {
+    const givenKey = isUint8Array(key) ? Buffer.from(key) : key;
     // A nested call must not prolong the wait for its function.
     const release = this.isClosed ? null : this.hold();
     try {
+      if (!this.admitsCall) throw closedError();
       return await noteCall(Promise.resolve(steps()));
     } catch (error) {
       appendCallers(error);
-      throw error;
+      throw operation === undefined ? error : nameCall(error, operation, keyspace, givenKey);
     } finally {
       release?.();
     }
@@ -67,13 +70,32 @@ export class PendingCalls {
    * Treats the first `next()` of `items` as a new call, and the others as its continuation. Between two of them
    * nothing is pending, because the loop may have been abandoned.
    */
-  iterate<G extends AsyncGenerator<unknown, void, undefined>>(items: G): G {
+  iterate<G extends AsyncGenerator<unknown, void, undefined>>(
+    items: G,
+    operation = 'scan',
+    keyspace?: string,
+    key?: Key,
+  ): G {
+    const givenKey = isUint8Array(key) ? Buffer.from(key) : key;
+    const name = (error: unknown): unknown => nameCall(error, operation, keyspace, givenKey);
     const next = items.next.bind(items);
     let isCounted: boolean | undefined;
     items.next = () => {
-      if (isCounted === undefined && !this.admitsCall) return items.throw(closedError());
+      if (isCounted === undefined && !this.admitsCall) return items.throw(name(closedError()));
       isCounted ??= !this.isClosed;
-      return noteCall(isCounted ? this.track(next()) : next());
+      const release = isCounted ? this.hold() : null;
+      return noteCall(
+        next().then(
+          (item) => {
+            release?.();
+            return item;
+          },
+          (error) => {
+            release?.();
+            throw name(error);
+          },
+        ),
+      );
     };
     return items;
   }

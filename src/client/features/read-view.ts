@@ -86,7 +86,12 @@ export class ReadView<T = unknown> {
     const bytes = encodeKey(key);
     if (Buffer.compare(hashTag(bytes), this.#tag) !== 0)
       throw new RingkeepError('CROSS_PARTITION', 'the key and the read view have different hash tags');
-    const { rows } = await this.#context.calls.run(() => this.#read(rangeOfKey(bytes)));
+    const { rows } = await this.#context.calls.run(
+      () => this.#read(rangeOfKey(bytes)),
+      'view.get',
+      this.#context.name,
+      key,
+    );
     return rows[0] === undefined ? undefined : toScannedEntry<T>(rows[0]);
   }
 
@@ -102,7 +107,12 @@ export class ReadView<T = unknown> {
   scan(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedEntry<T>, void, undefined> {
     const range = rangeOf(prefix, options);
     const query = { ...scanQuery(this.#context, range, 'SCAN_ROWS', options), view: this.#id };
-    return this.#context.calls.iterate(scanMapped(this.#context, query, toScannedEntry<T>, [this.#slice]));
+    return this.#context.calls.iterate(
+      scanMapped(this.#context, query, toScannedEntry<T>, [this.#slice]),
+      'view.scan',
+      this.#context.name,
+      prefix,
+    );
   }
 
   /** Releases the view. Never rejects: if the node cannot be reached, it discards the view after a minute. */

@@ -30,7 +30,7 @@ import {
   refuseLeaderAck,
   type StoredEntry,
 } from '../calls/index.ts';
-import { SideWrites, type WarningSource, type WrittenKey, warnOnce } from '../engine/index.ts';
+import { keepOrigin, SideWrites, type WarningSource, type WrittenKey, warnOnce } from '../engine/index.ts';
 import type { KeyspaceContext } from './context.ts';
 import { nameOf } from './key-name.ts';
 import { ScheduledCall } from './scheduled-call.ts';
@@ -99,7 +99,12 @@ export async function computeFrom<T>(
 ): Promise<T | undefined> {
   const current = decode();
   const fieldsBefore = isRecord(current) ? ({ ...current } as Record<string, unknown>) : null;
-  const value = await compute(current);
+  let value: T | undefined;
+  try {
+    value = await compute(current);
+  } catch (error) {
+    throw keepOrigin(error);
+  }
   if (value === current || typeof current !== 'object') return value;
   const isAssigned = ([name, field]: [string, unknown]): boolean =>
     value !== undefined && field === value && fieldsBefore![name] !== value;

@@ -16,6 +16,7 @@ import {
   invalid,
   type Key,
 } from '../calls/index.ts';
+import { nameCall } from '../engine/index.ts';
 import type { KeyspaceContext } from './context.ts';
 import { isEmpty, RANGE_NAMES, type Range, type RangeOptions, rangeOf } from './range.ts';
 import { defaultPageBytes } from './scan.ts';
@@ -126,7 +127,7 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
     if (options.from !== undefined && typeof options.from !== 'string')
       throw invalid('from must be the token of a watch');
     this.#context = context;
-    this.#options = options;
+    this.#options = { from: options.from, snapshot: options.snapshot, keysOnly: options.keysOnly };
     this.#decode = decode;
     this.#range = rangeOf(prefix, options);
     // The request of every partition may add a listener to this signal, so disable the leak warning.
@@ -141,7 +142,8 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
     this.#started = this.#start();
     // An error while starting the watch reaches the caller through the iterator or through the method
     // `ready`.
-    this.#started.catch(() => {
+    this.#started.catch((error) => {
+      nameCall(error, 'watch', context.name, this.#range.prefix);
       this.#hasFailed = isClientClosed || !this.#abortController.signal.aborted;
       this.close();
     });
@@ -210,7 +212,8 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
     try {
       yield* this.#changes(await this.#started);
     } catch (error) {
-      if (this.#hasFailed || !this.#abortController.signal.aborted) throw error;
+      if (this.#hasFailed || !this.#abortController.signal.aborted)
+        throw nameCall(error, 'watch', this.#context.name, this.#range.prefix);
     } finally {
       this.close();
     }

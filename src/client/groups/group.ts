@@ -153,28 +153,32 @@ export class ConsumerGroup {
   stats(): Promise<GroupStats | null>;
   async stats(...given: unknown[]): Promise<GroupStats | null> {
     checkNoFilter(this.#context, given, 'describes the whole group');
-    return this.#context.calls.run(async () => {
-      const context = this.#context;
-      const definition = await readDefinition(context);
-      if (definition === null) return null;
-      const members = await listMembers(context);
-      const offsets = await readActiveOffsets(context, definition);
-      const describe = (active: ActiveOffset) => this.#describe(definition, active, members);
-      const [partitions, { ready, delayed, active, dead }] = await Promise.all([
-        mapBounded(offsets, describe, PARTITIONS_AT_A_TIME),
-        readStats(context, DEAD_LETTER_SHARDS),
-      ]);
-      return {
-        keyspace: definition.source.name,
-        prefix: asBuffer(definition.range.prefix).toString(),
-        members,
-        lag: partitions.reduce((sum, { lag }) => sum + (lag ?? 0), 0),
-        isLagExact: partitions.every(({ lag }) => lag !== null && lag < GROUP_LAG_COUNTED_MAX),
-        dead,
-        retried: ready + delayed + active,
-        partitions,
-      };
-    });
+    return this.#context.calls.run(
+      async () => {
+        const context = this.#context;
+        const definition = await readDefinition(context);
+        if (definition === null) return null;
+        const members = await listMembers(context);
+        const offsets = await readActiveOffsets(context, definition);
+        const describe = (active: ActiveOffset) => this.#describe(definition, active, members);
+        const [partitions, { ready, delayed, active, dead }] = await Promise.all([
+          mapBounded(offsets, describe, PARTITIONS_AT_A_TIME),
+          readStats(context, DEAD_LETTER_SHARDS),
+        ]);
+        return {
+          keyspace: definition.source.name,
+          prefix: asBuffer(definition.range.prefix).toString(),
+          members,
+          lag: partitions.reduce((sum, { lag }) => sum + (lag ?? 0), 0),
+          isLagExact: partitions.every(({ lag }) => lag !== null && lag < GROUP_LAG_COUNTED_MAX),
+          dead,
+          retried: ready + delayed + active,
+          partitions,
+        };
+      },
+      'group.stats',
+      this.#context.name,
+    );
   }
 
   async #describe(
@@ -203,17 +207,21 @@ export class ConsumerGroup {
    * Resolves with false if the group does not exist.
    */
   reset(options: { readonly snapshot?: boolean | undefined } = {}): Promise<boolean> {
-    return this.#context.calls.run(async () => {
-      checkOptionNames('reset', options, RESET_NAMES);
-      const meansFalse = FALSE_SPELLINGS.has(options.snapshot);
-      if (meansFalse) warnOnce(this.#context, 'reset takes a snapshot that is not a boolean for false');
-      const snapshot = !meansFalse && checkInitialScanOption(options.snapshot);
-      const context = this.#context;
-      const definition = await readDefinition(context);
-      if (definition === null) return false;
-      await resetOffsets(context, definition, snapshot);
-      return true;
-    });
+    return this.#context.calls.run(
+      async () => {
+        checkOptionNames('reset', options, RESET_NAMES);
+        const meansFalse = FALSE_SPELLINGS.has(options.snapshot);
+        if (meansFalse) warnOnce(this.#context, 'reset takes a snapshot that is not a boolean for false');
+        const snapshot = !meansFalse && checkInitialScanOption(options.snapshot);
+        const context = this.#context;
+        const definition = await readDefinition(context);
+        if (definition === null) return false;
+        await resetOffsets(context, definition, snapshot);
+        return true;
+      },
+      'group.reset',
+      this.#context.name,
+    );
   }
 
   /**
@@ -228,16 +236,20 @@ export class ConsumerGroup {
       'delete',
       'deletes the whole group; use deadLetters.delete(id) for a dead letter',
     );
-    return this.#context.calls.run(async () => {
-      const context = this.#context;
-      const { length } = await listMembers(context);
-      if (length > 0)
-        throw invalid(
-          `the group ${JSON.stringify(this.name)} is in use; close its ${length} consumers first`,
-        );
-      const remove = (key: Key, options: WriteOptions) =>
-        context.runner.submit(writeSpec(context, 'delete', key, options));
-      return (await clearPrefix(context, '', {}, remove)) > 0;
-    });
+    return this.#context.calls.run(
+      async () => {
+        const context = this.#context;
+        const { length } = await listMembers(context);
+        if (length > 0)
+          throw invalid(
+            `the group ${JSON.stringify(this.name)} is in use; close its ${length} consumers first`,
+          );
+        const remove = (key: Key, options: WriteOptions) =>
+          context.runner.submit(writeSpec(context, 'delete', key, options));
+        return (await clearPrefix(context, '', {}, remove)) > 0;
+      },
+      'group.delete',
+      this.#context.name,
+    );
   }
 }

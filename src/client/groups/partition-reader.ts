@@ -7,6 +7,7 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { firstModulusOf, ownerOf } from '../../common/partition-map.ts';
 import { decodeOrBytes, encodeKey } from '../calls/index.ts';
+import { BoundAbortController } from '../engine/index.ts';
 import { type FeedItem, halvesIn, overlaps, toChange, unlessSplit, WatchFeed } from '../features/index.ts';
 import { keysOf, newId, packRow } from '../messages/index.ts';
 import {
@@ -265,7 +266,7 @@ export class PartitionReader {
     attempt: number,
   ): Promise<{ completion: Completion; failure: Failure | null }> {
     const { settings, lostSignal, running, report } = this.#scope;
-    const controller = new AbortController();
+    const controller = new BoundAbortController();
     const completion = new Completion(
       settings.context,
       (body, options) => ownership.complete(settings.transactionContext, item.position, body, options),

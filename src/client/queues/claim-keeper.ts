@@ -1,6 +1,7 @@
 /** Keeps the claims of a worker's messages alive while their handlers run. */
 
 import { RingkeepError } from '../../common/errors.ts';
+import { BoundAbortController } from '../engine/index.ts';
 import type { LeaseClock } from '../features/index.ts';
 import { isFatal, RETRY_PAUSE_MS } from './background.ts';
 import type { Claim } from './claim.ts';
@@ -67,7 +68,7 @@ export class ClaimKeepers {
 export class ClaimKeeper {
   readonly #keepers: ClaimKeepers;
   readonly #claim: Claim;
-  #controller: AbortController | null = null;
+  #controller: BoundAbortController | null = null;
   #cancelTimer: (() => void) | null = null;
   #isStopped = false;
 
@@ -95,12 +96,12 @@ export class ClaimKeeper {
 
   /** The signal is created on demand, because few handlers use it. */
   get signal(): AbortSignal {
-    this.#controller ??= new AbortController();
+    this.#controller ??= new BoundAbortController();
     return this.#controller.signal;
   }
 
   abort(reason: RingkeepError): void {
-    this.#controller ??= new AbortController();
+    this.#controller ??= new BoundAbortController();
     this.#controller.abort(reason);
   }
 

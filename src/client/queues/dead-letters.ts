@@ -2,7 +2,7 @@
 
 import { asBuffer } from '../../common/bytes.ts';
 import { DEAD_PREFIX } from '../../common/managed-keyspaces.ts';
-import { checkOptionNames, decodeOrBytes, invalid } from '../calls/index.ts';
+import { checkOptionNames, copyOptions, decodeOrBytes, invalid } from '../calls/index.ts';
 import { type KeyspaceContext, type ScanOptions, scanStored } from '../features/index.ts';
 import {
   type Body,
@@ -88,7 +88,11 @@ export class DeadLetters<T = unknown> {
   }
 
   /** Yields the dead letters in the order of their ids, which is the order in which messages were sent. */
-  async *list(options: DeadLetterListOptions = {}): AsyncGenerator<DeadLetter<T>, void, undefined> {
+  list(options: DeadLetterListOptions = {}): AsyncGenerator<DeadLetter<T>, void, undefined> {
+    return this.#listDecoded(copyOptions(options));
+  }
+
+  async *#listDecoded(options: DeadLetterListOptions): AsyncGenerator<DeadLetter<T>, void, undefined> {
     for await (const letter of this.listStored(options))
       yield {
         ...letter,
@@ -98,7 +102,7 @@ export class DeadLetters<T = unknown> {
 
   /** @internal Yields the dead letters with their values as they are stored, for the command line and the gateway. */
   listStored(options: DeadLetterListOptions = {}): AsyncGenerator<DeadLetter<Body>, void, undefined> {
-    return this.#context.calls.iterate(this.#read(options));
+    return this.#context.calls.iterate(this.#read(options), 'deadLetters.list', this.#context.name);
   }
 
   async *#read(options: DeadLetterListOptions): AsyncGenerator<DeadLetter<Body>, void, undefined> {
@@ -164,18 +168,24 @@ export class DeadLetters<T = unknown> {
   }
 
   #apply(prefix: string, stepFor: (letter: Located) => Step): Promise<number> {
-    return this.#context.calls.run(async () => {
-      const letters: Located[] = [];
-      let count = 0;
-      const flush = async (): Promise<void> => {
-        const writer = writerOf(this.#context);
-        const steps = letters.splice(0).map((letter) => writer.commit('send', letter.shard, stepFor(letter)));
-        count += (await Promise.all(steps)).filter((result) => result !== REFUSED).length;
-      };
-      for await (const letter of this.#scan(prefix, {}))
-        if (letters.push(letter) === LETTERS_AT_A_TIME) await flush();
-      await flush();
-      return count;
-    });
+    return this.#context.calls.run(
+      async () => {
+        const letters: Located[] = [];
+        let count = 0;
+        const flush = async (): Promise<void> => {
+          const writer = writerOf(this.#context);
+          const steps = letters
+            .splice(0)
+            .map((letter) => writer.commit('send', letter.shard, stepFor(letter)));
+          count += (await Promise.all(steps)).filter((result) => result !== REFUSED).length;
+        };
+        for await (const letter of this.#scan(prefix, {}))
+          if (letters.push(letter) === LETTERS_AT_A_TIME) await flush();
+        await flush();
+        return count;
+      },
+      stepFor === resendStep ? 'deadLetters.retry' : 'deadLetters.delete',
+      this.#context.name,
+    );
   }
 }

@@ -114,8 +114,11 @@ export class Queue<T = unknown> {
    * await db.queue('reminders').send({ user: 1 }, { delayMs: 60_000, idempotencyKey: 'welcome:1' });
    */
   send(value: T, options: SendOptions = {}): Promise<SendReceipt> {
-    return this.#context.calls.run(() =>
-      writerOf(this.#context).send(prepareMessage(this.#context, value, options)),
+    return this.#context.calls.run(
+      () => writerOf(this.#context).send(prepareMessage(this.#context, value, options)),
+      'queue.send',
+      this.#context.name,
+      options?.key,
     );
   }
 
@@ -144,16 +147,20 @@ export class Queue<T = unknown> {
    */
   cancel(selector: MessageSelector): Promise<boolean> {
     const context = this.#context;
-    return context.calls.run(() => {
-      const target = checkSelector(selector);
-      const refusal = noteSideWrite(context.cluster, []);
-      if (refusal !== null) throw refusal;
-      return runToCommit(
-        context,
-        (attempt) => cancelMessage(context, new RowEditor(attempt, context.name), target),
-        {},
-      );
-    });
+    return context.calls.run(
+      () => {
+        const target = checkSelector(selector);
+        const refusal = noteSideWrite(context.cluster, []);
+        if (refusal !== null) throw refusal;
+        return runToCommit(
+          context,
+          (attempt) => cancelMessage(context, new RowEditor(attempt, context.name), target),
+          {},
+        );
+      },
+      'queue.cancel',
+      context.name,
+    );
   }
 
   /**
@@ -200,8 +207,10 @@ export class Queue<T = unknown> {
   async stats(...given: unknown[]): Promise<QueueStatus> {
     checkNoFilter(this.#context, given, 'counts the whole queue');
     const context = this.#context;
-    const [stats, paused] = await context.calls.run(() =>
-      Promise.all([readStats(context, QUEUE_SHARDS), readPaused(context)]),
+    const [stats, paused] = await context.calls.run(
+      () => Promise.all([readStats(context, QUEUE_SHARDS), readPaused(context)]),
+      'queue.stats',
+      this.#context.name,
     );
     return paused ? { ...stats, paused } : stats;
   }
@@ -219,7 +228,7 @@ export class Queue<T = unknown> {
   pause(): Promise<void>;
   async pause(...given: unknown[]): Promise<void> {
     checkNoArguments(given, 'pause', 'stops all workers of the queue until resume is called');
-    return this.#context.calls.run(() => setPaused(this.#context, true));
+    return this.#context.calls.run(() => setPaused(this.#context, true), 'queue.pause', this.#context.name);
   }
 
   /**
@@ -231,7 +240,7 @@ export class Queue<T = unknown> {
   resume(): Promise<void>;
   async resume(...given: unknown[]): Promise<void> {
     checkNoArguments(given, 'resume', 'applies to the whole queue');
-    return this.#context.calls.run(() => setPaused(this.#context, false));
+    return this.#context.calls.run(() => setPaused(this.#context, false), 'queue.resume', this.#context.name);
   }
 
   /** @internal Claims messages without a worker, for the gateway. Their claims are not extended. */

@@ -4,6 +4,7 @@
  */
 
 import { QUEUE_SHARDS } from '../../common/limits.ts';
+import { runDetached } from '../engine/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import { QueueWriter } from './queue-writer.ts';
 import { Receiver } from './receiver.ts';
@@ -40,6 +41,7 @@ export function writerOf(context: KeyspaceContext): QueueWriter {
 /** Returns the running receiver of that queue's first `shards`. The caller must subscribe to it at once. */
 export function receiverOf(context: KeyspaceContext, shards = QUEUE_SHARDS): Receiver {
   const shared = sharedOf(context);
-  if (shared.receiver?.isStopped !== false) shared.receiver = new Receiver(shared.writer, shards);
+  if (shared.receiver?.isStopped !== false)
+    shared.receiver = runDetached(() => new Receiver(shared.writer, shards));
   return shared.receiver;
 }

@@ -5,10 +5,12 @@
  * INVARIANT: a transaction has at most one step for each guard, because it can require a key's state only once.
  */
 
+import { AsyncResource } from 'node:async_hooks';
 import { spliceAll } from '../../common/arrays.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { BATCH_DEPENDENT_MAX } from '../../common/limits.ts';
 import type { Receipt } from '../../wire/protocol/index.ts';
+import { copyError, runDetached } from '../engine/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import { asNotApplied, keysOf, RowEditor, type Step, shardClocksOf, shardOf } from '../messages/index.ts';
 import { type Attempt, runAttempts, type TransactionOptions } from '../transactions/index.ts';
@@ -33,6 +35,8 @@ export interface Pending {
   readonly step: Step;
   /** For a step that has only joined the steps of another batcher: its own batcher. */
   readonly home?: StepBatcher;
+  /** The async context of the step's caller. A commit is traced in that of its first step. */
+  readonly caller?: AsyncResource;
   resolve(result: unknown): void;
   reject(error: unknown): void;
 }
@@ -65,7 +69,12 @@ export class StepBatcher {
   /** Resolves with the step's result once it is committed, or with `REFUSED`. Rejects like a transaction. */
   add<R>(step: Step<R>): Promise<R | typeof REFUSED> {
     return new Promise((resolve, reject) =>
-      this.enqueue({ step, resolve: resolve as Pending['resolve'], reject }),
+      this.enqueue({
+        step,
+        caller: new AsyncResource('RingkeepStep'),
+        resolve: resolve as Pending['resolve'],
+        reject,
+      }),
     );
   }
 
@@ -75,7 +84,7 @@ export class StepBatcher {
     if (this.#state !== 'idle') return;
     this.#state = 'collecting';
     // This callback runs after all promise callbacks of the current turn, which may add further steps.
-    queueMicrotask(() => process.nextTick(() => void this.#drain()));
+    queueMicrotask(() => process.nextTick(() => void runDetached(() => this.#drain())));
   }
 
   /** The number of further steps that fit into a transaction that is about to start. Zero if there is none. */
@@ -96,14 +105,14 @@ export class StepBatcher {
       const batch = this.#takeBatch();
       this.#commitStartedAt = performance.now();
       try {
-        await this.#commit(batch);
+        await (batch[0]!.caller?.runInAsyncScope(this.#commit, this, batch) ?? this.#commit(batch));
       } catch (error) {
         // A full disk refuses a claim, but accepts the deletions of an acknowledgement.
         const isDiskFull =
           error instanceof RingkeepError && error.code === 'DISK_FULL' && error.outcome === 'not_applied';
-        for (const { reject } of isDiskFull ? this.#sendHome(batch) : batch) reject(error);
+        for (const { reject } of isDiskFull ? this.#sendHome(batch) : batch) reject(ownCopy(error));
         const unsent = asNotApplied(error);
-        for (const { reject } of this.#waiting.splice(0)) reject(unsent);
+        for (const { reject } of this.#waiting.splice(0)) reject(ownCopy(unsent));
       }
     }
     this.#state = 'idle';
@@ -170,4 +179,9 @@ export class StepBatcher {
     assert(others.length < batch.length, 'a failed requirement belongs to a step');
     spliceAll(this.#waiting, 0, 0, this.#sendHome(others));
   }
+}
+
+/** Gives each step its own error, because each call adds its name and its callers to it. */
+function ownCopy(error: unknown): unknown {
+  return error instanceof RingkeepError ? copyError(error) : error;
 }

@@ -1,5 +1,5 @@
 /**
- * Names the row of the lease that a loader holds.
+ * Names the row of the lease that a loader holds, and the key with which it reports a missing record.
  * INVARIANT: the name never changes between releases, because all clients of a cluster must agree on it.
  * It depends on the modulus of the key's partition, which every client learns by reading the key. A split may therefore
  * change the name, but a load that began before the split cannot store its value anyway.
@@ -19,12 +19,21 @@ const KEPT_BYTES_MAX = 1_024;
  * not work for all keys, and would need a second grant for each prefix.
  */
 export function leaseKeyOf(key: Uint8Array, modulus: number): Uint8Array {
+  return nameBeside(key, modulus, '');
+}
+
+/** Returns `@load:KEY#N:missing`, which never has a value (missing-record.ts). It is no lease, because those end with a digit. */
+export function missingKeyOf(key: Uint8Array, modulus: number): Uint8Array {
+  return nameBeside(key, modulus, ':missing');
+}
+
+function nameBeside(key: Uint8Array, modulus: number, suffix: string): Uint8Array {
   const hash = key.length > KEPT_BYTES_MAX ? createHash('sha256').update(key).digest('hex') : '';
   const start = Buffer.concat([Buffer.from(LOAD_LEASE_PREFIX), key.subarray(0, KEPT_BYTES_MAX)]);
   const partition = partitionOf(key, modulus);
   // The search ends: a candidate either has the key's hash tag, or has none and is hashed with its number.
   for (let number = 0; ; number++) {
-    const candidate = Buffer.concat([start, Buffer.from(`${hash}#${number}`)]);
+    const candidate = Buffer.concat([start, Buffer.from(`${hash}#${number}${suffix}`)]);
     if (partitionOf(candidate, modulus) === partition) return candidate;
   }
 }

@@ -6,35 +6,22 @@
  */
 
 import type { TransactionItem, TransactionRead } from '../../wire/protocol/index.ts';
-import { ackName, asStored, getSpec, type StoredEntry } from '../calls/index.ts';
+import { ackName, type StoredEntry } from '../calls/index.ts';
 import {
   acquire,
   admitted,
-  CallDeadline,
   holderName,
   ignoreRingkeepError,
-  type KeyspaceContext,
   type Lease,
   type LeaseTarget,
   leaseTarget,
 } from '../features/index.ts';
-import { TransactionRequests } from '../transactions/index.ts';
+import { getTracked, type LoadTarget, requestsOf } from './load-target.ts';
+import { missingReport } from './missing-record.ts';
 import type { LoadSettings } from './options.ts';
-import type { StepQueue } from './step-queue.ts';
 
 /** An encoded value with its codec tag. */
 export type Encoded = Pick<StoredEntry, 'value' | 'codec'>;
-
-/** The key to be loaded, and the means to reach it. */
-export interface LoadTarget {
-  readonly context: KeyspaceContext;
-  readonly key: Uint8Array;
-  /** Returns the current name of the key's lease. */
-  readonly leaseKey: () => Uint8Array;
-  readonly steps: StepQueue;
-  /** Returns the timeout of the next request, in ms, or `undefined` for the client's default. */
-  readonly timeoutMs: () => number | undefined;
-}
 
 /** One attempt to load a key. Always call `end`. */
 export class LoadAttempt {
@@ -45,10 +32,16 @@ export class LoadAttempt {
   #read: TransactionRead | null = null;
   #isRefreshing = false;
   #isStored = false;
+  #takes = 0;
 
   constructor(target: LoadTarget) {
     this.#target = target;
     this.#leaseKey = target.leaseKey();
+  }
+
+  /** True if `begin` has found the lease taken at first, so that another load may just have ended. */
+  get isContended(): boolean {
+    return this.#takes > 1;
   }
 
   /** Takes the lease. Resolves with false if another client holds it, or if the key has a value or another lease by now. */
@@ -63,25 +56,34 @@ export class LoadAttempt {
     return this.#read !== null;
   }
 
-  /** Stores a value and removes the lease. Resolves with false if the key may have been written since `begin`. */
-  async store(encoded: Encoded, { ttlMs, ack }: LoadSettings): Promise<boolean> {
+  /**
+   * Stores a value, or with null reports that there is none, and removes the lease. Resolves with false if the key may
+   * have been written since `begin`.
+   */
+  async store(encoded: Encoded | null, { ttlMs, ack }: LoadSettings): Promise<boolean> {
     if (this.#read === null) return false;
     const { context, key } = this.#target;
     const reads = [this.#read];
     const items: TransactionItem[] = [
-      { keyspace: context.name, key, operation: 'put', put: { ...encoded, ttlMs } },
+      encoded === null
+        ? missingReport(this.#target)
+        : { keyspace: context.name, key, operation: 'put', put: { ...encoded, ttlMs } },
       // If the lease has passed to another loader, this write makes that one obsolete.
       { keyspace: context.name, key: this.#leaseKey, operation: 'delete', delete: {} },
     ];
     this.#read = null;
-    const { transaction } = await this.#requests().commit(items, reads, ackName(ack));
+    const { transaction } = await requestsOf(this.#target).commit(
+      items,
+      reads,
+      ackName(encoded === null ? 'quorum' : ack),
+    );
     this.#isStored = !transaction!.conflict;
     return this.#isStored;
   }
 
   /** Resolves with true if nothing has written or deleted the key since `begin`. */
-  async isUnchanged(): Promise<boolean> {
-    return this.#read !== null && (await this.#requests().validate([this.#read])) === null;
+  async #isUnchanged(): Promise<boolean> {
+    return this.#read !== null && (await requestsOf(this.#target).validate([this.#read])) === null;
   }
 
   /** Releases the lease. Never rejects, because the lease also expires by itself. */
@@ -90,16 +92,9 @@ export class LoadAttempt {
     await this.#lease?.release().catch(ignoreRingkeepError);
   }
 
-  #requests(): TransactionRequests {
-    const { context, timeoutMs } = this.#target;
-    return new TransactionRequests(context, new CallDeadline({}, timeoutMs() ?? context.requestTimeoutMs));
-  }
-
   async #readAbsent(): Promise<TransactionRead | null> {
-    const { context, key, timeoutMs } = this.#target;
-    const spec = getSpec(context, asStored, key, { timeoutMs: timeoutMs() });
-    spec.transactional = { tracked: true };
-    const { found, seenIndex } = await context.runner.submit(spec);
+    const { context, key } = this.#target;
+    const { found, seenIndex } = await getTracked(this.#target, key);
     return found ? null : { keyspace: context.name, key, index: seenIndex };
   }
 
@@ -114,7 +109,7 @@ export class LoadAttempt {
       if (this.#read === null) return;
       // In this order, the validation covers all writes up to the newer read.
       const newer = await this.#readAbsent();
-      this.#read = (await this.isUnchanged()) ? newer : null;
+      this.#read = (await this.#isUnchanged()) ? newer : null;
     };
     await this.#target.steps.run('later', refresh).catch(ignoreRingkeepError);
     this.#isRefreshing = false;
@@ -130,6 +125,10 @@ export class LoadAttempt {
     );
     return {
       ...plain,
+      take: (staleVersion, options) => {
+        this.#takes++;
+        return plain.take(staleVersion, options);
+      },
       // A program that copies a whole keyspace may have dropped the time to live.
       isOrphaned: ({ expiresAt }) => expiresAt === null,
       heldRow: (takenVersion) => {

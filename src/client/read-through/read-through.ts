@@ -23,7 +23,16 @@ type Stop = (code: 'CANCELLED' | 'CLOSED' | 'DEADLINE_EXCEEDED') => void;
 
 interface Call extends Pick<Waiter, 'context' | 'settings' | 'calledAt' | 'parent'> {
   readonly key: Uint8Array;
+  /** The keyspace and the key, as one string. */
+  readonly name: string;
   readonly options: ReadOptions;
+}
+
+/** The calls for one key whose first get is pending. In a burst, a whole load can pass meanwhile. */
+interface FirstGets {
+  count: number;
+  /** A load has found the record missing for the calls up to this time, in ms on the monotonic clock. */
+  missingAsOf: number;
 }
 
 /** A call in a suspected cycle waits for this share of the load's remaining time, so that its error precedes the timeout. */
@@ -58,6 +67,7 @@ function stopError(code: Parameters<Stop>[0], call: Call, { phase, mayStore }: S
 export class ReadThrough {
   /** The loads in progress, by keyspace and key. */
   readonly #loads = new Map<string, SharedLoad>();
+  readonly #firstGets = new Map<string, FirstGets>();
   /** The queue of each partition. */
   readonly #steps: StepQueue[] = [];
   readonly #scope = new LoaderScope<SharedLoad>();
@@ -83,14 +93,22 @@ export class ReadThrough {
       context,
       settings,
       key,
+      name: `${context.name.length}:${context.name}${toLatin1(key)}`,
       options,
       calledAt: performance.now(),
       parent: this.#scope.current,
     };
     const deadline = new CallDeadline(options, timeoutOf(context, options));
-    const cached = await keyspace.get(key, options);
-    if (cached !== undefined) return cached;
+    const gets = this.#firstGets.get(call.name) ?? { count: 0, missingAsOf: -1 };
+    if (gets.count++ === 0) this.#firstGets.set(call.name, gets);
+    try {
+      const cached = await keyspace.get(key, options);
+      if (cached !== undefined) return cached;
+    } finally {
+      if (--gets.count === 0) this.#firstGets.delete(call.name);
+    }
     deadline.throwIfAborted();
+    if (call.calledAt <= gets.missingAsOf) return undefined;
     const result = await this.#join(call);
     if (result === null) return undefined;
     if (options.session !== undefined) {
@@ -108,8 +126,7 @@ export class ReadThrough {
   }
 
   #join(call: Call): Promise<Encoded | null> {
-    const { context, key, parent } = call;
-    const name = `${context.name.length}:${context.name}${toLatin1(key)}`;
+    const { context, key, name, parent } = call;
     const running = this.#loads.get(name);
     if (parent?.owner && running?.dependsOn(parent.owner)) return this.#waitInCycle(call, running);
     if (running !== undefined) return this.#wait(call, running);
@@ -118,7 +135,11 @@ export class ReadThrough {
     const load = new SharedLoad(context, key, this.#steps[partition], this.#scope);
     this.#loads.set(name, load);
     const result = this.#wait(call, load);
-    void context.calls.track(load.run(() => this.#loads.delete(name)));
+    const onMissing = (asOf: number): void => {
+      const gets = this.#firstGets.get(name);
+      if (gets !== undefined) gets.missingAsOf = asOf;
+    };
+    void context.calls.track(load.run(onMissing, () => this.#loads.delete(name)));
     return result;
   }
 

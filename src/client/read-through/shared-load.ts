@@ -9,11 +9,14 @@
 import type { AsyncResource } from 'node:async_hooks';
 import { backoff } from '../../common/backoff.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { asStored, CODEC_TAGS, checkSize, encodeValue, getSpec, type StoredEntry } from '../calls/index.ts';
+import { asStored, CODEC_TAGS, checkSize, encodeValue, getSpec } from '../calls/index.ts';
+import { keepOrigin } from '../engine/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import { trackLeaseKey } from './lease-key.ts';
-import { type Encoded, LoadAttempt, type LoadTarget } from './load-attempt.ts';
+import { type Encoded, LoadAttempt } from './load-attempt.ts';
+import type { LoadTarget } from './load-target.ts';
 import type { LoaderRun, LoaderScope } from './loader-scope.ts';
+import { isReportedMissing, type LeaseReading, readLease } from './missing-record.ts';
 import type { LoadSettings } from './options.ts';
 import type { StepQueue } from './step-queue.ts';
 
@@ -56,6 +59,9 @@ export class SharedLoad {
   #loadedAt = 0;
   /** Ends the running loader or the pause. */
   #interrupt: ((reason: unknown) => void) | null = null;
+  /** The last read of the lease, if the calls have waited for another client since. */
+  #awaited: LeaseReading | null = null;
+  #lastCalledAt = 0;
 
   constructor(context: KeyspaceContext, key: Uint8Array, steps: StepQueue, scope: LoaderScope<SharedLoad>) {
     const timeoutMs = (): number | undefined => {
@@ -85,6 +91,13 @@ export class SharedLoad {
 
   add(waiter: Waiter): void {
     this.#waiters.add(waiter);
+    this.#lastCalledAt = Math.max(this.#lastCalledAt, waiter.calledAt);
+    if (this.#mustPoll) this.#interrupt?.(null);
+  }
+
+  /** True if a call is newer than the last read of the lease. It could not share a missing record without another read. */
+  get #mustPoll(): boolean {
+    return this.#awaited !== null && this.#lastCalledAt > this.#awaited.asOf;
   }
 
   /** Rejects one call. The load continues if others wait for it. */
@@ -102,15 +115,22 @@ export class SharedLoad {
     return dependents.has(this);
   }
 
-  /** Runs rounds until no call is left, and then calls `onEnd` at once. Never rejects. */
-  async run(onEnd: () => void): Promise<void> {
+  /**
+   * Runs rounds until no call is left, and then calls `onEnd` at once. Never rejects. `onMissing` learns that the record
+   * is missing for the calls up to a time, some of which may not have joined yet.
+   */
+  async run(onMissing: (asOf: number) => void, onEnd: () => void): Promise<void> {
     for (let polls = 0; this.#waiters.size > 0; ) {
       const attempt = new LoadAttempt(this.#target);
-      const result = await this.#runRound(attempt).catch((error) => ({ error, asOf: performance.now() }));
+      const [oldest] = this.#waiters;
+      const result = await oldest!.resource
+        .runInAsyncScope(() => this.#runRound(attempt))
+        .catch((error) => ({ error, asOf: performance.now() }));
       // A program may exit as soon as its call ends, so release the lease first.
       await attempt.end();
+      if (result !== null && 'value' in result && result.value === null) onMissing(result.asOf);
       if (result !== null) this.#deliver(result);
-      else if (this.#waiters.size > 0) await this.#pause(polls++);
+      else if (this.#waiters.size > 0 && !this.#mustPoll) await this.#pause(polls++);
     }
     onEnd();
   }
@@ -160,7 +180,7 @@ export class SharedLoad {
     this.#loadedAt = performance.now();
     return steps.run('later', async () => {
       const asOf = performance.now();
-      const isCurrent = await (value === null ? attempt.isUnchanged() : attempt.store(value, settings));
+      const isCurrent = await attempt.store(value, settings);
       steps.answeredAt = performance.now();
       if (isCurrent) return { value, asOf };
       // The calls that preceded the loader can use its value, so constant deletes cannot starve them.
@@ -168,34 +188,33 @@ export class SharedLoad {
     });
   }
 
-  /** Resolves with the key's value if it has one, and otherwise begins the attempt unless another client is loading. */
+  /** Resolves with the result of another client if there is one, and otherwise begins the attempt unless one is loading. */
   async #findOrBegin(attempt: LoadAttempt): Promise<RoundResult | 'begun' | null> {
-    const { leaseKey } = this.#target;
+    const [target, awaited] = [this.#target, this.#awaited];
+    this.#awaited = null;
     if (this.#waiters.size === 0) return null;
-    const [lease, result] = await Promise.all([this.#get(leaseKey()), this.#find()]);
+    const [lease, result] = await Promise.all([readLease(target), this.#find()]);
     if (result !== null || this.#waiters.size === 0) return result;
-    const isHeld = lease.found && lease.expiresAt > 0;
-    const hasBegun = !isHeld && (await attempt.begin());
+    const hasEnded = awaited !== null && (lease.holder === null || lease.holder !== awaited.holder);
+    if (hasEnded && (await isReportedMissing(target, awaited))) return { value: null, asOf: awaited.asOf };
+    const hasBegun = lease.holder === null && (await attempt.begin());
+    if (!hasBegun) this.#awaited = lease;
+    else if ((hasEnded || attempt.isContended) && (await isReportedMissing(target, lease)))
+      return { value: null, asOf: lease.asOf };
     this.phase = hasBegun ? 'loading' : 'polling';
     this.#waitingSince ??= performance.now();
     return hasBegun ? 'begun' : null;
   }
 
   async #find(): Promise<RoundResult | null> {
-    const { context, key } = this.#target;
+    const { context, key, steps, timeoutMs } = this.#target;
     const asOf = performance.now();
-    const value = await this.#get(key);
+    const value = await context.runner.submit(getSpec(context, asStored, key, { timeoutMs: timeoutMs() }));
+    steps.answeredAt = performance.now();
     if (!value.found) return null;
     // A near cache may still list the key as absent.
     context.invalidate(context.name, key);
     return { value, asOf };
-  }
-
-  async #get(key: Uint8Array): Promise<StoredEntry> {
-    const { context, steps, timeoutMs } = this.#target;
-    const stored = await context.runner.submit(getSpec(context, asStored, key, { timeoutMs: timeoutMs() }));
-    steps.answeredAt = performance.now();
-    return stored;
   }
 
   /** Runs the loader of a call. Resolves with null if it was given up, so that the next call may run its own. */
@@ -204,7 +223,7 @@ export class SharedLoad {
     const interrupted = new Promise<null>((resolve) => {
       this.#interrupt = (reason) => {
         resolve(null);
-        controller.abort(reason);
+        owner.resource.runInAsyncScope(() => controller.abort(reason));
       };
     });
     const expire = (): void =>
@@ -219,7 +238,7 @@ export class SharedLoad {
     } catch (error) {
       // The loader of a call that has ended may have failed for that reason, as when it uses the call's own signal.
       if (!this.#waiters.has(owner)) return null;
-      throw error;
+      throw keepOrigin(error);
     } finally {
       clearTimeout(timer);
       this.#interrupt = null;

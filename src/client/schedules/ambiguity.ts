@@ -1,44 +1,32 @@
-/** Resolves the parts of a schedule's declaration that its author may have meant differently, and warns of them. */
+/** Says how those parts of a schedule's declaration are read that its author may have meant differently. */
 
-import { type WarningSource, warnOnce } from '../engine/index.ts';
+import { fieldsFromEnd, needsBothDays, toDeclared } from './stored-cron.ts';
 
-/**
- * Returns an expression that workers of every version read as Vixie cron reads `cron`. There, a day must match both the day of
- * the month and the weekday if one of them begins with `*`. The library needs a `+` before the weekday for that.
- */
-export function toVixieMeaning(cron: string): string {
-  const [weekday = '*', _month, day = '*'] = cron.trim().split(/\s+/).reverse();
-  const fields = [day, weekday];
-  const needsBoth =
-    fields.some((field) => field.startsWith('*')) && !fields.some((field) => /^([*?]$|\+)/.test(field));
-  return needsBoth ? cron.replace(/\S+\s*$/, '+$&') : cron;
+function describeDays(stored: string): string | null {
+  const declared = toDeclared(stored);
+  const subject = `the cron expression ${JSON.stringify(declared)}`;
+  const [weekday = '', _month, day] = fieldsFromEnd(declared);
+  if (day === '?' && /(^|[,-])[1-7]/.test(weekday))
+    return `in ${subject}, the weekday 1 is Monday, and not Sunday as in Quartz; write names such as MON instead`;
+  if (!needsBothDays(declared)) return null;
+  return stored === declared
+    ? `${subject} was stored by version 0.3.0, and keeps running when either matches, the day or the weekday, unlike in Vixie cron. ` +
+        'To confirm that, write a range such as 1-31/2; to require both, write + before the weekday'
+    : `${subject} has a step in its day or weekday, so it runs only when both match, as in Vixie cron. ` +
+        'To confirm that, write + before the weekday; for either of them, write a range such as 1-31/2';
 }
 
-/** Says how an ambiguous declaration is read. `cron` is the declared expression, and `stored` what it has become. */
-export function warnOfAmbiguity(
-  client: WarningSource,
-  cron: string,
-  stored: { readonly cron: string; readonly timeZone: string },
-): void {
-  if (stored.cron !== cron)
-    warnOnce(
-      client,
-      'a schedule with a step such as */2 in its day or weekday runs only when both match, as in Vixie cron. ' +
-        'To confirm that, write + before the weekday; for either of them, write a range such as 1-31/2',
-    );
-  else if (toVixieMeaning(cron) !== cron)
-    warnOnce(
-      client,
-      'a stored schedule with a step such as */2 in its day or weekday keeps running when either matches, unlike in Vixie cron. ' +
-        'To confirm that, write a range such as 1-31/2; to require both, write + before the weekday',
-    );
-  const { timeZone } = stored;
-  if (!/^(?!utc|gmt)[a-z]{3}$|^etc\/gmt[+-][1-9]/i.test(timeZone)) return;
+function describeZone(timeZone: string): string | null {
+  if (!/^(?!utc|uct|gmt)[a-z]{3}$|^etc\/gmt[+-][1-9]/i.test(timeZone)) return null;
   const format = new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' });
   const offset = format.formatToParts().find(({ type }) => type === 'timeZoneName')!.value;
-  warnOnce(
-    client,
+  return (
     `the time zone ${timeZone} of a schedule is read as ${format.resolvedOptions().timeZone}, at present ${offset}; ` +
-      'name a city instead, such as Europe/London',
+    'name a city instead, such as Europe/London'
   );
+}
+
+/** Returns the warnings for a stored expression and its time zone. */
+export function describeAmbiguities(stored: string, timeZone: string): string[] {
+  return [describeDays(stored), describeZone(timeZone)].filter((text) => text !== null);
 }

@@ -5,13 +5,14 @@
  */
 
 import { CRON_BYTES_MAX, SCHEDULE_NAME_BYTES_MAX, SCHEDULES_MAX } from '../../common/limits.ts';
-import { checkOptionNames, decodeOrBytes, invalid } from '../calls/index.ts';
+import { checkOptionNames, copyOptions, decodeOrBytes, invalid } from '../calls/index.ts';
+import { warnOnce } from '../engine/index.ts';
 import { countRows, getStored, type KeyspaceContext, scanStored } from '../features/index.ts';
 import { type Body, checkText, prepareMessage, RowEditor, shardClocksOf } from '../messages/index.ts';
 import { type Attempt, runToCommit } from '../transactions/index.ts';
-import { toVixieMeaning, warnOfAmbiguity } from './ambiguity.ts';
-import { parseCron } from './cron.ts';
-import { type LoadedSchedule, sendDue } from './firing.ts';
+import { describeAmbiguities } from './ambiguity.ts';
+import { type NextOccurrence, parseCron } from './cron.ts';
+import { sendDue } from './firing.ts';
 import { CATCH_UP_POLICIES, type CatchUp } from './occurrences.ts';
 import {
   deleteRows,
@@ -23,6 +24,7 @@ import {
   valueKey,
   writeState,
 } from './rows.ts';
+import { hasFormerMeaning, toDeclared, toStored } from './stored-cron.ts';
 
 /** Options of `schedules.set`. */
 export interface ScheduleOptions {
@@ -43,7 +45,7 @@ export interface ScheduleOptions {
 export interface Schedule<T = unknown> {
   /** The name of the schedule, which is unique in its queue. */
   readonly name: string;
-  /** The cron expression. */
+  /** The cron expression, as it was declared. */
   readonly cron: string;
   /** The time zone of the expression. */
   readonly timeZone: string;
@@ -67,6 +69,15 @@ export interface ScheduleListOptions {
   readonly limit?: number | undefined;
 }
 
+type Definition = Omit<ScheduleState, 'nextAt' | 'lastAt'>;
+
+/** The checked arguments of `set`. */
+interface Declaration extends Definition {
+  readonly name: string;
+  readonly body: Body;
+  readonly next: NextOccurrence;
+}
+
 const SET_NAMES: ReadonlySet<string> = new Set(['cron', 'timeZone', 'catchUp', 'group']);
 const LIST_NAMES: ReadonlySet<string> = new Set(['after', 'limit']);
 
@@ -75,7 +86,7 @@ function checkName(name: string): string {
   return name;
 }
 
-function checkDefinition(options: ScheduleOptions): Omit<ScheduleState, 'nextAt' | 'lastAt'> {
+function checkDefinition(options: ScheduleOptions): Definition {
   if (typeof options === 'object') checkOptionNames('schedules.set', options, SET_NAMES);
   if (options?.cron === undefined)
     throw invalid("schedules.set takes a name, a value, and options such as { cron: '0 6 * * *' }");
@@ -113,27 +124,41 @@ export class Schedules<T = unknown> {
    * const { nextAt } = await db.queue('chores').schedules.set('sweep', null, { cron: '@hourly', catchUp: 'latest' });
    */
   set(name: string, value: T, options: ScheduleOptions): Promise<Schedule<T>> {
+    return this.setAndWarn(name, value, options, (text) => warnOnce(this.#context, text));
+  }
+
+  /** @internal Like `set`, but passes every warning to `warn`, for the command line and the gateway. */
+  setAndWarn(
+    name: string,
+    value: T,
+    options: ScheduleOptions,
+    warn: (text: string) => void,
+  ): Promise<Schedule<T>> {
     const context = this.#context;
-    return context.calls.run(async () => {
-      checkName(name);
-      const definition = checkDefinition(options);
-      const { body } = prepareMessage(context, value, { group: options.group });
-      const next = parseCron(definition.cron, definition.timeZone);
-      for (;;) {
-        const now = await shardClocksOf(context).readTimeOfDay(context, SCHEDULE_SHARD);
-        const wanted = { name, body, state: { ...definition, nextAt: next(now), lastAt: null } };
-        const state = await runToCommit(context, (attempt) => this.#store(attempt, wanted, now), {});
-        if (state === null) continue;
-        warnOfAmbiguity(context, definition.cron, state);
-        return { name, ...state, value };
-      }
-    });
+    return context.calls.run(
+      async () => {
+        checkName(name);
+        const definition = checkDefinition(options);
+        const { body } = prepareMessage(context, value, { group: options.group });
+        const next = parseCron(toStored(definition.cron), definition.timeZone);
+        const wanted = { ...definition, name, body, next };
+        for (;;) {
+          const now = await shardClocksOf(context).readTimeOfDay(context, SCHEDULE_SHARD);
+          const state = await runToCommit(context, (attempt) => this.#store(attempt, wanted, now), {});
+          if (state === null) continue;
+          for (const text of describeAmbiguities(state.cron, state.timeZone)) warn(text);
+          return { name, ...state, cron: definition.cron, value };
+        }
+      },
+      'schedules.set',
+      context.name,
+      name,
+    );
   }
 
   /** Stores a schedule. Resolves with null if its former timing has more due occurrences, which must be sent first. */
-  async #store(attempt: Attempt, wanted: LoadedSchedule, now: number): Promise<ScheduleState | null> {
-    const { name, body } = wanted;
-    const { timeZone, catchUp, group } = wanted.state;
+  async #store(attempt: Attempt, wanted: Declaration, now: number): Promise<ScheduleState | null> {
+    const { name, body, timeZone, catchUp, group } = wanted;
     const rows = new RowEditor(attempt, this.#context.name);
     const write = (state: ScheduleState): ScheduleState => {
       writeState(rows, name, state);
@@ -141,20 +166,23 @@ export class Schedules<T = unknown> {
     };
     const stored = await readState(rows, name);
     // A schedule that version 0.3.0 has stored with this expression must not shift.
-    const cron = stored?.cron === wanted.state.cron ? stored.cron : toVixieMeaning(wanted.state.cron);
-    const next = parseCron(cron, timeZone);
+    const isKept = stored !== null && hasFormerMeaning(stored.cron, wanted.cron);
+    const cron = isKept ? wanted.cron : toStored(wanted.cron);
     rows.putBody(valueKey(name), body);
     if (stored === null) {
       await this.#checkRoom();
-      return write({ ...wanted.state, cron, nextAt: next(now) });
+      return write({ cron, timeZone, catchUp, group, nextAt: wanted.next(now), lastAt: null });
     }
     let state = { ...stored, catchUp, group };
     // Processes that start together do not conflict, because they leave an equal state unwritten.
     if (stored.cron === cron && stored.timeZone === timeZone)
       return stored.catchUp === catchUp && stored.group === group ? stored : write(state);
+    const next = isKept ? parseCron(cron, timeZone) : wanted.next;
+    // An expression that no date matches must be refused before anything is sent.
+    const nextAt = next(Math.max(now, state.lastAt ?? 0));
     if (state.nextAt <= now) state = write(await sendDue(this.#context, rows, { name, state, body }, now));
     if (state.nextAt <= now) return null;
-    return write({ ...state, cron, timeZone, nextAt: next(Math.max(now, state.lastAt ?? 0)) });
+    return write({ ...state, cron, timeZone, nextAt });
   }
 
   /** Counts outside the transaction, so that the creations of different schedules do not conflict. */
@@ -166,27 +194,36 @@ export class Schedules<T = unknown> {
   /** Deletes a schedule. The messages that it has sent stay. Resolves with false if there is none with this `name`. */
   delete(name: string): Promise<boolean> {
     const context = this.#context;
-    return context.calls.run(() => {
-      checkName(name);
-      const remove = async (attempt: Attempt): Promise<boolean> => {
-        const rows = new RowEditor(attempt, context.name);
-        const exists = (await rows.get(stateKey(name))) !== undefined;
-        deleteRows(rows, name);
-        return exists;
-      };
-      return runToCommit(context, remove, {});
-    });
+    return context.calls.run(
+      () => {
+        checkName(name);
+        const remove = async (attempt: Attempt): Promise<boolean> => {
+          const rows = new RowEditor(attempt, context.name);
+          const exists = (await rows.get(stateKey(name))) !== undefined;
+          deleteRows(rows, name);
+          return exists;
+        };
+        return runToCommit(context, remove, {});
+      },
+      'schedules.delete',
+      context.name,
+      name,
+    );
   }
 
   /** Yields the schedules in the order of their names. */
-  async *list(options: ScheduleListOptions = {}): AsyncGenerator<Schedule<T>, void, undefined> {
+  list(options: ScheduleListOptions = {}): AsyncGenerator<Schedule<T>, void, undefined> {
+    return this.#listDecoded(copyOptions(options));
+  }
+
+  async *#listDecoded(options: ScheduleListOptions): AsyncGenerator<Schedule<T>, void, undefined> {
     for await (const { value, ...fields } of this.listStored(options))
       yield { ...fields, value: decodeOrBytes(value.codec, value.value) as T };
   }
 
   /** @internal Yields the schedules with their values as they are stored, for the command line and the gateway. */
   listStored(options: ScheduleListOptions = {}): AsyncGenerator<Schedule<Body>, void, undefined> {
-    return this.#context.calls.iterate(this.#read(options));
+    return this.#context.calls.iterate(this.#read(options), 'schedules.list', this.#context.name);
   }
 
   async *#read(options: ScheduleListOptions): AsyncGenerator<Schedule<Body>, void, undefined> {
@@ -201,7 +238,7 @@ export class Schedules<T = unknown> {
       const state = unpackState(key, decodeOrBytes(row.codec, row.value));
       const { found, codec, value } = await getStored(this.#context, valueKey(name), {});
       // The schedule may have been deleted since the scan.
-      if (found) yield { name, ...state, value: { codec, value } };
+      if (found) yield { name, ...state, cron: toDeclared(state.cron), value: { codec, value } };
     }
   }
 }

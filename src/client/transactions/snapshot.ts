@@ -7,7 +7,14 @@ import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { READ_VIEW_IDLE_MS } from '../../common/limits.ts';
 import { sliceOfKey } from '../../common/partition-map.ts';
-import { checkKeyspaceName, encodeKey, type Key, type OperationSpec, type ScanPage } from '../calls/index.ts';
+import {
+  checkKeyspaceName,
+  copyOptions,
+  encodeKey,
+  type Key,
+  type OperationSpec,
+  type ScanPage,
+} from '../calls/index.ts';
 import { ClusterInfo } from '../engine/index.ts';
 import {
   getMany,
@@ -46,7 +53,7 @@ export class SnapshotKeyspace<T = unknown> {
    * await snapshot.close();
    */
   get<V extends T = T>(key: Key): Promise<V | undefined> {
-    return this.#context.calls.run(() => this.#read<V>(key));
+    return this.#context.calls.run(() => this.#read<V>(key), 'snapshot.get', this.#context.name, key);
   }
 
   async #read<V>(key: Key): Promise<V | undefined> {
@@ -71,7 +78,12 @@ export class SnapshotKeyspace<T = unknown> {
     options: ScanOptions = {},
   ): AsyncGenerator<ScannedEntry<V>, void, undefined> {
     const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_ROWS', options);
-    return this.#context.calls.iterate(scanMapped(this.#context, query, toScannedEntry<V>));
+    return this.#context.calls.iterate(
+      scanMapped(this.#context, query, toScannedEntry<V>),
+      'snapshot.scan',
+      this.#context.name,
+      prefix,
+    );
   }
 }
 
@@ -140,7 +152,7 @@ export class Snapshot extends SnapshotKeyspace {
 
   /** @internal Use `db.snapshot()`. */
   static async take(context: KeyspaceContext, options: SnapshotOptions): Promise<Snapshot> {
-    const taken = await takeSnapshot(context, options);
+    const taken = await takeSnapshot(context, copyOptions(options));
     const views = new Views(context, taken.views);
     // The views show the partitions of the snapshot's moment, so its reads must not learn of later splits.
     const cluster = Object.assign(new ClusterInfo(), context.cluster, taken.map);
@@ -162,7 +174,7 @@ export class Snapshot extends SnapshotKeyspace {
    * @internal For `ringkeep export --snapshot`.
    */
   pages(options: PageOptions): AsyncGenerator<ScanPage, void, undefined> {
-    return scanPages(this.#context, options);
+    return scanPages(this.#context, copyOptions(options));
   }
 
   /** Ends the snapshot. Never rejects: a node that cannot be reached discards its view after a minute. */

@@ -138,6 +138,7 @@ export async function runTransact(
   shared: SharedSteps = new Map(),
 ): Promise<TransactReceipt> {
   const items = encodeItems(context, operations, shared);
+  const hasFence = options?.ifFence !== undefined;
   const fingerprint =
     options?.idempotencyKey === undefined ? '' : fingerprintOf(items, messages, cancellations, shared);
   const body = async (attempt: Attempt): Promise<string> => {
@@ -164,6 +165,6 @@ export async function runTransact(
     id: receipt?.transaction?.id || null,
     results,
     repeated: isRepeat,
-    ...(options.ifFence !== undefined && { fenced: isFenced }),
+    ...(hasFence && { fenced: isFenced }),
   };
 }

@@ -77,13 +77,14 @@ const SET = defineOperation<object, ScheduleOptions & EntryFields>({
     const { cron, timeZone, catchUp, group } = call.body;
     const name = nameIn(call, 'schedule');
     const value = parseValueFields(call.body, call.source, 'the schedule');
-    const { value: _, ...fields } = await queueIn(call).schedules.set(name, value, {
-      cron,
-      timeZone,
-      catchUp,
-      group,
-    });
-    return fields;
+    const warnings: string[] = [];
+    const { value: _, ...fields } = await queueIn(call).schedules.setAndWarn(
+      name,
+      value,
+      { cron, timeZone, catchUp, group },
+      (warning) => warnings.push(warning),
+    );
+    return warnings.length === 0 ? fields : { ...fields, warnings };
   },
 });
 

@@ -1,6 +1,6 @@
 /** Describes the schedules of a queue, and their occurrences. */
 import { VALUE_FIELDS } from './fields.ts';
-import { choice, type Infer, integer, object, orNull, text } from './schema.ts';
+import { choice, type Infer, integer, list, object, orNull, text } from './schema.ts';
 
 /** The fields that say when a schedule sends. */
 export const TIMING_FIELDS = {
@@ -22,7 +22,10 @@ export const SCHEDULE = object(
     nextAt: integer('The first occurrence that has not been sent, in ms since 1970.'),
     lastAt: orNull(integer('The last occurrence that has been sent, in ms since 1970.')),
   },
-  VALUE_FIELDS,
+  {
+    ...VALUE_FIELDS,
+    warnings: list('Only in the response to an ambiguous declaration.', text('How a part of it is read.')),
+  },
 );
 
 /** The field that a message or a dead letter has only if a schedule has sent it. */

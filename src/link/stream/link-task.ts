@@ -4,7 +4,7 @@
  */
 import type { LinkState } from '../../admin/health/index.ts';
 import { HistoryLostError, pause } from '../../backup/index.ts';
-import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { messageWithoutKeys, RingkeepError } from '../../common/errors.ts';
 import { LINK_SILENT_MS, TERM_VERSION_GAP } from '../../common/limits.ts';
 import type { LinkPosition } from '../../common/link-position.ts';
 import type { Log } from '../../common/log.ts';
@@ -36,7 +36,7 @@ export function stateOf({ copy, gap }: LinkPosition): LinkState {
 
 /** Returns the text of an operating error, and throws any other. */
 export function describeError(error: unknown): string {
-  if (error instanceof RingkeepError) return messageWithoutCode(error);
+  if (error instanceof RingkeepError) return messageWithoutKeys(error);
   throw error;
 }
 
