@@ -8,7 +8,7 @@ process.env.RINGKEEP_CONFIG = join(tmpdir(), `ringkeep-tests-${process.pid}`, 'c
 
 const WITHOUT_PROCESSES = [
   '{src,lab,bench,console}/**/*.test.ts',
-  'test/{all,sim,contract,store,fuzz,deploy,types}/**/*.test.ts',
+  'test/{all,sim,contract,store,fuzz,deploy,types,released}/**/*.test.ts',
   'test/model/check.test.ts',
   'test/mutants/list.test.ts',
 ];

@@ -35,6 +35,7 @@ export const SUITES: readonly Suite[] = [
     command: (seed) => `npm run --silent test:model -- --seeds ${range(seed, 10)}`,
   },
   { name: 'model-released', command: vitest('--project model test/model/released') },
+  { name: 'released', command: () => 'npm run --silent test:released', packages: ['curl', 'python3'] },
   {
     name: 'damage',
     command: (seed) =>
