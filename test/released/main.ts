@@ -80,8 +80,7 @@ async function run(commit: Commit, root: string, files: readonly string[]): Prom
     total.failed += count('failed') - verdict.excepted.length;
     testsRun += count('passed') + count('failed');
     console.log(`${commit} ${file}: ${count('passed')} of ${outcomes.length} passed`);
-    for (const { test, kind, reason } of verdict.excepted)
-      console.log(`    excepted: ${test} (${kind}: ${reason})`);
+    for (const line of verdict.excepted) console.log(`    excepted: ${line}`);
     for (const problem of verdict.problems) complain(`${commit} ${file}`, problem);
   };
   const options = { jobs, name, onFile };

@@ -19,8 +19,7 @@ describe('the verdict', () => {
   const exception: Exception = {
     commits: ['4ca8b4d2'],
     file: 'a.test.ts',
-    test: 'listed',
-    error: '400',
+    tests: { listed: '400' },
     kind: 'true conflict',
     reason: 'an example',
   };
@@ -41,7 +40,9 @@ describe('the verdict', () => {
   });
 
   it('applies an exception only to its release and file', () => {
-    expect(judge('4ca8b4d2', 'a.test.ts', [failed], [exception]).excepted).toEqual([exception]);
+    expect(judge('4ca8b4d2', 'a.test.ts', [failed], [exception]).excepted).toEqual([
+      'listed (true conflict: an example)',
+    ]);
     expect(judge('52e083ce', 'a.test.ts', [failed], [exception]).problems).toHaveLength(1);
     expect(judge('4ca8b4d2', 'b.test.ts', [failed], [exception]).problems).toHaveLength(1);
   });

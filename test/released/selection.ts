@@ -29,7 +29,7 @@ const OPERATIONS = [
 /** A test beside the source reaches a public interface through a client on a scripted network, or an adapter. */
 const OPENS_CLIENT = /client-fixtures\.ts'|\bconnect\(|new Keyv/;
 /** These modules need no client, but programs use them directly or through options. */
-const PUBLIC_MODULES = /^src\/client\/(api\/(credentials|monitor)|calls\/(codec|session))\./;
+const PUBLIC_MODULES = /^src\/client\/(api\/credentials|calls\/(codec|session))\./;
 
 /** Tells whether a file is only compiled, not run. */
 export function isTypeTest(file: string): boolean {
@@ -51,6 +51,8 @@ export function reasonToLeaveOut(file: string, source: string): string | null {
     return 'they install packages, or need other programs';
   if (/^test\/(chaos|model)\//.test(file)) return 'they are random runs of an internal harness';
   if (file === 'test/e2e/examples.test.ts') return "they would run today's docstrings, not the release's";
+  if (file === 'test/cluster/coalescing.test.ts' && !source.includes('sendPlain'))
+    return "they intercept requests in an earlier form of the SDK's internal transport";
   const matches = (pattern: RegExp): boolean => pattern.test(file);
   const isOperational = MOSTLY_OPERATIONS.test(file)
     ? !APPLICATIONS.some(matches)

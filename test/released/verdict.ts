@@ -13,20 +13,19 @@ export interface Outcome {
   readonly error: string;
 }
 
-/** A released test that is expected to fail. */
+/** Released tests of one file that are expected to fail for one reason. */
 export interface Exception {
   readonly commits: readonly Commit[];
   readonly file: string;
-  readonly test: string;
-  /** A part of its error. */
-  readonly error: string;
   readonly kind: 'corrected wrong result' | 'refusal lifted' | 'true conflict' | 'uses internals';
   readonly reason: string;
+  /** Maps the name of each test to a part of its error. */
+  readonly tests: Readonly<Record<string, string>>;
 }
 
 export interface Verdict {
-  /** The exceptions whose tests failed as listed. */
-  readonly excepted: Exception[];
+  /** The tests that failed as listed, each with the reason. */
+  readonly excepted: string[];
   /** Everything that fails the command. */
   readonly problems: string[];
 }
@@ -37,7 +36,7 @@ function describeFailure(commit: Commit, file: string, { test, state, error }: O
   if (state === 'pending') return `UNFINISHED ${test}`;
   if (TIMED_OUT.test(error))
     return `TIMED OUT ${test}\nRepeat it on an idle machine, to tell load from a hang.`;
-  const entry = { commits: [commit], file, test, error: error.split('\n')[0], kind: '', reason: '' };
+  const entry = { commits: [commit], file, kind: '', reason: '', tests: { [test]: error.split('\n')[0] } };
   return `FAILED ${test}\n${error}\nIf this is no break, add to test/released/exceptions.ts:\n${JSON.stringify(entry)},`;
 }
 
@@ -48,13 +47,18 @@ export function judge(
   outcomes: readonly Outcome[],
   exceptions: readonly Exception[],
 ): Verdict {
-  const listed = exceptions.filter((each) => each.commits.includes(commit) && each.file === file);
+  const listed = exceptions
+    .filter((each) => each.commits.includes(commit) && each.file === file)
+    .flatMap(({ tests, kind, reason }) =>
+      Object.entries(tests).map(([test, error]) => ({ test, error, kind, reason })),
+    );
   const verdict: Verdict = { excepted: [], problems: [] };
   for (const outcome of outcomes.filter(({ state }) => state === 'failed' || state === 'pending')) {
     const exception = listed.find(
       ({ test, error }) => test === outcome.test && outcome.error.includes(error),
     );
-    if (exception && !TIMED_OUT.test(outcome.error)) verdict.excepted.push(exception);
+    if (exception && !TIMED_OUT.test(outcome.error))
+      verdict.excepted.push(`${outcome.test} (${exception.kind}: ${exception.reason})`);
     else verdict.problems.push(describeFailure(commit, file, outcome));
   }
   for (const { test } of listed) {
