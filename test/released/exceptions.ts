@@ -137,4 +137,23 @@ export const EXCEPTIONS: readonly Exception[] = [
         'expected [ undefined, undefined, undefined ]',
     },
   },
+  {
+    commits: ['4ca8b4d2'],
+    file: 'test/cluster/collections-format.test.ts',
+    kind: 'uses internals',
+    reason: 'It forges a catalog of format 2 as an unknown one, and 0.3.0 has defined that format.',
+    tests: { 'refuses a catalog of a newer format': 'INVALID_ARGUMENT' },
+  },
+  {
+    commits: ['52e083ce'],
+    file: 'src/client/transactions/run.timers.test.ts',
+    kind: 'corrected wrong result',
+    reason:
+      'A lock on an unread key repeats only the commit. Repeating the function jammed slow transactions.',
+    tests: {
+      "ends with 'CONFLICT' if repeats take 10 of 2,000 ms": 'expected 1 to be greater than 1',
+      "ends with 'CONFLICT' if repeats take 900 of 2,000 ms": 'expected 1 to be greater than 1',
+      "ends with 'DEADLINE_EXCEEDED' if repeats take 3000 of 2,000 ms": 'RingkeepError: CONFLICT',
+    },
+  },
 ];
