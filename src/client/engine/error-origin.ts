@@ -1,6 +1,7 @@
 /**
  * Adds to an error where it comes from: its request, its key and its callers. Calls that succeed pay nothing for this.
  * INVARIANT: a key is added neither to the message or the stack nor as an enumerable field, so a logger does not print it.
+ * INVARIANT: no key is added while a diagnostics channel publishes errors, because its events contain no keys.
  */
 
 import { isUint8Array } from 'node:util/types';
@@ -9,6 +10,7 @@ import { KEY_BYTES_MAX } from '../../common/limits.ts';
 import { keyText } from '../../common/text.ts';
 import type { TransactionItem } from '../../wire/protocol/index.ts';
 import type { OperationSpec } from '../calls/index.ts';
+import { isPublishing } from './tracing.ts';
 
 /** The errors that name a call of the application. An outer call passes them on unchanged. */
 const named = new WeakSet<RingkeepError>();
@@ -19,7 +21,7 @@ export function nameKey(error: RingkeepError, keyspace: string | undefined, give
     Reflect.defineProperty(error, name, { value, configurable: true, writable: true });
   if (!Object.keys(error).includes('key')) {
     const isKey = (typeof given === 'string' || isUint8Array(given)) && given.length > 0;
-    hide('key', isKey ? Buffer.from(given.slice(0, KEY_BYTES_MAX)) : undefined);
+    hide('key', isKey && !isPublishing() ? Buffer.from(given.slice(0, KEY_BYTES_MAX)) : undefined);
     if (keyspace !== undefined) Reflect.set(error, 'keyspace', keyspace);
   }
   hide('keyText', error.key && keyText(error.key));

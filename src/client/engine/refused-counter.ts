@@ -8,6 +8,7 @@ import { CODEC_COUNTER, isInt64, parseCounter } from '../../common/text.ts';
 import type { BatchItem } from '../../wire/protocol/index.ts';
 import type { CallOptions, OperationSpec, StoredEntry } from '../calls/index.ts';
 import { nameKey } from './error-origin.ts';
+import { isPublishing } from './tracing.ts';
 
 const SEARCH_MS_MAX = 1_000;
 const READS_AT_A_TIME = 16;
@@ -31,6 +32,7 @@ export async function nameRefusedCounter(
   spec: OperationSpec,
   read: KeyReader,
 ): Promise<void> {
+  if (isPublishing()) return;
   const items = (spec.batch ?? [])
     .filter(({ increment }) => increment)
     .map((item) => ({ keyspace: spec.keyspace, ...item }));

@@ -275,7 +275,7 @@ export function startOperation<T, O extends TracedOperation>(
 }
 
 /** Returns whether a diagnostics channel of operations has a subscriber. */
-function isPublishing(): boolean {
+export function isPublishing(): boolean {
   return CHANNELS.some(hasSubscribers);
 }
 
