@@ -1,4 +1,4 @@
-/** A router and three nodes in a temporary directory, from which the scripts in this folder make golden directories. */
+/** A router and its nodes in a temporary directory, from which the scripts in this folder make golden directories. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync } from 'node:fs';
@@ -12,6 +12,7 @@ export const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 export const NODES = ['n1', 'n2', 'n3'];
 /** Locks, LevelDB's text log, and the WAL's reserve of zeroes. A start creates them again. */
 const LEFT_OUT = /^(?:lock|LOCK|LOG|LOG\.old|RESERVE)$/;
+const EXPORT = 'export.jsonl';
 
 export class GoldenCluster {
   directory = mkdtempSync(join(tmpdir(), 'ringkeep-golden-'));
@@ -26,11 +27,12 @@ export class GoldenCluster {
   /**
    * `name` is the folder below test/golden, which must not exist. `options` has the built `checkout` that runs the
    * cluster, the `protocol` version that it speaks, the number of `partitions`, and `nodeFlags`. With `withoutRouter`, the
-   * router's directory is not stored. `preload` is the URL of a module that may patch the checkout's classes.
+   * router's directory is not stored. `preload` is the URL of a module that may patch the checkout's classes. `nodes` has the
+   * ids of the nodes, by default three.
    */
   constructor(name, options) {
     this.#target = join(ROOT, 'test/golden', name);
-    this.#options = options;
+    this.#options = { nodes: NODES, ...options };
   }
 
   /** Runs `fill`, which resolves with the fields of the manifest, and then stores the directories and the manifest. */
@@ -45,21 +47,41 @@ export class GoldenCluster {
     }
   }
 
-  /** Runs a command of the checkout, without the caller's contexts. Returns its output, and throws if it fails. */
-  run(args, input = '') {
+  /** Returns the arguments that spawn a command of the checkout, without the caller's contexts. */
+  #command(args, options) {
     const program = join(this.#options.checkout, 'bin/ringkeep.js');
     const env = { PATH: process.env.PATH, HOME: this.directory };
-    return execFileSync(process.execPath, [program, ...args], { input, env, encoding: 'utf8' });
+    return [process.execPath, [program, ...args], { env, ...options }];
+  }
+
+  /** Runs a command. Returns its output, and throws if it fails. */
+  run(args, input = '') {
+    return execFileSync(...this.#command(args, { input, encoding: 'utf8' }));
+  }
+
+  /** Starts a service that stops with the cluster. Returns a function that kills it earlier. */
+  serve(args) {
+    const child = spawn(...this.#command(args, { stdio: ['ignore', 'ignore', 'inherit'] }));
+    this.#children.push(child);
+    return () => child.kill('SIGKILL') && once(child, 'exit');
+  }
+
+  /** Adds an export of all keyspaces to the sample, runs `beforeKill`, and kills all processes. */
+  async exportAndKill(url, beforeKill) {
+    this.run(['export', join(this.directory, EXPORT), '--all-keyspaces', '--url', url]);
+    await beforeKill?.();
+    await this.stop('SIGKILL');
   }
 
   /** Starts all processes, and resolves with the cluster's URL. `certs` is the folder of a secure cluster's certificates. */
   async start({ certs, routerFlags = [] } = {}) {
     const secure = certs === undefined ? [] : ['--certs', certs];
-    const { partitions, nodeFlags } = this.#options;
-    const shape = ['--initial-nodes', `${NODES.length}`, '--partitions', `${partitions}`];
+    const { nodes, partitions, nodeFlags } = this.#options;
+    const shape = ['--initial-nodes', `${nodes.length}`, '--partitions', `${partitions}`];
+    if (nodes.length === 1) shape.push('--replication-factor', '1');
     const router = await this.#startProcess('router', ['router', ...shape, ...secure, ...routerFlags]);
     await Promise.all(
-      NODES.map((name) =>
+      nodes.map((name) =>
         this.#startProcess(name, ['node', '--id', name, '--router', router, ...secure, ...nodeFlags]),
       ),
     );
@@ -78,7 +100,7 @@ export class GoldenCluster {
   /** Returns the data format of the nodes' directories. Throws if they differ. */
   format() {
     const firstLine = (name) => readFileSync(join(this.directory, name, 'FORMAT'), 'utf8').split('\n')[0];
-    const formats = new Set(NODES.map((name) => JSON.parse(firstLine(name)).format));
+    const formats = new Set(this.#options.nodes.map((name) => JSON.parse(firstLine(name)).format));
     if (formats.size > 1) throw new Error(`the nodes have the formats ${[...formats].join(' and ')}`);
     return [...formats][0];
   }
@@ -128,8 +150,10 @@ export class GoldenCluster {
   /** Compresses every file by itself. */
   async #pack({ format, entries, ...facts }) {
     let bytes = 0;
-    const names = this.#options.withoutRouter ? NODES : ['router', ...NODES];
+    const { protocol, partitions, nodes, withoutRouter } = this.#options;
+    const names = withoutRouter ? nodes : ['router', ...nodes];
     const files = (await Promise.all(names.map((name) => this.#filesBelow(name)))).flat();
+    if (existsSync(join(this.directory, EXPORT))) files.push(EXPORT);
     for (const file of files) {
       const packed = gzipSync(await readFile(join(this.directory, file)), { level: 9 });
       const path = join(this.#target, `${file}.gz`);
@@ -137,11 +161,7 @@ export class GoldenCluster {
       await writeFile(path, packed);
       bytes += packed.length;
     }
-    const { protocol, partitions } = this.#options;
-    const head = JSON.stringify({ format, protocol, partitions, nodes: NODES, ...facts }, null, 2).slice(
-      0,
-      -2,
-    );
+    const head = JSON.stringify({ format, protocol, partitions, nodes, ...facts }, null, 2).slice(0, -2);
     const lines = entries.map((entry) => `    ${JSON.stringify(entry)}`);
     await writeFile(
       join(this.#target, 'manifest.json'),

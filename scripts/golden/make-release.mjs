@@ -2,7 +2,7 @@
  * Makes a golden sample of a release in test/golden. That build's processes, SDK and commands write all of it, and the
  * processes are killed at the end.
  *
- *     npm run build && node scripts/golden/make-release.mjs plain|secure|etcd COMMIT BUILT_CHECKOUT
+ *     npm run build && node scripts/golden/make-release.mjs KIND COMMIT BUILT_CHECKOUT
  *
  *   plain    COMMIT-plain has every kind of data, in tables and in logs. exports/COMMIT.jsonl is an export of one of its keyspaces.
  *            Since protocol 7, exports/COMMIT-all.jsonl.gz is an export of all of them.
@@ -10,7 +10,10 @@
  *            a data directory knows their holders only by name, and the test has the release issue new ones.
  *   etcd     COMMIT-etcd has the nodes' directories, and in its manifest the keys of the topology in etcd. It needs etcd and etcdctl.
  *
- * Since protocol 7, each sample has another data format: `secure` has no transaction and no large value, and `etcd` no large value.
+ * Since protocol 7, each of these has another data format: `secure` has no transaction and no large value, and `etcd` no large value.
+ *
+ * The kinds `split`, `encrypted` and `schedules` (features.mjs), and `standby` and `regions` (links.mjs), need protocol 8. Each
+ * includes the release's export of all keyspaces. The second cluster of a link is COMMIT-KIND-peer.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -34,6 +37,8 @@ import {
   putTablesAndTail,
   SMALL,
 } from './contents.mjs';
+import { makeEncrypted, makeSchedules, makeSplit } from './features.mjs';
+import { makeRegions, makeStandby } from './links.mjs';
 import { putCollection, putGroup, putQueue } from './managed.mjs';
 import { commitTransaction, stalled, stallTransactions } from './transactions.mjs';
 
@@ -44,34 +49,62 @@ const SHORT_TTL_MS = 30_000;
 /** Nodes save the topology, with the policy, within a second of a change. */
 const SAVE_MS = 2_000;
 
-const SAMPLES = { plain: makePlain, secure: makeSecure, etcd: makeEtcd };
+const ONE_NODE = { nodes: ['n1'] };
+/** The function that fills each kind of sample, and the options of its cluster. */
+const SAMPLES = {
+  plain: [makePlain],
+  secure: [makeSecure],
+  etcd: [makeEtcd, { withoutRouter: true }],
+  // Its watch and its group resume from the whole log.
+  split: [makeSplit, { nodeFlags: [] }],
+  encrypted: [makeEncrypted],
+  schedules: [makeSchedules, ONE_NODE],
+  standby: [makeStandby, ONE_NODE],
+  regions: [makeRegions, ONE_NODE],
+};
 const [kind, commit, place] = process.argv.slice(2);
 if (!Object.hasOwn(SAMPLES, kind) || place === undefined)
-  throw new Error('usage: make-release.mjs plain|secure|etcd COMMIT BUILT_CHECKOUT');
+  throw new Error(`usage: make-release.mjs ${Object.keys(SAMPLES).join('|')} COMMIT BUILT_CHECKOUT`);
 const checkout = resolve(place);
 // A lock stores the host name of its holder, and that of this machine does not belong in a sample.
 os.hostname = () => 'golden-host';
 syncBuiltinESMExports();
-const { connect } = await import(pathToFileURL(join(checkout, 'dist/package/client.js')).href);
+const load = (file) => import(pathToFileURL(join(checkout, 'dist', file)).href);
+const { connect } = await load('package/client.js');
 // Earlier releases define their protocol versions among the limits.
 const versionsFile = ['protocol-versions.js', 'limits.js']
   .map((name) => join(checkout, 'dist/common', name))
   .find(existsSync);
 const { PROTOCOL_MAX: protocol } = await import(pathToFileURL(versionsFile).href);
 const hasTransactions = protocol >= TRANSACTION_PROTOCOL;
-const cluster = new GoldenCluster(`${commit}-${kind}`, {
+const [fill, ownOptions] = SAMPLES[kind];
+const clusterOptions = {
   checkout,
   protocol,
   preload: hasTransactions ? new URL('./stall-transactions.mjs', import.meta.url).href : undefined,
   partitions: 4,
   nodeFlags: SMALL,
-  withoutRouter: kind === 'etcd',
-});
+  ...ownOptions,
+};
+const cluster = new GoldenCluster(`${commit}-${kind}`, clusterOptions);
+const clients = [];
 
 async function open(url, options = {}) {
   const db = connect(url, { requestTimeoutMs: 60_000, ...options });
+  clients.push(db);
   await db.ready({ timeoutMs: 60_000 });
   return db;
+}
+
+/** Runs and stores a second cluster with another number of partitions. `fillPeer` resolves with the entries of its manifest. */
+function withPeer(fillPeer) {
+  const peer = new GoldenCluster(`${commit}-${kind}-peer`, { ...clusterOptions, partitions: 3 });
+  return peer.make(async () => {
+    const url = await peer.start();
+    const peerEntries = await fillPeer(peer, url);
+    await peer.exportAndKill(url);
+    return { format: peer.format(), entries: peerEntries };
+  });
 }
 
 async function crash(db) {
@@ -236,4 +269,8 @@ async function makeEtcd() {
   }
 }
 
-await cluster.make(async () => ({ ...(await SAMPLES[kind]()), format: cluster.format(), entries }));
+await cluster.make(async () => {
+  const facts = await fill({ cluster, open, load, withPeer });
+  for (const db of clients) db.destroy();
+  return { ...facts, format: cluster.format(), entries };
+});

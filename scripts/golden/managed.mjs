@@ -4,7 +4,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 /** Its stack is fixed, because dead letters store it. */
 const FAILURE = Object.assign(new Error('failed'), { stack: 'Error: failed\n    at handle (app.js:1:1)' });
 
-async function until(isReached) {
+/** Polls until `isReached` resolves with true. */
+export async function until(isReached) {
   while (!(await isReached())) await delay(10);
 }
 

@@ -1,4 +1,4 @@
-/** Tests that no older build opens an encrypted directory, whose records it would take for damage. */
+/** Tests that no release without encryption opens an encrypted directory, whose records it would take for damage. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -15,10 +15,11 @@ import {
   prepareCluster,
   setMasterKeys,
 } from '../support/processes.ts';
-import { RELEASES } from '../support/releases.ts';
+import { RELEASES, WITH_SPLITS } from '../support/releases.ts';
 import { INSTALL_MS, makeProject } from '../support/user-project.ts';
 
 const TOO_NEW = { status: 1, stderr: expect.stringContaining('FORMAT_TOO_NEW') };
+const WITHOUT_ENCRYPTION = RELEASES.filter((release) => !WITH_SPLITS.includes(release));
 const golden = goldenDirectory(`format-${ENCRYPTED_FORMAT}`);
 
 async function unpacked(): Promise<ProcessCluster> {
@@ -27,7 +28,7 @@ async function unpacked(): Promise<ProcessCluster> {
   return cluster;
 }
 
-describe.each(RELEASES)('the release $commit', ({ packed }) => {
+describe.each(WITHOUT_ENCRYPTION)('the release $commit', ({ packed }) => {
   let project: string;
   beforeAll(async () => {
     project = await makeProject(packed);

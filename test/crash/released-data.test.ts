@@ -7,31 +7,20 @@ import { connect, type IndexDefinition, type RingkeepClient } from '../../src/cl
 import { PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
 import { openCluster } from '../support/cluster.ts';
 import { runCommand } from '../support/command.ts';
-import { collect, statsReach } from '../support/consumers.ts';
 import { expectGolden, type Golden, goldenDirectory, unpackGolden } from '../support/golden.ts';
 import { type ProcessCluster, prepareCluster } from '../support/processes.ts';
-import { LAST_RELEASE, WITH_SAMPLES } from '../support/releases.ts';
+import {
+  expectGroup,
+  expectQueueAndCollection,
+  expiryOf,
+  lastingRowsOf,
+  rowsOf,
+} from '../support/released-contents.ts';
+import { WITH_SAMPLES, WITH_TRANSACTIONS } from '../support/releases.ts';
 import { soon } from '../support/wait.ts';
 
 const EXPORTS = join(import.meta.dirname, '../golden/exports');
 const EXPORT_COMMAND = ['export', '--with-keys', '--keyspace', 'exported'];
-
-function expiryOf(row: string): number | undefined {
-  return JSON.parse(row).$ringkeep.expiresAt;
-}
-
-/**
- * Returns the rows of an export that have not expired, sorted, without the fields that an import does not
- * restore. Parsing would round numbers.
- */
-function rowsOf(text: string): string[] {
-  return text
-    .trim()
-    .split('\n')
-    .filter((row) => (expiryOf(row) ?? Number.POSITIVE_INFINITY) > Date.now())
-    .map((row) => row.replaceAll(/,"(?:version|crc|rows)":\d+/g, ''))
-    .sort();
-}
 
 async function startOn(golden: Golden): Promise<{ cluster: ProcessCluster; db: RingkeepClient }> {
   const cluster = await prepareCluster({ nodes: golden.nodes.length, partitions: golden.partitions });
@@ -101,61 +90,23 @@ describe.each(WITH_SAMPLES)('the data of $commit', ({ commit }) => {
   });
 });
 
-describe(`the queue, group, collection and transactions of ${LAST_RELEASE.commit}`, () => {
-  const golden = goldenDirectory<{ indexes: Record<string, IndexDefinition> }>(
-    `${LAST_RELEASE.commit}-plain`,
-  );
-
-  /**
-   * Expects the data that scripts/golden/managed.mjs has left in the queue and the collection, and that both
-   * still work.
-   */
-  async function expectQueueAndCollection(db: RingkeepClient): Promise<void> {
-    const queue = db.queue<string>('sample');
-    const seen: string[] = [];
-    const worker = queue.consume(({ value, attempt }) => void seen.push(`${value.trim()} ${attempt}`));
-    await statsReach(queue, { dead: 1 });
-    await worker.close();
-    expect(seen.toSorted()).toEqual(['behind the claim 1', 'claimed 2', 'delayed 1', 'ready 1']);
-    expect(seen.indexOf('claimed 2')).toBeLessThan(seen.indexOf('behind the claim 1'));
-    expect(await collect(queue.deadLetters.list())).toMatchObject([
-      { value: 'dead', error: 'Error: failed' },
-    ]);
-
-    const users = db.collection('sample', { indexes: golden.indexes });
-    expect(await collect(users.find('byCity', 'London'))).toMatchObject([{ key: 'ada' }, { key: 'alan' }]);
-    await expect(users.put('copy', { email: 'ada@example.com' })).rejects.toMatchObject({
-      code: 'UNIQUE_VIOLATION',
-    });
-    await users.delete('alan');
-    expect(await users.verify()).toMatchObject({ ok: true, documents: 1, entries: 3 });
-  }
+describe.each(WITH_TRANSACTIONS)('the queue, group, collection and transactions of $commit', ({ commit }) => {
+  const golden = goldenDirectory<{ indexes: Record<string, IndexDefinition> }>(`${commit}-plain`);
 
   it('continue where they were in its data directories', async () => {
     const { db } = await startOn(golden);
     const stalled = await db.keyspace('stalled').getMany(Object.keys(golden.stalled!));
     expect(stalled.map((value) => value ?? null)).toEqual(Object.values(golden.stalled!));
-    await expectQueueAndCollection(db);
-
-    const changes: string[] = [];
-    const consumer = db.consume(
-      'order:',
-      { group: 'sample' },
-      ({ key, late }) => void changes.push(`${key} ${late}`),
-    );
-    await db.group('sample').deadLetters.retryAll();
-    await soon(async () => expect(await db.group('sample').stats()).toMatchObject({ lag: 0, dead: 0 }));
-    await soon(() => expect(changes.toSorted()).toEqual(['order:1 true', 'order:2 false']));
-    await consumer.close();
+    await expectQueueAndCollection(db, golden.indexes);
+    await expectGroup(db);
   });
 
   it('are restored from its export of all keyspaces', async () => {
     const cluster = await openCluster({ nodes: 1 });
-    const file = join(EXPORTS, `${LAST_RELEASE.commit}-all.jsonl.gz`);
+    const file = join(EXPORTS, `${commit}-all.jsonl.gz`);
     expect(await cluster.run(['import', file, '--no-resume'])).toMatchObject({ status: 0, stderr: '' });
-    const lasting = (text: string) => rowsOf(text).filter((row) => expiryOf(row) === undefined);
     const restored = await cluster.run(['export', '--all-keyspaces']);
-    expect(lasting(restored.stdout)).toEqual(lasting(gunzipSync(readFileSync(file)).toString()));
-    await expectQueueAndCollection(cluster.connect());
+    expect(lastingRowsOf(restored.stdout)).toEqual(lastingRowsOf(gunzipSync(readFileSync(file)).toString()));
+    await expectQueueAndCollection(cluster.connect(), golden.indexes);
   });
 });

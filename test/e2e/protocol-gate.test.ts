@@ -1,5 +1,5 @@
 /**
- * The protocol gate with real processes of the last build before it and of the last release: an upgrade under writes with times to live, an old node behind the
+ * The protocol gate with real processes of the last build before it and of later releases: an upgrade under writes with times to live, an old node behind the
  * raised gate, and the steps of docs/reference/compatibility.md for going back. Scrubs must agree at every stage.
  */
 import { rmSync } from 'node:fs';
@@ -10,9 +10,15 @@ import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { PROTOCOL_MAX, UNGATED_PROTOCOL } from '../../src/common/protocol-versions.ts';
 import { runCommand } from '../support/command.ts';
-import { valueFilesOf } from '../support/in-process-cluster.ts';
-import { type ClusterProcess, type ProcessCluster, prepareCluster } from '../support/processes.ts';
-import { BEFORE_GATE, LAST_RELEASE, type Release } from '../support/releases.ts';
+import { keyText } from '../support/encryption.ts';
+import { formatOf, valueFilesOf } from '../support/in-process-cluster.ts';
+import {
+  type ClusterProcess,
+  type ProcessCluster,
+  prepareCluster,
+  setMasterKeys,
+} from '../support/processes.ts';
+import { BEFORE_GATE, BEFORE_SPLITS, LAST_RELEASE, type Release } from '../support/releases.ts';
 import { keyIn } from '../support/unfinished-transactions.ts';
 import { INSTALL_MS, makeProject } from '../support/user-project.ts';
 import { eventually } from '../support/wait.ts';
@@ -33,7 +39,8 @@ const LARGE = 'large'.repeat(1_000);
 
 const projects = new Map<Release, string>();
 beforeAll(async () => {
-  for (const release of [BEFORE_GATE, LAST_RELEASE]) projects.set(release, await makeProject(release.packed));
+  for (const release of [BEFORE_GATE, BEFORE_SPLITS, LAST_RELEASE])
+    projects.set(release, await makeProject(release.packed));
 }, INSTALL_MS);
 afterAll(() => projects.forEach((project) => void rmSync(project, { recursive: true, force: true })));
 
@@ -65,8 +72,12 @@ class MixedCluster {
     onTestFinished(() => this.#client?.destroy());
   }
 
-  static async start(build: Build): Promise<MixedCluster> {
-    const mixed = new MixedCluster(await prepareCluster({ partitions: PARTITIONS }), build);
+  static async start(
+    build: Build,
+    { partitions = PARTITIONS, isEncrypted = false } = {},
+  ): Promise<MixedCluster> {
+    const mixed = new MixedCluster(await prepareCluster({ partitions }), build);
+    if (isEncrypted) setMasterKeys(mixed.cluster, keyText('gate'));
     await mixed.cluster.start();
     await mixed.cluster.whenHealthy();
     return mixed;
@@ -276,13 +287,13 @@ it('serves again after the old build was tried on all nodes without the steps', 
   await mixed.expectAgreement();
 });
 
-it('is upgraded from the last release, and goes back to it by the documented steps', {
+it('is upgraded from 0.2.0, and goes back to it by the documented steps', {
   timeout: TIMEOUT_MS,
 }, async () => {
-  const mixed = await MixedCluster.start(LAST_RELEASE);
+  const mixed = await MixedCluster.start(BEFORE_SPLITS);
   const { cluster } = mixed;
   for (const member of [cluster.node('n1'), cluster.router, cluster.node('n2'), cluster.node('n3')]) {
-    expect(await mixed.gate()).toBe(LAST_RELEASE.protocol);
+    expect(await mixed.gate()).toBe(BEFORE_SPLITS.protocol);
     await mixed.renew();
     await mixed.expectAgreement();
     await mixed.change(member, []);
@@ -291,13 +302,15 @@ it('is upgraded from the last release, and goes back to it by the documented ste
   await mixed.renew();
   await mixed.expectAgreement();
 
-  const held = ['--protocol-max', `${LAST_RELEASE.protocol}`];
+  const held = ['--protocol-max', `${BEFORE_SPLITS.protocol}`];
   await mixed.change(cluster.router, held);
-  await mixed.whenGate(LAST_RELEASE.protocol);
-  await expect(mixed.restart(cluster.node('n1'), LAST_RELEASE)).rejects.toThrow('exited before it was ready');
+  await mixed.whenGate(BEFORE_SPLITS.protocol);
+  await expect(mixed.restart(cluster.node('n1'), BEFORE_SPLITS)).rejects.toThrow(
+    'exited before it was ready',
+  );
   expect(await cluster.node('n1').logTail()).toContain('data format 5, this build supports up to 4');
   await mixed.lowerFormat(held);
-  for (const member of [cluster.router, ...cluster.nodes]) await mixed.change(member, LAST_RELEASE);
+  for (const member of [cluster.router, ...cluster.nodes]) await mixed.change(member, BEFORE_SPLITS);
   await mixed.expectRenewed();
   await mixed.expectAgreement();
   await mixed.renew();
@@ -307,3 +320,39 @@ it('is upgraded from the last release, and goes back to it by the documented ste
   await mixed.expectRenewed();
   await mixed.expectAgreement();
 });
+
+it.each([
+  { isEncrypted: false, keepTtl: false },
+  { isEncrypted: true, keepTtl: true },
+])(
+  'is upgraded from 0.3.0 after a split, and goes back to it by the documented steps: %o',
+  { timeout: TIMEOUT_MS },
+  async ({ isEncrypted, keepTtl }) => {
+    const mixed = await MixedCluster.start(LAST_RELEASE, { partitions: PARTITIONS - 1, isEncrypted });
+    const { cluster, client } = mixed;
+    await mixed.renew();
+    await client.admin.splitPartitions({ partitions: PARTITIONS });
+    for (const member of [cluster.router, ...cluster.nodes]) {
+      await expect(client.put('large', 'lost', { keepTtl: true })).rejects.toThrow('VERSION_MISMATCH');
+      await mixed.change(member, []);
+    }
+    await mixed.whenGate(PROTOCOL_MAX);
+    await mixed.expectRenewed();
+    await mixed.renew();
+    if (keepTtl) {
+      await client.put('large', LARGE, { keepTtl, ack: 'all' });
+      const held = ['--protocol-max', `${LAST_RELEASE.protocol}`];
+      await mixed.change(cluster.router, held);
+      await mixed.whenGate(LAST_RELEASE.protocol);
+      await expect(mixed.restart(cluster.node('n1'), LAST_RELEASE)).rejects.toThrow(
+        'exited before it was ready',
+      );
+      expect(await cluster.node('n1').logTail()).toContain('FORMAT_TOO_NEW');
+      await mixed.lowerFormat(held);
+    }
+    for (const { name } of cluster.nodes) expect(formatOf(cluster, name)).toBe(isEncrypted ? 6 : 5);
+    for (const member of [cluster.router, ...cluster.nodes]) await mixed.change(member, LAST_RELEASE);
+    await mixed.expectRenewed();
+    await mixed.expectAgreement();
+  },
+);

@@ -1,29 +1,23 @@
-/** Services of the last release and of the present build take turns on one target, also across a rollback of the cluster. */
+/** Services of a release and of the present build take turns on one target, also across a rollback of the cluster. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { parseSegmentName } from '../../src/backup/index.ts';
-import { connect } from '../../src/client/index.ts';
 import { contentOf, temporaryFolder } from '../support/backup-command.ts';
 import { openCluster } from '../support/cluster.ts';
-import { prepareCluster } from '../support/processes.ts';
-import { LAST_RELEASE } from '../support/releases.ts';
-import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
+import {
+  BUILDS,
+  type Build,
+  clientOf,
+  clusterOf,
+  programOf,
+  run,
+  useRelease,
+} from '../support/installed-release.ts';
+import { BEFORE_SPLITS, WITH_TRANSACTIONS } from '../support/releases.ts';
 import { soon } from '../support/wait.ts';
-
-const BUILDS = ['released', 'present'] as const;
-type Build = (typeof BUILDS)[number];
-
-let project: string;
-const programOf = (build: Build): string =>
-  join(build === 'present' ? ROOT : join(project, 'node_modules/ringkeep'), 'bin/ringkeep.js');
-
-beforeAll(async () => {
-  project = await makeProject(LAST_RELEASE.packed);
-}, INSTALL_MS);
-afterAll(() => rmSync(project, { recursive: true, force: true }));
 
 /** Runs a service until it has taken `backups` backups and archived the writes of `work`. Resolves with its log. */
 async function serve(
@@ -47,7 +41,7 @@ async function serve(
   await archived();
   await soon(() => expect(log.split('backup_complete').length - 1, log).toBe(backups));
   await work();
-  // Only the present service archives the last writes when it stops.
+  // The service of 0.2.0 does not archive the last writes when it stops.
   if (build === 'released') await archived();
   child.kill('SIGTERM');
   expect((await once(child, 'close'))[0], log).toBe(0);
@@ -55,84 +49,91 @@ async function serve(
   return log;
 }
 
-it.each(BUILDS)(
-  'continues the released archive of a %s cluster, unless that was rolled back',
-  async (servers) => {
-    const cluster = await prepareCluster({ nodes: 1, replicationFactor: 1, partitions: 2 });
-    for (const member of cluster.processes)
-      member.wrapLaunch((launch) => ({ ...launch, args: launch.args.with(0, programOf(servers)) }));
-    const [target, copies] = [temporaryFolder(), temporaryFolder()];
-    const restart = async (change: (data: string, copy: string) => void = () => {}): Promise<void> => {
-      for (const member of cluster.processes) await member.kill();
-      for (const { data, name } of cluster.processes) change(data, join(copies, name));
-      await cluster.start();
-      await cluster.whenHealthy();
-    };
-    await cluster.start();
-    await cluster.whenHealthy();
-    const db = connect(cluster.url, { requestTimeoutMs: 60_000 });
-    onTestFinished(() => db.destroy());
-    const write = async (prefix: string, count = 10): Promise<void> => {
-      for (let at = 0; at < count; at++) await db.put(`${prefix}${at}`, at);
-    };
-    const scratch = await openCluster({ nodes: 1, partitions: 1 });
-    const expectRestorable = async (): Promise<void> => {
-      for (const build of BUILDS) {
-        const args = [
-          'backup',
-          'restore',
-          '--from',
-          target,
-          '--url',
-          scratch.url,
-          '--clean',
-          '--yes',
-          '--no-settings',
-        ];
-        await runIn(project, process.execPath, [programOf(build), ...args]);
-        expect(await contentOf(scratch.connect())).toEqual(await contentOf(db));
-      }
-    };
-    await write('early');
-    await restart((data, copy) => cpSync(data, copy, { recursive: true }));
-    await serve('released', cluster.url, target, 1, () => write('first'));
-    await restart();
-    await write('between');
-    expect(await serve('present', cluster.url, target, 0, () => write('second'))).not.toContain(
-      'history_lost',
-    );
-    await expectRestorable();
+describe.each(WITH_TRANSACTIONS)('beside $commit, the service', (release) => {
+  useRelease(release);
 
-    await serve('released', cluster.url, target, 0, () => write('third'));
-    await restart((data, copy) => {
-      rmSync(data, { recursive: true });
-      cpSync(copy, data, { recursive: true });
+  it.each(BUILDS)(
+    'continues the released archive of a %s cluster, unless that was rolled back',
+    async (servers) => {
+      const cluster = await clusterOf(servers, { nodes: 1, replicationFactor: 1, partitions: 2 });
+      const [target, copies] = [temporaryFolder(), temporaryFolder()];
+      const restart = async (change: (data: string, copy: string) => void = () => {}): Promise<void> => {
+        for (const member of cluster.processes) await member.kill();
+        for (const { data, name } of cluster.processes) change(data, join(copies, name));
+        await cluster.start();
+        await cluster.whenHealthy();
+      };
+      const db = clientOf('present', cluster.url);
+      const write = async (prefix: string, count = 10): Promise<void> => {
+        for (let at = 0; at < count; at++) await db.put(`${prefix}${at}`, at);
+      };
+      const scratch = await openCluster({ nodes: 1, partitions: 1 });
+      const expectRestorable = async (): Promise<void> => {
+        for (const build of BUILDS) {
+          const args = [
+            'backup',
+            'restore',
+            '--from',
+            target,
+            '--url',
+            scratch.url,
+            '--clean',
+            '--yes',
+            '--no-settings',
+          ];
+          await run(build, ...args);
+          expect(await contentOf(scratch.connect())).toEqual(await contentOf(db));
+        }
+      };
+      await write('early');
+      await restart((data, copy) => cpSync(data, copy, { recursive: true }));
+      await serve('released', cluster.url, target, 1, () => write('first'));
+      await restart();
+      await write('between');
+      expect(await serve('present', cluster.url, target, 0, () => write('second'))).not.toContain(
+        'history_lost',
+      );
+      await expectRestorable();
+
+      await serve('released', cluster.url, target, 0, () => write('third'));
+      await restart((data, copy) => {
+        rmSync(data, { recursive: true });
+        cpSync(copy, data, { recursive: true });
+      });
+      await write('since', 150);
+      expect(await serve('present', cluster.url, target, 1, () => write('last'))).toContain(
+        'was rolled back',
+      );
+      await expectRestorable();
+    },
+  );
+
+  it('leaves the release no way to restore or prune wrongly after a split', async () => {
+    const [cluster, scratch] = [
+      await openCluster({ nodes: 1, partitions: 1 }),
+      await openCluster({ nodes: 1, partitions: 1 }),
+    ];
+    const [db, target] = [cluster.connect(), temporaryFolder()];
+    const backup = (build: Build, ...args: string[]): Promise<unknown> => run(build, 'backup', ...args);
+    await serve('released', cluster.url, target, 1, () => db.put('before', 1));
+    await serve('present', cluster.url, target, 0, async () => {
+      await db.admin.splitPartitions({ partitions: 2 });
+      await db.putMany([...'abcdefgh'].map((key) => [key, 2]));
     });
-    await write('since', 150);
-    expect(await serve('present', cluster.url, target, 1, () => write('last'))).toContain('was rolled back');
-    await expectRestorable();
-  },
-);
-
-it('leaves the last release no way to restore or prune wrongly after a split', async () => {
-  const [cluster, scratch] = [
-    await openCluster({ nodes: 1, partitions: 1 }),
-    await openCluster({ nodes: 1, partitions: 1 }),
-  ];
-  const [db, target] = [cluster.connect(), temporaryFolder()];
-  const run = (build: Build, ...args: string[]): Promise<unknown> =>
-    runIn(project, process.execPath, [programOf(build), 'backup', ...args]);
-  await serve('released', cluster.url, target, 1, () => db.put('before', 1));
-  await serve('present', cluster.url, target, 0, async () => {
-    await db.admin.splitPartitions({ partitions: 2 });
-    await db.putMany([...'abcdefgh'].map((key) => [key, 2]));
+    const restore = ['restore', '--url', scratch.url, '--yes'];
+    if (release !== BEFORE_SPLITS) {
+      await serve('released', cluster.url, target, 0, () => db.put('after', 3));
+      await backup('released', 'verify', '--from', target);
+      await backup('released', ...restore, '--from', target);
+      expect(await contentOf(scratch.connect())).toEqual(await contentOf(db));
+      return;
+    }
+    for (const args of [restore, [...restore, '--salvage'], ['verify']])
+      await expect(backup('released', ...args, '--from', target)).rejects.toThrow('has format 2');
+    await backup('present', ...restore, '--from', target);
+    expect(await contentOf(scratch.connect())).toEqual(await contentOf(db));
+    await backup('present', 'create', '--to', target, '--url', cluster.url);
+    for (const args of [restore, ['list'], ['prune', '--keep', '1h']])
+      await expect(backup('released', ...args, '--from', target)).rejects.toThrow('has format 2');
   });
-  const restore = ['restore', '--url', scratch.url, '--yes'];
-  for (const args of [restore, [...restore, '--salvage'], ['verify']])
-    await expect(run('released', ...args, '--from', target)).rejects.toThrow('has format 2');
-  await run('present', ...restore, '--from', target);
-  expect(await contentOf(scratch.connect())).toEqual(await contentOf(db));
-  await run('present', 'create', '--to', target, '--url', cluster.url);
-  for (const args of [restore, ['list'], ['prune', '--keep', '1h']])
-    await expect(run('released', ...args, '--from', target)).rejects.toThrow('has format 2');
 });

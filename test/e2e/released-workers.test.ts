@@ -1,4 +1,4 @@
-/** Senders and workers of the last release, in queues that the current build pauses, and in which it cancels messages. */
+/** Senders and workers of 0.2.0, in queues that the current build pauses, and in which it cancels messages. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -7,7 +7,7 @@ import type { RingkeepClient } from '../../src/client/index.ts';
 import { checkRetryPolicy } from '../../src/client/queues/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { claimOne, drainValues, numbers, rowsOf, statsReach } from '../support/consumers.ts';
-import { LAST_RELEASE } from '../support/releases.ts';
+import { BEFORE_SPLITS } from '../support/releases.ts';
 import { INSTALL_MS, makeProject } from '../support/user-project.ts';
 import { soon } from '../support/wait.ts';
 
@@ -17,7 +17,7 @@ let db: RingkeepClient;
 let released: RingkeepClient;
 
 beforeAll(async () => {
-  project = await makeProject(LAST_RELEASE.packed);
+  project = await makeProject(BEFORE_SPLITS.packed);
   const { connect } = await import(
     pathToFileURL(join(project, 'node_modules/ringkeep/dist/package/client.js')).href
   );

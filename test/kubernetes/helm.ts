@@ -1,11 +1,11 @@
-/** Renders the chart without a cluster, and unpacks the chart of the last release. */
+/** Renders the chart without a cluster, and unpacks the chart of a release. */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import type { IPodSpec } from 'kubernetes-models/v1/PodSpec';
 import { type Manifest, parseManifests } from '../deploy/manifests.ts';
 import { runProgram } from '../support/command.ts';
 import { requirePackages } from '../support/programs.ts';
-import { LAST_RELEASE } from '../support/releases.ts';
+import type { Release } from '../support/releases.ts';
 import { ROOT } from './control-plane.ts';
 
 /** The path of the chart in the repository and in the package. */
@@ -17,8 +17,8 @@ export interface Rendered extends Manifest {
 }
 
 /** Unpacks the chart of the last release into a directory, and returns its path. */
-export function unpackLastChart(directory: string): string {
-  execFileSync('tar', ['-xzf', LAST_RELEASE.packed, '-C', directory, `package/${CHART}`]);
+export function unpackChart({ packed }: Release, directory: string): string {
+  execFileSync('tar', ['-xzf', packed, '-C', directory, `package/${CHART}`]);
   return join(directory, 'package', CHART);
 }
 

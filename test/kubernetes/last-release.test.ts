@@ -1,9 +1,10 @@
-/** The values and the installations of the last release's chart. No pod runs here; quorum.test.ts upgrades a running one. */
+/** The values and the installations of the released charts. No pod runs here; quorum.test.ts upgrades a running one. */
 import type { IStatefulSet } from 'kubernetes-models/apps/v1/StatefulSet';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { WITH_TRANSACTIONS } from '../support/releases.ts';
 import { soon } from '../support/wait.ts';
 import { ControlPlane } from './control-plane.ts';
-import { CHART, podsIn, render, unpackLastChart } from './helm.ts';
+import { CHART, podsIn, render, unpackChart } from './helm.ts';
 
 const resources = { requests: { cpu: 2 }, limits: { memory: '3Gi' } };
 const volume = { storage: '1T', storageClass: 'fast' };
@@ -38,76 +39,80 @@ const ALL_VALUES = {
   global: { any: 1 },
 };
 
-let plane: ControlPlane;
-let lastChart: string;
-beforeAll(async () => {
-  plane = await ControlPlane.start();
-  lastChart = unpackLastChart(plane.directory);
-});
-afterAll(() => plane?.stop());
+describe.each(WITH_TRANSACTIONS)('chart $version', (release) => {
+  let plane: ControlPlane;
+  let releasedChart: string;
+  beforeAll(async () => {
+    plane = await ControlPlane.start();
+    releasedChart = unpackChart(release, plane.directory);
+  });
+  afterAll(() => plane?.stop());
 
-it.each([
-  {},
-  ALL_VALUES,
-  {
-    tls: { existingSecret: 'a', existingEtcdSecret: 'b' },
-    backup: { enabled: true, existingClaim: 'c', keySecret: 'd' },
-  },
-  Object.fromEntries(
-    ['tls', 'gateway', 'upgrade', 'networkPolicies'].map((name) => [name, { enabled: false }]),
-  ),
-  { node: { resources: null, extraArgs: null }, tls: { duration: null }, gateway: { replicas: null } },
-])('keeps the objects and arguments for the values %#', async (values) => {
-  const [before, after] = [await render(values, lastChart), await render(values)];
-  const names = (objects: typeof before): string[] =>
-    objects.map(({ kind, metadata }) => `${kind}/${metadata!.name}`);
-  expect(names(after)).toEqual(expect.arrayContaining(names(before)));
-  const { 'check-scaling': _, ...pods } = podsIn(before);
-  for (const [name, { containers }] of Object.entries(pods)) {
-    const { image, args, resources } = containers[0]!;
-    expect(podsIn(after)[name]!.containers[0], name).toMatchObject({
-      image,
-      resources,
-      args: expect.arrayContaining(args!),
-    });
-  }
-  // A rollback may bring etcd's rolling update back, which must then find nothing to do.
-  expect(podsIn(after).etcd).toEqual(pods.etcd);
-});
-
-it.each([
-  ['server', '--server-side=true', ''],
-  ['client', '--server-side=false', ''],
-  ['replaced', '--server-side=false', ' --force-replace'],
-])(
-  'upgrades without hooks and rolls back, and Kubernetes deletes no member: %s',
-  async (namespace, mode, force) => {
-    await plane.createNamespace(namespace);
-    const options = `-n ${namespace} --no-hooks ${mode}`;
-    const members = () =>
-      soon(async () => {
-        const sets = await plane.list<IStatefulSet>(namespace, 'statefulsets', 'apis/apps/v1');
-        for (const { metadata, spec, status } of sets)
-          expect(status).toMatchObject({
-            observedGeneration: metadata!.generation,
-            replicas: spec!.replicas,
-          });
-        return plane.run(
-          `kubectl get pods -n ${namespace} -l controller-revision-hash -o jsonpath={.items[*].metadata.uid}`,
-        );
+  it.each([
+    {},
+    ALL_VALUES,
+    {
+      tls: { existingSecret: 'a', existingEtcdSecret: 'b' },
+      backup: { enabled: true, existingClaim: 'c', keySecret: 'd' },
+    },
+    Object.fromEntries(
+      ['tls', 'gateway', 'upgrade', 'networkPolicies'].map((name) => [name, { enabled: false }]),
+    ),
+    { node: { resources: null, extraArgs: null }, tls: { duration: null }, gateway: { replicas: null } },
+  ])('keeps the objects and arguments for the values %#', async (values) => {
+    const [before, after] = [await render(values, releasedChart), await render(values)];
+    const names = (objects: typeof before): string[] =>
+      objects.map(({ kind, metadata }) => `${kind}/${metadata!.name}`);
+    expect(names(after)).toEqual(expect.arrayContaining(names(before)));
+    const { 'check-scaling': _, ...pods } = podsIn(before);
+    for (const [name, { containers }] of Object.entries(pods)) {
+      const { image, args, resources } = containers[0]!;
+      expect(podsIn(after)[name]!.containers[0], name).toMatchObject({
+        image,
+        resources,
+        args: expect.arrayContaining(args!),
       });
-    await plane.run(`helm install db ${lastChart} ${options} -f -`, JSON.stringify(ALL_VALUES));
-    const before = await members();
-    for (const image of ['etcd:4', 'etcd:5']) {
-      await plane.run(`helm upgrade db ${CHART} ${options}${force} --reuse-values --set etcd.image=${image}`);
-      expect(await members()).toBe(before);
     }
-    expect(
-      await plane.run(`kubectl get statefulset etcd -n ${namespace} -o jsonpath={.spec.updateStrategy}`),
-    ).toBe('{"type":"OnDelete"}');
-    for (const revision of [2, 1]) {
-      await plane.run(`helm rollback db ${revision} ${options}`);
-      expect(await members()).toBe(before);
-    }
-  },
-);
+    // A rollback may bring etcd's rolling update back, which must then find nothing to do.
+    expect(podsIn(after).etcd).toEqual(pods.etcd);
+  });
+
+  it.each([
+    ['server', '--server-side=true', ''],
+    ['client', '--server-side=false', ''],
+    ['replaced', '--server-side=false', ' --force-replace'],
+  ])(
+    'upgrades without hooks and rolls back, and Kubernetes deletes no member: %s',
+    async (namespace, mode, force) => {
+      await plane.createNamespace(namespace);
+      const options = `-n ${namespace} --no-hooks ${mode}`;
+      const members = () =>
+        soon(async () => {
+          const sets = await plane.list<IStatefulSet>(namespace, 'statefulsets', 'apis/apps/v1');
+          for (const { metadata, spec, status } of sets)
+            expect(status).toMatchObject({
+              observedGeneration: metadata!.generation,
+              replicas: spec!.replicas,
+            });
+          return plane.run(
+            `kubectl get pods -n ${namespace} -l controller-revision-hash -o jsonpath={.items[*].metadata.uid}`,
+          );
+        });
+      await plane.run(`helm install db ${releasedChart} ${options} -f -`, JSON.stringify(ALL_VALUES));
+      const before = await members();
+      for (const image of ['etcd:4', 'etcd:5']) {
+        await plane.run(
+          `helm upgrade db ${CHART} ${options}${force} --reuse-values --set etcd.image=${image}`,
+        );
+        expect(await members()).toBe(before);
+      }
+      expect(
+        await plane.run(`kubectl get statefulset etcd -n ${namespace} -o jsonpath={.spec.updateStrategy}`),
+      ).toBe('{"type":"OnDelete"}');
+      for (const revision of [2, 1]) {
+        await plane.run(`helm rollback db ${revision} ${options}`);
+        expect(await members()).toBe(before);
+      }
+    },
+  );
+});

@@ -1,9 +1,10 @@
 /** Helm operations on a running cluster with a member down, under a real controller manager. The tests build on each other. */
 import { rmSync } from 'node:fs';
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { BEFORE_SPLITS } from '../support/releases.ts';
 import { soon } from '../support/wait.ts';
 import { ControlPlane } from './control-plane.ts';
-import { CHART, unpackLastChart } from './helm.ts';
+import { CHART, unpackChart } from './helm.ts';
 import { Kubelet } from './kubelet.ts';
 
 const MEMBERS = ['etcd-0', 'etcd-1', 'etcd-2'];
@@ -20,7 +21,7 @@ beforeAll(async () => {
   plane = await ControlPlane.start();
   await plane.createNamespace('quorum');
   kubelet = new Kubelet(plane, 'quorum');
-  await plane.run(`helm install db ${unpackLastChart(plane.directory)} ${VALUES}`);
+  await plane.run(`helm install db ${unpackChart(BEFORE_SPLITS, plane.directory)} ${VALUES}`);
 });
 afterAll(async () => {
   await kubelet?.stop();
@@ -47,7 +48,7 @@ async function failUpgrade(options: string, meanwhile: () => Promise<void>): Pro
   await Promise.all([expect(upgrade(options)).rejects.toThrow('post-upgrade'), meanwhile().then(expire)]);
 }
 
-describe('a release that the last chart has installed', { timeout: 300_000 }, () => {
+describe('a release that chart 0.2.0 has installed', { timeout: 300_000 }, () => {
   it.each([
     ['etcd-0', 'etcd'],
     ['node-b-0', 'node'],

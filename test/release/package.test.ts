@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, describe, expect, inject, it } from 'vitest';
 import { tryKeyvVersions } from '../support/keyv-versions.ts';
+import { RELEASES } from '../support/releases.ts';
 import { INSTALL, INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
 import { expectQuickStartToRun } from './quick-start.ts';
 
@@ -83,6 +84,11 @@ describe('the packed package', () => {
     expect(await run('npx', ['--no-install', '--', 'ringkeep', '--help'])).toContain('ringkeep up');
     const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { version: string };
     expect(await run(program, ['--version'])).toBe(`${version}\n`);
+  });
+
+  it('has a version of its own, by which an upgrade plan tells it from every release', async () => {
+    const printed = await run(program, ['--version']);
+    expect(RELEASES.map(({ version }) => version)).not.toContain(printed.trim());
   });
 
   it('declares no member that is marked @internal', () => {

@@ -20,11 +20,20 @@ function release(commit: string, version: string | null, protocol: number): Rele
 /** The last release without the protocol gate. */
 export const BEFORE_GATE = release('151c5b3', '0.1.0', 5);
 
-/** The latest release, and the first with transactions. */
-export const LAST_RELEASE = release('4ca8b4d2', '0.2.0', 7);
+/** The first release with transactions, and the last without splits, links, schedules and encryption. */
+export const BEFORE_SPLITS = release('4ca8b4d2', '0.2.0', 7);
+
+/** The latest release. */
+export const LAST_RELEASE = release('52e083ce', '0.3.0', 8);
+
+/** Those with splits, links, schedules and encryption. test/golden has a sample of each (scripts/golden/make-release.mjs). */
+export const WITH_SPLITS: readonly Release[] = [LAST_RELEASE];
+
+/** Those with transactions, queues, groups, collections, backups, the HTTP API, `deploy` and the Helm chart. */
+export const WITH_TRANSACTIONS: readonly Release[] = [BEFORE_SPLITS, ...WITH_SPLITS];
 
 /** Those whose stored data is in test/golden, as COMMIT-plain, COMMIT-secure and COMMIT-etcd. */
-export const WITH_SAMPLES: readonly Release[] = [BEFORE_GATE, LAST_RELEASE];
+export const WITH_SAMPLES: readonly Release[] = [BEFORE_GATE, ...WITH_TRANSACTIONS];
 
 /** All of them, the oldest first. */
-export const RELEASES: readonly Release[] = [release('642f510', null, 4), BEFORE_GATE, LAST_RELEASE];
+export const RELEASES: readonly Release[] = [release('642f510', null, 4), ...WITH_SAMPLES];

@@ -32,7 +32,7 @@ export function record(queue: Queue, origin: number, seen: Record<string, number
 }
 
 /** Waits until all due occurrences have been sent and handled. */
-export async function caughtUp(cluster: Clock, queue: Queue, dead = 0): Promise<void> {
+export async function caughtUp(cluster: Pick<Clock, 'now'>, queue: Queue, dead = 0): Promise<void> {
   await soon(async () => {
     for (const { nextAt } of await collect(queue.schedules.list()))
       expect(nextAt).toBeGreaterThan(cluster.now());

@@ -5,10 +5,10 @@ import type { InProcessCluster } from './in-process-cluster.ts';
 export class ShiftedClocks {
   readonly #aheadMs = new Map<string, number>();
 
-  /** Starts nodes on these clocks. They are told of the router `r1`. */
-  async startNodes(cluster: InProcessCluster, ids: readonly string[]): Promise<void> {
+  /** Starts nodes on these clocks. They are told of one router. */
+  async startNodes(cluster: InProcessCluster, ids: readonly string[], router = 'r1'): Promise<void> {
     for (const id of ids)
-      await cluster.startNodes(['r1'], [id], {
+      await cluster.startNodes([router], [id], {
         hooks: {
           memory: undefined,
           wallClock: () => Date.now() + (this.#aheadMs.get(id) ?? 0),

@@ -1,0 +1,249 @@
+/**
+ * Opens the split, encrypted, scheduled and linked clusters that releases have left in test/golden, and goes on using them.
+ * scripts/golden/features.mjs and links.mjs say what they contain.
+ */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import {
+  connect,
+  type IndexDefinition,
+  type RingkeepClient,
+  type Schedule,
+  type ScheduleOptions,
+  Session,
+} from '../../src/client/index.ts';
+import { PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
+import { parseMasterKeys } from '../../src/disk/encryption/index.ts';
+import { runRegionService, switchOver } from '../../src/link/index.ts';
+import { collect } from '../support/consumers.ts';
+import { filesWith, keyText } from '../support/encryption.ts';
+import { expectGolden, type Golden, goldenDirectory, unpackGolden } from '../support/golden.ts';
+import { InProcessCluster } from '../support/in-process-cluster.ts';
+import { runInProcess } from '../support/in-process-command.ts';
+import { Pair, recordingLog, runService, signal } from '../support/linked-pair.ts';
+import { expectGroup, expectQueueAndCollection, lastingRowsOf } from '../support/released-contents.ts';
+import { WITH_SPLITS } from '../support/releases.ts';
+import { caughtUp } from '../support/schedules.ts';
+import { ShiftedClocks } from '../support/shifted-clocks.ts';
+import { soon } from '../support/wait.ts';
+
+const ROUTER = 'router';
+/** Replicas and the topology can be rebuilt, which would hide that they were not read. */
+const REPAIRS = ['record_rebuilt', 'replica_damaged', 'node_rolled_back', 'wal_problem', 'damage_found'];
+
+/** A running cluster on the directories of a sample. */
+interface Opened {
+  readonly site: InProcessCluster;
+  readonly url: string;
+  readonly db: RingkeepClient;
+  /** The warnings of `db`. */
+  readonly warnings: readonly string[];
+}
+
+interface SplitFacts {
+  readonly indexes: Record<string, IndexDefinition>;
+  readonly tokens: Record<'watch' | 'session', string>;
+}
+
+interface ScheduleFacts {
+  readonly until: number;
+  readonly schedules: readonly { options: ScheduleOptions; stored: Schedule; times: string[] }[];
+}
+
+async function start(
+  site: InProcessCluster,
+  { nodes, masterKey }: Golden,
+  clocks?: ShiftedClocks,
+): Promise<void> {
+  const masterKeys = masterKey === undefined ? undefined : parseMasterKeys('the sample', masterKey);
+  await site.router(ROUTER, { masterKeys });
+  if (clocks === undefined) await site.startNodes([ROUTER], [...nodes], { masterKeys });
+  else await clocks.startNodes(site, nodes, ROUTER);
+  await site.waitUntilSettled(ROUTER);
+}
+
+/** Starts a sample. Expects the entries of its manifest, exactly the rows that the release has exported, and equal replicas. */
+async function open(golden: Golden, clocks?: ShiftedClocks): Promise<Opened> {
+  const site = new InProcessCluster();
+  await unpackGolden(golden, site.directory);
+  await start(site, golden, clocks);
+  const url = site.url(ROUTER);
+  const warnings: string[] = [];
+  const logger = { debug() {}, info() {}, warn: (_: object, text: string) => void warnings.push(text) };
+  const db = connect(url, { requestTimeoutMs: 60_000, logger });
+  onTestFinished(() => db.destroy());
+  await expectGolden(db, golden, 'linearizable');
+  await soon(async () => expect((await site.status(ROUTER)).topology?.protocolGate).toBe(PROTOCOL_MAX));
+
+  // The transactions of this keyspace have stalled after the release's export.
+  const stalled = await collect(db.keyspace('stalled').scan());
+  expect(Object.fromEntries(stalled.map(({ key, value }) => [key, value]))).toEqual(
+    Object.fromEntries(Object.entries(golden.stalled ?? {}).filter(([, value]) => value !== null)),
+  );
+  await db.keyspace('stalled').deleteMany(stalled.map(({ key }) => key));
+  const rowsIn = (name: string): string[] => lastingRowsOf(readFileSync(join(site.directory, name), 'utf8'));
+  await runInProcess('export', join(site.directory, 'now.jsonl'), '--all-keyspaces', '--url', url);
+  expect(rowsIn('now.jsonl')).toEqual(rowsIn('export.jsonl'));
+
+  if (golden.nodes.length > 1) {
+    const { stdout } = await runInProcess('scrub', '--json', '--url', url);
+    expect(JSON.parse(stdout)).toMatchObject({ counts: { agreed: golden.partitions }, bad: 0 });
+  }
+  expect(REPAIRS.flatMap((event) => site.logged(event))).toEqual([]);
+  return { site, url, db, warnings };
+}
+
+/** Resolves with the total of the shared counter, and with the value and the conflicts of each shared key. */
+async function shopOf({ db }: Opened): Promise<Record<string, unknown>> {
+  const shop = db.shared('shop');
+  const values = (await collect(shop.scan(''))).filter(({ key }) => !key.startsWith('{ada}:'));
+  return {
+    ...Object.fromEntries(values.map(({ key, value, conflicts }) => [key, [value, ...conflicts].join()])),
+    cart: await shop.setAt('{ada}:').members(),
+    views: await shop.total('views'),
+  };
+}
+
+describe.each(WITH_SPLITS)('the data of $commit', ({ commit }) => {
+  it('a split cluster continues the tokens, the queue and the group from before its splits, and splits again', async () => {
+    const golden = goldenDirectory<SplitFacts>(`${commit}-split`);
+    const { db } = await open(golden);
+    expect(await db.partitions()).toBe(9);
+    const session = Session.from(golden.tokens.session);
+    expect(await db.get('overwritten', { read: 'session', session })).toEqual({ round: 5 });
+    const keys = [...'abcdefghijkl'];
+    const changes = new Map(keys.map((key): [string, unknown[]] => [key, []]));
+    let left = 3 * keys.length;
+    for await (const { key, value } of db.keyspace('watched').watch('', { from: golden.tokens.watch })) {
+      changes.get(key)!.push(value);
+      if (--left === 0) break;
+    }
+    expect([...changes.values()]).toEqual(keys.map(() => [1, 2, 3]));
+
+    await db.admin.splitPartitions({ partitions: 11 });
+    await expectGolden(db, golden, 'quorum');
+    await Promise.all([expectQueueAndCollection(db, golden.indexes), expectGroup(db)]);
+  });
+
+  it('an encrypted cluster finishes its transactions, encrypts new writes, and takes a new master key', async () => {
+    const golden = goldenDirectory(`${commit}-encrypted`);
+    const { site, db } = await open(golden);
+    const names = [...golden.nodes, ROUTER];
+    await db.put('new', 'a later secret', { ack: 'all' });
+    for (const name of names) await site.kill(name);
+    for (const name of names)
+      for (const text of ['the end, ', 'a later secret'])
+        expect(filesWith(join(site.directory, name), text)).toEqual([]);
+    await expect(site.startNodes([ROUTER], ['n1'])).rejects.toThrow('is encrypted');
+
+    await start(site, { ...golden, masterKey: `${keyText('next')},${golden.masterKey}` });
+    await expectGolden(db, golden, 'quorum');
+    expect(await db.get('new')).toBe('a later secret');
+  });
+
+  it.each(['left alone', 'set again'])(
+    'schedules that are %s run at the times of the release',
+    async (use) => {
+      const golden = goldenDirectory<ScheduleFacts>(`${commit}-schedules`);
+      const { schedules, until } = golden;
+      const clocks = new ShiftedClocks();
+      clocks.set(golden.nodes, until - Date.now());
+      const { db, warnings } = await open(golden, clocks);
+      const queue = db.queue('sample');
+      expect(new Set(await collect(queue.schedules.list()))).toEqual(
+        new Set(schedules.map(({ stored }) => stored)),
+      );
+      if (use === 'set again') {
+        for (const { stored, options } of schedules)
+          expect(await queue.schedules.set(stored.name, stored.value, options)).toEqual(stored);
+        expect(warnings).toEqual([
+          expect.stringMatching(/MON.*keeps running when either matches/),
+          expect.stringMatching(/0 0 13.*keeps running when either matches/),
+          expect.stringContaining('BST of a schedule is read as Asia/Dhaka'),
+        ]);
+      }
+
+      const sent: string[] = [];
+      const worker = queue.consume(
+        ({ occurrence }) =>
+          void sent.push(`${occurrence!.schedule} ${new Date(occurrence!.at).toISOString()}`),
+        { concurrency: 32 },
+      );
+      await caughtUp({ now: () => until }, queue);
+      await worker.close();
+      expect(sent.sort()).toEqual(
+        schedules.flatMap(({ stored, times }) => times.map((at) => `${stored.name} ${at}`)).sort(),
+      );
+    },
+  );
+
+  it('a standby resumes from its position without a new copy, and takes over', async () => {
+    const golden = goldenDirectory<{ session: string }>(`${commit}-standby`);
+    const [eu, us] = [await open(golden), await open(goldenDirectory(`${commit}-standby-peer`))];
+    const pair = new Pair(eu.url, us.url);
+    const { copiedAt } = await pair.position();
+    expect(copiedAt).toBeGreaterThan(0);
+    await expect(us.db.put('new', 0)).rejects.toMatchObject({ code: 'READ_ONLY' });
+    expect(await us.db.get('visits')).toBe(42);
+
+    pair.serve();
+    await us.db.waitFor(golden.session);
+    expect(await us.db.get('visits')).toBe(142);
+    await eu.db.increment('visits');
+    await pair.expectSame();
+    expect(await pair.position()).toMatchObject({ copiedAt });
+
+    await switchOver(pair.eu, pair.us, { waitMs: 60_000, signal });
+    expect(await us.db.increment('visits')).toMatchObject({ value: 144 });
+    await pair.expectSame(pair.eu);
+  });
+
+  it('two regions merge what they have written while cut off, and go on converging', async () => {
+    const eu = await open(goldenDirectory(`${commit}-regions`));
+    const us = await open(goldenDirectory(`${commit}-regions-peer`));
+    expect(await shopOf(eu)).toEqual({
+      kept: 'first',
+      replaced: 'first',
+      deleted: 'first',
+      contested: 'eu',
+      revived: 'eu',
+      cart: ['jam'],
+      views: 321,
+    });
+    expect(await shopOf(us)).toEqual({
+      kept: 'first',
+      replaced: 'us',
+      contested: 'us',
+      cart: ['jam', 'oats', 'tea'],
+      views: 4_021,
+    });
+
+    const pair = new Pair(eu.url, us.url);
+    const lines: string[] = [];
+    const options = { cleanEveryMs: 200, log: recordingLog(lines) };
+    for (const [local, ...peers] of [pair.connect(), pair.connect().toReversed()])
+      runService((stopped) => runRegionService(local!, peers, { ...options, signal: stopped }));
+    const expectInBoth = (shop: object): Promise<void> =>
+      soon(async () => expect([await shopOf(eu), await shopOf(us)]).toEqual([shop, shop]));
+    const merged = {
+      kept: 'first',
+      replaced: 'us',
+      contested: 'us,eu',
+      revived: 'eu',
+      cart: ['jam', 'oats'],
+      views: 4_321,
+    };
+    await expectInBoth(merged);
+
+    await eu.db.shared('shop').update('contested', (value, conflicts) => [value, ...conflicts].join(' and '));
+    await us.db.shared('shop').put('revived', 'us');
+    await us.db.shared('shop').add('views', 50_000);
+    // The cleaners remove the release's deleted value, and then its tombstone.
+    for (const { db } of [eu, us])
+      await soon(async () => expect(await db.keyspace('@region:us').count('shop:deleted')).toBe(0));
+    await expectInBoth({ ...merged, contested: 'us and eu', revived: 'us', views: 54_321 });
+    expect(await us.db.get('local')).toBeUndefined();
+    expect(lines.join('')).not.toMatch(/link_gap|copying/);
+  });
+});

@@ -1,0 +1,87 @@
+/** Links a cluster of a release to one of the present build, as while one region is upgraded before the other. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import type { RingkeepClient } from '../../src/client/index.ts';
+import {
+  BUILDS,
+  type Build,
+  clientOf,
+  clusterOf,
+  programOf,
+  run,
+  useRelease,
+} from '../support/installed-release.ts';
+import { Pair } from '../support/linked-pair.ts';
+import { WITH_SPLITS } from '../support/releases.ts';
+import { soon } from '../support/wait.ts';
+
+/** Starts a service. Returns the function that kills it, as the end of the test does. */
+function serve(build: Build, ...args: string[]): () => Promise<void> {
+  const child = spawn(process.execPath, [programOf(build), ...args], { stdio: 'ignore' });
+  const exited = once(child, 'exit');
+  const kill = async (): Promise<void> => {
+    child.kill('SIGKILL');
+    await exited;
+  };
+  onTestFinished(kill);
+  return kill;
+}
+
+async function start(build: Build): Promise<{ url: string; db: RingkeepClient }> {
+  const { url } = await clusterOf(build, { nodes: 1, replicationFactor: 1, partitions: 2 });
+  return { url, db: clientOf(build, url) };
+}
+
+describe.each(WITH_SPLITS)('a cluster of $commit and a present one', (release) => {
+  useRelease(release);
+
+  it('are the standby of each other, with the service of either build', async () => {
+    const [eu, us] = await Promise.all([start('released'), start('present')]);
+    const pair = new Pair(eu.url, us.url);
+    const write = async (db: RingkeepClient): Promise<void> => {
+      await db.transaction((tx) => [...'abcd'].forEach((key) => void tx.increment(key)));
+      await db.put('session', 'large '.repeat(1_000), { ttlMs: 3_600_000 });
+      await db.expire('session', 7_200_000);
+    };
+    await run('released', 'standby', 'add', us.url, '--of', eu.url);
+    for (const build of BUILDS) {
+      const kill = serve(build, 'standby', 'run', eu.url, us.url);
+      await write(eu.db);
+      await pair.expectSame(pair.us);
+      await run(build, 'standby', 'switch-over', eu.url, us.url);
+      await write(us.db);
+      await us.db.put('session', 'changed', { keepTtl: true });
+      await pair.expectSame(pair.eu);
+      await run(build, 'standby', 'switch-over', us.url, eu.url);
+      await kill();
+    }
+    expect(await eu.db.getMany([...'abcd'])).toEqual([4, 4, 4, 4]);
+  });
+
+  it('share a keyspace, with the services of either build', async () => {
+    const [eu, us] = await Promise.all([start('released'), start('present')]);
+    const shops = [eu, us].map(({ db }) => db.shared('shop'));
+    let writes = 0;
+    for (const [first, second] of [BUILDS, BUILDS.toReversed()]) {
+      const kills = [
+        serve(first!, 'region', 'run', '--name', 'eu', '--url', eu.url, '--peer', `us=${us.url}`),
+        serve(second!, 'region', 'run', '--name', 'us', '--url', us.url, '--peer', `eu=${eu.url}`),
+      ];
+      for (const writer of shops) {
+        writes++;
+        // Writes are refused until the region has joined.
+        await soon(() => writer.put('last', writes));
+        await writer.add('writes');
+        for (const shop of shops)
+          await soon(async () =>
+            expect([await shop.total('writes'), await shop.getEntry('last')]).toMatchObject([
+              writes,
+              { value: writes, conflicts: [] },
+            ]),
+          );
+      }
+      for (const kill of kills) await kill();
+    }
+  });
+});

@@ -1,0 +1,62 @@
+/** Installs a packed release for a suite, and runs it or the present build. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { beforeAll, onTestFinished } from 'vitest';
+import * as present from '../../src/client/index.ts';
+import { type ProcessCluster, prepareCluster } from './processes.ts';
+import type { Release } from './releases.ts';
+import { INSTALL_MS, makeProject, ROOT, runIn } from './user-project.ts';
+
+/** The installed release, and this checkout. */
+export const BUILDS = ['released', 'present'] as const;
+export type Build = (typeof BUILDS)[number];
+
+let project: string;
+let released: typeof present;
+
+const rootOf = (build: Build): string =>
+  build === 'present' ? ROOT : join(project, 'node_modules/ringkeep');
+
+/** Makes a release the build `released` for the tests of the current suite. */
+export function useRelease({ packed }: Release): void {
+  beforeAll(async () => {
+    project = await makeProject(packed);
+    released = await import(pathToFileURL(join(rootOf('released'), 'dist/package/client.js')).href);
+    return () => rmSync(project, { recursive: true, force: true });
+  }, INSTALL_MS);
+}
+
+/** Returns the path of a build's command. */
+export function programOf(build: Build): string {
+  return join(rootOf(build), 'bin/ringkeep.js');
+}
+
+/** Runs a build's command, which must exit with 0. Resolves with its output. */
+export function run(build: Build, ...args: string[]): Promise<string> {
+  return runIn(project, process.execPath, [programOf(build), ...args]);
+}
+
+/** Returns a client of a build's SDK, which ends with the test. */
+export function clientOf(
+  build: Build,
+  url: string,
+  options: Partial<present.ConnectOptions> = { requestTimeoutMs: 60_000 },
+): present.RingkeepClient {
+  const db = (build === 'present' ? present : released).connect(url, options);
+  onTestFinished(() => db.destroy());
+  return db;
+}
+
+/** Starts a cluster of a build's processes, and waits until it is healthy. */
+export async function clusterOf(
+  build: Build,
+  shape: Parameters<typeof prepareCluster>[0],
+): Promise<ProcessCluster> {
+  const cluster = await prepareCluster(shape);
+  for (const member of cluster.processes)
+    member.wrapLaunch((launch) => ({ ...launch, args: launch.args.with(0, programOf(build)) }));
+  await cluster.start();
+  await cluster.whenHealthy();
+  return cluster;
+}
