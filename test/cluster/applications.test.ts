@@ -2,6 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
 import { inspect } from 'node:util';
+import { pack } from 'msgpackr';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { checkIdempotencyKey } from '../../src/client/calls/index.ts';
 import { type Keyspace, type RingkeepClient, RingkeepError } from '../../src/client/index.ts';
@@ -14,6 +15,7 @@ import { KeyvRingkeep } from '../../src/keyv/index.ts';
 import { RingkeepLevel } from '../../src/level/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { collect, numbers } from '../support/consumers.ts';
+import { collectGarbage } from '../support/garbage.ts';
 import { declareRegions } from '../support/lone-region.ts';
 import { eventually } from '../support/wait.ts';
 
@@ -239,6 +241,34 @@ it('keeps the context of a caller from the logger, the recorder and abort listen
     'message in worker',
     'recorder in setup',
   ]);
+});
+
+it.each<[string, () => Promise<unknown>]>([
+  ['put', () => space.put('k', 1)],
+  ['cached get', () => db.keyspace(space.name, { cache: {} }).get('k')],
+  ['send', () => db.queue(space.name).send(1)],
+  [
+    'worker',
+    () =>
+      db
+        .queue(space.name)
+        .consume(() => {})
+        .close(),
+  ],
+])('lets go of the store of its first %s while it stays open', async (_, call) => {
+  const request = new AsyncLocalStorage<object>();
+  onTestFinished(() => request.disable());
+  const store = new WeakRef({});
+  await request.run(store.deref()!, call);
+  await eventually('the collection of the store', () => {
+    collectGarbage();
+    return store.deref() === undefined;
+  });
+});
+
+it('gives back the buffer that a large value has grown in msgpackr', async () => {
+  await expect(space.put('k', [Buffer.alloc(2 ** 24)])).rejects.toThrow('VALUE_TOO_LARGE');
+  await eventually('a small buffer', () => pack(null).buffer.byteLength < 2 ** 20);
 });
 
 it('accepts a session of another copy of the module', async () => {

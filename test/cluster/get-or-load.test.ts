@@ -275,6 +275,20 @@ describe('a missing record', () => {
     expect([await Promise.all(calls), await here.count()]).toEqual([calls.map(() => undefined), 0]);
   });
 
+  it('is loaded once if a whole load passes while another client takes the lease', async () => {
+    const { here, there } = open();
+    const { runner, readThrough } = there.context;
+    const submit: typeof runner.submit = async (spec) => {
+      if (spec.kind === 'put') await here.getOrLoad('k', () => undefined);
+      return runner.submit(spec);
+    };
+    const context = { ...there.context, runner: { submit, ready: runner.ready.bind(runner) } };
+    expect([await readThrough.getOrLoad(context, there, 'k', unused, {}), await here.count()]).toEqual([
+      undefined,
+      0,
+    ]);
+  });
+
   it('is loaded once for a call whose first get outlasts the load', async () => {
     const [{ here }, reply] = [open(), gate()];
     const slow = { get: () => reply.opened.then(() => undefined) };

@@ -14,7 +14,8 @@ const QUEUES_KEPT = 1_024;
 
 interface Shared {
   readonly writer: QueueWriter;
-  receiver: Receiver | null;
+  /** A stopped receiver still refers to its last worker, and so to the async context of that. */
+  receiver: WeakRef<Receiver> | null;
 }
 
 const queuesByClient = new WeakMap<object, Map<string, Shared>>();
@@ -26,7 +27,7 @@ function sharedOf(context: KeyspaceContext): Shared {
   if (known !== undefined) return known;
   if (queues.size >= QUEUES_KEPT) {
     for (const [name, { writer, receiver }] of queues)
-      if (!writer.isSending && receiver?.isStopped !== false) queues.delete(name);
+      if (!writer.isSending && receiver?.deref()?.isStopped !== false) queues.delete(name);
   }
   const shared = { writer: new QueueWriter(context), receiver: null };
   queues.set(context.name, shared);
@@ -41,7 +42,9 @@ export function writerOf(context: KeyspaceContext): QueueWriter {
 /** Returns the running receiver of that queue's first `shards`. The caller must subscribe to it at once. */
 export function receiverOf(context: KeyspaceContext, shards = QUEUE_SHARDS): Receiver {
   const shared = sharedOf(context);
-  if (shared.receiver?.isStopped !== false)
-    shared.receiver = runDetached(() => new Receiver(shared.writer, shards));
-  return shared.receiver;
+  const running = shared.receiver?.deref();
+  if (running?.isStopped === false) return running;
+  const receiver = runDetached(() => new Receiver(shared.writer, shards));
+  shared.receiver = new WeakRef(receiver);
+  return receiver;
 }

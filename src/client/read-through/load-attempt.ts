@@ -32,16 +32,17 @@ export class LoadAttempt {
   #read: TransactionRead | null = null;
   #isRefreshing = false;
   #isStored = false;
-  #takes = 0;
+  /** The log index of the write that has taken the lease. */
+  #takenIndex = 0;
 
   constructor(target: LoadTarget) {
     this.#target = target;
     this.#leaseKey = target.leaseKey();
   }
 
-  /** True if `begin` has found the lease taken at first, so that another load may just have ended. */
-  get isContended(): boolean {
-    return this.#takes > 1;
+  /** Returns whether the two entries of another load fit into the log between `index` and the taking of the lease. */
+  mayFollowLoad(index: number): boolean {
+    return this.#takenIndex - index > 2;
   }
 
   /** Takes the lease. Resolves with false if another client holds it, or if the key has a value or another lease by now. */
@@ -125,13 +126,10 @@ export class LoadAttempt {
     );
     return {
       ...plain,
-      take: (staleVersion, options) => {
-        this.#takes++;
-        return plain.take(staleVersion, options);
-      },
       // A program that copies a whole keyspace may have dropped the time to live.
       isOrphaned: ({ expiresAt }) => expiresAt === null,
       heldRow: (takenVersion) => {
+        this.#takenIndex = takenVersion;
         const row = plain.heldRow(takenVersion);
         return {
           fence: null,

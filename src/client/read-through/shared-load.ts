@@ -199,7 +199,7 @@ export class SharedLoad {
     if (hasEnded && (await isReportedMissing(target, awaited))) return { value: null, asOf: awaited.asOf };
     const hasBegun = lease.holder === null && (await attempt.begin());
     if (!hasBegun) this.#awaited = lease;
-    else if ((hasEnded || attempt.isContended) && (await isReportedMissing(target, lease)))
+    else if (attempt.mayFollowLoad(lease.index) && (await isReportedMissing(target, lease)))
       return { value: null, asOf: lease.asOf };
     this.phase = hasBegun ? 'loading' : 'polling';
     this.#waitingSince ??= performance.now();
