@@ -74,7 +74,7 @@ function readEntries(context: KeyspaceContext, entries: Entries, limits: BatchLi
     throw invalid(EXPECTED);
   const convert = (entry: unknown): Item => toItem(context, entry);
   return isList(entries)
-    ? new ReadAhead(convertAll(entries, convert), (item) => item as Item, limits)
+    ? new ReadAhead(handOver(Array.from(entries, convert)), (item) => item as Item, limits)
     : new ReadAhead(entries, convert, limits);
 }
 
@@ -86,19 +86,9 @@ function isList(entries: Entries): entries is Iterable<unknown> {
   );
 }
 
-/** Converts a list now. The result lets go of each item that it yields, and fails where the list has failed. */
-function convertAll(entries: Iterable<unknown>, convert: (entry: unknown) => Item): Iterable<Item> {
-  const items: Item[] = [];
-  const failures: unknown[] = [];
-  try {
-    for (const entry of entries) items.push(convert(entry));
-  } catch (error) {
-    failures.push(error);
-  }
-  return (function* () {
-    for (items.reverse(); items.length > 0; ) yield items.pop()!;
-    if (failures.length > 0) throw failures[0];
-  })();
+/** Yields the items of a list and removes them, so that their memory is free once they are written. */
+function* handOver(items: Item[]): Generator<Item> {
+  for (items.reverse(); items.length > 0; ) yield items.pop()!;
 }
 
 function toItem(context: KeyspaceContext, entry: unknown): Item {
