@@ -51,6 +51,7 @@ it('sends no part of a transaction with keepTtl to a node that would ignore the 
       sender: 0,
       number: 1,
       id: '0.1.1',
+      written: [] as number[],
       part,
     } as const;
     return { partition: 1, from: 'r1', to: 'r2', epoch: 3, body: 'transactionRequest', transactionRequest };
