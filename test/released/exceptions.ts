@@ -6,6 +6,8 @@
  * - refusal lifted: the test expects an error for a call that is now accepted, perhaps with a warning.
  * - true conflict: two releases disagree, and the later one's behaviour is the default.
  * - uses internals: the test depends on something that no program can rely on.
+ *
+ * If a listed test makes later tests of its file fail, give it `runsApart` instead of listing those too.
  */
 import type { Exception } from './verdict.ts';
 
@@ -154,6 +156,105 @@ export const EXCEPTIONS: readonly Exception[] = [
       "ends with 'CONFLICT' if repeats take 10 of 2,000 ms": 'expected 1 to be greater than 1',
       "ends with 'CONFLICT' if repeats take 900 of 2,000 ms": 'expected 1 to be greater than 1',
       "ends with 'DEADLINE_EXCEEDED' if repeats take 3000 of 2,000 ms": 'RingkeepError: CONFLICT',
+    },
+  },
+  {
+    commits: ['52e083ce'],
+    file: 'src/client/calls/batch.test.ts',
+    kind: 'refusal lifted',
+    reason: 'Idempotency keys can have 1,024 bytes.',
+    tests: {
+      'an idempotency key > is refused if it is empty, too long or not a string, on reads, and if several writes would share it':
+        'it should have been rejected',
+    },
+  },
+  {
+    commits: ['52e083ce'],
+    file: 'test/cluster/shared-keyspaces.test.ts',
+    kind: 'refusal lifted',
+    reason: 'An update that changes its argument and returns undefined writes nothing, with a warning.',
+    tests: {
+      'transactions > writes nothing if an update is not awaited, or loses its change': 'promise resolved',
+    },
+  },
+  {
+    commits: ['52e083ce'],
+    file: 'test/cluster/transaction-arguments.test.ts',
+    kind: 'refusal lifted',
+    reason: 'An update that changes its argument and returns undefined writes nothing, with a warning.',
+    tests: {
+      'a wrong function that changes its argument > is refused by update': 'no return: expected {',
+      'a wrong function that changes its argument > is refused by users.update': 'no return: expected {',
+      'a wrong function that changes its argument > is refused by within.update': 'no return: expected {',
+    },
+  },
+  {
+    commits: ['52e083ce'],
+    file: 'test/cluster/transaction-arguments.test.ts',
+    kind: 'refusal lifted',
+    reason:
+      'An empty array as a prefix, a string as a list of keys and a session as options are accepted, as in 0.2.0.',
+    tests: {
+      'a wrong prefix or bound > is refused by tx.scan': 'array: expected { result',
+      'a wrong prefix or bound > is refused by snapshot.scan': 'array: expected { result',
+      'a wrong prefix or bound > is refused by users.scan': 'array: expected { result',
+      'a wrong prefix or bound > is refused by within.scan': 'array: expected { result',
+      'a wrong list of keys > is refused by tx.getMany': 'text: expected { result',
+      'a wrong list of keys > is refused by snapshot.getMany': 'text: expected { result',
+      'a wrong list of keys > is refused by users.getMany': 'text: expected { result',
+      'a wrong list of keys > is refused by within.getMany': 'text: expected { result',
+      'refuses a session as options': 'expected { result',
+    },
+  },
+  {
+    commits: ['52e083ce'],
+    file: 'test/cluster/transaction-arguments.test.ts',
+    kind: 'refusal lifted',
+    reason: 'A Map inside JSON, a null delta and the ttlMs of a delete are accepted, as in 0.2.0.',
+    runsApart: true,
+    tests: {
+      'a wrong part of a value > is refused by tx.put as json': 'Map: expected { result',
+      'a wrong part of a value > is refused by transact as json': 'Map: expected { result',
+      'a wrong part of a value > is refused by update as json': 'Map: expected {',
+      'a wrong part of a value > is refused by users.put as json': 'Map: expected RingkeepError',
+      'a wrong delta > is refused by tx.increment': 'null: expected { result',
+      'a wrong option that a write lacks > is refused by tx.delete': 'ttlMs: expected { result',
+      'a wrong option that a write lacks > is refused by within.delete': 'ttlMs: expected { result',
+    },
+  },
+  {
+    commits: ['52e083ce'],
+    file: 'test/cluster/queue-slips.test.ts',
+    kind: 'refusal lifted',
+    reason:
+      'An undefined selector and some values of `snapshot` that are no booleans are accepted, as in 0.2.0.',
+    runsApart: true,
+    tests: {
+      'a wrong argument > is refused, and changes nothing: snapshot of reset': 'promise resolved',
+      'a wrong argument > is refused, and changes nothing: a selector of group.delete': 'promise resolved',
+      'a wrong argument > is refused, and changes nothing: a selector of retryAll in a queue':
+        'promise resolved',
+      'a wrong argument > is refused, and changes nothing: a selector of deleteAll in a queue':
+        'promise resolved',
+      'a wrong argument > is refused, and changes nothing: a selector of retryAll in a group':
+        'promise resolved',
+      'a wrong argument > is refused, and changes nothing: a selector of deleteAll in a group':
+        'promise resolved',
+    },
+  },
+  {
+    commits: ['52e083ce'],
+    file: 'test/cluster/transaction-mistakes.test.ts',
+    kind: 'refusal lifted',
+    reason: 'A read whose result is never used causes a warning.',
+    tests: {
+      'a forgotten await > is refused, and writes nothing: a promise that is used as the value':
+        'promise resolved',
+      'a forgotten await > is refused, and writes nothing: a document': 'promise resolved',
+      'a forgotten await > is refused, and writes nothing: documents': 'promise resolved',
+      'a forgotten await > is refused, and writes nothing: findOne': 'promise resolved',
+      'a forgotten await > is refused, and writes nothing: find': 'promise resolved',
+      'a forgotten await > is refused, and writes nothing: a scan of documents': 'promise resolved',
     },
   },
 ];

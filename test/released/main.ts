@@ -68,8 +68,8 @@ function select(commit: Commit, root: string, files: readonly string[]): string[
 async function run(commit: Commit, root: string, files: readonly string[]): Promise<string> {
   const began = performance.now();
   const total = { passed: 0, excepted: 0, failed: 0, skipped: 0 };
-  const listed = EXCEPTIONS.filter((each) => each.commits.includes(commit)).map(({ file }) => file);
-  const awaited = new Set([...files, ...listed.filter(isWanted)]);
+  const listed = EXCEPTIONS.filter((each) => each.commits.includes(commit) && isWanted(each.file));
+  const awaited = new Set([...files, ...listed.map(({ file }) => file)]);
   const onFile: RunOptions['onFile'] = (file, outcomes) => {
     const count = (state: Outcome['state']): number => outcomes.filter((each) => each.state === state).length;
     const verdict = judge(commit, file, outcomes, EXCEPTIONS);
@@ -88,6 +88,7 @@ async function run(commit: Commit, root: string, files: readonly string[]): Prom
   const unhandled = await runTests(
     root,
     files.filter((file) => !isTypeTest(file)),
+    listed.filter(({ runsApart }) => runsApart),
     options,
   );
   for (const error of unhandled) complain(commit, `UNHANDLED ${error}`);

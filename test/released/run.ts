@@ -6,7 +6,7 @@ import { startVitest, type TestModule } from 'vitest/node';
 import { FROM_SOURCE } from '../support/from-source.ts';
 import { ROOT } from '../support/user-project.ts';
 import { compile, errorsIn } from '../types/compiler.ts';
-import type { Outcome } from './verdict.ts';
+import type { Exception, Outcome } from './verdict.ts';
 
 export interface RunOptions {
   /** The number of files that run at a time. */
@@ -32,7 +32,7 @@ interface TestError {
 function textOf({ message, diff = '', stack = '' }: TestError): string {
   const place = /(?:src|test)\/[\w./-]+\.test\.ts:\d+/.exec(stack)?.[0];
   // The command that seed.ts suggests would run today's test.
-  const parts = [message.replace(/\nRepeat with: .*/g, ''), diff, place && `at ${place}`];
+  const parts = [message.replace(/\nRepeat with: .*/g, ''), place && `at ${place}`, diff];
   return stripVTControlCharacters(parts.filter(Boolean).join('\n'));
 }
 
@@ -47,7 +47,7 @@ function outcomesOf(module: TestModule): Outcome[] {
 }
 
 /** Runs the files with vitest. Resolves with the errors that belong to no test, such as unhandled rejections. */
-export async function runTests(
+async function runVitest(
   root: string,
   files: readonly string[],
   { jobs, name, onFile }: RunOptions,
@@ -99,6 +99,45 @@ export async function runTests(
   } finally {
     process.chdir(ROOT);
   }
+}
+
+/** Runs each test once: first those of `apart`, then all others with fresh data. Resolves like `runVitest`. */
+export async function runTests(
+  root: string,
+  files: readonly string[],
+  apart: readonly Exception[],
+  options: RunOptions,
+): Promise<string[]> {
+  // Vitest matches a pattern against names that are joined by spaces.
+  const names = apart
+    .flatMap(({ tests }) => Object.keys(tests))
+    .map((test) => test.replaceAll(' > ', ' ').replace(/[^\w ]/g, '\\$&'))
+    .join('|');
+  const wanted = `.*(?:${options.name ?? ''})`;
+  const earlier = new Map<string, readonly Outcome[]>();
+  const first = await runVitest(
+    root,
+    files.filter((file) => apart.some((each) => each.file === file)),
+    {
+      ...options,
+      name: `^(?=(?:${names})$)${wanted}`,
+      onFile: (file, outcomes) =>
+        earlier.set(
+          file,
+          outcomes.filter(({ state }) => state !== 'skipped'),
+        ),
+    },
+  );
+  const second = await runVitest(root, files, {
+    ...options,
+    name: `^(?!(?:${names})$)${wanted}`,
+    onFile: (file, outcomes) => {
+      const ran = earlier.get(file) ?? [];
+      const others = outcomes.filter(({ test }) => !ran.some((each) => each.test === test));
+      options.onFile(file, [...ran, ...others]);
+    },
+  });
+  return [...first, ...second];
 }
 
 /** Compiles type tests against the built package's declarations. Each compiler error is a failed test, named by its line. */

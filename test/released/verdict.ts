@@ -19,6 +19,8 @@ export interface Exception {
   readonly file: string;
   readonly kind: 'corrected wrong result' | 'refusal lifted' | 'true conflict' | 'uses internals';
   readonly reason: string;
+  /** These tests change data that later ones share, so they run apart from the rest of their file. */
+  readonly runsApart?: true;
   /** Maps the name of each test to a part of its error. */
   readonly tests: Readonly<Record<string, string>>;
 }
@@ -30,6 +32,7 @@ export interface Verdict {
   readonly problems: string[];
 }
 
+const ERROR_LINES_MAX = 40;
 const TIMED_OUT = /^(Test|Hook) timed out in \d+ms/m;
 
 function describeFailure(commit: Commit, file: string, { test, state, error }: Outcome): string {
@@ -37,7 +40,8 @@ function describeFailure(commit: Commit, file: string, { test, state, error }: O
   if (TIMED_OUT.test(error))
     return `TIMED OUT ${test}\nRepeat it on an idle machine, to tell load from a hang.`;
   const entry = { commits: [commit], file, kind: '', reason: '', tests: { [test]: error.split('\n')[0] } };
-  return `FAILED ${test}\n${error}\nIf this is no break, add to test/released/exceptions.ts:\n${JSON.stringify(entry)},`;
+  const excerpt = error.split('\n', ERROR_LINES_MAX).join('\n');
+  return `FAILED ${test}\n${excerpt}\nIf this is no break, add to test/released/exceptions.ts:\n${JSON.stringify(entry)},`;
 }
 
 /** Judges one file. A test that was skipped, for example by a filter, says nothing about its exception. */
