@@ -4,7 +4,7 @@
  *
  * - corrected wrong result: the test expects a result that was a bug.
  * - refusal lifted: the test expects an error for a call that is now accepted, perhaps with a warning.
- * - true conflict: two releases disagree, and the later one's behaviour is the default.
+ * - true conflict: two releases disagree, so that only one's test can pass.
  * - uses internals: the test depends on something that no program can rely on.
  *
  * If a listed test makes later tests of its file fail, give it `runsApart` instead of listing those too.
@@ -255,6 +255,57 @@ export const EXCEPTIONS: readonly Exception[] = [
       'a forgotten await > is refused, and writes nothing: findOne': 'promise resolved',
       'a forgotten await > is refused, and writes nothing: find': 'promise resolved',
       'a forgotten await > is refused, and writes nothing: a scan of documents': 'promise resolved',
+    },
+  },
+  {
+    commits: ['52e083ce'],
+    file: 'test/gateway/meaning.test.ts',
+    kind: 'refusal lifted',
+    reason: 'These requests are served as in 0.2.0, with a Warning header.',
+    tests: {
+      'headers > refuses PUT keys/k with "Content-Range: bytes 0-2/*"': '200 OK',
+      'headers > refuses PUT keys/k with "If-Unmodified-Since: Sat, 01 Jan 2000 00:00:00 GMT"': '200 OK',
+      'headers > refuses DELETE keys/k with "If-Unmodified-Since: Sat, 01 Jan 2000 00:00:00 GMT"': '200 OK',
+      'headers > refuses DELETE queues/q/dead-letters with "Idempotency-Key: a"': '200 OK',
+      'headers > refuses PUT keys/k with "Ringkeep-Expires-At: 1900000000000"': '200 OK',
+      'headers > refuses PUT keys/k with "Ringkeep-Codec: counter"': '200 OK',
+      'headers > refuses PUT keys/k with "Content-Type: text/plain\\r\\ncontent-type: application/json"':
+        '200 OK',
+      'headers > refuses PUT keys/k with "Idempotency-Key: a\\r\\nIdempotency-Key: b"': '200 OK',
+      'headers > refuses PUT keys/k with "Authorization: Bearer a\\r\\nAuthorization: Bearer b"': '200 OK',
+      'JSON > refuses counters/c with {"delta":1,"d\\u0065lta":2}': 'expected { value',
+      'JSON > refuses batch with {"operations":[{"type":"put","key":"a","value":1,"key":"b"}]}':
+        'expected { version',
+      'JSON > refuses transaction with {"operations":7,"operations":[{"type":"put","key":"a","value":1}]}':
+        'expected { id',
+    },
+  },
+  {
+    commits: ['52e083ce'],
+    file: 'test/gateway/event-source.test.ts',
+    kind: 'true conflict',
+    reason:
+      'Readers of 0.2.0 also send this Accept header, so `position` events need a real EventSource or `positions=true`.',
+    tests: {
+      'sends an EventSource no id without data or before its change, and other readers no further data':
+        'event: positi',
+    },
+  },
+  {
+    commits: ['4ca8b4d2', '52e083ce'],
+    file: 'test/e2e/limits.test.ts',
+    kind: 'refusal lifted',
+    reason: 'Idempotency keys can have 1,024 bytes.',
+    tests: { 'keys, keyspaces and values > an idempotency key has up to 64 bytes': "expected 'taken'" },
+  },
+  {
+    commits: ['4ca8b4d2'],
+    file: 'test/cluster/collections-maintenance.test.ts',
+    kind: 'corrected wrong result',
+    reason: '`verify()` called a collection intact although its unique index was not built.',
+    tests: {
+      'dropIndex > is finished by a later build, whose index does not see the old entries':
+        'expected { ok: false, documents: 3',
     },
   },
 ];
