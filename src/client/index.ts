@@ -169,6 +169,7 @@ export {
   type ScanRow,
   Session,
   type TouchOptions,
+  type WithDefaults,
   type WriteOptions,
 } from './calls/index.ts';
 export {
@@ -229,6 +230,7 @@ export {
   type UpdateResult,
   type WaitOptions,
   Watch,
+  type WatchItem,
   type WatchOptions,
 } from './features/index.ts';
 export {

@@ -76,6 +76,8 @@ export interface TestNode {
   pause(): Promise<void>;
   /** Ends a pause. Messages that were sent during the pause are then delivered. */
   resume(): Promise<void>;
+  /** Simulates a full disk. This form can be a callback. */
+  fillDisk(): Promise<void>;
   /**
    * Simulates a full disk: the node accepts no new values, but reads, deletes and expiry go on. With `includingReserve`,
    * the disk has no free byte, and only reads go on.

@@ -125,12 +125,6 @@ export function typedPaths(): void {
   const misspelt = { email: { on: 'emial' } } as const;
   // @ts-expect-error: no such field
   db.collection<User, typeof misspelt>('users', { indexes: misspelt });
-  // @ts-expect-error: no such field
-  db.collection<User>('users', { indexes: misspelt }).scan();
-  // @ts-expect-error: no such field
-  db.collection<User>('users', { indexes: { email: { on: 'emial', unique: true } } }).scan();
-  // @ts-expect-error: no such field
-  db.collection<User>('users', { indexes: { a: { on: '2024' }, b: { on: ['age', 'address.town'] } } }).scan();
   // @ts-expect-error: the path leads through an array
   accept<Indexes<User>>({ order: { on: 'orders.id' } });
   // @ts-expect-error: no such option

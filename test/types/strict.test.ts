@@ -1,5 +1,6 @@
 /** Checks that the examples of the manual and of the docstrings, and the SDK's options, suit strict TypeScript. */
 import { dirname } from 'node:path';
+import ts from 'typescript';
 import { expect, it } from 'vitest';
 import { docstringExamples, type Example, filesIn, pageExamples } from '../support/manual.ts';
 import { compile, ENTRY_POINTS, errorsIn, optionsRefusingUndefined } from './compiler.ts';
@@ -46,9 +47,17 @@ const MISTAKES = `import { RingkeepError } from 'ringkeep';
 RingkeepError.missing;
 db as any;
 `;
+const PATHS = `type User = { email: string; address: { city: string } };
+export const misspelt = { email: { on: 'emial' } } as const;
+db.collection<User>('users', { indexes: misspelt });
+db.collection<User>('users', { indexes: { a: { on: ['email', 'address.town'] } } });
+db.collection<User>('users', { indexes: { a: { on: ['email', 'address.city'] } } });
+db.collection<User>('users', { indexes: misspelt as import('ringkeep').Indexes });
+`;
 const program = compile(
   new Map([
     ...examples,
+    ['paths.ts', PATHS],
     ['globals.d.ts', GLOBALS],
     ['mistakes.ts', moduleOf([{ file: '', line: 10, language: 'ts', code: MISTAKES }])],
     [
@@ -69,6 +78,18 @@ it('every optional option accepts undefined', () => {
   // A client needs its endpoints, and the arguments of `ratesBetween` are results of the SDK.
   const isOption = (name: string): boolean => !/\.endpoints$|^(ProcessCounters|NodeSample)\./.test(name);
   expect([...new Set(refusing)].filter(isOption)).toEqual([]);
+});
+
+it('an index on a path that the documents lack compiles, but is marked as deprecated', () => {
+  expect(errorsIn(program, 'paths.ts')).toEqual([]);
+  const marks = program
+    .getSourceFile('paths.ts')!
+    .statements.filter(ts.isExpressionStatement)
+    .map(({ expression }) => {
+      const { declaration } = program.getTypeChecker().getResolvedSignature(expression as ts.CallExpression)!;
+      return ts.getJSDocDeprecatedTag(declaration!) !== undefined;
+    });
+  expect(marks).toEqual([true, true, false, false]);
 });
 
 it('these checks find deliberate mistakes', () => {

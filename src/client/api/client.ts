@@ -194,16 +194,16 @@ export class RingkeepClient extends DefaultKeyspace {
     name: string,
     options: Pick<CollectionOptions, 'codec'> & KeyReuseOptions & Record<'indexes', NotInferred<I>>,
   ): Collection<T, I>;
-  /** Makes every use of a collection fail to compile if the path of one of its indexes is not a field of `T`. */
+  /**
+   * Makes editors and linters mark a call in which the path of an index is not a field of `T`.
+   * @deprecated An index is on a path that the type of the documents lacks. Correct it, or give `indexes` the type `Indexes`.
+   */
   collection<T = unknown>(
     name: string,
     options: Pick<CollectionOptions, 'codec'> &
       KeyReuseOptions &
       Record<'indexes', LiteralIndexes<NotInferred<T>>>,
-    // A stub of this method is compared with each overload, with `any` as `T`. The condition lets it pass.
-  ): unknown extends T
-    ? Collection<T>
-    : 'an index of this collection is on a path that the type of its documents does not have';
+  ): Collection<T>;
   /** Returns a collection without indexes, or with paths that the compiler knows only as strings. */
   collection<T = unknown>(name: string, options?: CollectionOptions & KeyReuseOptions): Collection<T>;
   collection(name: string, options: object = {}): unknown {

@@ -62,7 +62,14 @@ export {
   storedValue,
   type UpdateResult,
 } from './update.ts';
-export { type Change, type ChangeValue, toChange, Watch, type WatchOptions } from './watch.ts';
+export {
+  type Change,
+  type ChangeValue,
+  toChange,
+  Watch,
+  type WatchItem,
+  type WatchOptions,
+} from './watch.ts';
 export { type FeedItem, type FeedOptions, WatchFeed } from './watch-feed.ts';
 export type { Position } from './watch-position.ts';
 export { WatchSlots } from './watch-slots.ts';

@@ -87,6 +87,13 @@ export type ChangeValue<T = unknown> =
   | { readonly type: 'delete'; readonly value: undefined }
   | { readonly type: 'touch'; readonly value: undefined };
 
+/**
+ * Equals `Item`, but the compiler compares it in both directions. A `Watch<T>` can thus be assigned to a variable, or
+ * returned by a stub, whose type was inferred from `watch`.
+ * @hidden
+ */
+export type WatchItem<Item> = [Item] extends [infer Same extends Item] ? Same : never;
+
 const WATCH_NAMES: ReadonlySet<string> = new Set([...RANGE_NAMES, 'from', 'snapshot', 'keysOnly', 'signal']);
 /** The maximum time that a watch request waits for changes (long poll), in ms. */
 const WAIT_MS = 15_000;
@@ -206,7 +213,7 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
   }
 
   /** Yields the changes. A watch can be iterated only once. */
-  async *[Symbol.asyncIterator](): AsyncGenerator<Item, void, undefined> {
+  async *[Symbol.asyncIterator](): AsyncGenerator<WatchItem<Item>, void, undefined> {
     if (this.#iterating) throw invalid('a watch can be iterated only once; create another watch');
     this.#iterating = true;
     try {
@@ -219,7 +226,7 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
     }
   }
 
-  async *#changes(feeds: readonly WatchFeed[]): AsyncGenerator<Item, void, undefined> {
+  async *#changes(feeds: readonly WatchFeed[]): AsyncGenerator<WatchItem<Item>, void, undefined> {
     const { signal } = this.#abortController;
     const { keysOnly = false } = this.#options;
     const { cluster, name } = this.#context;
@@ -230,7 +237,7 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
       const event = toChange<T>(change, partition, initial, keysOnly ? null : this.#decode);
       // The entries of the initial scan were already recorded in the history as scan reads.
       if (!initial) recorder?.recordChange(watchName, name, change);
-      yield event as Item;
+      yield event as WatchItem<Item>;
     }
   }
 }
