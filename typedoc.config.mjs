@@ -45,7 +45,7 @@ export default {
   },
   treatWarningsAsErrors: true,
   // These compute the types of a collection's paths and lookups. No program needs to name them.
-  intentionallyNotExported: ['Paths', 'Unchecked'],
+  intentionallyNotExported: ['Paths'],
   intentionallyNotDocumented: [
     // The value of each error code is its description. Only some have a docstring too.
     ...errorCodes.map((code) => `ringkeep.ERROR_CODES.__type.${code}`),
