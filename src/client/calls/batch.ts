@@ -67,6 +67,7 @@ export type BatchOperation<T = unknown> =
       readonly key: Key;
       readonly value: T;
       readonly ttlMs?: number | undefined;
+      /** Keeps the expiry of an existing key. */
       readonly keepTtl: boolean | undefined;
     } & BatchConditions)
   | ({ readonly type: 'delete'; readonly key: Key } & BatchConditions)
