@@ -55,6 +55,8 @@ const SHORT_LIVED_CLIENTS = 'test/sim/short-lived-clients.test.ts';
  * files left behind. scripts/check-source.mjs checks that they have this suffix.
  */
 const WITH_FAKE_TIMERS = ['{src,lab,bench,test}/**/*.timers.test.ts'];
+/** Of these, the ones that `npm run test:integration` runs. */
+const SLOW_WITH_FAKE_TIMERS = ['test/sim/*.timers.test.ts'];
 const SIDE_BY_SIDE = {
   // These limits only detect hangs. The slowest tests take 20 s, and must pass on a busy machine that is four times slower.
   testTimeout: 180_000,
@@ -77,7 +79,7 @@ const PACKED = {
   sequence: { groupOrder: 2 },
 };
 
-/** `npm test` runs `unit`, `timers` and `smoke`, and `npm run test:integration` runs `slow` and `cluster`. See docs/internals/testing.md. */
+/** `npm test` runs `unit`, `timers` and `smoke`, and `npm run test:integration` runs `slow`, `slow-timers` and `cluster`. See docs/internals/testing.md. */
 export default defineConfig({
   test: {
     // The Docker engine of the container tests is stopped, and what it has written is removed.
@@ -91,7 +93,24 @@ export default defineConfig({
           exclude: [...EXHAUSTIVE, ...SLOW, SHORT_LIVED_CLIENTS, ...WITH_FAKE_TIMERS],
         },
       },
-      { test: { ...SIDE_BY_SIDE, name: 'timers', include: WITH_FAKE_TIMERS, isolate: true } },
+      {
+        test: {
+          ...SIDE_BY_SIDE,
+          name: 'timers',
+          include: WITH_FAKE_TIMERS,
+          exclude: SLOW_WITH_FAKE_TIMERS,
+          isolate: true,
+        },
+      },
+      {
+        test: {
+          ...SIDE_BY_SIDE,
+          ...OVERLAPPING,
+          name: 'slow-timers',
+          include: SLOW_WITH_FAKE_TIMERS,
+          isolate: true,
+        },
+      },
       { test: { ...SIDE_BY_SIDE, name: 'smoke', include: SMOKE } },
       { test: { ...SIDE_BY_SIDE, ...OVERLAPPING, name: 'slow', include: SLOW } },
       { test: { ...SIDE_BY_SIDE, ...OVERLAPPING, name: 'cluster', include: WITH_CLUSTER, exclude: SMOKE } },

@@ -237,6 +237,11 @@ export const CLIENT_TRANSACTIONS_RUNNING_MAX = 1_024;
  */
 export const CLIENT_TRANSACTION_BYTES = 5 * 1024;
 /**
+ * The values that the functions of a client's waiting transactions may have read and written. Beyond this, a function
+ * starts only when its transaction can run, instead of during its call.
+ */
+export const CLIENT_HELD_BYTES_MAX = 256 * 1024 * 1024;
+/**
  * The defaults of `operationsMax` and `operationBytesMax` if only the other is set: the open operations, and the
  * total bytes of their keys and values, of a client that does not queue operations. Beyond these, calls fail with
  * OVERLOADED.

@@ -18,7 +18,10 @@ const vitest = (args: string) => (): string => `npx vitest run ${args}`;
 const range = (first: number, count: number): string => `${first}..${first + count - 1}`;
 
 export const SUITES: readonly Suite[] = [
-  { name: 'properties', command: vitest('--project unit --project timers --project slow') },
+  {
+    name: 'properties',
+    command: vitest('--project unit --project timers --project slow --project slow-timers'),
+  },
   { name: 'gateway', command: vitest('--project smoke --project cluster test/gateway/') },
   {
     name: 'proxies',

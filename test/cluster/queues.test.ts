@@ -67,16 +67,20 @@ describe('a message', () => {
     expect(deliveries.map(({ body }) => [...body.value])).toEqual([[2]]);
   });
 
-  it('is sent by a branch of a transaction only if the transaction awaits that branch', async () => {
+  it('is sent with the writes of a branch that the transaction has not awaited, with a warning', async () => {
+    const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+    onTestFinished(() => emitWarning.mockRestore());
     const db = connect();
     const send = (tx: Transaction): Promise<void> => {
       tx.queue('mail').send(1, { group: 'a', idempotencyKey: 'k' });
       return tx.get('x').then(() => tx.queue('mail').send(2));
     };
-    await expect(db.transaction((tx) => void send(tx))).rejects.toThrow('its call of get was pending');
-    await statsReach(db.queue('mail'), { ready: 0 });
-    await db.transaction(send);
+    await db.transaction((tx) => void send(tx));
     await statsReach(db.queue('mail'), { ready: 2 });
+    expect(emitWarning).toHaveBeenCalledWith(
+      expect.stringContaining('wrote after it had returned'),
+      'RingkeepWarning',
+    );
   });
 
   it('is stored in the partition of the first write of its transaction', async () => {

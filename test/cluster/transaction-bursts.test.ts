@@ -179,7 +179,7 @@ describe('a burst', () => {
   });
 
   it('keeps an explicit timeoutMs, commits what fits, and names the key to the others', async () => {
-    const slowAdd = (tx: Transaction): Promise<void> => sleep(50).then(() => addOne(tx, 'sale'));
+    const slowAdd = (tx: Transaction): Promise<void> => addOne(tx, 'sale').then(() => sleep(50));
     const errors = await burst(100, () =>
       db.transaction(slowAdd, { timeoutMs: 3_000 }).catch((error) => error),
     );

@@ -187,6 +187,23 @@ it('lets an update decline after it has changed its argument, with one warning',
   ]);
 });
 
+it('lets an update replace the argument that it has changed, unless it returns the result of the change', async () => {
+  const plain = db.keyspace(space.name);
+  type Cart = { items: string[]; owner: { name?: string } };
+  const update = (change: (cart: Cart) => unknown): Promise<unknown> =>
+    plain.update('cart', (cart) => change(cart as Cart));
+  await plain.put('cart', { items: ['tea', 'jam'], owner: { name: 'Ada' } });
+  const mistakes: ((cart: Cart) => unknown)[] = [
+    ({ items }) => items.push('oil'),
+    ({ items }) => items.shift(),
+    ({ owner }) => (owner.name = 'Eve'),
+    ({ owner }) => delete owner.name,
+  ];
+  for (const mistake of mistakes) await expect(update(mistake)).rejects.toThrow('so nothing was written');
+  expect(await update(({ items }) => items.sort().join())).toMatchObject({ value: 'jam,tea' });
+  expect(warn.mock.calls).toEqual([[{}, expect.stringContaining('a string, which is stored instead')]]);
+});
+
 describe('a write through the client', () => {
   const expectRefusal = (call: Promise<unknown>, key: string): Promise<void> =>
     expect(call).rejects.toMatchObject({
@@ -236,6 +253,41 @@ describe('a write through the client', () => {
       'doc:ada',
     );
     expect(await state()).toEqual([undefined, 90, 100, { credit: 90 }]);
+  });
+
+  it('happens only once if it creates the key that it then changes', async () => {
+    await expectRefusal(
+      ordering((tx) => tx.get('new').then(() => space.increment('new'))),
+      'new',
+    );
+    expect(await space.get('new')).toBe(1);
+  });
+
+  it.each<[string, Body]>([
+    [
+      'creates missing keys',
+      async (tx) => {
+        await space.increment('runs');
+        if ((await tx.get('x')) === undefined) await space.put('x', 1);
+        else if ((await tx.get('y')) === undefined) await space.put('y', 1);
+      },
+    ],
+    [
+      'repairs a key once',
+      async (tx) => {
+        if ((await tx.get('a')) === 100) await space.put('a', 1);
+        await space.increment('runs');
+      },
+    ],
+    ['has the condition ifAbsent', (tx) => tx.get('a').then(() => space.put('a', 1, { ifAbsent: true }))],
+    ['precedes the read', (tx) => space.put('a', 1).then(() => tx.get('a'))],
+  ])('only causes a warning if it %s', async (_, body) => {
+    await ordering(async (tx) => {
+      if ((await tx.get('b')) === 100) await other.keyspace(space.name).put('b', 0);
+      await body(tx);
+    });
+    expect(await space.get('order')).toBe(1);
+    expect(warn.mock.calls).toEqual([[{}, expect.stringContaining('has written through a client')]]);
   });
 
   it('of other keys succeeds, with a warning if the function is repeated', async () => {

@@ -277,6 +277,7 @@ export function deferWrite(
   const { attempt, context } = store;
   attempt.checkOpen();
   attempt.calls.noteWrite();
+  attempt.deferredBytes += write.content?.bytes.length ?? 0;
   lastWrites.set(attempt, (lastWrites.get(attempt) ?? new Map()).set(nameOf(store, write.id), write));
   const sets = openSets.get(attempt) ?? new Map<string, WriteSet>();
   openSets.set(attempt, sets);

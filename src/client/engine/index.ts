@@ -22,10 +22,12 @@ export { copyError } from './retry-decision.ts';
 export { isPermanentDataLoss, RETRY_DEFAULTS, type RetryOptions, retryClass } from './retry-policy.ts';
 export { OperationRunner, type Recorder } from './runner.ts';
 export {
-  isInsideEarlyFunction,
+  enclosingQueuedCall,
   isInsideFunction,
   noteCall,
   noteSideWrite,
+  type QueuedCall,
+  type Reading,
   SideWrites,
   type WrittenKey,
 } from './side-writes.ts';

@@ -3,13 +3,12 @@
  * effect at once, and again in each run of the function. A side write of a key that the call has read also causes the
  * next conflict, so it would be repeated until the timeout. A transaction also learns here which calls of a client its
  * function has left pending.
- * INVARIANT: after a run has written a key that the call has read, no later run writes through the same client.
+ * INVARIANT: after a run has overwritten a key that it had read, the next repeats neither that nor an earlier write.
  * INVARIANT: the AsyncLocalStorage is enabled only while such a function runs, because before Node.js 24 it slows
  * every promise of the process.
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { pushAll } from '../../common/arrays.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { managedIn } from '../../common/managed-keyspaces.ts';
 import { escapeText, keyText } from '../../common/text.ts';
@@ -24,6 +23,34 @@ export interface WrittenKey {
   readonly key: Uint8Array;
 }
 
+/** A key that a function writes through a client. */
+interface SideWrite extends WrittenKey {
+  readonly ifAbsent?: boolean;
+}
+
+/** What a run of a function has learnt about a key so far. */
+export type Reading = 'unread' | 'absent' | 'found';
+
+/** A side write of a key that the same run had read. */
+interface SelfConflict {
+  readonly key: WrittenKey;
+  /** The side writes that led up to it, which the next run must not repeat. */
+  readonly earlier: readonly WrittenKey[];
+}
+
+/** A call whose function has begun while the call was queued. */
+export interface QueuedCall {
+  /** Settles like the `wait` of a call inside the function, and keeps that time out of its own default timeout. */
+  awaitNested(wait: Promise<void>): Promise<void>;
+}
+
+/** The call that runs a function. */
+interface FunctionOwner {
+  readonly readingOf: (written: WrittenKey) => Reading;
+  readonly onCall?: CallObserver;
+  readonly queuedCall?: QueuedCall | null;
+}
+
 /** Observes a pending call, and settles like it. */
 type CallObserver = <R>(call: Promise<R>) => Promise<R>;
 
@@ -32,11 +59,11 @@ interface FunctionRun {
   /** Identifies the client whose call runs the function. */
   readonly cluster: ClusterInfo;
   /** Receives the run's writes, and returns an error to refuse them. Null once the run has ended. */
-  onWrite: ((cluster: ClusterInfo, keys: readonly WrittenKey[]) => RingkeepError | null) | null;
+  onWrite: ((cluster: ClusterInfo, keys: readonly SideWrite[]) => RingkeepError | null) | null;
   /** Receives the calls that the run makes through any client. Null once the run has ended. */
   onCall: CallObserver | null;
-  /** True if the run began while its call was queued. */
-  readonly isEarly: boolean;
+  /** The run's call, if it was queued when the run began. Null once the run has ended. */
+  queuedCall: QueuedCall | null;
   /** The run of the transaction within which this one was started. */
   readonly outer: FunctionRun | undefined;
 }
@@ -54,9 +81,9 @@ export function isInsideFunction(cluster?: ClusterInfo): boolean {
   return false;
 }
 
-/** Returns whether the caller is a part of a function that began while its call was queued. Nothing limits their number. */
-export function isInsideEarlyFunction(): boolean {
-  return currentRun.getStore()?.isEarly === true;
+/** Returns the call whose function the caller is a part of, if that began while it was queued. Nothing limits their number. */
+export function enclosingQueuedCall(): QueuedCall | null {
+  return currentRun.getStore()?.queuedCall ?? null;
 }
 
 /** Reports a call of a client to the function that is making it, if there is one, and settles like the call. */
@@ -65,7 +92,7 @@ export function noteCall<R>(call: Promise<R>): Promise<R> {
 }
 
 /** Reports a write of a client to the functions that are making it. Returns the error if one of them refuses it. */
-export function noteSideWrite(cluster: ClusterInfo, keys: readonly WrittenKey[]): RingkeepError | null {
+export function noteSideWrite(cluster: ClusterInfo, keys: readonly SideWrite[]): RingkeepError | null {
   for (let run = currentRun.getStore(); run !== undefined; run = run.outer) {
     const refusal = run.onWrite?.(cluster, keys);
     if (refusal) return refusal;
@@ -79,7 +106,11 @@ export function noteOperation(cluster: ClusterInfo, spec: OperationSpec): Ringke
     return null;
   const items = spec.batch?.filter(({ check }) => !check) as Partial<TransactionItem>[] | undefined;
   const keys = (items ?? [spec])
-    .map(({ keyspace = spec.keyspace, key }) => ({ keyspace, key: key! }))
+    .map(({ keyspace = spec.keyspace, key, condition }) => ({
+      keyspace,
+      key: key!,
+      ifAbsent: condition?.kind === 'CONDITION_ABSENT',
+    }))
     // The commits of a queue combine the work of many callers, so each send reports itself.
     .filter(({ keyspace }) => (managedIn(keyspace)?.kind ?? 'collection') === 'collection');
   return keys.length === 0 ? null : noteSideWrite(cluster, keys);
@@ -89,11 +120,12 @@ export function noteOperation(cluster: ClusterInfo, spec: OperationSpec): Ringke
 export class SideWrites {
   readonly #client: WarningSource;
   readonly #callName: 'transaction' | 'update';
-  /** The keys that the last run has written through the call's own client. */
-  readonly #written: WrittenKey[] = [];
+  /** The keys that the present run has written through the call's own client, until it has conflicted with itself. */
+  #written: WrittenKey[] = [];
   #hasWritten = false;
-  /** A key that the call has read and a run has written. */
-  #cause: WrittenKey | undefined;
+  /** The first conflict of the present run with itself, and that of the previous run. */
+  #conflict: SelfConflict | null = null;
+  #lastConflict: SelfConflict | null = null;
 
   constructor(client: WarningSource, callName: 'transaction' | 'update') {
     this.#client = client;
@@ -101,13 +133,13 @@ export class SideWrites {
   }
 
   /** Runs the function. Rejects with INVALID_ARGUMENT if a write of it was refused, even if it has caught that. */
-  async run<R>(body: () => Promise<R>, onCall: CallObserver | null = null, isEarly = false): Promise<R> {
+  async run<R>(body: () => Promise<R>, owner: FunctionOwner): Promise<R> {
+    const { readingOf, onCall = null, queuedCall = null } = owner;
     let refusal: RingkeepError | null = null;
     const onWrite: FunctionRun['onWrite'] = (cluster, keys) => {
       this.#hasWritten = true;
       if (cluster !== this.#client.cluster) return null;
-      if (this.#cause !== undefined) refusal ??= this.#refusalFor(this.#cause);
-      else pushAll(this.#written, keys);
+      for (const written of keys) refusal ??= this.#check(written, readingOf(written));
       return refusal;
     };
     const outer = currentRun.getStore();
@@ -115,7 +147,7 @@ export class SideWrites {
       cluster: this.#client.cluster,
       onWrite,
       onCall,
-      isEarly,
+      queuedCall,
       outer: outer?.onWrite ? outer : undefined,
     };
     runningFunctions++;
@@ -128,14 +160,35 @@ export class SideWrites {
     } finally {
       run.onWrite = null;
       run.onCall = null;
+      run.queuedCall = null;
       if (--runningFunctions === 0) currentRun.disable();
     }
   }
 
-  /** Prepares another run after a conflict. `wasRead` tells whether the last run depended on a key. */
-  beforeRepeat(wasRead: (written: WrittenKey) => boolean): void {
+  /** Records a write through the call's own client. Returns an error if the run is repeating its conflict with itself. */
+  #check(written: SideWrite, reading: Reading): RingkeepError | null {
+    const last = this.#lastConflict;
+    const overwrites = reading === 'found' && !written.ifAbsent;
+    const isSame = ({ keyspace, key }: WrittenKey): boolean =>
+      keyspace === written.keyspace && Buffer.compare(key, written.key) === 0;
+    if (
+      last !== null &&
+      (overwrites || (reading === 'absent' && isSame(last.key)) || last.earlier.some(isSame))
+    )
+      return this.#refusalFor(last.key);
+    // A function that creates a missing key will find it in its next run.
+    if (overwrites || reading === 'absent')
+      this.#conflict ??= { key: written, earlier: overwrites ? this.#written : [] };
+    else if (this.#conflict === null) this.#written.push(written);
+    return null;
+  }
+
+  /** Prepares another run after a conflict. */
+  beforeRepeat(): void {
     if (!this.#hasWritten) return;
-    this.#cause ??= this.#written.splice(0).find(wasRead);
+    this.#lastConflict = this.#conflict;
+    this.#conflict = null;
+    this.#written = [];
     warnOnce(
       this.#client,
       `the function of ${this.#subject} runs again after a conflict, although it has written through a client. ` +

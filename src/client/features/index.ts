@@ -6,6 +6,7 @@ export { acquire, type LeaseTarget } from './acquire.ts';
 export * from './bulk.ts';
 export { BulkLoader } from './bulk-loader.ts';
 export { CallDeadline } from './call-deadline.ts';
+export { type TurnKeys, WHOLE_RUN } from './call-turns.ts';
 export { mapBounded } from './concurrency.ts';
 export type { KeyspaceContext } from './context.ts';
 export { type PageOptions, scanPages } from './export-scan.ts';

@@ -1,6 +1,6 @@
 /**
  * Takes one transaction or update through its waits: for a slot (run-slots.ts), for its turn on contended keys
- * (key-turns.ts), and for the application's function. Its timeout, its signal and `destroy` end each of them.
+ * (call-turns.ts), and for the application's function. Its timeout, its signal and `destroy` end each of them.
  * INVARIANT: no commit is in flight during a wait, so an interrupted call has the outcome `not_applied`.
  * INVARIANT: only an answer to another call extends the deadline of a waiting call, and never an explicit `timeoutMs`.
  * INVARIANT: a call that waits for a turn has no slot, and a call inside the function of another waits for neither,
@@ -8,20 +8,24 @@
  */
 
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
-import { RESERVATION_MS_MAX } from '../../common/limits.ts';
+import { CLIENT_HELD_BYTES_MAX, RESERVATION_MS_MAX } from '../../common/limits.ts';
 import { escapeText, keyText } from '../../common/text.ts';
 import { type CallOptions, checkSignal, timeoutOf } from '../calls/index.ts';
-import { isInsideEarlyFunction, isInsideFunction, retryClass, type WrittenKey } from '../engine/index.ts';
+import {
+  enclosingQueuedCall,
+  isInsideFunction,
+  type QueuedCall,
+  retryClass,
+  type WrittenKey,
+} from '../engine/index.ts';
 import { CallDeadline, cancelled } from './call-deadline.ts';
+import { CallTurns, type TurnKeys } from './call-turns.ts';
 import type { KeyspaceContext } from './context.ts';
-import type { Turn } from './key-turns.ts';
 import type { Slot, SlotOutcome, SlotUser } from './run-slots.ts';
 import type { Scheduler } from './scheduler.ts';
 
 /** A request that is pending at the deadline gets this long to fail, because its own error names the cause. */
 const REQUEST_GRACE_MS = 250;
-/** A call gives up its turn after this many conflicts in it, which other clients have caused. */
-const TURN_CONFLICTS_MAX = 4;
 /** The estimated memory of each key on which a call waits for its turn. */
 const TURN_KEY_BYTES = 512;
 /** The lane of the calls whose turn has begun. */
@@ -39,14 +43,8 @@ export interface Queueing {
   readonly startsAtOnce?: boolean;
 }
 
-/** Keys by their names (key-name.ts). */
-type NamedKeys = ReadonlyMap<string, WrittenKey>;
-
 /** What a call needs in order to take turns. */
-export interface TurnRequest {
-  readonly keys: NamedKeys;
-  /** The size of the writes that the call keeps while it waits. */
-  readonly bytes?: number;
+export interface TurnRequest extends TurnKeys {
   /** The duration of the call's last attempt. */
   readonly attemptMs: number;
   /** The time that must remain at the commit. */
@@ -69,7 +67,8 @@ function outcomeOf(error: unknown): SlotOutcome {
 }
 
 /** One call of `transaction`, `update` or a method that is built on them. */
-export class ScheduledCall implements SlotUser {
+export class ScheduledCall implements SlotUser, QueuedCall {
+  readonly turns: CallTurns;
   readonly deadline: CallDeadline;
   readonly timeoutMs: number;
   readonly progress: SlotUser['progress'];
@@ -86,18 +85,20 @@ export class ScheduledCall implements SlotUser {
   readonly #isSliding: boolean;
   readonly #mayWait: boolean;
   readonly #startsAtOnce: boolean;
-  #bytes: number;
+  readonly #bytes: number;
+  readonly #outer = enclosingQueuedCall();
   /** The time that the call has left when its current wait ends, if its timeout slides. */
   #budgetMs: number;
   /** Settles when the call has got the slot for which its requests wait. */
   #resuming: Promise<void> | null = null;
   #slot: Slot | null = null;
-  /** A call takes one turn at most, so this stays set after the turn, until `forgetTurn`. */
-  #turn: Turn | null = null;
-  #turnConflicts = 0;
-  #turnMs = 0;
-  #turnTimer: NodeJS.Timeout | undefined;
+  #heldBytes = 0;
+  #turnBytes = 0;
+  /** The number of calls inside this one's function that wait in a queue. */
+  #nestedWaits = 0;
   #isQueued = false;
+  /** The function of a call can outlive it, and must then take neither a slot nor a turn. */
+  #hasEnded = false;
   #onWake: (() => void) | null = null;
 
   /** Throws INVALID_ARGUMENT for a bad `timeoutMs` or `signal`. */
@@ -114,10 +115,11 @@ export class ScheduledCall implements SlotUser {
     this.progress = progress;
     this.share = queueing.share ?? 1;
     this.#scheduler = context.scheduler;
+    this.turns = new CallTurns(context.scheduler.turns);
     this.#keyspace = context.name;
     this.#signal = options.signal ?? undefined;
     this.#isSliding = options.timeoutMs === undefined;
-    this.#mayWait = !queueing.isUrgent && (!isInsideFunction() || isInsideEarlyFunction());
+    this.#mayWait = !queueing.isUrgent && (!isInsideFunction() || this.#outer !== null);
     this.#startsAtOnce = queueing.startsAtOnce === true;
     this.#bytes = queueing.bytes ?? 0;
   }
@@ -142,10 +144,12 @@ export class ScheduledCall implements SlotUser {
     } finally {
       const outcome = this.#isQueued || !this.#mayWait ? 'withdrawn' : outcomeOf(failure);
       if (outcome !== 'withdrawn') this.#scheduler.lastFailure = outcome === 'answered' ? undefined : failure;
-      this.#endTurn(outcome === 'answered');
+      this.#hasEnded = true;
+      this.hold(0);
+      this.turns.end(outcome === 'answered');
       this.#releaseSlot(outcome);
       this.#scheduler.openCount--;
-      this.#scheduler.openBytes -= this.#bytes;
+      this.#scheduler.openBytes -= this.#bytes + this.#turnBytes;
       this.wake();
     }
   }
@@ -177,24 +181,29 @@ export class ScheduledCall implements SlotUser {
     this.#resuming.catch(() => {});
   }
 
-  /** Returns whether other calls are taking turns on one of the keys, so that this one should join them. */
-  mustTakeTurn(keys: () => NamedKeys): boolean {
-    const { turns } = this.#scheduler;
-    return (
-      !turns.isEmpty &&
-      this.#mayWait &&
-      this.#turn === null &&
-      [...keys().keys()].some((name) => turns.has(name))
-    );
+  /** Returns whether the call may keep values of this size while it waits. Half of the limit is left for new calls. */
+  canHold(bytes: number): boolean {
+    const addedBytes = bytes - this.#heldBytes;
+    return addedBytes <= 0 || this.#scheduler.heldBytes + addedBytes <= CLIENT_HELD_BYTES_MAX / 2;
   }
 
-  /** Takes the call's turn on its keys, unless it has had one. Returns null if it need not wait for other calls. */
+  /** Records the size of the values that the call's function holds from now on. */
+  hold(bytes: number): void {
+    this.#scheduler.heldBytes += bytes - this.#heldBytes;
+    this.#heldBytes = bytes;
+  }
+
+  /** Returns whether other calls are taking one of these turns, so that this one should join them. */
+  mustTakeTurn(wanted: () => readonly TurnKeys[]): boolean {
+    if (this.#scheduler.turns.isEmpty || !this.#mayWait) return false;
+    return wanted().some((keys) => this.turns.canTake(keys) && this.turns.findBusy(keys) !== undefined);
+  }
+
+  /** Takes a turn on keys, unless the call has had it. Returns null if it need not wait for other calls. */
   takeTurn(request: TurnRequest): Promise<void> | null {
-    if (!this.#mayWait || this.#turn !== null || request.keys.size === 0) return null;
-    const { turns } = this.#scheduler;
-    const [, busyKey] = [...request.keys].find(([name]) => turns.has(name)) ?? [];
-    this.#turnMs = RESERVATION_MS_MAX + 2 * request.attemptMs;
-    this.#turn = turns.join(request.keys.keys(), (answeredAt) => {
+    if (!this.#mayWait || this.#hasEnded || !this.turns.canTake(request)) return null;
+    const busyKey = this.turns.findBusy(request);
+    this.turns.take(request, RESERVATION_MS_MAX + 2 * request.attemptMs, (answeredAt) => {
       this.#slide(answeredAt);
       this.wake();
     });
@@ -203,43 +212,30 @@ export class ScheduledCall implements SlotUser {
 
   async #waitForTurn(wait: TurnWait): Promise<void> {
     this.#releaseSlot('withdrawn');
-    const bytes = (wait.bytes ?? 0) + wait.keys.size * TURN_KEY_BYTES;
-    this.#bytes += bytes;
-    this.#scheduler.openBytes += bytes;
+    const bytes = wait.keys.size * TURN_KEY_BYTES;
+    this.#scheduler.openBytes += bytes - this.#turnBytes;
+    this.#turnBytes = bytes;
     this.#enterQueue();
     this.#slide(performance.now());
     await this.#wait(wait);
-    if (!this.#requestSlot(TURN_LANE)) await this.#wait(wait);
-  }
-
-  /** Limits the time for which the next attempt keeps the turn, because its function or a partition may hang. */
-  beginAttempt(): void {
-    if (this.#turn !== null) this.#turnTimer = setTimeout(() => this.#endTurn(false), this.#turnMs).unref();
+    if (!this.#hasEnded && !this.#requestSlot(TURN_LANE)) await this.#wait(wait);
   }
 
   /** Records that the cluster has refused an attempt because of a conflict. */
   recordConflict(): void {
-    clearTimeout(this.#turnTimer);
     if (this.#mayWait) this.#scheduler.slots.limit.recordConflict();
-    if (this.#turn !== null && ++this.#turnConflicts === TURN_CONFLICTS_MAX) this.#endTurn(false);
+    this.turns.recordConflict();
   }
 
-  get hasTakenTurn(): boolean {
-    return this.#turn !== null;
-  }
-
-  /** Ends the call's turn, and lets it take another on different keys. */
-  forgetTurn(): void {
-    this.#endTurn(true);
-    this.#turn = null;
-    this.#turnConflicts = 0;
-  }
-
-  /** Passes the call's turn on, if it has one. */
-  #endTurn(isAnswered: boolean): void {
-    if (this.#turn === null) return;
-    clearTimeout(this.#turnTimer);
-    this.#scheduler.turns.leave(this.#turn, isAnswered ? performance.now() : undefined);
+  async awaitNested(wait: Promise<void>): Promise<void> {
+    const budgetMs = this.#isQueued ? this.#budgetMs : this.deadline.remainingMs;
+    this.#nestedWaits++;
+    try {
+      await wait;
+      if (this.#isSliding) this.deadline.extendTo(performance.now() + budgetMs);
+    } finally {
+      this.#nestedWaits--;
+    }
   }
 
   /** Settles like `work`, which may never settle, unless the call ends first. `subject` names the work in the error. */
@@ -247,6 +243,7 @@ export class ScheduledCall implements SlotUser {
     return this.#interruptible(
       work,
       () => {
+        if (this.#isSliding && (this.#nestedWaits > 0 || this.turns.isBlocked)) return this.timeoutMs;
         const remainingMs = this.#remainingMs();
         return remainingMs > 0 || this.progress() === null ? remainingMs : remainingMs + REQUEST_GRACE_MS;
       },
@@ -283,7 +280,7 @@ export class ScheduledCall implements SlotUser {
   #remainingMs(): number {
     if (this.#isQueued && this.#slot !== null) this.#slide(this.#scheduler.slots.answeredAt);
     // Every turn ends, and the next call then learns whether the queue has made progress.
-    return this.#isSliding && this.#turn?.blockedKeys ? Infinity : this.deadline.remainingMs;
+    return this.#isSliding && this.turns.isBlocked ? Infinity : this.deadline.remainingMs;
   }
 
   /** Waits for the slot that the call has requested, or else for its turn. */
@@ -294,11 +291,12 @@ export class ScheduledCall implements SlotUser {
       this.#onWake = resolve;
     });
     this.#isQueued = true;
-    await this.#interruptible(
+    const wait = this.#interruptible(
       woken,
       () => this.#remainingMs() + graceMs,
       () => this.#queueTimeout(turn),
     );
+    await (this.#outer?.awaitNested(wait) ?? wait);
     this.waitedMs += performance.now() - startedAt;
     // Under lasting overload, every call would otherwise start just before its deadline, and none would commit.
     const neededMs = Math.min(

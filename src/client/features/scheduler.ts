@@ -24,8 +24,8 @@ export class Scheduler {
   /** The number of calls that wait or run, and the size of their keys and values. */
   openCount = 0;
   openBytes = 0;
-  /** The size of the writes that functions have buffered before their calls got a slot. */
-  earlyBytes = 0;
+  /** The size of the values that functions hold while their calls wait. It never causes OVERLOADED. */
+  heldBytes = 0;
   readonly #limits: AdmissionOptions;
 
   constructor(limits: AdmissionOptions, destroySignal: AbortSignal) {

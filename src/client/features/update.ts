@@ -30,7 +30,8 @@ import {
   refuseLeaderAck,
   type StoredEntry,
 } from '../calls/index.ts';
-import { keepOrigin, SideWrites, type WarningSource, type WrittenKey, warnOnce } from '../engine/index.ts';
+import { keepOrigin, type Reading, SideWrites, type WarningSource, type WrittenKey, warnOnce } from '../engine/index.ts';
+import { type TurnKeys, WHOLE_RUN } from './call-turns.ts';
 import type { KeyspaceContext } from './context.ts';
 import { nameOf } from './key-name.ts';
 import { ScheduledCall } from './scheduled-call.ts';
@@ -80,8 +81,8 @@ export function storedValue<T>({ found, codec, value }: StoredEntry): T | undefi
 
 /**
  * Calls `compute` with a stored value, and resolves with its result. Rejects with INVALID_ARGUMENT if it changes that
- * value in place but returns no object or only the changed field, like `(user) => user.visits++` or
- * `(user) => (user.tags = [])`. Warns if it then returns `undefined`, which may be meant to write nothing.
+ * value in place but returns only the result of that change, like `(user) => user.visits++` or
+ * `(user) => (user.tags = [])`. Warns if it returns another primitive or `undefined`, which may be intended.
  */
 export function computeValue<T>(
   client: WarningSource,
@@ -113,12 +114,37 @@ export async function computeFrom<T>(
   const original = decode();
   // A value that holds an invalid date differs from every copy of itself.
   if (isDeepStrictEqual(current, original) || !isDeepStrictEqual(original, decode())) return value;
-  if (value !== undefined) throw lostChange(`a ${typeof value}`);
+  if (value !== undefined && isResultOfChange(value, original, current))
+    throw lostChange(`a ${typeof value}`);
   warnOnce(
     client,
-    'the function of update changed its argument but returned nothing, so nothing was written; to store the change, return the value',
+    value !== undefined
+      ? `the function of update changed its argument but returned a ${typeof value}, which is stored instead of it`
+      : 'the function of update changed its argument but returned nothing, so nothing was written; to store the change, return the value',
   );
-  return undefined;
+  return value;
+}
+
+/** Returns whether `result` is what an assignment, `++`, `delete`, `push` or `pop` yields when it turns `before` into `after`. */
+function isResultOfChange(
+  result: unknown,
+  before: unknown,
+  after: unknown,
+  seen = new Set<unknown>(),
+): boolean {
+  if (isDeepStrictEqual(before, after)) return false;
+  if (Object.is(result, before) || Object.is(result, after) || (result === true && after === undefined))
+    return true;
+  if (typeof after !== 'object' || after === null || seen.has(after)) return false;
+  // The methods of dates, maps and buffers return various numbers and booleans.
+  if (!Array.isArray(after) && !isRecord(after)) return typeof result !== 'string';
+  // `shift` can remove an element that equals its successor.
+  if (Array.isArray(before) && before.includes(result)) return true;
+  const earlier: object = Object(before);
+  seen.add(after);
+  return [...new Set([...Reflect.ownKeys(earlier), ...Reflect.ownKeys(after)])].some((name) =>
+    isResultOfChange(result, Reflect.get(earlier, name), Reflect.get(after, name), seen),
+  );
 }
 
 function lostChange(returned: string): RingkeepError {
@@ -149,21 +175,26 @@ export async function runUpdate<T>(
   const codec = CODEC_TAGS[context.codec];
   const writeOptions = { ack, ttlMs, keepTtl };
   const sideWrites = new SideWrites(context, 'update');
-  const keys = (): Map<string, WrittenKey> =>
-    new Map([[nameOf(context.name, key), { keyspace: context.name, key }]]);
+  const turnKeys = (): TurnKeys => ({
+    level: WHOLE_RUN,
+    keys: new Map([[nameOf(context.name, key), { keyspace: context.name, key }]]),
+  });
   /** Resolves with null if the update must be repeated. */
   const attempt = async (calls: number): Promise<UpdateResult<T> | null> => {
     const stored = await context.runner.submit(getSpec(context, asStored, key, deadline.nextOptions));
-    sideWrites.beforeRepeat(
-      (written) => written.keyspace === context.name && Buffer.compare(written.key, key) === 0,
-    );
+    const readingOf = (written: WrittenKey): Reading => {
+      if (written.keyspace !== context.name || Buffer.compare(written.key, key) !== 0) return 'unread';
+      return stored.found ? 'found' : 'absent';
+    };
+    sideWrites.beforeRepeat();
     isComputing = true;
-    const value = await sideWrites.run(() =>
-      call.race(computeValue(context, stored, compute), 'the function of update'),
+    const value = await sideWrites.run(
+      () => call.race(computeValue(context, stored, compute), 'the function of update'),
+      { readingOf },
     );
     isComputing = false;
     if (value === undefined) return { value: storedValue<T>(stored), receipt: null, calls };
-    if (call.mustTakeTurn(keys)) return null;
+    if (call.mustTakeTurn(() => [turnKeys()])) return null;
     const bytes = encodeValue(context.codec, value);
     const condition = stored.found ? { ifVersion: stored.version } : { ifAbsent: true };
     const receipt = await call.send(() =>
@@ -180,11 +211,11 @@ export async function runUpdate<T>(
   return call.run(async () => {
     for (let calls = 1; ; calls++) {
       const startedAt = performance.now();
-      call.beginAttempt();
+      call.turns.startTimers();
       const result = await attempt(calls);
       if (result !== null) return result;
       const attemptMs = performance.now() - startedAt;
-      const turn = call.takeTurn({ keys: keys(), attemptMs, marginMs: 0, timeoutCode: 'DEADLINE_EXCEEDED' });
+      const turn = call.takeTurn({ ...turnKeys(), attemptMs, marginMs: 0, timeoutCode: 'DEADLINE_EXCEEDED' });
       if (turn !== null) await turn;
       else if (!(await deadline.pause(pauseMs(calls)))) {
         const text = `update conflicted with another write in each of ${calls} attempts`;

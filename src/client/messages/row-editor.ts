@@ -12,6 +12,7 @@ export interface RowTransaction {
   readonly calls: { track<R>(name: string, result: Promise<R>): Promise<R> };
   get(keyspace: string, key: Uint8Array): Promise<StoredEntry>;
   write(item: TransactionItem): void;
+  deferredBytes: number;
   defer(step: () => Promise<void>): void;
   runDeferred(): Promise<void> | null;
 }

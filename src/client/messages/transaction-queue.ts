@@ -63,6 +63,7 @@ export class TransactionQueue<T = unknown> {
   send(value: T, options: SendOptions = {}): void {
     const context = this.#context;
     const message = prepareMessage(context, value, options);
+    this.#transaction.deferredBytes += message.body.value.length;
     this.#transaction.defer(async () => {
       const shard = message.shard ?? this.#nearestShard();
       const clocks = shardClocksOf(context);

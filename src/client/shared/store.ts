@@ -24,6 +24,7 @@ export interface SharedAttempt {
   get(keyspace: string, key: Uint8Array): Promise<StoredEntry>;
   scanContext(context: KeyspaceContext): KeyspaceContext;
   write(item: TransactionItem): void;
+  deferredBytes: number;
   defer(step: () => Promise<void>): void;
   runDeferred(): Promise<void> | null;
 }
@@ -90,6 +91,7 @@ export class SharedStore {
       await Promise.all(this.#unread.splice(0).map((each) => this.#readStored(each)));
       await this.#replaceRow(context, key, write);
     });
+    this.attempt.deferredBytes += write.value?.value.length ?? 0;
     this.#unread.push(key);
     this.#lastWrites.set(nameOf(context.sharedName, write.key), write);
   }

@@ -26,7 +26,7 @@ import {
   type StoredEntry,
   type TransactionalFields,
 } from '../calls/index.ts';
-import type { SideWrites, WrittenKey } from '../engine/index.ts';
+import type { Reading, SideWrites, WrittenKey } from '../engine/index.ts';
 import {
   isWithin,
   type KeyspaceContext,
@@ -52,9 +52,27 @@ const ABSENT: StoredEntry = {
   stalenessMs: 0,
 };
 
+/** A phase of an earlier attempt (contended-keys.ts), which the function will probably go through again. */
+export interface ExpectedPhase {
+  readonly number: number;
+  readonly reads: readonly TransactionRead[];
+  /** Resolves when the phase may send its reads. */
+  readonly enter?: () => Promise<void>;
+}
+
+/** Returns whether a read is of this key, or of a range that contains it. */
+export function covers(read: TransactionRead, { keyspace, key }: WrittenKey): boolean {
+  if (read.keyspace !== keyspace) return false;
+  return read.isRange
+    ? isWithin({ from: read.key, to: read.to!, prefix: NO_BYTES }, key)
+    : Buffer.compare(read.key, key) === 0;
+}
+
 /** One run of a transaction's function. */
 export class Attempt {
   readonly reads: TransactionRead[] = [];
+  /** The number of the phase in which each of the `reads` was made. */
+  readonly readPhases: number[] = [];
   /** The writes by key name, in the order of each key's first write. */
   readonly writes = new Map<string, TransactionItem>();
   /**
@@ -68,6 +86,8 @@ export class Attempt {
   readonly calls = new OpenCalls();
   /** True if the attempt runs a function of the application, which may be slow. */
   hasFunction = false;
+  /** The size of the values that were given to deferred steps. */
+  deferredBytes = 0;
   readonly #sideWrites: SideWrites;
   readonly #context: KeyspaceContext;
   readonly #call: ScheduledCall;
@@ -79,16 +99,38 @@ export class Attempt {
   #hasEnded = false;
   #isInFunction = false;
   #pendingReads = 0;
+  #readBytes = 0;
+  /** The names of the keys that were found to be absent. */
+  readonly #absent: string[] = [];
+  #phase = 0;
+  /** The turn (open-calls.ts) since which the function has had no read pending. */
+  #idleTurn = 0;
+  /** The expected phases that have not been entered, and their numbers by the names of their keys. */
+  readonly #expected: ExpectedPhase[];
+  #expectedPhaseOf: Map<string, number> | null = null;
+  /** Settles when the last phase that the function has reached may send its reads. */
+  #entered: Promise<void> | null = null;
   /** The deferred steps that have not started. */
   readonly #deferred: (() => Promise<void>)[] = [];
   /** Settles when the deferred steps that have started are finished. Null if none has started. */
   #deferredRun: Promise<void> | null = null;
 
   /** Creates an attempt. The client must know the cluster's number of partitions. */
-  constructor(context: KeyspaceContext, call: ScheduledCall, sideWrites: SideWrites) {
+  constructor(
+    context: KeyspaceContext,
+    call: ScheduledCall,
+    sideWrites: SideWrites,
+    expected: ExpectedPhase[],
+  ) {
     this.#sideWrites = sideWrites;
     this.#context = context;
     this.#call = call;
+    this.#expected = expected;
+    this.#enterPhases(0);
+    for (const { number, reads } of expected) {
+      this.#expectedPhaseOf ??= new Map();
+      for (const { keyspace, key } of reads) this.#expectedPhaseOf.set(nameOf(keyspace, key), number);
+    }
   }
 
   /**
@@ -104,16 +146,19 @@ export class Attempt {
         );
       this.hasFunction = true;
       this.#isInFunction = true;
+      this.#idleTurn = this.calls.currentTurn();
       const value = await body(argument);
-      await this.calls.finish(this.#context, this.#call.deadline.remainingMs);
+      this.#notePause();
+      // Programs of version 0.2.0 can rely on writing while the deferred steps run.
+      await this.calls.finish(this.#context, this.#call.deadline.remainingMs, this.#deferred.length > 0);
       this.#isInFunction = false;
       return value;
     };
-    return this.#sideWrites.run(
-      () => this.#call.race(run(), 'the function of the transaction'),
-      (call) => this.calls.trackClientCall(call),
-      this.#call.pendingSlot !== null,
-    );
+    return this.#sideWrites.run(() => this.#call.race(run(), 'the function of the transaction'), {
+      readingOf: (written) => this.#readingOf(written),
+      onCall: (call) => this.calls.trackClientCall(call),
+      queuedCall: this.#call.pendingSlot && this.#call,
+    });
   }
 
   /** True while the application's function waits for something other than the transaction's own reads. */
@@ -121,22 +166,27 @@ export class Attempt {
     return this.#isInFunction && !this.#hasEnded && this.#pendingReads === 0;
   }
 
-  /** The size of the buffered writes. */
-  get writtenBytes(): number {
-    return this.#size.itemBytes;
+  /** The size of the values that the attempt has read and is going to write. */
+  get heldBytes(): number {
+    return this.#readBytes + Math.max(this.#size.itemBytes, this.deferredBytes);
+  }
+
+  /** Returns whether the attempt has asked for the single key with this name. */
+  hasRequested(name: string): boolean {
+    return this.#results.has(name);
   }
 
   /** Returns whether the attempt has read a key, alone or as a part of a range. */
-  hasRead({ keyspace, key }: WrittenKey): boolean {
+  hasRead(written: WrittenKey): boolean {
     return (
-      this.#results.has(nameOf(keyspace, key)) ||
-      this.reads.some(
-        (read) =>
-          read.isRange &&
-          read.keyspace === keyspace &&
-          isWithin({ from: read.key, to: read.to!, prefix: NO_BYTES }, key),
-      )
+      this.hasRequested(nameOf(written.keyspace, written.key)) ||
+      this.reads.some((read) => read.isRange && covers(read, written))
     );
+  }
+
+  #readingOf(written: WrittenKey): Reading {
+    if (this.#absent.includes(nameOf(written.keyspace, written.key))) return 'absent';
+    return this.hasRead(written) ? 'found' : 'unread';
   }
 
   /** Refuses all further reads and writes, and ignores the reads that are still pending. */
@@ -192,14 +242,51 @@ export class Attempt {
     this.#size = size;
   }
 
-  /** Requests all single keys of an earlier attempt at once, because the function will probably read them. */
-  prefetch(reads: readonly TransactionRead[]): void {
-    for (const { keyspace, key, isRange } of reads) {
-      if (isRange) continue;
-      const result = this.#sendGet(keyspace, key);
-      result.catch(() => undefined);
-      this.#prefetched.set(nameOf(keyspace, key), result);
+  /** Begins a new phase if the function has waited for something else since it started or its last read ended. */
+  #notePause(): void {
+    if (this.isIdle && this.#idleTurn !== this.calls.currentTurn()) this.#phase++;
+    this.#idleTurn = this.calls.currentTurn();
+  }
+
+  /** Counts a read as pending. `name` is that of its key, if it has one. */
+  #beginRead(name = ''): void {
+    if (this.isIdle) this.#notePause();
+    this.#pendingReads++;
+    if (this.#expected.length > 0 && !this.#hasEnded)
+      this.#enterPhases(Math.max(this.#phase, this.#expectedPhaseOf!.get(name) ?? 0));
+  }
+
+  #endRead(): void {
+    this.#pendingReads--;
+    if (this.isIdle) this.#idleTurn = this.calls.currentTurn();
+  }
+
+  #record(read: TransactionRead): void {
+    this.reads.push(read);
+    this.readPhases.push(this.#phase);
+  }
+
+  /** Enters the expected phases up to `last`, and requests all their single keys, which the function will probably read. */
+  #enterPhases(last: number): void {
+    while (this.#expected.length > 0 && this.#expected[0]!.number <= last) {
+      const { reads, enter } = this.#expected.shift()!;
+      if (enter !== undefined) {
+        this.#entered = this.send(enter);
+        // The attempt's next request gets the error.
+        this.#entered.catch(() => undefined);
+      }
+      for (const { keyspace, key, isRange } of reads) {
+        if (isRange) continue;
+        const result = this.#sendGet(keyspace, key);
+        result.catch(() => undefined);
+        this.#prefetched.set(nameOf(keyspace, key), result);
+      }
     }
+  }
+
+  /** Sends a request once the attempt has entered its phase, and its call has a slot. */
+  send<R>(request: () => Promise<R>): Promise<R> {
+    return this.#entered?.then(() => this.#call.send(request)) ?? this.#call.send(request);
   }
 
   #sendGet(keyspace: string, key: Uint8Array): Promise<StoredEntry> {
@@ -211,7 +298,7 @@ export class Attempt {
   }
 
   #submit<R>(specOf: (options: CallOptions) => OperationSpec<R>): Promise<R> {
-    return this.#call.send(() => {
+    return this.send(() => {
       const spec = specOf(this.#call.deadline.nextOptions);
       spec.transactional = TRACKED;
       return this.#context.runner.submit(spec);
@@ -219,7 +306,7 @@ export class Attempt {
   }
 
   readonly #onReadError = (error: unknown): never => {
-    this.#pendingReads--;
+    this.#endRead();
     this.readErrors.add(error);
     throw error;
   };
@@ -249,10 +336,12 @@ export class Attempt {
     const known = this.#results.get(name);
     if (known !== undefined) return known;
     this.#grow({ reads: 1, keyBytes: transactionKeyBytes({ keyspace, key }) });
-    this.#pendingReads++;
+    this.#beginRead(name);
     const result = (this.#prefetched.get(name) ?? this.#sendGet(keyspace, key)).then((stored) => {
-      this.#pendingReads--;
-      if (!this.#hasEnded) this.reads.push({ keyspace, key, index: stored.seenIndex });
+      this.#readBytes += stored.value.length;
+      if (!stored.found) this.#absent.push(name);
+      this.#endRead();
+      if (!this.#hasEnded) this.#record({ keyspace, key, index: stored.seenIndex });
       return stored;
     }, this.#onReadError);
     this.#results.set(name, result);
@@ -262,11 +351,9 @@ export class Attempt {
   /** Sends a read that the commit does not depend on, with the transaction's remaining time and its signal. */
   async readUntracked<R>(read: (options: CallOptions) => Promise<R>): Promise<R> {
     this.checkOpen();
-    this.#pendingReads++;
-    const result = await this.#call
-      .send(() => read(this.#call.deadline.nextOptions))
-      .catch(this.#onReadError);
-    this.#pendingReads--;
+    this.#beginRead();
+    const result = await this.send(() => read(this.#call.deadline.nextOptions)).catch(this.#onReadError);
+    this.#endRead();
     return result;
   }
 
@@ -280,21 +367,21 @@ export class Attempt {
       const { keyspace, scan } = spec;
       const { partition } = scan!;
       const modulus = spec.modulus || modulusOf(partition, cluster);
-      this.#pendingReads++;
+      this.#beginRead();
       const page: ScanPage = await this.#submit(({ signal = null, timeoutMs = 0 }) => ({
         ...spec,
         modulus,
         signal,
         deadline: performance.now() + timeoutMs,
       })).catch(this.#onReadError);
-      this.#pendingReads--;
+      this.#endRead();
       const span = spanOfPage(keyspace, scan!, page);
       const { from, to } = boundsOf(keyspace, span);
       const read: TransactionRead = { keyspace, key: from, to, isRange: true, partition, index: page.index };
       if (modulus > cluster.basePartitions) read.modulus = modulus;
       this.checkOpen();
       this.#grow({ reads: 1, keyBytes: transactionKeyBytes(read) });
-      this.reads.push(read);
+      this.#record(read);
       return patchPage(page, span, scan!.reverse === true, patchesIn({ partition, modulus }));
     });
   }

@@ -46,7 +46,8 @@ export class OpenCalls {
   #hasWritten = false;
   #onSettled = (): void => {};
 
-  #currentTurn(): number {
+  /** Returns a number that identifies the present turn. */
+  currentTurn(): number {
     if (!this.#isTurnEnding)
       afterTurn(() => {
         this.#isTurnEnding = false;
@@ -58,7 +59,7 @@ export class OpenCalls {
 
   /** Counts a call of the method `name` as pending until its `result` settles, and settles like that. */
   async track<R>(name: string, result: Promise<R>): Promise<R> {
-    const call = { name, turn: this.#currentTurn(), result };
+    const call = { name, turn: this.currentTurn(), result };
     this.#calls.add(call);
     try {
       return await result;
@@ -67,7 +68,7 @@ export class OpenCalls {
       throw error;
     } finally {
       this.#calls.delete(call);
-      if (this.#calls.size > 0) this.#racedTurn = this.#currentTurn();
+      if (this.#calls.size > 0) this.#racedTurn = this.currentTurn();
       this.#onSettled();
     }
   }
@@ -95,9 +96,10 @@ export class OpenCalls {
 
   /**
    * Resolves once the function, which has just returned, is known to be complete. `remainingMs` is the time that the
-   * transaction has left. Rejects with INVALID_ARGUMENT if the function has forgotten an `await`.
+   * transaction has left. Rejects with INVALID_ARGUMENT if the function has forgotten an `await`. With `acceptsLateWrites`,
+   * forgotten work that has ended without an error only causes a warning.
    */
-  async finish(client: WarningSource, remainingMs: number): Promise<void> {
+  async finish(client: WarningSource, remainingMs: number, acceptsLateWrites: boolean): Promise<void> {
     const lastTurn = this.#turn;
     const [unfinished] = this.#calls;
     this.#hasFailed = false;
@@ -116,9 +118,15 @@ export class OpenCalls {
     // Forgotten calls get this time too. If the client closed before they ended, nobody would handle their errors.
     if (this.#isPending) await this.#waitForCalls(Math.min(WAIT_MS_MAX, remainingMs / 2));
     const isUpdating = [...this.#calls].some(({ name }) => name === 'update');
-    if (forgotten !== undefined || isUpdating || this.#hasFailed || this.#hasWritten)
+    const isTooLate = this.#hasWritten && (!acceptsLateWrites || this.#isPending);
+    if (forgotten !== undefined || isUpdating || this.#hasFailed || isTooLate)
       throw this.#refuse(forgotten ?? unused[0] ?? calls[0] ?? unfinished);
-    if (unused.length > 0)
+    if (this.#hasWritten)
+      warnOnce(
+        client,
+        'the function of a transaction wrote after it had returned. The commit includes those writes, but would miss later ones; await all its work',
+      );
+    else if (unused.length > 0)
       warnOnce(
         client,
         `the function of a transaction returned while its call of ${unused[0]!.name} was pending, and commits without it; ` +

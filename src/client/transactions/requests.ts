@@ -24,7 +24,7 @@ import {
   type TransactionalFields,
   throwUnexpectedReply,
 } from '../calls/index.ts';
-import type { ClusterInfo } from '../engine/index.ts';
+import type { ClusterInfo, WrittenKey } from '../engine/index.ts';
 import { type CallDeadline, isSplit, type KeyspaceContext } from '../features/index.ts';
 import { CommitCoalescer } from './commit-coalescer.ts';
 
@@ -32,6 +32,11 @@ import { CommitCoalescer } from './commit-coalescer.ts';
 const RESERVE_TIMEOUT_MS = 2_500;
 /** A reservation of several partitions is requested once more if it took longer than this to get. */
 const RESERVE_AGAIN_MS = 100;
+
+/** A key that a transaction writes or checks. */
+interface ReservedItem extends WrittenKey {
+  readonly check: TransactionItem['check'];
+}
 
 const asWireReceipt: ResultOf<Receipt> = (reply, operation) =>
   reply.receipt?.transaction ? reply.receipt : throwUnexpectedReply(reply, operation);
@@ -165,7 +170,7 @@ export class TransactionRequests {
    */
   async reserve(
     reads: readonly TransactionRead[],
-    items: readonly TransactionItem[],
+    items: readonly ReservedItem[],
     attemptMs: number,
   ): Promise<void> {
     // Older transactions sort first, and so have priority.
@@ -184,7 +189,7 @@ export class TransactionRequests {
   /** Asks each partition of the keys for the reservation, and resolves with their answers. */
   #reserveOnce(
     reads: readonly TransactionRead[],
-    items: readonly TransactionItem[],
+    items: readonly ReservedItem[],
     attemptMs: number,
   ): Promise<PromiseSettledResult<Receipt>[]> {
     const read = this.#byPartition([...reads, ...items.filter(({ check }) => check).map(toRead)]);
@@ -201,16 +206,18 @@ export class TransactionRequests {
       );
     };
     const partitions = [...new Set([...read.keys(), ...written.keys()])];
+    this.release(partitions);
     return Promise.allSettled(partitions.map(reserveIn));
   }
 
-  /** Ends the remaining reservations in the background. They would lapse by themselves a little later. */
-  release(): void {
+  /** Ends the reservation in the background, except in the `kept` partitions. It would lapse by itself a little later. */
+  release(kept: readonly number[] = []): void {
     for (const partition of this.#reserved)
-      this.#sendValidate(partition, [], { timeoutMs: RESERVATION_MS_MAX }).catch(() => undefined);
+      if (!kept.includes(partition))
+        this.#sendValidate(partition, [], { timeoutMs: RESERVATION_MS_MAX }).catch(() => undefined);
   }
 }
 
-function toRead({ keyspace, key }: TransactionItem): TransactionRead {
+function toRead({ keyspace, key }: WrittenKey): TransactionRead {
   return { keyspace, key, index: 0 };
 }

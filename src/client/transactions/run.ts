@@ -3,21 +3,11 @@
  * body, and then commits its writes together with a list of its reads, or only validates the reads.
  * INVARIANT: another attempt follows only one that sent no commit, or a conflict, which is final for every retry of
  * that attempt's request. At most one attempt therefore takes effect.
- * INVARIANT: a conflict on a key that a small attempt has not read repeats only its commit, so a slow function never
- * holds up the other writers of that key. The cluster checks the reads in every commit.
  * INVARIANT: a value or an error of the body reaches the caller only if the body has seen a consistent state.
  */
 
-import { backoff } from '../../common/backoff.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import {
-  type AckName,
-  conflictError,
-  type Receipt,
-  type TransactionConflict,
-  type TransactionItem,
-  type TransactionRead,
-} from '../../wire/protocol/index.ts';
+import type { AckName, Receipt, TransactionItem } from '../../wire/protocol/index.ts';
 import {
   type Ack,
   ackName,
@@ -29,10 +19,10 @@ import {
   lockChecks,
   OPTION_NAMES,
 } from '../calls/index.ts';
-import { isInsideFunction, SideWrites, type WrittenKey } from '../engine/index.ts';
+import { isInsideFunction, SideWrites } from '../engine/index.ts';
 import { type CallDeadline, type KeyspaceContext, type Queueing, ScheduledCall } from '../features/index.ts';
-import { Attempt } from './attempt.ts';
-import { lockedKeys, modifiedKeys } from './contended-keys.ts';
+import { Attempt, type ExpectedPhase } from './attempt.ts';
+import { Contention, type Repeat } from './contention.ts';
 import { includeExtraPuts, sendExtraPuts } from './extra-puts.ts';
 import { type CallIdentity, identifyFunction, Marker } from './marker.ts';
 import { TransactionRequests } from './requests.ts';
@@ -74,35 +64,8 @@ export interface Outcome<R> {
   readonly isFenced: boolean;
 }
 
-/** A transaction reserves its keys after this many conflicts, or after one if an attempt is this slow. */
-const RESERVE_AFTER_CONFLICTS = 2;
-const SLOW_ATTEMPT_MS = 100;
-/** Beyond this many conflicts, a transaction pauses before it reserves its keys again. */
-const UNPAUSED_CONFLICTS_MAX = 6;
-/** The maximum random pause after a conflict. */
-const PAUSE_MS_MAX = 50;
-/**
- * After a conflict, no commit is sent with less than this much time left, or a tenth of the timeout. It could end
- * with an unknown outcome, whereas `CONFLICT` says that nothing was written.
- */
-const COMMIT_MARGIN_MS = 500;
 /** Transactions that share their commits load the cluster less, and must run together to fill a request. */
 const COALESCED_SLOT_SHARE = 1 / 4;
-
-/** A larger attempt is dropped while it waits for a turn, and its function runs again. */
-const KEPT_BYTES_MAX = 64 * 1024;
-
-/** Returns whether the attempt can be committed again after a conflict that does not concern its reads. */
-function isWorthKeeping({ hasFunction, writtenBytes }: Attempt): boolean {
-  return hasFunction && writtenBytes <= KEPT_BYTES_MAX;
-}
-
-/** An attempt that must be repeated. Without a conflict, it has sent no commit because it is another's turn. */
-interface Repeat {
-  readonly conflict: TransactionConflict | null;
-  /** True if only the commit is repeated. */
-  readonly keepsAttempt?: boolean;
-}
 
 type AttemptResult<R> = Outcome<R> | Repeat;
 
@@ -122,12 +85,8 @@ class Run<R> {
   /** Null if the transaction has no idempotency key. */
   readonly #marker: Marker | null;
   readonly #fenceChecks: TransactionItem[];
-  readonly #marginMs: number;
+  readonly #contention: Contention;
   readonly #mayCoalesce: boolean;
-  #lastConflict: TransactionConflict | null = null;
-  #conflicts = 0;
-  /** A call takes one turn for a commit alone. In a second queue, its reads could become outdated again and again. */
-  #commitTurn: 'none' | 'taken' | 'over' = 'none';
   /** Null while the transaction waits for a turn to run again, so that it holds no values there. */
   #attempt: Attempt | null = null;
 
@@ -157,9 +116,9 @@ class Run<R> {
       fence === undefined ? [] : lockChecks(fence).map((check) => ({ ...check, keyspace: fence.keyspace }));
     if (fence !== undefined && typeof fence.keyspace !== 'string')
       throw invalid('ifFence must be the `fence` of a lock');
-    this.#marginMs = Math.min(COMMIT_MARGIN_MS, this.#call.timeoutMs / 10);
     this.#deadline = this.#call.deadline;
     this.#requests = new TransactionRequests(context, this.#deadline);
+    this.#contention = new Contention(context.cluster, this.#call, this.#requests, this.#fenceChecks);
   }
 
   run(): Promise<Outcome<R>> {
@@ -167,7 +126,7 @@ class Run<R> {
   }
 
   get #progress(): number | null {
-    return this.#attempt?.isIdle ? null : this.#conflicts + (this.#attempt?.reads.length ?? 0);
+    return this.#attempt?.isIdle ? null : this.#contention.conflicts + (this.#attempt?.reads.length ?? 0);
   }
 
   /** A time in ms that stands still while the call waits in a queue. */
@@ -180,83 +139,26 @@ class Run<R> {
     if (cluster.partitions === 0)
       await this.#call.race(runner.ready(this.#deadline.remainingMs), 'connecting to the cluster');
     const sideWrites = new SideWrites(this.#context, 'transaction');
-    let reads: readonly TransactionRead[] = [];
+    let phases: ExpectedPhase[] = [];
     try {
       for (;;) {
         this.#deadline.throwIfAborted();
         const startedAt = this.#activeMs;
-        this.#call.beginAttempt();
-        this.#attempt = new Attempt(this.#context, this.#call, sideWrites);
-        this.#attempt.prefetch(reads);
+        this.#attempt = new Attempt(this.#context, this.#call, sideWrites, phases);
         const result = await this.#runAttempt(this.#attempt);
         if (!('conflict' in result)) return result;
-        reads = this.#attempt.reads;
-        sideWrites.beforeRepeat((written) => this.#attempt!.hasRead(written));
-        await this.#prepareRepeat(result, this.#activeMs - startedAt);
+        sideWrites.beforeRepeat();
+        const prepared = this.#contention.prepareRun(
+          this.#attempt,
+          result.conflict,
+          this.#activeMs - startedAt,
+        );
+        this.#attempt = null;
+        phases = await prepared;
       }
     } finally {
       this.#requests.release();
     }
-  }
-
-  /** Returns the keys on which the call takes turns for its commit alone, or else for a whole attempt. */
-  #turnKeys(attempt: Attempt, keepsAttempt: boolean): Map<string, WrittenKey> {
-    const { cluster } = this.#context;
-    if (keepsAttempt) return this.#commitTurn === 'over' ? new Map() : lockedKeys(attempt, cluster);
-    const keys = modifiedKeys(attempt);
-    return isWorthKeeping(attempt) ? keys : new Map([...keys, ...lockedKeys(attempt, cluster)]);
-  }
-
-  /** Waits for the client's other transactions on the same keys. If there are none, the rival is another writer. */
-  #prepareRepeat({ conflict, keepsAttempt = false }: Repeat, attemptMs: number): Promise<void> {
-    if (conflict !== null) {
-      this.#lastConflict = conflict;
-      this.#conflicts++;
-      this.#call.recordConflict();
-    }
-    if (this.#commitTurn === 'taken' && !keepsAttempt) {
-      this.#call.forgetTurn();
-      this.#commitTurn = 'over';
-    } else if (this.#commitTurn === 'none' && keepsAttempt && !this.#call.hasTakenTurn)
-      this.#commitTurn = 'taken';
-    const turn = this.#call.takeTurn({
-      keys: this.#turnKeys(this.#attempt!, keepsAttempt),
-      bytes: keepsAttempt ? this.#attempt!.writtenBytes : 0,
-      attemptMs,
-      marginMs: this.#marginMs,
-      timeoutCode: 'CONFLICT',
-    });
-    if (turn === null)
-      return conflict === null ? Promise.resolve() : this.#backOff(conflict, attemptMs, keepsAttempt);
-    if (!keepsAttempt) this.#attempt = null;
-    this.#requests.release();
-    return turn;
-  }
-
-  async #backOff(conflict: TransactionConflict, attemptMs: number, keepsAttempt: boolean): Promise<void> {
-    const reserves = this.#conflicts >= RESERVE_AFTER_CONFLICTS || attemptMs >= SLOW_ATTEMPT_MS;
-    // Others wait behind a reservation, so pause only if the last few have not helped.
-    if (!reserves || this.#conflicts > UNPAUSED_CONFLICTS_MAX) await this.#pause(conflict);
-    this.#checkTime();
-    if (!reserves) return;
-    const attempt = this.#attempt!;
-    const reservesAll = keepsAttempt || !isWorthKeeping(attempt);
-    const writes = [...attempt.writes.values()].filter((item) => reservesAll || attempt.hasRead(item));
-    await this.#requests.reserve(attempt.reads, [...writes, ...this.#fenceChecks], attemptMs);
-  }
-
-  async #pause(conflict: TransactionConflict): Promise<void> {
-    const pauseMs = Math.random() * backoff(1, PAUSE_MS_MAX, this.#conflicts);
-    if (!(await this.#deadline.pause(pauseMs))) throw conflictError(conflict, this.#conflicts);
-  }
-
-  /** Throws if it is too late to commit. */
-  #checkTime(): void {
-    const { remainingMs } = this.#deadline;
-    if (this.#lastConflict !== null && remainingMs < this.#marginMs)
-      throw conflictError(this.#lastConflict, this.#conflicts);
-    if (remainingMs <= 0)
-      throw new RingkeepError('DEADLINE_EXCEEDED', 'the transaction timed out before its commit');
   }
 
   async #runAttempt(attempt: Attempt): Promise<AttemptResult<R>> {
@@ -278,24 +180,18 @@ class Run<R> {
     }
     attempt.end();
     for (;;) {
-      const result = await this.#call.send(() => this.#commit(attempt, value));
+      const result = await attempt.send(() => this.#commit(attempt, value));
       if (!('conflict' in result) || !result.keepsAttempt) return result;
-      await this.#prepareRepeat(result, 0);
-      this.#call.beginAttempt();
+      await this.#contention.prepareCommit(attempt, result.conflict);
     }
   }
 
   /** Settles like the `result` of a body, but not before the call has a slot, because deferred steps send requests of their own. */
-  #untilSlot({ writtenBytes }: Attempt, result: R | Promise<R>): R | Promise<R> {
+  #untilSlot({ heldBytes }: Attempt, result: R | Promise<R>): R | Promise<R> {
     const { pendingSlot } = this.#call;
     if (pendingSlot === null) return result;
-    const { scheduler } = this.#context;
-    scheduler.earlyBytes += writtenBytes;
-    return Promise.resolve(result)
-      .then((value) => pendingSlot.then(() => value))
-      .finally(() => {
-        scheduler.earlyBytes -= writtenBytes;
-      });
+    this.#call.hold(heldBytes);
+    return Promise.resolve(result).then((value) => pendingSlot.then(() => value));
   }
 
   async #commit(attempt: Attempt, value: R): Promise<AttemptResult<R>> {
@@ -303,15 +199,14 @@ class Run<R> {
     this.#call.keyCount = attempt.reads.length + items.length;
     if (items.length === 0)
       return (await this.#validate(attempt)) ?? { value, isRepeat: false, receipt: null, isFenced: false };
-    this.#checkTime();
-    if (this.#call.mustTakeTurn(() => this.#turnKeys(attempt, false))) return { conflict: null };
-    if (this.#call.mustTakeTurn(() => this.#turnKeys(attempt, true)))
-      return { conflict: null, keepsAttempt: true };
+    this.#contention.checkTime();
+    const repeat = this.#contention.beforeCommit(attempt);
+    if (repeat !== null) return repeat;
     let receipt: Receipt | null = null;
     // A transaction that has conflicted is likely to conflict again, which would refuse its whole group.
-    if (this.#mayCoalesce && this.#conflicts === 0) {
+    if (this.#mayCoalesce && this.#contention.conflicts === 0) {
       receipt = await this.#requests.commitWithOthers(items, attempt.reads, this.#ack);
-      if (receipt === null) this.#checkTime();
+      if (receipt === null) this.#contention.checkTime();
     }
     receipt ??= await this.#requests.commit(items, attempt.reads, this.#ack);
     const { conflict } = receipt.transaction!;
@@ -319,8 +214,7 @@ class Run<R> {
     if (attempt.extraPuts.length > 0 && !conflict && !receipt.conditionFailed)
       await sendExtraPuts(this.#context, attempt, this.#deadline);
     if (!conflict) return { value, isRepeat: false, receipt, isFenced };
-    const isBusy = conflict.reason === 'locked' || conflict.reason === 'reserved';
-    return { conflict, keepsAttempt: isBusy && isWorthKeeping(attempt) && !attempt.hasRead(conflict) };
+    return this.#contention.afterRefusal(attempt, conflict);
   }
 
   /** Rethrows the body's error, unless the body may have thrown it because its reads were inconsistent. */
@@ -330,8 +224,8 @@ class Run<R> {
     attempt.calls.isRefused ||= isInterrupted;
     // Earlier conflicts are not to blame if this run of the function has taken most of the time.
     if (isInterrupted && attemptMs > this.#call.timeoutMs / 2) throw error;
-    if (isInterrupted || attempt.readErrors.has(error)) throw this.#explainTimeout(error);
-    const conflict = await this.#call.send(() => this.#validate(attempt));
+    if (isInterrupted || attempt.readErrors.has(error)) throw this.#contention.explainTimeout(error);
+    const conflict = await attempt.send(() => this.#validate(attempt));
     if (conflict === null) throw error;
     return conflict;
   }
@@ -341,16 +235,8 @@ class Run<R> {
       const conflict = await this.#requests.validate(reads);
       return conflict && { conflict };
     } catch (error) {
-      throw this.#explainTimeout(error);
+      throw this.#contention.explainTimeout(error);
     }
-  }
-
-  /** Returns `CONFLICT` for a read that has timed out because earlier conflicts have used up the time. */
-  #explainTimeout(error: unknown): unknown {
-    const isTimeout = error instanceof RingkeepError && error.code === 'DEADLINE_EXCEEDED';
-    return isTimeout && this.#lastConflict !== null
-      ? conflictError(this.#lastConflict, this.#conflicts)
-      : error;
   }
 }
 

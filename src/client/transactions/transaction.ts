@@ -1,5 +1,6 @@
 /** Defines the object through which a transaction's function reads and writes, and runs such a function. */
 
+import { CLIENT_HELD_BYTES_MAX } from '../../common/limits.ts';
 import type { TransactionItem } from '../../wire/protocol/index.ts';
 import {
   type BatchOperation,
@@ -41,8 +42,6 @@ export interface TransactionKeyspaceOptions {
   readonly codec?: CodecName | undefined;
 }
 
-/** Once the queued transactions of a client have buffered this much, further functions wait for a slot before they start. */
-const EARLY_BYTES_MAX = 256 * 1024 * 1024;
 const KEYSPACE_NAMES: ReadonlySet<string> = new Set(['codec']);
 const INCREMENT_NAMES: ReadonlySet<string> = new Set(['ttlMs']);
 
@@ -245,7 +244,7 @@ export function checkTransaction<T>({ cluster }: KeyspaceContext, tx: Transactio
 
 /** A function should start during its call, because it may read a variable that the caller goes on to change. */
 function canStartAtOnce(context: KeyspaceContext): boolean {
-  if (context.scheduler.earlyBytes < EARLY_BYTES_MAX) return context.cluster.partitions > 0;
+  if (context.scheduler.heldBytes < CLIENT_HELD_BYTES_MAX) return context.cluster.partitions > 0;
   warnOnce(
     context,
     'queued transactions hold so much memory that further functions start after their calls have returned; start fewer at a time',
