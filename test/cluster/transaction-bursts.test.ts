@@ -188,7 +188,12 @@ describe('a burst', () => {
     const conflicts = errors.filter((error) => error?.code === 'CONFLICT');
     expect(conflicts.length).toBeGreaterThan(35);
     for (const error of conflicts)
-      expect(error).toMatchObject({ outcome: 'not_applied', key: Buffer.from('sale') });
+      expect(error).toMatchObject({
+        outcome: 'not_applied',
+        key: Buffer.from('sale'),
+        keyText: 'sale',
+        operation: 'transact',
+      });
   });
 
   it.each([
@@ -259,6 +264,7 @@ describe.each<[string, Hang]>([
   it('does not outlast the timeout', async () => {
     await expect(call(never, { timeoutMs: 300 })).rejects.toMatchObject({
       code: 'DEADLINE_EXCEEDED',
+      operation: expect.stringMatching(/transact|update/),
       outcome: 'not_applied',
     });
   });

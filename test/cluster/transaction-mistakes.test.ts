@@ -1,7 +1,7 @@
 /** A transaction's function that forgets an `await` or writes through the client, and the correct ones that look alike. */
 import { AsyncResource } from 'node:async_hooks';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Collection, Keyspace, RingkeepClient, Transaction } from '../../src/client/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { keysOf } from '../support/collections.ts';
@@ -200,7 +200,7 @@ it('lets an update replace the argument that it has changed, unless it returns t
     ({ owner }) => delete owner.name,
   ];
   for (const mistake of mistakes) await expect(update(mistake)).rejects.toThrow('so nothing was written');
-  expect(await update(({ items }) => items.sort().join())).toMatchObject({ value: 'jam,tea' });
+  expect(await update(({ items }) => items.sort()[0])).toMatchObject({ value: 'jam' });
   expect(warn.mock.calls).toEqual([[{}, expect.stringContaining('a string, which is stored instead')]]);
 });
 
@@ -279,7 +279,6 @@ describe('a write through the client', () => {
         await space.increment('runs');
       },
     ],
-    ['has the condition ifAbsent', (tx) => tx.get('a').then(() => space.put('a', 1, { ifAbsent: true }))],
     ['precedes the read', (tx) => space.put('a', 1).then(() => tx.get('a'))],
   ])('only causes a warning if it %s', async (_, body) => {
     await ordering(async (tx) => {
@@ -288,6 +287,22 @@ describe('a write through the client', () => {
     });
     expect(await space.get('order')).toBe(1);
     expect(warn.mock.calls).toEqual([[{}, expect.stringContaining('has written through a client')]]);
+  });
+
+  it('ends after a few runs if each creates a new key', async () => {
+    let runs = 0;
+    await expectRefusal(
+      ordering((tx) => tx.get(`new:${++runs}`).then(() => space.put(`new:${runs}`, 1))),
+      'new:4',
+    );
+  });
+
+  it('may provoke conflicts with RINGKEEP_ALLOW_SELF_CONFLICTS', async () => {
+    vi.stubEnv('RINGKEEP_ALLOW_SELF_CONFLICTS', '1');
+    onTestFinished(() => void vi.unstubAllEnvs());
+    await ordering(async (tx) => (await tx.get('a'))! > 80 && debitA());
+    expect(await space.getMany(['order', 'a'])).toEqual([1, 80]);
+    expect(warn).toHaveBeenCalledOnce();
   });
 
   it('of other keys succeeds, with a warning if the function is repeated', async () => {

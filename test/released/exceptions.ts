@@ -62,34 +62,6 @@ export const EXCEPTIONS: readonly Exception[] = [
   },
   {
     commits: ['4ca8b4d2'],
-    file: 'src/client/api/conditions.timers.test.ts',
-    kind: 'true conflict',
-    reason:
-      'A function that always conflicts with its own write still fails, but since 0.3.0 with INVALID_ARGUMENT.',
-    tests: { 'update > ends when the others are always faster, with nothing written': 'INVALID_ARGUMENT' },
-  },
-  {
-    commits: ['4ca8b4d2'],
-    file: 'test/cluster/transactions.test.ts',
-    kind: 'true conflict',
-    reason:
-      'A function that always conflicts with its own write still fails, but since 0.3.0 with INVALID_ARGUMENT.',
-    tests: {
-      'a transaction > ends with CONFLICT, which names the key, when its time is up': 'INVALID_ARGUMENT',
-    },
-  },
-  {
-    commits: ['4ca8b4d2'],
-    file: 'test/cluster/queues.test.ts',
-    kind: 'true conflict',
-    reason: '0.3.0 refuses a transaction that writes after a read which it has not awaited.',
-    tests: {
-      'a message > is sent with the writes of a branch that the transaction has not awaited':
-        'its call of get was pending',
-    },
-  },
-  {
-    commits: ['4ca8b4d2'],
     file: 'test/cluster/queues.test.ts',
     kind: 'true conflict',
     reason: 'It compares all fields of a dead letter, and 0.3.0 has added `details`.',
@@ -145,6 +117,17 @@ export const EXCEPTIONS: readonly Exception[] = [
     kind: 'uses internals',
     reason: 'It forges a catalog of format 2 as an unknown one, and 0.3.0 has defined that format.',
     tests: { 'refuses a catalog of a newer format': 'INVALID_ARGUMENT' },
+  },
+  {
+    commits: ['52e083ce'],
+    file: 'test/cluster/queues.test.ts',
+    kind: 'refusal lifted',
+    reason:
+      'After a send, the writes of a branch that was not awaited are committed with a warning, as in 0.2.0.',
+    tests: {
+      'a message > is sent by a branch of a transaction only if the transaction awaits that branch':
+        'promise resolved',
+    },
   },
   {
     commits: ['52e083ce'],

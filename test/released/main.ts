@@ -83,6 +83,8 @@ async function run(commit: Commit, root: string, files: readonly string[]): Prom
     for (const line of verdict.excepted) console.log(`    excepted: ${line}`);
     for (const problem of verdict.problems) complain(`${commit} ${file}`, problem);
   };
+  // The tests of 0.2.0 provoke conflicts in a way that needs this setting (docs/reference/compatibility.md).
+  process.env.RINGKEEP_ALLOW_SELF_CONFLICTS = commit === '4ca8b4d2' ? '1' : '';
   const options = { jobs, name, onFile };
   compileTypeTests(root, name === undefined ? files.filter(isTypeTest) : [], options);
   const unhandled = await runTests(

@@ -50,7 +50,11 @@ function startCluster(): Cluster {
   return cluster;
 }
 
-function connect({ sessions, routers }: Cluster, id: string, options: ConnectOptions = {}): RingkeepClient {
+function connect(
+  { sessions, routers }: Cluster,
+  id: string,
+  options: Partial<ConnectOptions> = {},
+): RingkeepClient {
   const { openStream, watchTopology } = sessions.connector(id);
   return createClient(
     { watchTopology, openStream: (address, ...rest) => openStream(address.split(':')[0]!, ...rest) },
@@ -105,6 +109,13 @@ const LOADS: Load[] = [
   { name: 'increment a counter from far away', order: countLast, distanceMs: 45, recoveryMs: 10_000 },
   { name: 'take the next number', order: takeNumber, accounts: 20 },
   { name: 'take the next number, from three clients', order: takeNumber, clientCount: 3 },
+  {
+    name: 'scan before they take the next number',
+    async order(tx, id) {
+      for (let part = 0; part < 20; part++) await tx.scan(`{cart:${id}}:${part}`).next();
+      await addOne(tx, 'total');
+    },
+  },
   {
     name: 'write a large value beside a counter',
     order(tx, id) {
@@ -238,6 +249,22 @@ it.each<[string, (tx: Transaction, db: RingkeepClient) => Promise<unknown>]>([
   await simulate(cluster, Promise.all([...first, ...queued]));
   expect(performance.now()).toBeGreaterThan(1_500);
   expect(await simulate(cluster, db.get('total'))).toBe(300);
+});
+
+it('gets through a burst whose functions hold a pool while they wait for their turns', async () => {
+  const cluster = startCluster();
+  const db = connect(cluster, 'shop');
+  let pool: Promise<unknown> = Promise.resolve();
+  const withConnection = (work: () => Promise<unknown>): Promise<unknown> => {
+    pool = pool.then(() => sleep(2)).then(work);
+    return pool;
+  };
+  const body = async (tx: Transaction): Promise<void> => {
+    await withConnection(() => addOne(tx, 'total'));
+    await withConnection(async () => {});
+  };
+  await simulate(cluster, Promise.all(Array.from({ length: 30 }, () => db.transaction(body))));
+  expect(performance.now()).toBeLessThan(8_000);
 });
 
 it('leaves no turn behind when calls are aborted, lose a race or hang at a late read', async () => {

@@ -353,7 +353,12 @@ export class Keyspace<T = unknown> {
     compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
     options: LivingOptions & ExpiryOptions = NO_OPTIONS,
   ): Promise<UpdateResult<T>> {
-    return this.asOneCall((keyspace) => runUpdate(this.#context, keyspace, key, compute, options));
+    return this.#context.calls.run(
+      () => runUpdate(this.#context, this.admitted, key, compute, options),
+      'update',
+      this.name,
+      key,
+    );
   }
 
   /**

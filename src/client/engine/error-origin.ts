@@ -51,6 +51,14 @@ export function nameCall<E>(error: E, operation: string, keyspace?: string, key?
   return keepOrigin(error);
 }
 
+/** Names a transaction in an error that none of its requests has caused, such as a conflict, and returns the error. */
+export function nameTransaction<E>(error: E, keyspace: string): E {
+  if (!(error instanceof RingkeepError) || error.operation !== undefined) return error;
+  Reflect.set(error, 'operation', 'transact');
+  nameKey(error, keyspace, undefined);
+  return error;
+}
+
 /** Keeps outer calls from renaming an error that a function of the application has thrown, and returns the error. */
 export function keepOrigin<E>(error: E): E {
   if (error instanceof RingkeepError) named.add(error);

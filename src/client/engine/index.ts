@@ -14,7 +14,7 @@ export {
 } from './circuits.ts';
 export { ClusterInfo } from './cluster-view.ts';
 export type { Transport } from './dialer.ts';
-export { appendCallers, keepOrigin, nameCall } from './error-origin.ts';
+export { appendCallers, keepOrigin, nameCall, nameTransaction } from './error-origin.ts';
 export { type CircuitEvent, type ClientEvents, type ClientLogger, ClientReporter } from './events.ts';
 export { type Linked, LinkedList } from './linked-list.ts';
 export { Operation } from './operation.ts';

@@ -3,7 +3,8 @@
  * effect at once, and again in each run of the function. A side write of a key that the call has read also causes the
  * next conflict, so it would be repeated until the timeout. A transaction also learns here which calls of a client its
  * function has left pending.
- * INVARIANT: after a run has overwritten a key that it had read, the next repeats neither that nor an earlier write.
+ * INVARIANT: after a run has overwritten a key that it had read, the next repeats neither that nor an earlier write,
+ * unless RINGKEEP_ALLOW_SELF_CONFLICTS is set.
  * INVARIANT: the AsyncLocalStorage is enabled only while such a function runs, because before Node.js 24 it slows
  * every promise of the process.
  */
@@ -21,11 +22,6 @@ import { type WarningSource, warnOnce } from './warnings.ts';
 export interface WrittenKey {
   readonly keyspace: string;
   readonly key: Uint8Array;
-}
-
-/** A key that a function writes through a client. */
-interface SideWrite extends WrittenKey {
-  readonly ifAbsent?: boolean;
 }
 
 /** What a run of a function has learnt about a key so far. */
@@ -59,7 +55,7 @@ interface FunctionRun {
   /** Identifies the client whose call runs the function. */
   readonly cluster: ClusterInfo;
   /** Receives the run's writes, and returns an error to refuse them. Null once the run has ended. */
-  onWrite: ((cluster: ClusterInfo, keys: readonly SideWrite[]) => RingkeepError | null) | null;
+  onWrite: ((cluster: ClusterInfo, keys: readonly WrittenKey[]) => RingkeepError | null) | null;
   /** Receives the calls that the run makes through any client. Null once the run has ended. */
   onCall: CallObserver | null;
   /** The run's call, if it was queued when the run began. Null once the run has ended. */
@@ -67,6 +63,9 @@ interface FunctionRun {
   /** The run of the transaction within which this one was started. */
   readonly outer: FunctionRun | undefined;
 }
+
+/** A function that creates another key in each of this many runs probably makes up their names, and would never commit. */
+const CREATING_RUNS_MAX = 4;
 
 const currentRun = new AsyncLocalStorage<FunctionRun>();
 let runningFunctions = 0;
@@ -92,7 +91,7 @@ export function noteCall<R>(call: Promise<R>): Promise<R> {
 }
 
 /** Reports a write of a client to the functions that are making it. Returns the error if one of them refuses it. */
-export function noteSideWrite(cluster: ClusterInfo, keys: readonly SideWrite[]): RingkeepError | null {
+export function noteSideWrite(cluster: ClusterInfo, keys: readonly WrittenKey[]): RingkeepError | null {
   for (let run = currentRun.getStore(); run !== undefined; run = run.outer) {
     const refusal = run.onWrite?.(cluster, keys);
     if (refusal) return refusal;
@@ -106,11 +105,7 @@ export function noteOperation(cluster: ClusterInfo, spec: OperationSpec): Ringke
     return null;
   const items = spec.batch?.filter(({ check }) => !check) as Partial<TransactionItem>[] | undefined;
   const keys = (items ?? [spec])
-    .map(({ keyspace = spec.keyspace, key, condition }) => ({
-      keyspace,
-      key: key!,
-      ifAbsent: condition?.kind === 'CONDITION_ABSENT',
-    }))
+    .map(({ keyspace = spec.keyspace, key }) => ({ keyspace, key: key! }))
     // The commits of a queue combine the work of many callers, so each send reports itself.
     .filter(({ keyspace }) => (managedIn(keyspace)?.kind ?? 'collection') === 'collection');
   return keys.length === 0 ? null : noteSideWrite(cluster, keys);
@@ -126,6 +121,7 @@ export class SideWrites {
   /** The first conflict of the present run with itself, and that of the previous run. */
   #conflict: SelfConflict | null = null;
   #lastConflict: SelfConflict | null = null;
+  #conflictCount = 0;
 
   constructor(client: WarningSource, callName: 'transaction' | 'update') {
     this.#client = client;
@@ -166,15 +162,14 @@ export class SideWrites {
   }
 
   /** Records a write through the call's own client. Returns an error if the run is repeating its conflict with itself. */
-  #check(written: SideWrite, reading: Reading): RingkeepError | null {
+  #check(written: WrittenKey, reading: Reading): RingkeepError | null {
     const last = this.#lastConflict;
-    const overwrites = reading === 'found' && !written.ifAbsent;
+    const overwrites = reading === 'found';
     const isSame = ({ keyspace, key }: WrittenKey): boolean =>
       keyspace === written.keyspace && Buffer.compare(key, written.key) === 0;
-    if (
-      last !== null &&
-      (overwrites || (reading === 'absent' && isSame(last.key)) || last.earlier.some(isSame))
-    )
+    const createsAgain =
+      reading === 'absent' && last !== null && (isSame(last.key) || this.#conflictCount >= CREATING_RUNS_MAX);
+    if (last !== null && (overwrites || createsAgain || last.earlier.some(isSame)))
       return this.#refusalFor(last.key);
     // A function that creates a missing key will find it in its next run.
     if (overwrites || reading === 'absent')
@@ -186,7 +181,8 @@ export class SideWrites {
   /** Prepares another run after a conflict. */
   beforeRepeat(): void {
     if (!this.#hasWritten) return;
-    this.#lastConflict = this.#conflict;
+    if (this.#conflict !== null) this.#conflictCount++;
+    if (process.env.RINGKEEP_ALLOW_SELF_CONFLICTS !== '1') this.#lastConflict = this.#conflict;
     this.#conflict = null;
     this.#written = [];
     warnOnce(
@@ -209,7 +205,8 @@ export class SideWrites {
   #refusalFor({ keyspace, key }: WrittenKey): RingkeepError {
     const text =
       `the function of ${this.#subject} has written the key "${escapeText(keyText(key))}" through the client, ` +
-      `and so conflicts with itself. Those writes remain, but the ${this.#callName} itself wrote nothing; ${this.#advice}`;
+      `and so conflicts with itself. Those writes remain, but the ${this.#callName} itself wrote nothing; ${this.#advice}. ` +
+      'If a test provokes this conflict, set RINGKEEP_ALLOW_SELF_CONFLICTS=1';
     return new RingkeepError('INVALID_ARGUMENT', text, 'not_applied', { keyspace, key });
   }
 }

@@ -7,13 +7,20 @@
 
 import type { WrittenKey } from '../engine/index.ts';
 import type { KeyTurns, Turn } from './key-turns.ts';
+import type { SlotUser } from './run-slots.ts';
 
 /** The level of a turn that begins before the function. It is kept if the function runs again. */
 export const WHOLE_RUN = 'run';
 /** A call gives up a turn after this many conflicts in it, which other clients have caused. */
 const TURN_CONFLICTS_MAX = 4;
 /** Only this many runs of a function wait at later levels, because their earlier reads can become outdated meanwhile. */
-const WAITING_RUNS_MAX = 4;
+const WAITING_RUNS_MAX = 6;
+/**
+ * A function that waits for its turn may hold something that the turn's owner needs, such as a connection of a pool.
+ * So if this many functions in a row hang in a later turn, the client takes turns only for whole runs for a while.
+ */
+const LATE_LAPSES_MAX = 3;
+const LATE_TURNS_OFF_MS = 5_000;
 
 /** The keys of one turn. */
 export interface TurnKeys {
@@ -28,17 +35,20 @@ interface TakenTurn {
   readonly turn: Turn;
   readonly limitMs: number;
   conflicts: number;
+  hasLapsed: boolean;
   timer: NodeJS.Timeout | undefined;
 }
 
 /** The turns of one call. */
 export class CallTurns {
   readonly #queues: KeyTurns;
+  readonly #progress: SlotUser['progress'];
   /** A turn that was given up stays here, so that its level is not taken again. */
   #taken: TakenTurn[] = [];
   #waitingRuns = 0;
 
-  constructor(queues: KeyTurns) {
+  constructor(queues: KeyTurns, progress: SlotUser['progress']) {
+    this.#progress = progress;
     this.#queues = queues;
   }
 
@@ -50,7 +60,12 @@ export class CallTurns {
   /** Returns whether the call can still take a turn at this level. */
   canTake({ level, keys }: TurnKeys): boolean {
     if (keys.size === 0 || this.#taken.some((taken) => taken.level === level)) return false;
-    return level === WHOLE_RUN || this.#waitingRuns < WAITING_RUNS_MAX;
+    return level === WHOLE_RUN || this.mayWaitLate;
+  }
+
+  /** True if the call may take turns after its function has begun. */
+  get mayWaitLate(): boolean {
+    return this.#waitingRuns < WAITING_RUNS_MAX && performance.now() >= this.#queues.lateTurnsOffUntil;
   }
 
   /** Returns one of the keys on which other calls are taking turns. */
@@ -66,6 +81,7 @@ export class CallTurns {
       turn: this.#queues.join(names, onBegin),
       limitMs,
       conflicts: 0,
+      hasLapsed: false,
       timer: undefined,
     });
   }
@@ -73,7 +89,7 @@ export class CallTurns {
   /** Limits the time for which the call keeps its turns, because its function or a partition may hang. */
   startTimers(): void {
     for (const taken of this.#taken)
-      taken.timer ??= setTimeout(() => this.#leave(taken, false), taken.limitMs).unref();
+      taken.timer ??= setTimeout(() => this.#lapse(taken), taken.limitMs).unref();
   }
 
   /** Records that the cluster has refused an attempt, and stops the timers until the next one. */
@@ -85,13 +101,13 @@ export class CallTurns {
     }
   }
 
-  /** Passes on the turns of the later levels, before the function runs again. */
-  endRun(): void {
-    const later = this.#taken.filter(({ level }) => level !== WHOLE_RUN);
-    if (later.length === 0) return;
+  /** Passes on the turns of the later levels before the function runs again, or all turns if `isComplete`. */
+  endRun(isComplete: boolean): void {
+    const ended = this.#taken.filter(({ level }) => isComplete || level !== WHOLE_RUN);
+    if (ended.length === 0) return;
     this.#waitingRuns++;
-    this.#taken = this.#taken.filter(({ level }) => level === WHOLE_RUN);
-    for (const taken of later) this.#leave(taken, true);
+    this.#taken = this.#taken.filter((taken) => !ended.includes(taken));
+    for (const taken of ended) this.#leave(taken, true);
   }
 
   /** Passes on all turns. `isAnswered` tells the next calls whether their queue is moving. */
@@ -99,7 +115,19 @@ export class CallTurns {
     for (const taken of this.#taken) this.#leave(taken, isAnswered);
   }
 
-  #leave({ turn, timer }: TakenTurn, isAnswered: boolean): void {
+  #lapse(taken: TakenTurn): void {
+    taken.hasLapsed = true;
+    if (
+      taken.level !== WHOLE_RUN &&
+      this.#progress() === null &&
+      ++this.#queues.lateLapses >= LATE_LAPSES_MAX
+    )
+      this.#queues.lateTurnsOffUntil = performance.now() + LATE_TURNS_OFF_MS;
+    this.#leave(taken, false);
+  }
+
+  #leave({ level, turn, timer, hasLapsed }: TakenTurn, isAnswered: boolean): void {
+    if (level !== WHOLE_RUN && isAnswered && !hasLapsed) this.#queues.lateLapses = 0;
     clearTimeout(timer);
     this.#queues.leave(turn, isAnswered ? performance.now() : undefined);
   }

@@ -30,6 +30,10 @@ export interface Turn {
 
 /** The queues of one client's contended keys. */
 export class KeyTurns {
+  /** The number of turns in a row that began inside a function and lapsed there (call-turns.ts). */
+  lateLapses = 0;
+  /** Until this time in monotonic ms, no turn begins inside a function. */
+  lateTurnsOffUntil = 0;
   readonly #queues = new Map<string, KeyQueue>();
 
   get isEmpty(): boolean {

@@ -115,7 +115,7 @@ export class ScheduledCall implements SlotUser, QueuedCall {
     this.progress = progress;
     this.share = queueing.share ?? 1;
     this.#scheduler = context.scheduler;
-    this.turns = new CallTurns(context.scheduler.turns);
+    this.turns = new CallTurns(context.scheduler.turns, progress);
     this.#keyspace = context.name;
     this.#signal = options.signal ?? undefined;
     this.#isSliding = options.timeoutMs === undefined;

@@ -30,7 +30,14 @@ import {
   refuseLeaderAck,
   type StoredEntry,
 } from '../calls/index.ts';
-import { keepOrigin, type Reading, SideWrites, type WarningSource, type WrittenKey, warnOnce } from '../engine/index.ts';
+import {
+  keepOrigin,
+  type Reading,
+  SideWrites,
+  type WarningSource,
+  type WrittenKey,
+  warnOnce,
+} from '../engine/index.ts';
 import { type TurnKeys, WHOLE_RUN } from './call-turns.ts';
 import type { KeyspaceContext } from './context.ts';
 import { nameOf } from './key-name.ts';
@@ -138,8 +145,11 @@ function isResultOfChange(
   if (typeof after !== 'object' || after === null || seen.has(after)) return false;
   // The methods of dates, maps and buffers return various numbers and booleans.
   if (!Array.isArray(after) && !isRecord(after)) return typeof result !== 'string';
-  // `shift` can remove an element that equals its successor.
-  if (Array.isArray(before) && before.includes(result)) return true;
+  if (Array.isArray(before) && Array.isArray(after) && before.includes(result)) {
+    // An element that was removed, replaced or added is such a result, unlike one that was only moved.
+    const countIn = (list: unknown[]): number => list.filter((each) => each === result).length;
+    return before.length !== after.length || countIn(before) !== countIn(after);
+  }
   const earlier: object = Object(before);
   seen.add(after);
   return [...new Set([...Reflect.ownKeys(earlier), ...Reflect.ownKeys(after)])].some((name) =>

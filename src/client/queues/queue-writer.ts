@@ -4,6 +4,7 @@
  * messages, acknowledgements join the claim that follows them, which saves a transaction and its round of replication.
  */
 
+import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CLIENT_CALL_BYTES, CLIENT_WAITING_BYTES_MAX, QUEUE_SHARDS } from '../../common/limits.ts';
 import { noteSideWrite } from '../engine/index.ts';
@@ -88,7 +89,7 @@ export class QueueWriter {
 
   /** Implements `Queue.send`. */
   async send(message: Outgoing): Promise<SendReceipt> {
-    const refusal = noteSideWrite(this.context.cluster, []);
+    const refusal = noteSideWrite(this.context.cluster, [{ keyspace: this.context.name, key: NO_BYTES }]);
     if (refusal !== null) throw refusal;
     const bytes = CLIENT_CALL_BYTES + message.body.value.length;
     if (this.#unsentBytes + bytes > CLIENT_WAITING_BYTES_MAX)

@@ -1,5 +1,6 @@
 /** Defines the methods of a queue and documents their guarantees. */
 
+import { NO_BYTES } from '../../common/bytes.ts';
 import { CLAIM_MS, CLAIM_MS_MAX, CLAIM_MS_MIN, QUEUE_SHARDS } from '../../common/limits.ts';
 import { checkNumber, checkOptionNames, decodeOrBytes } from '../calls/index.ts';
 import { bindContext, noteSideWrite } from '../engine/index.ts';
@@ -150,7 +151,7 @@ export class Queue<T = unknown> {
     return context.calls.run(
       () => {
         const target = checkSelector(selector);
-        const refusal = noteSideWrite(context.cluster, []);
+        const refusal = noteSideWrite(context.cluster, [{ keyspace: context.name, key: NO_BYTES }]);
         if (refusal !== null) throw refusal;
         return runToCommit(
           context,

@@ -155,7 +155,7 @@ export class Attempt {
       return value;
     };
     return this.#sideWrites.run(() => this.#call.race(run(), 'the function of the transaction'), {
-      readingOf: (written) => this.#readingOf(written),
+      readingOf: (written) => this.#onSideWrite(written),
       onCall: (call) => this.calls.trackClientCall(call),
       queuedCall: this.#call.pendingSlot && this.#call,
     });
@@ -184,8 +184,11 @@ export class Attempt {
     );
   }
 
-  #readingOf(written: WrittenKey): Reading {
-    if (this.#absent.includes(nameOf(written.keyspace, written.key))) return 'absent';
+  /** Forgets what was prefetched of a key that the function writes through the client, and returns what it knew of it. */
+  #onSideWrite(written: WrittenKey): Reading {
+    const name = nameOf(written.keyspace, written.key);
+    this.#prefetched.delete(name);
+    if (this.#absent.includes(name)) return 'absent';
     return this.hasRead(written) ? 'found' : 'unread';
   }
 
@@ -250,7 +253,9 @@ export class Attempt {
 
   /** Counts a read as pending. `name` is that of its key, if it has one. */
   #beginRead(name = ''): void {
-    if (this.isIdle) this.#notePause();
+    // A repeat cannot prefetch ranges, so they delay its later reads like a pause.
+    if (name !== '' && this.#pendingReads === 0 && this.reads.at(-1)?.isRange) this.#phase++;
+    else if (this.isIdle) this.#notePause();
     this.#pendingReads++;
     if (this.#expected.length > 0 && !this.#hasEnded)
       this.#enterPhases(Math.max(this.#phase, this.#expectedPhaseOf!.get(name) ?? 0));
@@ -382,6 +387,7 @@ export class Attempt {
       this.checkOpen();
       this.#grow({ reads: 1, keyBytes: transactionKeyBytes(read) });
       this.#record(read);
+      for (const { key, value } of page.rows) this.#readBytes += key.length + value.length;
       return patchPage(page, span, scan!.reverse === true, patchesIn({ partition, modulus }));
     });
   }

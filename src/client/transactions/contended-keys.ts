@@ -1,6 +1,6 @@
 /**
  * Chooses the keys for which a transaction competes with others, and from which point of its function on. A *phase* of
- * a function ends when it waits for something other than its own reads, such as an HTTP request.
+ * a function ends when it waits for something other than its own reads, such as an HTTP request, and after its scans.
  */
 
 import { ownerOf, type PartitionMap } from '../../common/partition-map.ts';

@@ -3,7 +3,7 @@
  * reservation against other clients. No guarantee depends on this, because the cluster checks the reads in every commit.
  * INVARIANT: a repeat occupies a key only from the phase in which the function reads it, and an unread key only during
  * the commit. If repeats occupied keys for longer than first runs do, each would cause further ones, without an end.
- * The exceptions are a client that is short of memory, and a function whose conflicts alternate between its phases.
+ * The exceptions are a client that is short of memory, and a function that has failed to commit in that way.
  */
 
 import { backoff } from '../../common/backoff.ts';
@@ -63,6 +63,8 @@ export class Contention {
   /** The key of the last conflict that made the function run again. */
   #outdatedKey: WrittenKey | null = null;
   #phaseChanges = 0;
+  /** True if the present run takes turns for several phases. */
+  #isDivided = false;
 
   constructor(
     cluster: ClusterInfo,
@@ -133,13 +135,16 @@ export class Contention {
     attemptMs: number,
   ): Promise<ExpectedPhase[]> {
     this.#record(conflict);
-    this.#call.turns.endRun();
+    this.#call.turns.endRun(false);
     if (conflict !== null) this.#noteOutdated(attempt, conflict);
+    // The turn of the first phase lacks the keys of the others.
+    if (this.#isDivided && !this.#mayDivide(attempt)) this.#call.turns.endRun(true);
     const phases = this.#phasesOf(attempt);
+    this.#isDivided = phases.length > 1;
     const outdated = phaseWith(phases, this.#outdatedKey);
     const writes = this.#canKeep(attempt) ? writesOf(attempt, outdated) : [...attempt.writes.values()];
     const reserve = this.#reservation(outdated.reads, writes, attemptMs);
-    this.#call.hold(phases.length > 1 ? attempt.heldBytes : 0);
+    this.#call.hold(this.#isDivided ? attempt.heldBytes : 0);
     return this.#awaitRun(phases, outdated, reserve, attemptMs);
   }
 
@@ -158,7 +163,7 @@ export class Contention {
     this.#call.turns.startTimers();
     const enter = async (phase: Phase): Promise<void> => {
       await this.#takeTurn(phase, attemptMs);
-      if (phase === outdated) await reserve();
+      if (phase === outdated && this.#call.turns.mayWaitLate) await reserve();
       this.#call.turns.startTimers();
     };
     return [first, ...later.map((phase) => ({ ...phase, enter: () => enter(phase) }))];
@@ -186,7 +191,11 @@ export class Contention {
 
   #phasesOf(attempt: Attempt): Phase[] {
     if (!this.#canKeep(attempt)) return [asOnePhase(attempt, lockedKeys(attempt, this.#cluster))];
-    return this.#phaseChanges < PHASE_CHANGES_MAX ? phasesOf(attempt) : [asOnePhase(attempt, [])];
+    return this.#mayDivide(attempt) ? phasesOf(attempt) : [asOnePhase(attempt, [])];
+  }
+
+  #mayDivide(attempt: Attempt): boolean {
+    return this.#canKeep(attempt) && this.#phaseChanges < PHASE_CHANGES_MAX && this.#call.turns.mayWaitLate;
   }
 
   #commitKeys(attempt: Attempt): TurnKeys {

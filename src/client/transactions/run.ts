@@ -19,7 +19,7 @@ import {
   lockChecks,
   OPTION_NAMES,
 } from '../calls/index.ts';
-import { isInsideFunction, SideWrites } from '../engine/index.ts';
+import { isInsideFunction, nameTransaction, SideWrites } from '../engine/index.ts';
 import { type CallDeadline, type KeyspaceContext, type Queueing, ScheduledCall } from '../features/index.ts';
 import { Attempt, type ExpectedPhase } from './attempt.ts';
 import { Contention, type Repeat } from './contention.ts';
@@ -247,7 +247,11 @@ export async function runAttempts<R>(
   options: TransactionOptions,
   settings: RunSettings = {},
 ): Promise<Outcome<R>> {
-  return new Run(context, body, options, settings).run();
+  try {
+    return await new Run(context, body, options, settings).run();
+  } catch (error) {
+    throw nameTransaction(error, context.name);
+  }
 }
 
 /** Runs `body` like `runAttempts`, and resolves with its result. Rejects with FENCED if `ifFence` does not hold. */
@@ -259,8 +263,6 @@ export async function runToCommit<R>(
 ): Promise<R> {
   const { value, isFenced } = await runAttempts(context, body, options, settings);
   if (!isFenced) return value;
-  throw new RingkeepError(
-    'FENCED',
-    'the lock of ifFence is no longer held, so the transaction wrote nothing',
-  );
+  const text = 'the lock of ifFence is no longer held, so the transaction wrote nothing';
+  throw nameTransaction(new RingkeepError('FENCED', text), context.name);
 }
