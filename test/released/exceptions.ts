@@ -291,4 +291,25 @@ export const EXCEPTIONS: readonly Exception[] = [
         'expected { ok: false, documents: 3',
     },
   },
+  {
+    commits: ['4ca8b4d2'],
+    file: 'test/cluster/users.test.ts',
+    kind: 'uses internals',
+    reason: "It intercepts a server's internal `onRequests`, which plain requests no longer pass.",
+    tests: {
+      'does not report coalesced writes as not applied if the user has lost the write right since':
+        'expected [ false, 101 ]',
+    },
+  },
+  {
+    commits: ['4ca8b4d2'],
+    file: 'test/cluster/queues.test.ts',
+    kind: 'corrected wrong result',
+    reason:
+      'A full disk used to refuse deletes, and so acknowledgements. `fillDisk({ includingReserve: true })` still does.',
+    tests: {
+      'a worker > makes no dead letter of a message because its acknowledgement meets a fault of the cluster':
+        'expected 0 to be greater than 0',
+    },
+  },
 ];
