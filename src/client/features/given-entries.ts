@@ -33,7 +33,7 @@ const ENTRY_NAMES: ReadonlySet<string> = new Set(
  */
 export type PutEntry<T, E> =
   | readonly [Key, T]
-  | (E extends { readonly length: 2 | 3 }
+  | (E extends Record<'length', 2 | 3>
       ? E &
           readonly [
             Key,
