@@ -73,6 +73,17 @@ describe('putMany', () => {
     },
   );
 
+  it('fails an entry whose expiry or condition it cannot apply', async () => {
+    const results = await space.putMany(
+      [
+        ['a', 1, { ttlMs: -1 }],
+        ['b', 1, { ifAbsent: true }],
+      ],
+      { ack: 'leader' },
+    );
+    expect([results.map(({ ok }) => ok), await space.count()]).toEqual([[false, false], 0]);
+  });
+
   it('shows only pairs to a stub', async () => {
     const stub: Pick<Keyspace<number>, 'putMany'> = { putMany: (entries) => space.putMany(new Map(entries)) };
     await stub.putMany([['a', 1]]);

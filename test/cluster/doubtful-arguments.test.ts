@@ -114,6 +114,17 @@ it("a transaction's delete takes the arguments of forEach, and options that chan
   expect(warnings).toEqual([expect.stringContaining('delete in a transaction ignores')]);
 });
 
+it('refuses a condition that does not hold for what the transaction has read, and a lock as options', async () => {
+  for (const condition of [{ ifVersion: 2 ** 40 }, { ifAbsent: true }])
+    await expect(
+      db.transaction((tx) => tx.get('a').then(() => call(tx, 'delete', 'a', condition))),
+    ).rejects.toThrow('there is no option');
+  const lock = await db.lock('guard', { ttlMs: 60_000 });
+  await expect(call(db, 'put', 'a', 2, lock)).rejects.toThrow('the options must be an object');
+  await lock.release();
+  expect(await db.get('a')).toBe(1);
+});
+
 it('skipReusedKeys takes a different write of the same document for a repeat', async () => {
   const [orders, options] = [
     db.collection('orders', { skipReusedKeys: true }),

@@ -33,7 +33,15 @@ const NOT_BOOLEANS = [...OF_SOME_CLASS, 'true', 'false', 1, 0, null];
 const NOT_FUNCTIONS = [...OF_SOME_CLASS, 'handle', {}, 1];
 const NOT_VALUES = [undefined, new Map(), Promise.resolve(1), /a/, handle, { nested: Promise.resolve(1) }];
 const FILTERS = ['abc', { group: 'a' }, ['abc']];
-const SELECTORS = [...FILTERS, { id: undefined }, { limit: 1 }, []];
+const SELECTORS = [
+  ...FILTERS,
+  { id: undefined },
+  { messageId: 'a' },
+  [],
+  handle,
+  new Set(['a']),
+  new Date(0),
+];
 
 /** A call, the wrong arguments to try in it, and the expected error message. */
 type Slip = [name: string, call: (wrong: never) => unknown, wrong: unknown[], message: RegExp];

@@ -46,6 +46,8 @@ describe('headers', () => {
     ['POST counters/c', 'X-Method-Override: GET'],
     ['POST queues/q/cancel', 'Idempotency-Key: a'],
     ['PUT keys/k', 'Ringkeep-Version: 1'],
+    ['PUT keys/k', 'Content-Range: bytes 0-2/*'],
+    ['PUT keys/k', 'Authorization: Bearer a\r\nAuthorization: Bearer b'],
   ])('refuses %s with %j', async (request, lines) => {
     await db.put('k', 'old');
     const name = lines.split(':')[0];
@@ -74,14 +76,12 @@ describe('headers', () => {
   });
 
   it.each([
-    ['PUT keys/k', 'Content-Range: bytes 0-2/*'],
     ['PUT keys/k', `If-Unmodified-Since: ${DATE}`],
     ['DELETE keys/k', `If-Unmodified-Since: ${DATE}`],
     ['PUT keys/k', 'Ringkeep-Expires-At: 1900000000000'],
     ['PUT keys/k', 'Ringkeep-Codec: counter'],
     ['PUT keys/k', 'Content-Type: text/plain\r\ncontent-type: application/json'],
     ['PUT keys/k', 'Idempotency-Key: a\r\nIdempotency-Key: b'],
-    ['PUT keys/k', 'Authorization: Bearer a\r\nAuthorization: Bearer b'],
   ])('serves %s with %j, and warns', async (request, lines) => {
     await db.put('k', 'old');
     expect(await send(request, lines)).toMatch(

@@ -246,7 +246,6 @@ export const EXCEPTIONS: readonly Exception[] = [
     kind: 'refusal lifted',
     reason: 'These requests are served as in 0.2.0, with a Warning header.',
     tests: {
-      'headers > refuses PUT keys/k with "Content-Range: bytes 0-2/*"': '200 OK',
       'headers > refuses PUT keys/k with "If-Unmodified-Since: Sat, 01 Jan 2000 00:00:00 GMT"': '200 OK',
       'headers > refuses DELETE keys/k with "If-Unmodified-Since: Sat, 01 Jan 2000 00:00:00 GMT"': '200 OK',
       'headers > refuses DELETE queues/q/dead-letters with "Idempotency-Key: a"': '200 OK',
@@ -255,7 +254,6 @@ export const EXCEPTIONS: readonly Exception[] = [
       'headers > refuses PUT keys/k with "Content-Type: text/plain\\r\\ncontent-type: application/json"':
         '200 OK',
       'headers > refuses PUT keys/k with "Idempotency-Key: a\\r\\nIdempotency-Key: b"': '200 OK',
-      'headers > refuses PUT keys/k with "Authorization: Bearer a\\r\\nAuthorization: Bearer b"': '200 OK',
       'JSON > refuses counters/c with {"delta":1,"d\\u0065lta":2}': 'expected { value',
       'JSON > refuses batch with {"operations":[{"type":"put","key":"a","value":1,"key":"b"}]}':
         'expected { version',

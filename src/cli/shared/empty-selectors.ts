@@ -34,15 +34,13 @@ const ADVICE: readonly { readonly name: string; readonly flag: string; readonly 
   { name: 'leader-zone', flag: '--no-leader-zone', text: 'to prefer no zone, use --no-leader-zone' },
 ];
 
-const TARGET = ['keyspace', 'RINGKEEP_CONFIG', 'RINGKEEP_CONTEXT'];
-
 /** The values that may be empty with a warning, by command. */
 export const WARNED: Readonly<Record<string, readonly string[]>> = {
-  del: TARGET,
-  expire: TARGET,
-  batch: TARGET,
-  'rate remove': TARGET,
-  rebalance: [...TARGET, 'leader-zone'],
+  del: ['keyspace'],
+  expire: ['keyspace'],
+  batch: ['keyspace'],
+  'rate remove': ['keyspace'],
+  rebalance: ['leader-zone'],
 };
 
 /** A value of an invocation. `label` says where it comes from. */

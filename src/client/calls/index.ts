@@ -31,7 +31,14 @@ export {
 export { type Fence, lockChecks, lockKeys } from './fence.ts';
 export { formatValue } from './format-value.ts';
 export { copyOptions } from './given-options.ts';
-export { checkOptionsObject, hasOnlyProperties, invalid, isIntegerIn, isRecord } from './invalid.ts';
+export {
+  builtInClassOf,
+  checkOptionsObject,
+  hasOnlyProperties,
+  invalid,
+  isIntegerIn,
+  isRecord,
+} from './invalid.ts';
 export {
   type AnsweredOperation,
   type OperationSpec,

@@ -28,7 +28,7 @@ export function isRecord(value: unknown): value is object {
 }
 
 /** The classes whose objects stand for something that a call cannot find in their properties. */
-const OPAQUE_CLASS = /^(Array|Map|Set|Promise|Date|RegExp|String|Number|Boolean|BigInt|Transaction)$/;
+const OPAQUE_CLASS = /^(Array|Map|Set|Promise|Date|RegExp|String|Number|Boolean|BigInt|Transaction|Lease)$/;
 
 /** Returns whether reading the properties of `value` misses nothing. An empty array or Map has nothing to miss. */
 export function hasOnlyProperties(value: unknown): value is object {
@@ -36,11 +36,6 @@ export function hasOnlyProperties(value: unknown): value is object {
   if (Array.isArray(value)) return value.length === 0;
   const name = builtInClassOf(value);
   return name === 'Map' ? (value as Map<unknown, unknown>).size === 0 : !OPAQUE_CLASS.test(name);
-}
-
-/** Returns whether `value` is an aborted signal or a lock that is not held, with which a call must not run. */
-function isAborted(value: { readonly aborted?: boolean; readonly held?: boolean }): boolean {
-  return value.aborted === true || value.held === false;
 }
 
 /**
@@ -51,7 +46,7 @@ function isAborted(value: { readonly aborted?: boolean; readonly held?: boolean 
  */
 export function checkOptionsObject(callName: string, options: unknown): asserts options is object {
   if (isRecord(options)) return;
-  if (hasOnlyProperties(options) && !isAborted(options)) {
+  if (hasOnlyProperties(options) && (options as Partial<AbortSignal>).aborted !== true) {
     warnProcessOnce(
       `a call was given an object of class ${builtInClassOf(options)} as its options, and reads only its properties; ` +
         'name each option, as in { signal }, { session } or { ifFence }',

@@ -55,11 +55,14 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups =
     return this.#store.attempt.calls.track(name, (async () => steps())());
   }
 
-  #hasRead(key: Key): boolean {
-    return this.#store.attempt.hasRead({
-      keyspace: this.#store.context.name,
-      key: documentKey(encodeId(key)),
-    });
+  #mayHaveRead(key: Key, version: unknown): boolean {
+    return this.#store.attempt.mayHaveRead(
+      {
+        keyspace: this.#store.context.name,
+        key: documentKey(encodeId(key)),
+      },
+      version,
+    );
   }
 
   async #readValue(key: Key): Promise<T | undefined> {
@@ -94,7 +97,7 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups =
   /** Buffers the deletion of a document. */
   delete(key: Key): void;
   delete(key: Key, ...extra: unknown[]): void {
-    checkOneKey(this.#store.context, key, extra, () => this.#hasRead(key));
+    checkOneKey(this.#store.context, key, extra, (version) => this.#mayHaveRead(key, version));
     deferWrite(this.#store, this.#definitions, { id: encodeId(key), content: null });
   }
 
@@ -111,7 +114,9 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups =
     return this.#call('update', async () => {
       if (typeof compute !== 'function') throw invalid('update takes a function that computes the value');
       refuseTtl(options);
-      ignoreWriteOptions(this.#store.context, 'update', options, () => this.#hasRead(key));
+      ignoreWriteOptions(this.#store.context, 'update', options, (version) =>
+        this.#mayHaveRead(key, version),
+      );
       const id = encodeId(key);
       for (let runs = 0; runs < BATCH_OPERATIONS_MAX; runs++) {
         const lastWrite = lastWriteOf(this.#store, id);

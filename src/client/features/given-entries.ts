@@ -63,7 +63,19 @@ function checkList(list: unknown): Iterable<unknown> {
   return list as Iterable<unknown>;
 }
 
-/** Returns the options in the third element of an entry. It may also be a further column of a row, so nothing is refused. */
+/** Returns whether ignoring these options would overwrite a value, or keep one for ever. */
+function mustApply({
+  ifAbsent,
+  ifExists,
+  ifVersion,
+  ifFence,
+  ttlMs,
+  keepTtl,
+}: PutOptions & ExpiryOptions): boolean {
+  return Boolean(ifAbsent || ifExists || ifFence || keepTtl || ttlMs) || ifVersion !== undefined;
+}
+
+/** Returns the options in the third element of an entry. It may also be a further column of a row, which is ignored. */
 function optionsIn(
   context: KeyspaceContext,
   key: Key,
@@ -71,11 +83,12 @@ function optionsIn(
   shared: PutOptions,
 ): PutOptions | undefined {
   if (third === undefined) return undefined;
-  if (isRecord(third) && Object.keys(third).every((name) => ENTRY_NAMES.has(name))) {
+  if (isRecord(third) && Object.keys(third).every((name) => OPTION_NAMES.put.has(name))) {
     const own = Object.fromEntries(Object.entries(third).filter(([, value]) => value !== undefined));
+    if (mustApply(own)) return own;
     try {
       putSpec(context, key, NO_BYTES, CODEC_TAGS.bytes, { ...shared, ...own });
-      return own;
+      if (Object.keys(own).every((name) => ENTRY_NAMES.has(name))) return own;
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
     }

@@ -1,7 +1,7 @@
 /** Refuses the arguments with which a method of a queue or a consumer group would silently do something else. */
 
 import { isGeneratorFunction } from 'node:util/types';
-import { invalid, isPlain } from '../calls/index.ts';
+import { builtInClassOf, invalid, isPlain } from '../calls/index.ts';
 import { type WarningSource, warnOnce } from '../engine/index.ts';
 
 /** Throws INVALID_ARGUMENT unless calling `handler` runs it. `usage` says what `consume` takes. */
@@ -16,18 +16,30 @@ export function checkNoArguments(given: readonly unknown[], method: string, scop
   if (given.length > 0) throw invalid(`${method} takes no argument, because it ${scope}`);
 }
 
-/** The names of the fields by which a caller would ask for only some messages. */
-const SELECTING_NAME =
-  /^(ids?|keys?|groups?|prefix|partition|limit|count|max|after|before|since|until|(older|newer)Than\w*|[gl]te?|filter|where|error|dryRun)$/;
+/** The options of other calls. Any other field may ask for only some messages. */
+const HARMLESS_NAMES: ReadonlySet<string> = new Set([
+  'signal',
+  'timeoutMs',
+  'session',
+  'ack',
+  'read',
+  'idempotencyKey',
+  'force',
+]);
 
 function isSelector(argument: unknown): boolean {
   // A listener of the process receives the name of its signal.
   if (typeof argument === 'string') return !/^SIG[A-Z\d]+$/.test(argument);
   if (Array.isArray(argument)) return argument.length === 0 || argument.some(isSelector);
+  if (
+    typeof argument === 'function' ||
+    /^(Set|Map|Date|RegExp|Promise|Uint8Array)$/.test(builtInClassOf(argument))
+  )
+    return true;
   if (typeof argument !== 'object' || argument === null) return false;
   return (
     isPlain(Object.getPrototypeOf(argument)) &&
-    Object.keys(argument).some((name) => SELECTING_NAME.test(name))
+    Object.keys(argument).some((name) => !HARMLESS_NAMES.has(name))
   );
 }
 

@@ -23,6 +23,8 @@ import type { StepQueue } from './step-queue.ts';
 /** The bounds of the pause between polls while another client loads the key, in ms. */
 const PAUSE_MS_MIN = 10;
 const PAUSE_MS_MAX = 250;
+/** A new call ends the pause. After this many rounds, it leaves the shortest one, so that a busy key is not polled constantly. */
+const EAGER_ROUNDS_MAX = 8;
 
 /** A call that has missed its key. Times are in ms on the monotonic clock. */
 export interface Waiter {
@@ -120,7 +122,7 @@ export class SharedLoad {
    * is missing for the calls up to a time, some of which may not have joined yet.
    */
   async run(onMissing: (asOf: number) => void, onEnd: () => void): Promise<void> {
-    for (let polls = 0; this.#waiters.size > 0; ) {
+    for (let polls = 0, rounds = 1; this.#waiters.size > 0; rounds++) {
       const attempt = new LoadAttempt(this.#target);
       const [oldest] = this.#waiters;
       const result = await oldest!.resource
@@ -130,7 +132,8 @@ export class SharedLoad {
       await attempt.end();
       if (result !== null && 'value' in result && result.value === null) onMissing(result.asOf);
       if (result !== null) this.#deliver(result);
-      else if (this.#waiters.size > 0 && !this.#mustPoll) await this.#pause(polls++);
+      else if (rounds > EAGER_ROUNDS_MAX) await new Promise((resolve) => setTimeout(resolve, PAUSE_MS_MIN));
+      if (result === null && this.#waiters.size > 0 && !this.#mustPoll) await this.#pause(polls++);
     }
     onEnd();
   }

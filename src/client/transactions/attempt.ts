@@ -100,8 +100,8 @@ export class Attempt {
   #isInFunction = false;
   #pendingReads = 0;
   #readBytes = 0;
-  /** The names of the keys that were found to be absent. */
-  readonly #absent: string[] = [];
+  /** The versions of the single keys that were read, by name. An absent key has 0. */
+  readonly #versions = new Map<string, number>();
   #phase = 0;
   /** The turn (open-calls.ts) since which the function has had no read pending. */
   #idleTurn = 0;
@@ -184,11 +184,17 @@ export class Attempt {
     );
   }
 
+  /** Returns whether the attempt has read a key, and may have found it at this version. 0 stands for absence. */
+  mayHaveRead(written: WrittenKey, version: unknown): boolean {
+    const found = this.#versions.get(nameOf(written.keyspace, written.key));
+    return found === undefined ? this.hasRead(written) : found === version;
+  }
+
   /** Forgets what was prefetched of a key that the function writes through the client, and returns what it knew of it. */
   #onSideWrite(written: WrittenKey): Reading {
     const name = nameOf(written.keyspace, written.key);
     this.#prefetched.delete(name);
-    if (this.#absent.includes(name)) return 'absent';
+    if (this.#versions.get(name) === 0) return 'absent';
     return this.hasRead(written) ? 'found' : 'unread';
   }
 
@@ -344,7 +350,7 @@ export class Attempt {
     this.#beginRead(name);
     const result = (this.#prefetched.get(name) ?? this.#sendGet(keyspace, key)).then((stored) => {
       this.#readBytes += stored.value.length;
-      if (!stored.found) this.#absent.push(name);
+      this.#versions.set(name, stored.found ? stored.version : 0);
       this.#endRead();
       if (!this.#hasEnded) this.#record({ keyspace, key, index: stored.seenIndex });
       return stored;

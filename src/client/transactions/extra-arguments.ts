@@ -18,12 +18,13 @@ export function ignoreOptions(
   client: WarningSource,
   callName: string,
   options: unknown,
-  changesResult: (name: string) => boolean,
+  changesResult: (name: string, value: unknown) => boolean,
 ): void {
   if (typeof options !== 'object' || options === null) return;
   const given = Object.entries(options).filter(([, value]) => value !== undefined && value !== false);
-  for (const [name] of given)
-    if (changesResult(name)) throw invalid(`${callName} in a transaction: there is no option "${name}"`);
+  for (const [name, value] of given)
+    if (changesResult(name, value))
+      throw invalid(`${callName} in a transaction: there is no option "${name}"`);
   if (given.length > 0)
     warnOnce(
       client,
@@ -32,16 +33,21 @@ export function ignoreOptions(
 }
 
 /**
- * Does the same for a write. A condition may be redundant if the transaction has read the key, because the commit
+ * Does the same for a write. A condition is redundant if it held when the transaction read the key, because the commit
  * then checks that the key is unchanged.
  */
 export function ignoreWriteOptions(
   client: WarningSource,
   callName: string,
   options: unknown,
-  hasReadKey: () => boolean,
+  mayHaveRead: (version: unknown) => boolean,
 ): void {
-  ignoreOptions(client, callName, options, (name) => CONDITIONS.has(name) && !hasReadKey());
+  ignoreOptions(
+    client,
+    callName,
+    options,
+    (name, value) => CONDITIONS.has(name) && !mayHaveRead(name === 'ifAbsent' ? 0 : value),
+  );
 }
 
 /** Checks the arguments after the `key` of a delete. @throws RingkeepError INVALID_ARGUMENT */
@@ -49,12 +55,12 @@ export function checkOneKey(
   client: WarningSource,
   key: Key,
   [second, third]: readonly unknown[],
-  hasReadKey: () => boolean,
+  mayHaveRead: (version: unknown) => boolean,
 ): void {
   // `forEach` and `map` add the element's index or name, and then their collection.
   const isCallback = typeof third === 'object' && third !== null && !isUint8Array(third);
   if (second === key || isCallback) return;
   if (typeof second === 'string' || isUint8Array(second))
     throw invalid('delete takes one key; call it once for each');
-  ignoreWriteOptions(client, 'delete', second, hasReadKey);
+  ignoreWriteOptions(client, 'delete', second, mayHaveRead);
 }

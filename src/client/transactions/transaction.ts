@@ -164,8 +164,8 @@ export class Transaction<T = unknown> {
    */
   delete(key: Key): void;
   delete(key: Key, ...extra: unknown[]): void {
-    checkOneKey(this.#context, key, extra, () =>
-      this.#attempt.hasRead({ keyspace: this.#context.name, key: encodeKey(key) }),
+    checkOneKey(this.#context, key, extra, (version) =>
+      this.#attempt.mayHaveRead({ keyspace: this.#context.name, key: encodeKey(key) }, version),
     );
     this.#write({ type: 'delete', key });
   }

@@ -37,9 +37,9 @@ const RULES: readonly HeaderRule[] = [
     isHarmless: (value, { headers: { 'content-length': length } }) =>
       length !== undefined && value === `bytes 0-${Number(length) - 1}/${length}`,
     mayBeCorrect: (value, { headers: { 'content-length': length } }) => {
-      const [, last, total] = /^bytes[ =]0-(\d+)\/(\d+|\*)$/.exec(value) ?? [];
+      const [, last, total] = /^bytes[ =]0-(\d+)\/(\d+)$/.exec(value) ?? [];
       const size = `${Number(last) + 1}`;
-      return (total === '*' || total === size) && (length ?? size) === size;
+      return total === size && (length ?? size) === size;
     },
   },
   {
@@ -122,6 +122,9 @@ function mergeRepeatedHeaders({ raw: request }: FastifyRequest, reply: FastifyRe
   if (rawHeaders.length === 2 * Object.keys(headers).length) return;
   for (const name of SINGLE_VALUED) {
     const [value, other] = new Set(request.headersDistinct[name.toLowerCase()]);
+    // The first would override the credentials that a proxy has added.
+    if (other !== undefined && name === 'Authorization')
+      throw invalid(`the header ${name} is given twice, with different values`);
     if (other !== undefined) addWarning(reply, `${name} is given twice, with different values`);
     else if (value !== undefined) headers[name.toLowerCase()] = value;
   }
