@@ -13,10 +13,11 @@ const DAY_MS = 86_400_000;
 const SCHEDULED_DAYS = 230;
 const SCHEDULES = {
   'stepped day': { cron: '0 0 */2 * MON' },
-  'stepped weekday': { cron: '0 0 13 * */5', group: 'reports' },
+  'stepped weekday': { cron: '0 0 13 */3 */5' },
   both: { cron: '0 0 */2 * +MON' },
-  abbreviation: { cron: '0 9 1 * *', timeZone: 'BST' },
-  'daylight saving': { cron: '30 2 * * SUN', timeZone: 'Europe/Berlin' },
+  abbreviation: { cron: '0 9 1 * *', timeZone: 'BST', group: 'reports' },
+  'daylight saving': { cron: '30 2 * 3,10 SUN', timeZone: 'Europe/Berlin' },
+  'stepped hour': { cron: '0 2-4/2 * 3,10 SUN', timeZone: 'Europe/Berlin' },
   latest: { cron: '@monthly', catchUp: 'latest' },
 };
 

@@ -180,7 +180,10 @@ describe.each(WITH_SPLITS)('the data of $commit', ({ commit }) => {
 
   it('a standby resumes from its position without a new copy, and takes over', async () => {
     const golden = goldenDirectory<{ session: string }>(`${commit}-standby`);
-    const [eu, us] = [await open(golden), await open(goldenDirectory(`${commit}-standby-peer`))];
+    const peer = goldenDirectory(`${commit}-standby-peer`);
+    // A standby expires nothing by itself, so keys with an expiry are compared once it follows.
+    const entries = peer.entries.filter(({ expiresAt }) => expiresAt === undefined);
+    const [eu, us] = [await open(golden), await open({ ...peer, entries })];
     const pair = new Pair(eu.url, us.url);
     const { copiedAt } = await pair.position();
     expect(copiedAt).toBeGreaterThan(0);
