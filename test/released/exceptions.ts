@@ -306,8 +306,19 @@ export const EXCEPTIONS: readonly Exception[] = [
     reason:
       'A full disk used to refuse deletes, and so acknowledgements. `fillDisk({ includingReserve: true })` still does.',
     tests: {
+      'a worker > makes no dead letter of a message because its completion meets a fault of the cluster':
+        'expected 0 to be greater than 0',
       'a worker > makes no dead letter of a message because its acknowledgement meets a fault of the cluster':
         'expected 0 to be greater than 0',
+    },
+  },
+  {
+    commits: ['4ca8b4d2'],
+    file: 'test/cluster/queues.test.ts',
+    kind: 'uses internals',
+    reason: 'It calls `partitionOfShard`, which now takes a partition map.',
+    tests: {
+      'a worker > takes a backlog that is larger than its windows, the oldest first': 'partitions in range',
     },
   },
 ];
