@@ -141,7 +141,10 @@ export class Pair {
 
   /** Waits until the standby is consistent and has passed the present ends of the other cluster. */
   async caughtUp(standby = this.us): Promise<LinkPosition> {
-    const ends = indexesOf(await (standby === this.us ? this.eu : this.us).logEnds(signal));
+    const primary = standby === this.us ? this.eu : this.us;
+    // A client that has never connected knows no partitions, and every position would pass their ends.
+    await primary.client.ready();
+    const ends = indexesOf(await primary.logEnds(signal));
     return soon(async () => {
       const position = await this.position(standby);
       expect([position.copy, position.gap, hasPassed(position, ends)]).toEqual([undefined, undefined, true]);
