@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { DRIVERS } from '../../lab/chaos/faults/drivers.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
 import type { Guarantee } from '../../lab/chaos/workload/harness.ts';
-import { FRAMES_PROTOCOL, PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
+import { FRAMES_PROTOCOL, PLAIN_PROTOCOL, PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
 import { forceFloodRefusal, SLACK } from '../support/chaos-run.ts';
 import { runCommand } from '../support/command.ts';
 import { requireFault } from '../support/programs.ts';
@@ -46,7 +46,7 @@ const EXPECTATIONS: Readonly<Record<string, readonly Expectation[]>> = {
   'disk-full': [{ held: ['G13'] }],
   'kill-router': [{ held: ['G10'] }],
   // The seeds make the fault draw these versions.
-  'rolling-upgrade': [upgradeFrom(FRAMES_PROTOCOL - 1, 1), upgradeFrom(PROTOCOL_MAX - 1, 3)],
+  'rolling-upgrade': [upgradeFrom(FRAMES_PROTOCOL - 1, 1), upgradeFrom(PLAIN_PROTOCOL - 1, 3)],
   damage: [{ held: ['G8'], proof: /in a key: damage_found/, damage: '1 of them flipped bits in keys' }],
   'lost-quorum': [{ held: ['G1'], proof: /^[1-9]\d* partitions were recovered/ }],
   flood: [{ held: ['G9'] }],

@@ -285,7 +285,7 @@ describe('the examples of', { timeout: 400_000 }, () => {
           soon(async () => expect(await operator.shell(code)).toContain('n2 may be stopped'), POLLING),
       },
       {
-        begins: 'ringkeep status --json | jq .protocolGate     # 8',
+        begins: 'ringkeep status --json | jq .protocolGate     # 9',
         run: (code) =>
           soon(async () => expect(await operator.shell(code)).toBe(`${PROTOCOL_MAX}\n`), POLLING),
       },

@@ -7,15 +7,15 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
-import { FRAMES_PROTOCOL, PROTOCOL_MAX } from '#src/common/protocol-versions.ts';
+import { FRAMES_PROTOCOL, PLAIN_PROTOCOL, PROTOCOL_MAX } from '#src/common/protocol-versions.ts';
 import { type ClusterProcess, eventually, type ProcessCluster, STEP_TIMEOUT_MS } from '../cluster/index.ts';
 import { ALWAYS_SUPPORTED, type FaultDriver, pick } from './fault.ts';
 
 /**
  * The wire protocol versions that the fault downgrades to: the last one without framed connections, coalesced
- * requests and quiescence, and the one before the current version.
+ * requests and quiescence, and the last one without fixed-layout records.
  */
-export const EARLIER_PROTOCOLS: readonly number[] = [FRAMES_PROTOCOL - 1, PROTOCOL_MAX - 1];
+export const EARLIER_PROTOCOLS: readonly number[] = [FRAMES_PROTOCOL - 1, PLAIN_PROTOCOL - 1];
 
 const CONFIRM_MS = 10_000;
 
