@@ -50,12 +50,16 @@ export function addToCounter(
     throw new RingkeepError(
       'NOT_A_COUNTER',
       `${keyText(key)} holds a value that is not a counter; delete it first, or use another key (only increment creates a counter, and put does not)`,
+      'not_applied',
+      { key: Buffer.from(key) },
     );
   const sum = (before === undefined ? 0n : parseCounter(before.value)!) + delta;
   if (!isInt64(sum))
     throw new RingkeepError(
       'COUNTER_OVERFLOW',
       `the counter ${keyText(key)} would leave the signed 64-bit range`,
+      'not_applied',
+      { key: Buffer.from(key) },
     );
   return {
     value: Buffer.from(String(sum)),

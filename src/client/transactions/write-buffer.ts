@@ -45,6 +45,8 @@ export function combineWrites(first: TransactionItem | undefined, second: Transa
       throw new RingkeepError(
         'COUNTER_OVERFLOW',
         `the increments of ${keyText(key)} exceed the signed 64-bit range`,
+        'not_applied',
+        { key: Buffer.from(key) },
       );
     return { ...first, increment: { ...first.increment, delta: narrowBigInt(delta) } };
   }
