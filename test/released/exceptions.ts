@@ -321,4 +321,12 @@ export const EXCEPTIONS: readonly Exception[] = [
       'a worker > takes a backlog that is larger than its windows, the oldest first': 'partitions in range',
     },
   },
+  {
+    commits: ['4ca8b4d2'],
+    file: 'test/gateway/openapi.test.ts',
+    kind: 'true conflict',
+    reason:
+      'Its last assertion wants every route to succeed once, but the shared keyspaces of 0.3.0 need regions.',
+    tests: { 'answers as documented in an open cluster': 'expected [ …(9) ] to deeply equal []' },
+  },
 ];
