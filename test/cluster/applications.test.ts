@@ -84,6 +84,11 @@ describe('putMany', () => {
     expect([results.map(({ ok }) => ok), await space.count()]).toEqual([[false, false], 0]);
   });
 
+  it('applies inherited options, as put does', async () => {
+    await space.putMany([['code', 1]], Object.create({ ttlMs: 600_000 }));
+    expect(await space.getEntry('code')).toMatchObject({ expiresAt: expect.any(Number) });
+  });
+
   it('shows only pairs to a stub', async () => {
     const stub: Pick<Keyspace<number>, 'putMany'> = { putMany: (entries) => space.putMany(new Map(entries)) };
     await stub.putMany([['a', 1]]);

@@ -9,6 +9,7 @@ import {
   type EncodedValue,
   type ExpiryOptions,
   type Key,
+  pickOptions,
   timeoutOf,
   writeSpec,
 } from '../calls/index.ts';
@@ -125,7 +126,7 @@ export class SharedKeyspace<T = unknown> {
   /** Deletes all values of a key that have reached this region, so a concurrent put survives. Otherwise it is like `put`. */
   async delete(key: Key, options: SharedWriteOptions = {}): Promise<void> {
     checkSharedOptions('delete', options, WRITE_NAMES);
-    await this.#write(encodeDelete(key), { ...options });
+    await this.#write(encodeDelete(key), pickOptions(options, WRITE_NAMES));
   }
 
   /**
@@ -189,7 +190,7 @@ export class SharedKeyspace<T = unknown> {
     checkSharedOptions('add', options, WRITE_NAMES);
     const counter = storedKey(this.#context, 'counter', encodeSharedKey(key));
     const fields = { delta: checkDelta(delta), unread: true };
-    await this.#inOwnRegion('add', key, { ...options }, (own, remaining) =>
+    await this.#inOwnRegion('add', key, pickOptions(options, WRITE_NAMES), (own, remaining) =>
       own.runner.submit(writeSpec(own, 'increment', counter, remaining, fields)),
     );
   }

@@ -13,3 +13,12 @@ export function copyOptions<O>(options: O): O {
   ]);
   return Object.fromEntries(fields);
 }
+
+/** Returns checked options as an object literal. Unlike spreading, it also takes the `names` from getters and prototypes. */
+export function pickOptions<O extends object>(options: O, names: ReadonlySet<string>): O {
+  const picked = { ...options };
+  if (isPlain(Object.getPrototypeOf(options))) return picked;
+  for (const name of names as ReadonlySet<string & keyof O>)
+    if (name in options) picked[name] = options[name];
+  return picked;
+}

@@ -30,7 +30,7 @@ export {
 } from './codec.ts';
 export { type Fence, lockChecks, lockKeys } from './fence.ts';
 export { formatValue } from './format-value.ts';
-export { copyOptions } from './given-options.ts';
+export { copyOptions, pickOptions } from './given-options.ts';
 export {
   builtInClassOf,
   checkOptionsObject,

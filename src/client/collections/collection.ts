@@ -11,6 +11,7 @@ import {
   invalid,
   isCodecName,
   type Key,
+  pickOptions,
   type ReadOptions,
 } from '../calls/index.ts';
 import {
@@ -389,7 +390,7 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
 
   #store(callName: string, options: CollectionCallOptions): DirectStore {
     checkOptionNames(callName, options, CALL_NAMES);
-    return new DirectStore(this.#context, { ...options });
+    return new DirectStore(this.#context, pickOptions(options, CALL_NAMES));
   }
 
   #storeIn(attempt: Attempt): TransactionStore {

@@ -16,6 +16,7 @@ import {
   type Key,
   type LivingOptions,
   OPTION_NAMES,
+  pickOptions,
   type ReadOptions,
   type Receipt,
   timeoutOf,
@@ -47,10 +48,9 @@ type TimedRunner<O> = <R>(operation: (options: O) => Promise<R>) => Promise<R>;
  * Makes the operations of a call share one deadline. An explicit `timeoutMs` limits the whole call. Without
  * it, the call continues until no operation has succeeded for `requestTimeoutMs`.
  */
-function withSharedDeadline<O extends CallOptions>(context: KeyspaceContext, given: O): TimedRunner<O> {
-  const options = { ...given };
-  const timeoutMs = timeoutOf(context, given);
-  const isSliding = given.timeoutMs === undefined;
+function withSharedDeadline<O extends CallOptions>(context: KeyspaceContext, options: O): TimedRunner<O> {
+  const timeoutMs = timeoutOf(context, options);
+  const isSliding = options.timeoutMs === undefined;
   let since = performance.now();
   return async (operation) => {
     const result = await operation({
@@ -94,7 +94,7 @@ export async function getMany<R>(
   else checkKeyList('getMany', keys);
   // Some reads start later, when the caller may have reused a buffer.
   const list = Array.from(keys, copyKey);
-  const runTimed = withSharedDeadline(context, options);
+  const runTimed = withSharedDeadline(context, pickOptions(options, OPTION_NAMES.get));
   return mapBounded(list, (key) => runTimed((callOptions) => get(key, callOptions)));
 }
 
@@ -107,7 +107,7 @@ export async function putMany(
 ): Promise<PutResult[]> {
   checkOptionNames('putMany', options, OPTION_NAMES.writeWithTtl);
   const list = takeEntries(context, entries, options);
-  const runTimed = withSharedDeadline(context, options);
+  const runTimed = withSharedDeadline(context, pickOptions(options, OPTION_NAMES.writeWithTtl));
   return mapBounded(list, ({ given, key, encode, options: own }) =>
     toPutResult(
       given,
@@ -130,7 +130,7 @@ export async function deleteMany(
   checkOptionNames('deleteMany', options, OPTION_NAMES.write);
   checkKeyList('deleteMany', keys);
   const list = Array.from(keys, (given) => ({ given, key: copyKey(given) }));
-  const runTimed = withSharedDeadline(context, options);
+  const runTimed = withSharedDeadline(context, pickOptions(options, OPTION_NAMES.write));
   return mapBounded(list, ({ given, key }) =>
     toPutResult(
       given,

@@ -6,7 +6,14 @@
 
 import { isGeneratorFunction } from 'node:util/types';
 import { RingkeepError } from '../../common/errors.ts';
-import { type Ack, type CallOptions, checkOptionNames, invalid, OPTION_NAMES } from '../calls/index.ts';
+import {
+  type Ack,
+  type CallOptions,
+  checkOptionNames,
+  invalid,
+  OPTION_NAMES,
+  pickOptions,
+} from '../calls/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import { type Attempt, runAttempts, Transaction } from '../transactions/index.ts';
 import { isOutage } from './background.ts';
@@ -134,7 +141,9 @@ export class Completion {
   async #checkAndCommit(body: Body, options: CompleteOptions): Promise<unknown> {
     if (typeof body !== 'function') throw invalid('complete takes a function');
     checkOptionNames('complete', options, OPTION_NAMES.write);
-    return this.#context.calls.run(() => this.#commit(this.#abortable(body), { ...options }));
+    return this.#context.calls.run(() =>
+      this.#commit(this.#abortable(body), pickOptions(options, OPTION_NAMES.write)),
+    );
   }
 
   /** Aborts the function and not the transaction, so that a commit that has been sent keeps a known outcome. */
