@@ -120,6 +120,21 @@ describe('a burst', () => {
     expect(await db.count('numbered:')).toBe(200);
   });
 
+  it('starts no further function once the waiting ones fill the memory limit, and warns', async () => {
+    const warn = vi.fn();
+    const client = cluster.connect({ logger: { debug() {}, info() {}, warn } });
+    const [documents, value] = [client.collection('large'), Buffer.alloc(1_000_000)];
+    await client.ready();
+    let started = 0;
+    const results = tally(320, () =>
+      client.transaction((tx) => documents.within(tx).put(`${started++}`, value)),
+    );
+    expect(started).toBe(32 + Math.ceil(2 ** 28 / value.length));
+    expect(warn).toHaveBeenCalledOnce();
+    client.destroy();
+    expect(await results).toEqual({ 'CLOSED/not_applied': 320 });
+  });
+
   it('does not count functions that wait for a loader', async () => {
     let reads = 0;
     const allRead = eventually('all functions to read', () => reads >= 200);

@@ -38,6 +38,9 @@ import { OpenCalls } from './open-calls.ts';
 import { boundsOf, indexBySlice, patchPage, spanOfPage } from './patches.ts';
 import { combineWrites, patchOf } from './write-buffer.ts';
 
+/** The estimated memory of an attempt whose function waits, with small values. */
+const HELD_BYTES_MIN = 12 * 1024;
+
 const TRACKED: TransactionalFields = { tracked: true };
 
 const ABSENT: StoredEntry = {
@@ -166,9 +169,9 @@ export class Attempt {
     return this.#isInFunction && !this.#hasEnded && this.#pendingReads === 0;
   }
 
-  /** The size of the values that the attempt has read and is going to write. */
+  /** The estimated memory of the attempt, with the values that it has read and is going to write. */
   get heldBytes(): number {
-    return this.#readBytes + Math.max(this.#size.itemBytes, this.deferredBytes);
+    return Math.max(HELD_BYTES_MIN, this.#readBytes + Math.max(this.#size.itemBytes, this.deferredBytes));
   }
 
   /** Returns whether the attempt has asked for the single key with this name. */
