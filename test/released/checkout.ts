@@ -8,7 +8,18 @@ import { join } from 'node:path';
 import { ROOT } from '../support/user-project.ts';
 import { createRelinker } from './moved-imports.ts';
 
-const PRODUCT = ['package.json', 'tsconfig.json', 'bin', 'dist', 'proto', 'src', 'lab', 'bench', 'deploy'];
+const PRODUCT = [
+  'package.json',
+  'tsconfig.json',
+  'bin',
+  'dist',
+  'proto',
+  'src',
+  'lab',
+  'bench',
+  'deploy',
+  'scripts',
+];
 const FROM_RELEASE = ['test', 'docs', 'examples', 'README.md', 'src/*.test.ts'];
 /** These helpers implement internal interfaces, such as the SDK's transport, so they must be today's. */
 const INTERNAL_HELPERS = ['test/support/doubles', 'test/support/thread-pool.ts'];

@@ -329,4 +329,32 @@ export const EXCEPTIONS: readonly Exception[] = [
       'Its last assertion wants every route to succeed once, but the shared keyspaces of 0.3.0 need regions.',
     tests: { 'answers as documented in an open cluster': 'expected [ …(9) ] to deeply equal []' },
   },
+  {
+    commits: ['4ca8b4d2', '52e083ce'],
+    file: 'test/secure/transactions.test.ts',
+    kind: 'corrected wrong result',
+    reason:
+      'It detects a reservation by a second run of the function. On an unread key, only the commit is repeated.',
+    tests: {
+      'lets a user who may only read a key reserve it for a limited time': 'expected false to be true',
+    },
+  },
+  {
+    commits: ['52e083ce'],
+    file: 'test/cluster/transaction-bursts.test.ts',
+    kind: 'corrected wrong result',
+    reason:
+      'It expects timeouts of functions that pause before their read. They no longer hold the key meanwhile, so all commit.',
+    tests: {
+      'a burst > keeps an explicit timeoutMs, commits what fits, and names the key to the others':
+        'to be greater than 35',
+    },
+  },
+  {
+    commits: ['52e083ce'],
+    file: 'test/types/collections.ts',
+    kind: 'refusal lifted',
+    reason: 'An index on a path that the type omits compiles, as in 0.2.0.',
+    tests: { 'line 128': 'Unused', 'line 130': 'Unused', 'line 132': 'Unused' },
+  },
 ];

@@ -17,8 +17,8 @@ export interface RunOptions {
   readonly onFile: (file: string, outcomes: readonly Outcome[]) => void;
 }
 
-/** Only detects a hang. */
-const TIMEOUT_MS = 180_000;
+/** This only detects hangs. The slowest test waits 108 s for each of two cycles of `getOrLoad`. */
+const TIMEOUT_MS = 300_000;
 
 interface TestError {
   readonly message: string;

@@ -142,10 +142,11 @@ it('lets a user who may only read a key reserve it for a limited time', async ()
   const prices = site.client('r1').keyspace('prices');
   const reserved = async (db: RingkeepClient): Promise<boolean> => {
     await reserveKey(db, 'prices', Z);
-    // The reservation makes the first attempt conflict, and so the function runs again.
+    // The reservation makes the first attempt conflict, and the function runs again because it has read the key.
     let runs = 0;
-    await prices.transaction((tx) => {
+    await prices.transaction(async (tx) => {
       runs++;
+      await tx.get(Z);
       for (const key of [X, Y, Z]) tx.put(key, runs);
     });
     return runs > 1;
