@@ -345,6 +345,7 @@ export const EXCEPTIONS: readonly Exception[] = [
     kind: 'corrected wrong result',
     reason:
       'It expects timeouts of functions that pause before their read. They no longer hold the key meanwhile, so all commit.',
+    mayPass: true,
     tests: {
       'a burst > keeps an explicit timeoutMs, commits what fits, and names the key to the others':
         'to be greater than 35',

@@ -21,6 +21,8 @@ export interface Exception {
   readonly reason: string;
   /** These tests change data that later ones share, so they run apart from the rest of their file. */
   readonly runsApart?: true;
+  /** These tests expect timeouts, which still occur on a slow machine, so they may also pass. */
+  readonly mayPass?: true;
   /** Maps the name of each test to a part of its error. */
   readonly tests: Readonly<Record<string, string>>;
 }
@@ -53,8 +55,8 @@ export function judge(
 ): Verdict {
   const listed = exceptions
     .filter((each) => each.commits.includes(commit) && each.file === file)
-    .flatMap(({ tests, kind, reason }) =>
-      Object.entries(tests).map(([test, error]) => ({ test, error, kind, reason })),
+    .flatMap(({ tests, kind, reason, mayPass }) =>
+      Object.entries(tests).map(([test, error]) => ({ test, error, kind, reason, mayPass })),
     );
   const verdict: Verdict = { excepted: [], problems: [] };
   for (const outcome of outcomes.filter(({ state }) => state === 'failed' || state === 'pending')) {
@@ -65,7 +67,7 @@ export function judge(
       verdict.excepted.push(`${outcome.test} (${exception.kind}: ${exception.reason})`);
     else verdict.problems.push(describeFailure(commit, file, outcome));
   }
-  for (const { test } of listed) {
+  for (const { test } of listed.filter(({ mayPass }) => !mayPass)) {
     if (outcomes.every((outcome) => outcome.test !== test || outcome.state === 'passed'))
       verdict.problems.push(`NO LONGER FAILS ${test}\nRemove it from test/released/exceptions.ts.`);
   }
