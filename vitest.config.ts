@@ -33,7 +33,7 @@ const SLOW = [
   'test/deploy/{render,render-again,compose-secure}.test.ts',
   'test/fuzz/fuzz.test.ts',
   'test/mutants/list.test.ts',
-  'test/sim/{more-seeds,archive-retention,moves-under-writes,recovery,revoked-views,splits,transactions}.test.ts',
+  'test/sim/{contention,more-seeds,archive-retention,moves-under-writes,recovery,revoked-views,splits,transactions}.test.ts',
   'test/sim/sickness/*.test.ts',
   'test/store/{model,purge,value-log,version-order,views}.test.ts',
   'test/types/*.test.ts',
@@ -55,8 +55,6 @@ const SHORT_LIVED_CLIENTS = 'test/sim/short-lived-clients.test.ts';
  * files left behind. scripts/check-source.mjs checks that they have this suffix.
  */
 const WITH_FAKE_TIMERS = ['{src,lab,bench,test}/**/*.timers.test.ts'];
-/** Of these, the ones that `npm run test:integration` runs. */
-const SLOW_WITH_FAKE_TIMERS = ['test/sim/*.timers.test.ts'];
 const SIDE_BY_SIDE = {
   // These limits only detect hangs. The slowest tests take 20 s, and must pass on a busy machine that is four times slower.
   testTimeout: 180_000,
@@ -79,7 +77,7 @@ const PACKED = {
   sequence: { groupOrder: 2 },
 };
 
-/** `npm test` runs `unit`, `timers` and `smoke`, and `npm run test:integration` runs `slow`, `slow-timers` and `cluster`. See docs/internals/testing.md. */
+/** `npm test` runs `unit`, `timers` and `smoke`, and `npm run test:integration` runs `slow` and `cluster`. See docs/internals/testing.md. */
 export default defineConfig({
   test: {
     // The Docker engine of the container tests is stopped, and what it has written is removed.
@@ -98,16 +96,6 @@ export default defineConfig({
           ...SIDE_BY_SIDE,
           name: 'timers',
           include: WITH_FAKE_TIMERS,
-          exclude: SLOW_WITH_FAKE_TIMERS,
-          isolate: true,
-        },
-      },
-      {
-        test: {
-          ...SIDE_BY_SIDE,
-          ...OVERLAPPING,
-          name: 'slow-timers',
-          include: SLOW_WITH_FAKE_TIMERS,
           isolate: true,
         },
       },

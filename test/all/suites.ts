@@ -20,7 +20,7 @@ const range = (first: number, count: number): string => `${first}..${first + cou
 export const SUITES: readonly Suite[] = [
   {
     name: 'properties',
-    command: vitest('--project unit --project timers --project slow --project slow-timers'),
+    command: vitest('--project unit --project timers --project slow'),
   },
   { name: 'gateway', command: vitest('--project smoke --project cluster test/gateway/') },
   {

@@ -23,7 +23,7 @@ const { runs, until }: { runs: Run[]; until: string } = JSON.parse(process.argv[
 const failures: FailedRun[] = [];
 for (const run of runs) {
   try {
-    simulate(run.seed, SCENARIOS[run.simulation]);
+    await simulate(run.seed, SCENARIOS[run.simulation]);
   } catch (error) {
     if (!(error instanceof SimulationFailure)) throw error;
     const [reason = ''] = error.reason.split('\n');

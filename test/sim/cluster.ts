@@ -36,6 +36,7 @@ import { TransactionHistory } from './checks/transaction-history.ts';
 import { CacheClient, hasNearCache } from './clients/cache-client.ts';
 import { RangeReaders } from './clients/range-readers.ts';
 import { hasSalting, Salter } from './clients/salter.ts';
+import { SdkClients } from './clients/sdk-clients.ts';
 import { TAGGED_COUNTERS, TAGGED_KEYS } from './clients/sim-batch.ts';
 import { ACKS, SimClient } from './clients/sim-client.ts';
 import { SimRoutedClient } from './clients/sim-routed-client.ts';
@@ -210,6 +211,7 @@ export class Cluster {
   readonly sessions: SimSessions;
   readonly routers: readonly SimRouter[];
   readonly clients: WorkloadClient[] = [];
+  readonly sdk: SdkClients = new SdkClients(this);
   readonly workload: Workload;
   /** As the topology store has them. */
   readonly nodeRecords = new Map<string, NodeRecord>();

@@ -18,8 +18,11 @@ const ELECTION_OPTIONS: SimulationOptions = {
 };
 
 /** Runs the seeds, and returns the names of the paths that they have taken, each once for a seed. */
-function pathsOf(options: SimulationOptions): string[] {
-  return Array.from({ length: SEEDS }, (_, at) => [...simulate(at + 1, options).counts.keys()]).flat();
+async function pathsOf(options: SimulationOptions): Promise<string[]> {
+  const paths: string[] = [];
+  for (let seed = 1; seed <= SEEDS; seed += 1)
+    for (const path of (await simulate(seed, options)).counts.keys()) paths.push(path);
+  return paths;
 }
 
 afterEach(() => {
@@ -27,13 +30,13 @@ afterEach(() => {
 });
 
 describe('faults of controllers with a lease', { timeout: 300_000 }, () => {
-  it('each occur in a fifth of the seeds, and lead to every relevant state', () => {
-    const paths = pathsOf(ELECTION_OPTIONS);
+  it('each occur in a fifth of the seeds, and lead to every relevant state', async () => {
+    const paths = await pathsOf(ELECTION_OPTIONS);
     const seedsWith = (kind: string): number => paths.filter((path) => path === `fault ${kind}`).length;
     expect(ELECTION_FAULT_KINDS.filter((kind) => seedsWith(kind) < SEEDS / 5)).toEqual([]);
     // A write whose response times out within a tenure is rare in the full mix. A slow etcd alone causes
     // one in about every eighth seed.
-    const slowPaths = pathsOf({ ...ELECTION_OPTIONS, faults: onlyFaults(['slowEtcd', 'crash']) });
+    const slowPaths = await pathsOf({ ...ELECTION_OPTIONS, faults: onlyFaults(['slowEtcd', 'crash']) });
     const reached = new Set([...paths, ...slowPaths]);
     expect(ELECTION_PATHS.filter((path) => !reached.has(path))).toEqual([]);
   });
@@ -41,12 +44,12 @@ describe('faults of controllers with a lease', { timeout: 300_000 }, () => {
   // 781: only routers knew of a reservation that a restored etcd had lost.
   // 2133: a write of an earlier run in the same term came late. 2280: a leader that was only late stayed "unavailable".
   // 5482215: a restored etcd gave the same term to a second router.
-  it.each([781, 2133, 2280, 5482215])('are survived in seed %i', (seed) => {
-    expect(() => simulate(seed, {})).not.toThrow();
+  it.each([781, 2133, 2280, 5482215])('are survived in seed %i', async (seed) => {
+    await expect(simulate(seed, {})).resolves.toBeDefined();
   });
 
-  it('fail the checks when writes name no term', () => {
+  it('fail the checks when writes name no term', async () => {
     vi.spyOn(TermStore.prototype, 'isInTerm').mockReturnValue(true);
-    expect(() => pathsOf(ELECTION_OPTIONS)).toThrow('invariant 14');
+    await expect(pathsOf(ELECTION_OPTIONS)).rejects.toThrow('invariant 14');
   });
 });

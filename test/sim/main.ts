@@ -91,15 +91,15 @@ function seedRange(): Task {
 }
 
 /** Runs one seed in this process. Returns its result, or the text of its failure. */
-function runSeed(seed: number): Report {
+async function runSeed(seed: number): Promise<Report> {
   const options = runOptions();
   try {
     const print = values.steps ? { print: (line: string) => void process.stdout.write(`${line}\n`) } : {};
-    const result = simulate(seed, { ...options, ...print });
+    const result = await simulate(seed, { ...options, ...print });
     return { kind: 'seed', result: { ...result, counts: [...result.counts] } };
   } catch (error) {
     if (!(error instanceof SimulationFailure)) throw error;
-    const smaller = values.keep === undefined && !values['no-shrink'] ? shrink(seed, options) : null;
+    const smaller = values.keep === undefined && !values['no-shrink'] ? await shrink(seed, options) : null;
     const shrinkReport =
       smaller === null
         ? ''
@@ -110,8 +110,8 @@ function runSeed(seed: number): Report {
 }
 
 function serve(): void {
-  process.on('message', ({ from, to }: Task) => {
-    for (let seed = from; seed <= to; seed += 1) process.send!(runSeed(seed));
+  process.on('message', async ({ from, to }: Task) => {
+    for (let seed = from; seed <= to; seed += 1) process.send!(await runSeed(seed));
     process.send!({ kind: 'idle' });
   });
   process.on('disconnect', () => process.exit(0));
@@ -161,7 +161,7 @@ async function main(): Promise<void> {
   if (!(minutes > 0)) usage(`--minutes takes a number, not ${values.minutes}`);
   let summary = new Summary();
   if (seeds.from === seeds.to) {
-    const report = runSeed(seeds.from);
+    const report = await runSeed(seeds.from);
     if (report.kind === 'seed') {
       summary.add(report.result);
       process.stdout.write(`trace ${report.result.traceHash}\n`);

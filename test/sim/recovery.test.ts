@@ -28,7 +28,7 @@ it('continues from the more advanced of two survivors, and shuts out the lost no
   for (const seed of [1, 2]) simulateRecovery(seed, null, 'lagging survivor');
 });
 
-it('keeps every guarantee while the versions are raised amid faults', () => {
+it('keeps every guarantee while the versions are raised amid faults', async () => {
   for (const seed of SEEDS.filter((each) => each % 5 === 1))
-    expect(simulateRaise(seed).has('node index_jumped')).toBe(true);
+    expect((await simulateRaise(seed)).has('node index_jumped')).toBe(true);
 });

@@ -288,7 +288,7 @@ export function simulateRecovery(
 }
 
 /** Raises the versions during a run with faults that destroy no data, and returns how often each path was taken. */
-export function simulateRaise(seed: number): ReadonlyMap<string, number> {
+export async function simulateRaise(seed: number): Promise<ReadonlyMap<string, number>> {
   const above = 3_000;
   const faults = onlyFaults([
     'crash',
@@ -310,7 +310,13 @@ export function simulateRaise(seed: number): ReadonlyMap<string, number> {
     operated = cluster;
     cluster.world.schedule(cluster.world.between(0, 200), order);
   };
-  const { counts } = simulate(seed, { leased: false, faultMs: 1_500, faultEveryMs: 200, faults, operate });
+  const { counts } = await simulate(seed, {
+    leased: false,
+    faultMs: 1_500,
+    faultEveryMs: 200,
+    faults,
+    operate,
+  });
   const isRaised = (): boolean =>
     isRefilled(operated) && operated.ghosts.every(({ length }) => length > above);
   runUntil(operated, LIMIT_MS, 'all partitions have jumped and regained their voters', isRaised);

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { simulate } from './run.ts';
 import { onlyFaults } from './shrink.ts';
 
-it('ends read views with VIEW_GONE, and starts scrubs and snapshots again', () => {
+it('ends read views with VIEW_GONE, and starts scrubs and snapshots again', async () => {
   const faults = { ...onlyFaults(['wipe', 'move']), revokeViews: 5 };
   const options = { leased: false, shape: { nodes: 4 }, faults, faultEveryMs: 150 };
   const lines: string[] = [];
@@ -11,7 +11,8 @@ it('ends read views with VIEW_GONE, and starts scrubs and snapshots again', () =
     if (line.includes('view_revoked')) lines.push(line);
   };
   // The clients of every fourth seed open read views.
-  const paths = [4, 8, 12, 16].flatMap((seed) => [...simulate(seed, { ...options, print }).counts.keys()]);
+  const runs = await Promise.all([4, 8, 12, 16].map((seed) => simulate(seed, { ...options, print })));
+  const paths = runs.flatMap(({ counts }) => [...counts.keys()]);
   expect(paths).toContain('view revoked');
   for (const purpose of ['scrub', 'snapshot']) expect(lines.join('\n')).toContain(purpose);
 }, 300_000);

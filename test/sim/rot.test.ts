@@ -12,10 +12,11 @@ const SEEDS = 12;
 const ROT = { shape: { nodes: 3, replicationFactor: 3 }, faults: onlyFaults(['rot']), faultEveryMs: 100 };
 
 /** Runs the seeds, and returns the names of the paths that they have taken. */
-function pathsOf(options: SimulationOptions): string[] {
-  return Array.from({ length: SEEDS }, (_, at) => [
-    ...simulate(at + 1, { ...options, leased: false }).counts.keys(),
-  ]).flat();
+async function pathsOf(options: SimulationOptions): Promise<string[]> {
+  const paths: string[] = [];
+  for (let seed = 1; seed <= SEEDS; seed += 1)
+    for (const path of (await simulate(seed, { ...options, leased: false })).counts.keys()) paths.push(path);
+  return paths;
 }
 
 afterEach(() => {
@@ -23,8 +24,8 @@ afterEach(() => {
 });
 
 describe('bad blocks', { timeout: 120_000 }, () => {
-  it('break no guarantee in any table, however they are found', () => {
-    const paths = pathsOf(ROT);
+  it('break no guarantee in any table, however they are found', async () => {
+    const paths = await pathsOf(ROT);
     const wanted = [
       ...[1, 2, 3, 4, 5, 6, 7].map((table) => `rot in table ${table}`),
       'rot at rest',
@@ -37,23 +38,25 @@ describe('bad blocks', { timeout: 120_000 }, () => {
     expect(wanted.filter((path) => !paths.includes(path))).toEqual([]);
   });
 
-  it('are repaired in one of two voters, also amid crashes, splits and changes of the controller', () => {
+  it('are repaired in one of two voters, also amid crashes, splits and changes of the controller', async () => {
     const faults = { ...onlyFaults(['crash', 'split', 'controller', 'move']), rot: 20 };
-    const paths = pathsOf({ shape: { nodes: 3, replicationFactor: 2 }, faults, faultEveryMs: 150 });
+    const paths = await pathsOf({ shape: { nodes: 3, replicationFactor: 2 }, faults, faultEveryMs: 150 });
     expect(paths.filter((path) => path === 'rot in one of two voters').length).toBeGreaterThan(SEEDS / 2);
   });
 
   it.each([1023, 1028, 1032])(
     'are repaired in one of two voters whose learner was removed, seed %i',
-    (seed) => {
+    async (seed) => {
       const shape = { nodes: 2 + (seed % 3), replicationFactor: 2 };
       expect(
-        simulate(seed, { shape, leased: false, faults: { rot: 25 } }).counts.has('rot in one of two voters'),
+        (await simulate(seed, { shape, leased: false, faults: { rot: 25 } })).counts.has(
+          'rot in one of two voters',
+        ),
       ).toBe(true);
     },
   );
 
-  it('fail the checks when a store cuts them out silently', () => {
+  it('fail the checks when a store cuts them out silently', async () => {
     const { takeFound } = BadBlocks.prototype;
     vi.spyOn(BadBlocks.prototype, 'takeFound').mockImplementation(function (this: BadBlocks) {
       const found = takeFound.call(this);
@@ -61,15 +64,17 @@ describe('bad blocks', { timeout: 120_000 }, () => {
       return found;
     });
     // In some seeds, another check notices a consequence of the lost rows first.
-    const isCaught = (seed: number): boolean => {
+    const isCaught = async (seed: number): Promise<boolean> => {
       try {
-        simulate(seed, { ...ROT, leased: false });
+        await simulate(seed, { ...ROT, leased: false });
         return false;
       } catch (error) {
         return /, committed is |rows of \d+: without|invariant 10/.test(String(error));
       }
     };
-    expect(Array.from({ length: SEEDS }, (_, at) => at + 1).some(isCaught)).toBe(true);
+    let seed = 1;
+    while (seed <= SEEDS && !(await isCaught(seed))) seed += 1;
+    expect(seed).toBeLessThanOrEqual(SEEDS);
   });
 
   it('occur by default only in seeds above 500', () => {

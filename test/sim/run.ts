@@ -43,6 +43,7 @@ import {
   orderSplits,
   retryDespiteSickness,
 } from './splits.ts';
+import { runVirtually } from './virtual-process.ts';
 import { SimulationFailure, World } from './world.ts';
 
 /** The options of a run, which all have defaults. Times are in virtual ms. */
@@ -110,8 +111,8 @@ const EXPIRY_LATE_MS = 1_000;
  */
 const ROUTERS_MS = 5_000;
 
-/** Runs one simulation to its end. Throws a `SimulationFailure`. */
-export function simulate(seed: number, options: SimulationOptions = {}): SimulationResult {
+/** Runs one simulation to its end. Rejects with a `SimulationFailure`. */
+export async function simulate(seed: number, options: SimulationOptions = {}): Promise<SimulationResult> {
   const world = new World(seed, options.print ?? null, options.flags);
   const { leased = isLeased(seed), transactions = hasTransactions(seed) } = options;
   const isChosen = (options.leased ?? options.transactions ?? options.faults) !== undefined;
@@ -136,7 +137,7 @@ export function simulate(seed: number, options: SimulationOptions = {}): Simulat
     options.faultEveryMs ?? world.between(30, 200) * stretch,
   );
   try {
-    run(cluster, weights, plan, durationMs, options);
+    await runVirtually(world, () => run(cluster, weights, plan, durationMs, options));
   } catch (error) {
     if (error instanceof SimulationFailure) {
       error.faults = plan.length;

@@ -4,7 +4,7 @@ import { simulate } from './run.ts';
 
 it.each([1, 2, 501])(
   'keeps every invariant through faults, and makes progress after them (seed %i)',
-  (seed) => {
-    expect(() => simulate(seed)).not.toThrow();
+  async (seed) => {
+    await expect(simulate(seed)).resolves.toBeDefined();
   },
 );

@@ -21,9 +21,16 @@ export function failureSignature(reason: string): string {
 }
 
 /** Tries to make a failing seed smaller, with at most `triesMax` runs. Returns null when the seed does not fail. */
-export function shrink(seed: number, options: SimulationOptions, triesMax = 300): ShrinkResult | null {
+export async function shrink(
+  seed: number,
+  options: SimulationOptions,
+  triesMax = 300,
+): Promise<ShrinkResult | null> {
   let tries = 0;
-  const tryRun = (keep: readonly number[] | null, clients: number | null): SimulationFailure | null => {
+  const tryRun = async (
+    keep: readonly number[] | null,
+    clients: number | null,
+  ): Promise<SimulationFailure | null> => {
     tries += 1;
     const shape = clients === null ? options.shape : { ...options.shape, clients };
     const flags =
@@ -31,7 +38,7 @@ export function shrink(seed: number, options: SimulationOptions, triesMax = 300)
       (keep === null ? '' : ` --keep ${keep.join(',')}`) +
       (clients === null ? '' : ` --clients ${clients}`);
     try {
-      simulate(seed, {
+      await simulate(seed, {
         ...options,
         flags,
         ...(shape === undefined ? {} : { shape }),
@@ -43,24 +50,24 @@ export function shrink(seed: number, options: SimulationOptions, triesMax = 300)
     }
     return null;
   };
-  const first = tryRun(null, null);
+  const first = await tryRun(null, null);
   if (first === null) return null;
   const wanted = failureSignature(first.reason);
   let best = { keep: [...Array(first.faults).keys()], clients: first.clients, failure: first };
-  const attempt = (keep: readonly number[], clients: number): boolean => {
+  const attempt = async (keep: readonly number[], clients: number): Promise<boolean> => {
     if (tries >= triesMax) return false;
-    const failure = tryRun(keep, clients);
+    const failure = await tryRun(keep, clients);
     if (failure === null || failureSignature(failure.reason) !== wanted) return false;
     best = { keep: [...keep], clients, failure };
     return true;
   };
-  for (let clients = 1; clients < best.clients; clients += 1) if (attempt(best.keep, clients)) break;
+  for (let clients = 1; clients < best.clients; clients += 1) if (await attempt(best.keep, clients)) break;
   // Halves, quarters, ... down to single faults (delta debugging, Zeller 1999).
   for (let size = Math.ceil(best.keep.length / 2); size >= 1 && tries < triesMax; ) {
     let shrunk = false;
     for (let at = 0; at < best.keep.length; ) {
       const rest = [...best.keep.slice(0, at), ...best.keep.slice(at + size)];
-      if (attempt(rest, best.clients)) shrunk = true;
+      if (await attempt(rest, best.clients)) shrunk = true;
       else at += size;
     }
     if (size === 1 && !shrunk) break;

@@ -18,11 +18,15 @@ function command(...flags: string[]): { status: number | null; stdout: string } 
 }
 
 describe('simulated cluster', () => {
-  it('loses nothing at any acknowledgement level in planned changes', { timeout: 120_000 }, () => {
+  it('loses nothing at any acknowledgement level in planned changes', { timeout: 120_000 }, async () => {
     const totals = { changes: 0, early: 0 };
     for (let seed = 1; seed <= 6; seed += 1) {
       const shape = { nodes: 4, replicationFactor: 3 };
-      const { counts } = simulate(seed, { shape, faultEveryMs: 400, faults: onlyFaults(['drain', 'move']) });
+      const { counts } = await simulate(seed, {
+        shape,
+        faultEveryMs: 400,
+        faults: onlyFaults(['drain', 'move']),
+      });
       expect(counts.get('operation lost'), `seed ${seed}`).toBe(0);
       totals.changes += counts.get('controller planned_change_finished') ?? 0;
       totals.early += counts.get('reply leader') ?? 0;
@@ -31,24 +35,24 @@ describe('simulated cluster', () => {
     expect(totals.early).toBeGreaterThan(50);
   });
 
-  it('repeats a seed event by event', () => {
-    const first = simulate(4);
-    const second = simulate(4);
+  it('repeats a seed event by event', async () => {
+    const first = await simulate(4);
+    const second = await simulate(4);
     expect(second).toEqual(first);
-    expect(simulate(5).traceHash).not.toBe(first.traceHash);
+    expect((await simulate(5)).traceHash).not.toBe(first.traceHash);
   });
 
   it.each([
     ['with all faults', FAULT_KINDS],
     ['with the rarest faults', ['restored', 'staleEtcd', 'oldCopy', 'crash', 'controller', 'move']],
-  ])('repeats seeds in another process, %s', { timeout: 120_000 }, (_, faults) => {
+  ])('repeats seeds in another process, %s', { timeout: 120_000 }, async (_, faults) => {
     const flags = ['--faults', faults.join(','), '--jobs', '1', '--hashes'];
     const { status, stdout } = command('--seeds', `1..${COMPARED}`, ...flags);
     expect(status).toBe(0);
     const counted = new Set<string>();
     const lines: string[] = [];
     for (let seed = 1; seed <= COMPARED; seed += 1) {
-      const { traceHash, counts } = simulate(seed, { faults: onlyFaults(faults) });
+      const { traceHash, counts } = await simulate(seed, { faults: onlyFaults(faults) });
       lines.push(`seed ${seed} trace ${traceHash}`);
       for (const name of counts.keys()) counted.add(name);
     }
@@ -59,10 +63,10 @@ describe('simulated cluster', () => {
       );
   });
 
-  it('repeats a seed in another process, as the command line does', () => {
+  it('repeats a seed in another process, as the command line does', async () => {
     const { status, stdout } = command('--seed', '6');
     expect(status).toBe(0);
-    expect(stdout).toContain(`trace ${simulate(6).traceHash}\n`);
+    expect(stdout).toContain(`trace ${(await simulate(6)).traceHash}\n`);
     expect(stdout.trim().split('\n').at(-1)).toMatch(/^sim: 1 seeds, .* 0 failed$/);
   });
 
@@ -90,7 +94,9 @@ describe('the plan of faults', () => {
 });
 
 describe('the shrinker', () => {
-  it('keeps the faults and clients that a failure needs, and drops the others', { timeout: 120_000 }, () => {
+  it('keeps the faults and clients that a failure needs, and drops the others', {
+    timeout: 120_000,
+  }, async () => {
     // Stands for a bug: the run fails once a node has been paused and, after that, isolated.
     let paused = false;
     const print = (line: string): void => {
@@ -99,11 +105,11 @@ describe('the shrinker', () => {
       if (paused && line.includes(', isolate')) throw new SimulationFailure(3, 'n1 paused before 7', []);
     };
     const options = { print, faults: onlyFaults(['pause', 'isolate', 'split']), faultEveryMs: 40 };
-    const smaller = shrink(3, options);
+    const smaller = await shrink(3, options);
     expect(smaller?.failure.reason).toBe('n1 paused before 7');
     expect(smaller?.keepFaults).toHaveLength(2);
     expect(smaller?.clients).toBe(1);
-    expect(shrink(3, { faults: onlyFaults([]) })).toBeNull();
+    expect(await shrink(3, { faults: onlyFaults([]) })).toBeNull();
   });
 
   it('treats two failures of the same check as the same', () => {

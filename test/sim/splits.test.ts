@@ -13,8 +13,8 @@ const RECOVERY_SEEDS = Array.from({ length: TO - FROM + 1 }, (_, at) => FROM + a
 it.each([
   ['salted keys, scans and watches', 12, false],
   ['transactions and snapshots', 2, true],
-])('doubles the partitions twice amid faults, %s', (_, seed, transactions) => {
-  const { counts } = simulate(seed, {
+])('doubles the partitions twice amid faults, %s', async (_, seed, transactions) => {
+  const { counts } = await simulate(seed, {
     splits: true,
     transactions,
     flags: transactions ? ' --splits --transactions' : ' --splits',

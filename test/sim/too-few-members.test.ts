@@ -2,6 +2,6 @@
 import { expect, it } from 'vitest';
 import { simulate } from './run.ts';
 
-it('gives every partition a voter on each remaining member, and ends its moves', () => {
-  expect(() => simulate(9486455, {})).not.toThrow();
+it('gives every partition a voter on each remaining member, and ends its moves', async () => {
+  await expect(simulate(9486455, {})).resolves.toBeDefined();
 });

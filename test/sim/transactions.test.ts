@@ -7,9 +7,9 @@ const OPTIONS = { transactions: true, flags: ' --transactions' };
 
 it('keeps transactions strictly serializable through faults, on all common paths', {
   timeout: 180_000,
-}, () => {
-  const results = Array.from({ length: 12 }, (_, at) => simulate(at + 1, OPTIONS));
+}, async () => {
+  const results = await Promise.all(Array.from({ length: 12 }, (_, at) => simulate(at + 1, OPTIONS)));
   const taken = new Set(results.flatMap(({ counts }) => [...counts.keys()]));
   expect(COMMON_TRANSACTION_PATHS.filter((path) => !taken.has(path))).toEqual([]);
-  expect(simulate(2, OPTIONS).traceHash, 'the trace of a repeated seed').toBe(results[1]!.traceHash);
+  expect((await simulate(2, OPTIONS)).traceHash, 'the trace of a repeated seed').toBe(results[1]!.traceHash);
 });

@@ -3,13 +3,16 @@
  * trace. Everything that happens in a simulated cluster happens inside one event of this queue.
  * It knows nothing of nodes, messages or faults.
  * INVARIANT: events of equal time run in the order in which they were scheduled, so the same seed gives the same trace.
- * INVARIANT: no real time, promise or ambient randomness is on the path.
+ * INVARIANT: no real time or ambient randomness is on the path. Code with promises needs virtual-process.ts.
  */
 import { createRandom, type Random } from '../../src/common/random.ts';
 import { describeCommit } from './commit.ts';
 
 /** Trace lines kept for a failure message. */
 const TRACE_LINES_KEPT = 70;
+
+/** The true time of day at the start of every world, in ms since 1970. */
+export const WALL_START_MS = 1_700_000_000_000;
 
 /** A broken invariant, or production code that threw; the message says how to repeat it. */
 export class SimulationFailure extends Error {
@@ -52,6 +55,8 @@ export class World {
   events = 0;
   /** How often each path was taken, by name. This shows that a run exercised the intended paths. */
   readonly counts = new Map<string, number>();
+  /** Runs the pending callbacks of promises, if the process is inside this world. */
+  afterEvent: (() => void) | null = null;
   private readonly heap: ScheduledEvent[] = [];
   private order = 0;
   private lines: string[] = [];
@@ -71,6 +76,11 @@ export class World {
     this.print = print;
   }
 
+  /** The true time of day, in ms since 1970. The clocks of nodes differ from it. */
+  get wallMs(): number {
+    return Math.floor(WALL_START_MS + this.now);
+  }
+
   /** Runs `run` after `delayMs` of virtual time; equal times keep the order of the calls. */
   schedule(delayMs: number, run: () => void): void {
     const event = { time: this.now + Math.max(0, delayMs), order: this.order, run };
@@ -88,6 +98,7 @@ export class World {
 
   /** Runs events until `until` holds (checked after each one) or `limitMs` of virtual time is reached. */
   run(limitMs: number, until: () => boolean = () => false): void {
+    this.afterEvent?.();
     for (;;) {
       const next = this.heap[0];
       if (next === undefined || next.time > limitMs) {
@@ -98,6 +109,7 @@ export class World {
       this.now = next.time;
       this.events += 1;
       next.run();
+      this.afterEvent?.();
       if (until()) return;
     }
   }

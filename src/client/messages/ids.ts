@@ -33,6 +33,12 @@ export function newId(): string {
   return timeText(lastTime) + counter.toString(36).padStart(COUNTER_DIGITS, '0') + processSuffix;
 }
 
+/** Continues as a new process would. The simulation needs this, so that a seed gives the same ids after any other seed. */
+export function resetIds(): void {
+  lastTime = 0;
+  processSuffix = '';
+}
+
 /** Returns the time at which an id was made, in ms since 1970 by its maker's clock. */
 export function timeOfId(id: string): number {
   return Number.parseInt(id.slice(0, TIME_DIGITS), 36);

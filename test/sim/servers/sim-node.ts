@@ -26,7 +26,7 @@ import { recordsOf } from '../../support/wal-records.ts';
 import type { ClientChecks } from '../checks/client-checks.ts';
 import type { RowChecks } from '../checks/row-checks.ts';
 import type { Versions } from '../versions.ts';
-import { SimulationFailure, type World } from '../world.ts';
+import { SimulationFailure, WALL_START_MS, type World } from '../world.ts';
 import type { ControlLinks, ToNode } from './control-links.ts';
 import { buildHeartbeat } from './heartbeat.ts';
 import { NodeStore } from './node-store.ts';
@@ -45,8 +45,6 @@ const PLAIN_FORMS = { plainShare: 0.98, decodesOneIn: 16 };
 const LATE_MS_MAX = 100;
 /** How long a graceful stop waits for its checkpoint. */
 const CHECKPOINT_MS = 200;
-/** Wall clock of the simulated machines at virtual time 0, ms. */
-const WALL_START_MS = 1_700_000_000_000;
 
 /** The dependencies of a node. */
 export interface NodeDeps extends DirectoryDeps {

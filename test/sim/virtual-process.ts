@@ -1,0 +1,152 @@
+/**
+ * Lets code with promises run in a world, unchanged. The world supplies the process's timers, clocks and random numbers,
+ * and all pending promise callbacks run after each of its events.
+ * INVARIANT: the real event loop does not turn during a run. So no real timer or I/O can affect a trace, and no other code
+ * sees the replaced globals. A task that awaits real I/O or `import()` never ends.
+ */
+import crypto from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
+import os from 'node:os';
+import timers from 'node:timers/promises';
+import { resetIds } from '../../src/client/messages/ids.ts';
+import { createRandom } from '../../src/common/random.ts';
+import { runGuarded } from './sim-clock.ts';
+import { callbackTimers, promiseTimers } from './virtual-timers.ts';
+import type { World } from './world.ts';
+
+/** Two readings of the monotonic clock differ by at least this, so that they show their order within one event. */
+const CLOCK_STEP_MS = 1e-7;
+
+/** Runs the queues of `process.nextTick` and of promises. It has no effect on promises inside the callback of one. */
+const { _tickCallback: runMicrotasks } = process as unknown as { _tickCallback(): void };
+
+type Replacement = readonly [target: object, members: object];
+
+function clocksOf(world: World): Replacement[] {
+  let lastMs = 0;
+  const now = (): number => {
+    lastMs = Math.max(world.now, lastMs + CLOCK_STEP_MS);
+    return lastMs;
+  };
+  const eventLoopUtilization = (before?: { idle: number }) => ({
+    idle: world.now - (before?.idle ?? 0),
+    active: 0,
+    utilization: 0,
+  });
+  return [
+    [globalThis, callbackTimers(world)],
+    [timers, promiseTimers(world)],
+    [performance, { now, eventLoopUtilization }],
+    [process.hrtime, { bigint: () => BigInt(Math.round(now() * 1e6)) }],
+    [Date, { now: () => world.wallMs }],
+  ];
+}
+
+function identityOf({ seed }: World): Replacement[] {
+  const random = createRandom(~seed >>> 0);
+  const randomBytes = (length: number): Buffer =>
+    Buffer.from(Array.from({ length }, () => random.integer(256)));
+  return [
+    [Math, { random: () => random.next() }],
+    [crypto, { randomBytes }],
+    [os, { hostname: () => 'host' }],
+    [process, { pid: 1 }],
+  ];
+}
+
+/** Passes the errors that would end a real process to `onError`. */
+function errorTrapsOf(onError: (error: unknown) => void): Replacement[] {
+  const trapping =
+    (enqueue: (run: () => void) => void) =>
+    (run: (...values: unknown[]) => void, ...values: unknown[]): void =>
+      enqueue(() => {
+        try {
+          run.apply(undefined, values);
+        } catch (error) {
+          onError(error);
+        }
+      });
+  const emitReally = process.emit;
+  const emit = (...values: unknown[]): boolean => {
+    if (values[0] !== 'unhandledRejection') return Reflect.apply(emitReally, process, values);
+    onError(values[1]);
+    return true;
+  };
+  return [
+    [process, { emit, nextTick: trapping(process.nextTick) }],
+    [globalThis, { queueMicrotask: trapping(queueMicrotask) }],
+  ];
+}
+
+/** Makes the replacements, and returns a function that undoes them. */
+function replace(replacements: readonly Replacement[]): () => void {
+  const undos = replacements.flatMap(([target, members]) =>
+    Object.entries(members).map(([name, value]) => {
+      const own = Object.getOwnPropertyDescriptor(target, name);
+      Object.defineProperty(target, name, { value, configurable: true, writable: true });
+      return () => (own ? Object.defineProperty(target, name, own) : Reflect.deleteProperty(target, name));
+    }),
+  );
+  syncBuiltinESMExports();
+  resetIds();
+  return () => {
+    for (const undo of undos) undo();
+    syncBuiltinESMExports();
+    resetIds();
+  };
+}
+
+function runReplaced<R>(world: World, body: () => R): R {
+  const errors: unknown[] = [];
+  const undo = replace([
+    ...clocksOf(world),
+    ...identityOf(world),
+    ...errorTrapsOf((error) => errors.push(error)),
+  ]);
+  let isInMicrotask = false;
+  world.afterEvent = () => {
+    world.check(!isInMicrotask, () => 'an async function cannot run the world; await a timer instead');
+    isInMicrotask = true;
+    runMicrotasks();
+    isInMicrotask = false;
+    if (errors.length > 0)
+      runGuarded(world, 'a background task', () => {
+        throw errors[0];
+      });
+  };
+  try {
+    return body();
+  } finally {
+    // After a failure, callbacks may be left that would otherwise start real timers.
+    runMicrotasks();
+    world.afterEvent = null;
+    undo();
+  }
+}
+
+/**
+ * Calls the synchronous `body` with the process inside `world`, and settles like it. Async functions advance while `body`
+ * runs the world. An unhandled rejection or an uncaught exception fails the simulation.
+ */
+export function runVirtually<R>(world: World, body: () => R): Promise<R> {
+  return new Promise((resolve, reject) => {
+    setImmediate(() => {
+      try {
+        resolve(runReplaced(world, body));
+      } catch (error) {
+        reject(error);
+      }
+    });
+  });
+}
+
+/** Runs the world until `task` has settled, and returns its value or throws its error. Call it within `runVirtually`. */
+export function runTask<R>(world: World, limitMs: number, describe: () => string, task: Promise<R>): R {
+  const results: PromiseSettledResult<R>[] = [];
+  void Promise.allSettled([task]).then(([result]) => results.push(result));
+  world.run(world.now + limitMs, () => results.length > 0);
+  const [result] = results;
+  world.check(result !== undefined, () => `not ended within ${limitMs} ms: ${describe()}`);
+  if (result.status === 'rejected') throw result.reason;
+  return result.value;
+}
