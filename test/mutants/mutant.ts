@@ -36,7 +36,7 @@ const SPLITS: SimulationOptions = {
 
 /** Simulations that quickly expose bugs which the default faults expose only rarely. */
 export const SCENARIOS = {
-  plain: { leased: false, shape: { plainLoad: false } },
+  plain: { leased: false, plainLoad: false },
   crashes: { leased: false, faultEveryMs: 60, shape: { nodes: 3 }, faults: { crash: 20 } },
   splits: SPLITS,
   isolation: {

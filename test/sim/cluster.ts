@@ -33,15 +33,16 @@ import { RangeChecks } from './checks/range-checks.ts';
 import { RowChecks } from './checks/row-checks.ts';
 import { EQUAL_PREFIX, MIXED_PREFIX } from './checks/salted-counter-checks.ts';
 import { TransactionHistory } from './checks/transaction-history.ts';
-import { CacheClient, hasNearCache } from './clients/cache-client.ts';
+import { CacheClient } from './clients/cache-client.ts';
 import { RangeReaders } from './clients/range-readers.ts';
-import { hasSalting, Salter } from './clients/salter.ts';
+import { Salter } from './clients/salter.ts';
 import { SdkClients } from './clients/sdk-clients.ts';
 import { TAGGED_COUNTERS, TAGGED_KEYS } from './clients/sim-batch.ts';
 import { ACKS, SimClient } from './clients/sim-client.ts';
 import { SimRoutedClient } from './clients/sim-routed-client.ts';
 import { TransactionWorkload } from './clients/transaction-workload.ts';
 import type { Workload, WorkloadClient } from './clients/workload.ts';
+import type { FeatureChoices } from './features.ts';
 import { Network, type NetworkProfile } from './network.ts';
 import { ControlLinks } from './servers/control-links.ts';
 import { PeerLinks } from './servers/peer-links.ts';
@@ -54,8 +55,8 @@ import { nodeServer, SimSessions } from './sim-streams.ts';
 import { Versions } from './versions.ts';
 import type { World } from './world.ts';
 
-/** The shape of a cluster; whatever is absent is drawn from the seed. */
-export interface ClusterShape {
+/** The sizes of a cluster, and its features. `drawShape` draws the sizes that a test leaves open, but never a feature. */
+export interface ClusterShape extends FeatureChoices {
   readonly nodes: number;
   /** Nodes that are not there at the beginning, and may join. */
   readonly spares: number;
@@ -73,12 +74,6 @@ export interface ClusterShape {
   /** Deduplication window, ms of log time. */
   readonly sessionWindowMs: number;
   readonly idempotencyMs: number;
-  /** True if some clients run transactions and take snapshots. */
-  readonly transactions?: boolean;
-  /** True if most calls are plain, and stay on the byte path unless a fault forces them off it. */
-  readonly plainLoad?: boolean;
-  /** True if the number of partitions is doubled twice. */
-  readonly splits?: boolean;
 }
 
 /** Numbers that a test sets; the others are drawn from the seed. */
@@ -93,17 +88,12 @@ export interface ClusterOverrides {
   readonly hasProductionTimeouts?: boolean;
   /** Streams and routers take as many requests as in production, instead of sometimes only a few. */
   readonly hasProductionWindows?: boolean;
-  /** Gives every process the current protocol version, whatever the seed. */
-  readonly hasCurrentVersions?: boolean;
   /** The mean time of a read of the store, in ms. */
   readonly storeReadMs?: number;
 }
 
 /** The ghost commits an empty entry for each skipped index, so jumps are short. No run writes this many entries. */
 const INDEX_JUMP_GAP = 4_000;
-
-/** Default acknowledgements of clusters: of a third of the seeds each. */
-const DEFAULT_ACKS = ['quorum', 'leader', 'all'] as const;
 
 /** Part of the seeds with one or two copies: of those the nemesis takes no replica, except one of two by `rot`. */
 const FEW_REPLICAS_CHANCE = 0.08;
@@ -126,11 +116,6 @@ function drawReplication(
   return { nodes, replicationFactor: Math.min(nodes, world.pick([3, 3, 3, 5])) };
 }
 
-/** Whether the controller of a seed has a lease: in three of seven, which meets every other choice by the seed. */
-export function isLeased(seed: number): boolean {
-  return seed % 7 >= 4;
-}
-
 /**
  * Draws the parts of the shape that depend on a lease. The lease is usually shorter than in production, so
  * that a run sees several terms.
@@ -144,26 +129,9 @@ export function drawLease(world: World): Partial<ClusterShape> {
   };
 }
 
-/**
- * Returns true if a seed has transactions by default. Four of seventeen seeds above 500 do. The remainders are chosen so
- * that no seed that a test names is among them.
- */
-export function hasTransactions(seed: number): boolean {
-  return seed > 500 && [1, 3, 5, 7].includes(seed % 17);
-}
-
-/**
- * Returns true if a seed has a plain load by default: seven of thirteen seeds, unless they salt keys, because that
- * gate keeps writes off the byte path.
- */
-export function hasPlainLoad(world: World): boolean {
-  return world.seed % 13 < 7 && !hasSalting(world);
-}
-
 /** Draws the parts of the shape that transactions need: several partitions, and few plain clients. */
 export function drawTransactionShape(world: World): Partial<ClusterShape> {
   return {
-    transactions: true,
     partitions: world.pick([2, 3, 3]),
     clients: 2,
     routedClients: world.pick([0, 1]),
@@ -176,7 +144,7 @@ export function drawShape(world: World, fixed: Partial<ClusterShape>): ClusterSh
     ...drawReplication(world, fixed),
     spares: world.pick([0, 1, 1, 2]),
     zones: world.pick([1, 1, 2, 3]),
-    partitions: world.pick(hasSalting(world) ? [2, 3, 4] : [1, 2, 3]),
+    partitions: world.pick(fixed.salting ? [2, 3, 4] : [1, 2, 3]),
     controllers: world.pick([1, 2]),
     clients: world.pick([2, 3]),
     routedClients: world.pick([0, 1, 1, 2]),
@@ -257,7 +225,7 @@ export class Cluster {
       (_, partition) => new GhostPartition(world, partition, shape.partitions, () => new DedupTable(limits)),
     );
     this.ghosts = ghosts;
-    this.versions = new Versions(world, shape.transactions === true, overrides.hasCurrentVersions);
+    this.versions = new Versions(world, shape);
     for (const ghost of this.ghosts)
       ghost.onEntry = (where, entry) => this.versions.onCommitted(where, entry);
     this.invariants = new Invariants(world, ghosts);
@@ -277,7 +245,7 @@ export class Cluster {
       partitions: shape.partitions,
       keys: [...keysFor('k', 2, this.finalPartitions), ...TAGGED_KEYS],
       counters: [...keysFor('n', 1, this.finalPartitions), ...TAGGED_COUNTERS],
-      saltedCounters: hasSalting(world)
+      saltedCounters: shape.salting
         ? [
             ...keysFor(EQUAL_PREFIX, 1, shape.partitions).slice(0, 2),
             ...keysFor(MIXED_PREFIX, 1, shape.partitions).slice(0, 1),
@@ -285,15 +253,14 @@ export class Cluster {
         : [],
       concurrency: shape.transactions || shape.splits ? 2 : 8,
       thinkMs:
-        world.pick(hasSalting(world) ? [1, 2, 4] : [2, 4, 8]) *
-        (shape.splits ? 20 : shape.transactions ? 8 : 1),
+        world.pick(shape.salting ? [1, 2, 4] : [2, 4, 8]) * (shape.splits ? 20 : shape.transactions ? 8 : 1),
       // A key that is written all the time has no copies.
-      reads: hasSalting(world) ? 0.93 : 0.35,
-      hot: hasSalting(world) ? 0.6 : 0,
-      linearizable: hasSalting(world) ? 0.8 : 0.4,
+      reads: shape.salting ? 0.93 : 0.35,
+      hot: shape.salting ? 0.6 : 0,
+      linearizable: shape.salting ? 0.8 : 0.4,
       plain: shape.plainLoad ? 0.9 : 0,
       timeoutMs: 3_000,
-      defaultAck: DEFAULT_ACKS[world.seed % DEFAULT_ACKS.length]!,
+      defaultAck: shape.defaultLeader ? 'leader' : shape.defaultAll ? 'all' : 'quorum',
     };
     const peers = new PeerLinks(this.network);
     const control = new ControlLinks(this.network);
@@ -305,7 +272,10 @@ export class Cluster {
     this.sessions = new SimSessions(this.network, shape.plainLoad);
     this.routers = this.makeRouters();
     this.salter = new Salter(world, this.nodes, this.workload);
-    if (hasSalting(world)) watchCopies(this);
+    if (shape.salting) {
+      this.salter.start();
+      watchCopies(this);
+    }
   }
 
   /** The topology store has taken these entries. */
@@ -334,9 +304,10 @@ export class Cluster {
     return this.controllers.find(({ isActive }) => isActive);
   }
 
-  /** Has ranges of keys read and watched from now on, in some seeds. */
+  /** Starts the clients that scan and watch, if the shape has them. */
   startReaders(): void {
     const { world, sessions, nodes, workload, ghosts } = this;
+    if (!this.shape.rangeReaders) return;
     const checks = new RangeChecks(world, ghosts, this.checks);
     this.readers.start({
       world,
@@ -348,13 +319,23 @@ export class Cluster {
     });
   }
 
-  /** Starts a client with a near cache, in some seeds. */
+  /** Starts a client with a near cache, if the shape has one. */
   startCacheClient(): void {
     const { world, sessions, nodes, workload, ghosts, checks } = this;
-    if (!hasNearCache(world)) return;
+    if (!this.shape.nearCache) return;
     const writer = this.addClient('cache-writer', 0, false, true);
     const routers = this.routers.map(({ id }) => id);
-    this.cacheClient = new CacheClient({ world, sessions, nodes, routers, workload, ghosts, checks, writer });
+    this.cacheClient = new CacheClient({
+      world,
+      sessions,
+      nodes,
+      routers,
+      workload,
+      ghosts,
+      checks,
+      writer,
+      inflatesSeenIndex: this.shape.oldSeenIndex === true,
+    });
   }
 
   /** Starts the clients that run transactions, if the shape has them. */
@@ -371,14 +352,6 @@ export class Cluster {
       ranges: new RangeChecks(world, ghosts, checks),
       history: new TransactionHistory(world, ghosts, checks.transactions),
     });
-  }
-
-  /**
-   * True if every other node speaks an old protocol to clients and routers, which has neither coalesced requests nor
-   * transactions. That is so in every fifth seed, and more rarely in seeds with transactions. Splits rule it out.
-   */
-  get hasOldSessions(): boolean {
-    return !this.shape.splits && this.world.seed % (this.shape.transactions ? 25 : 5) === 0;
   }
 
   /** Crashes a node together with its clients' connections. */
@@ -445,8 +418,9 @@ export class Cluster {
       // As much as a full disk has left at most.
       copyReserveBytes: 4_000,
       sessionWindowMs: shape.sessionWindowMs,
-      // Four of thirteen seeds keep at most two sessions in memory, and so archive and restore all the time.
-      residentSessionsMax: world.seed % 13 >= 9 ? world.seed % 3 : SESSIONS_MAX * SESSION_ARCHIVE_THRESHOLD,
+      residentSessionsMax: shape.archivedSessions
+        ? world.pick([0, 1, 2])
+        : SESSIONS_MAX * SESSION_ARCHIVE_THRESHOLD,
       idempotencyMs: shape.idempotencyMs,
       logCacheBytes: world.pick([200, 2_000, 100_000]),
       // A small append leaves the remaining entries to the next one, by which time the leader may have
@@ -497,7 +471,7 @@ export class Cluster {
       Math.max(world.pick(sizes), isWide ? STREAM_IN_FLIGHT_MAX : 0);
     const inFlightMax = pickWindow([3, 20, 2_048]);
     for (const [at, node] of this.nodes.entries()) {
-      const protocolMax = this.hasOldSessions && at % 2 === 1 ? COALESCING_PROTOCOL - 1 : PROTOCOL_MAX;
+      const protocolMax = shape.oldSessions && at % 2 === 1 ? COALESCING_PROTOCOL - 1 : PROTOCOL_MAX;
       sessions.add(nodeServer(world, node, inFlightMax, shape.partitions, protocolMax));
     }
     // Sometimes so tight that requests are refused.

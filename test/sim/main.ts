@@ -1,15 +1,23 @@
 /**
- * `npm run sim -- --seed N | --seeds A..B [--steps] [--faults LIST] [--leased] [--transactions] [--splits]
+ * `npm run sim -- --seed N | --seeds A..B [--steps] [--faults LIST] [--with LIST] [--without LIST]
  * [--minutes M] [--jobs J] [--hashes]`: runs seeds in child processes (this file again, with `--child`), and sums up their
  * results. The summary is the last line. Exit status 1 on a violation, which is shrunk and printed first, and
  * 2 on a wrong command line. `--hashes` prints the hash of every trace. `--keep LIST` (places in the plan of
- * the faults) and `--clients N` repeat a run as the shrinker has reduced it. `--leased` gives the controller
- * of every seed a lease, `--transactions` gives every seed transactions, and `--splits` doubles the partitions of
- * every seed twice. `--no-shrink` prints a failure without shrinking it.
+ * the faults) and `--clients N` repeat a run as the shrinker has reduced it. `--with` and `--without` turn
+ * features of features.ts on and off in every seed. `--leased`, `--transactions` and `--splits` are short for `--with`
+ * and that name. `--no-shrink` prints a failure without shrinking it.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
+import {
+  choose,
+  drawFeatures,
+  FEATURES,
+  type Feature,
+  type FeatureChoices,
+  formatChoices,
+} from './features.ts';
 import { type SimulationOptions, simulate } from './run.ts';
 import { onlyFaults, shrink } from './shrink.ts';
 import { findCoverageGaps, findSplitGaps, findTransactionGaps, Summary } from './summary.ts';
@@ -36,6 +44,8 @@ const { values } = parseArgs({
     seeds: { type: 'string' },
     steps: { type: 'boolean', default: false },
     faults: { type: 'string' },
+    with: { type: 'string', multiple: true, default: [] },
+    without: { type: 'string', multiple: true, default: [] },
     leased: { type: 'boolean', default: false },
     transactions: { type: 'boolean', default: false },
     splits: { type: 'boolean', default: false },
@@ -54,11 +64,33 @@ function usage(text: string): never {
   process.exit(2);
 }
 
+function parseFeatures(lists: readonly string[]): Feature[] {
+  return lists
+    .flatMap((list) => list.split(','))
+    .map(
+      (name) =>
+        FEATURES.find((feature) => feature === name.trim()) ??
+        usage(`there is no feature "${name}"; the features are ${FEATURES.join(', ')}`),
+    );
+}
+
+/** The features that the command line turns on or off. */
+function featureChoices(): FeatureChoices {
+  const short = (['leased', 'transactions', 'splits'] as const).filter((feature) => values[feature]);
+  const on = [...short, ...parseFeatures(values.with)];
+  const off = parseFeatures(values.without);
+  for (const feature of on)
+    if (off.includes(feature)) usage(`the feature ${feature} is turned both on and off`);
+  return { ...choose(on, true), ...choose(off, false) };
+}
+
 /** The options that the command line sets for every run. */
 function runOptions(): SimulationOptions {
   const { faults, keep, clients } = values;
-  const options: Mutable<SimulationOptions> = {};
+  const options: Mutable<SimulationOptions> = featureChoices();
   try {
+    // Choices that conflict do so in every seed.
+    drawFeatures(1, options);
     if (faults !== undefined) options.faults = onlyFaults(faults.split(','));
   } catch (error) {
     return usage((error as Error).message);
@@ -70,10 +102,6 @@ function runOptions(): SimulationOptions {
   if (clients !== undefined) options.shape = { clients: Number(clients) };
   const given = Object.entries({ faults, keep, clients }).filter(([, value]) => value !== undefined);
   options.flags = given.map(([name, value]) => ` --${name} ${value}`).join('');
-  if (values.leased) Object.assign(options, { leased: true, flags: `${options.flags} --leased` });
-  if (values.transactions)
-    Object.assign(options, { transactions: true, flags: `${options.flags} --transactions` });
-  if (values.splits) Object.assign(options, { splits: true, flags: `${options.flags} --splits` });
   return options;
 }
 
@@ -179,7 +207,7 @@ async function main(): Promise<void> {
   const isPlain = values.faults === undefined && values.keep === undefined && !values.leased;
   const missing = isPlain
     ? [
-        ...(values.transactions || values.splits ? [] : findCoverageGaps(summary)),
+        ...(formatChoices(featureChoices()) !== '' ? [] : findCoverageGaps(summary)),
         ...findTransactionGaps(summary),
         ...findSplitGaps(summary),
       ]

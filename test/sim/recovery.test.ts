@@ -1,17 +1,12 @@
 /** Runs the simulations of recovery.ts. `RINGKEEP_RECOVERY_SEEDS=FROM-TO` runs other seeds than those of CI. */
 import { expect, it } from 'vitest';
 import { simulateRaise, simulateRecovery } from './recovery.ts';
-import { hasMixedVersions } from './versions.ts';
 
-const [FROM = 1, TO = 20] = process.env.RINGKEEP_RECOVERY_SEEDS?.split('-').map(Number) ?? [];
-/** Both commands refuse to run with old versions. */
-const SEEDS = Array.from({ length: TO - FROM + 1 }, (_, at) => FROM + at).filter(
-  (seed) => !hasMixedVersions(seed),
-);
+const [FROM = 1, TO = 12] = process.env.RINGKEEP_RECOVERY_SEEDS?.split('-').map(Number) ?? [];
+const SEEDS = Array.from({ length: TO - FROM + 1 }, (_, at) => FROM + at);
 
 it('keeps all data of the survivor after a lost quorum, even when the lost nodes return', () => {
-  // A recovery may lose the increments of salted counters, which every third seed has and checks.
-  const runs = SEEDS.filter((seed) => seed % 3 !== 0).map((seed) => simulateRecovery(seed));
+  const runs = SEEDS.map((seed) => simulateRecovery(seed));
   expect(runs.flatMap((counts) => [...counts.keys()])).toEqual(
     expect.arrayContaining([
       'recovery lost committed entries',
@@ -29,6 +24,6 @@ it('continues from the more advanced of two survivors, and shuts out the lost no
 });
 
 it('keeps every guarantee while the versions are raised amid faults', async () => {
-  for (const seed of SEEDS.filter((each) => each % 5 === 1))
+  for (const seed of SEEDS.slice(0, Math.ceil(SEEDS.length / 4)))
     expect((await simulateRaise(seed)).has('node index_jumped')).toBe(true);
 });

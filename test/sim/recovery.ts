@@ -12,6 +12,7 @@ import { mapOf } from './checks/lineage.ts';
 import type { ShadowLog } from './checks/shadow.ts';
 import { SPLIT_STEPS, type SplitStep } from './checks/split-checks.ts';
 import { Cluster, drawShape } from './cluster.ts';
+import { choose, drawFeatures, drawOnly, type Feature } from './features.ts';
 import { isEstablished, requireProgress, requireSplits, runUntil, settle, simulate } from './run.ts';
 import type { SimNode } from './servers/sim-node.ts';
 import { onlyFaults } from './shrink.ts';
@@ -223,7 +224,10 @@ function restartEmpty(cluster: Cluster, node: SimNode): void {
   node.start();
 }
 
-/** Runs one recovery, and returns how often each path was taken. The seed must be one without salted keys. */
+/** Both commands refuse to run with old versions, and a recovery may lose the increments of salted counters. */
+const DRAWN: readonly Feature[] = ['archivedSessions', 'oldSessions', 'defaultLeader', 'defaultAll'];
+
+/** Runs one recovery, and returns how often each path was taken. */
 export function simulateRecovery(
   seed: number,
   print: ((line: string) => void) | null = null,
@@ -235,11 +239,12 @@ export function simulateRecovery(
   const cluster = new Cluster(
     world,
     drawShape(world, {
+      ...choose(drawFeatures(seed, { ...drawOnly(...DRAWN), splits }), true),
       nodes,
       replicationFactor,
       spares: 0,
       controllers: 1,
-      ...(splits && { splits, partitions: world.pick([1, 1, 2]) }),
+      ...(splits && { partitions: world.pick([1, 1, 2]) }),
     }),
     {
       moves: { bytesPerSecond: 1_000_000 },
@@ -311,7 +316,7 @@ export async function simulateRaise(seed: number): Promise<ReadonlyMap<string, n
     cluster.world.schedule(cluster.world.between(0, 200), order);
   };
   const { counts } = await simulate(seed, {
-    leased: false,
+    ...drawOnly(...DRAWN, 'salting', 'rangeReaders', 'nearCache', 'sickness'),
     faultMs: 1_500,
     faultEveryMs: 200,
     faults,

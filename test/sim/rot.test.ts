@@ -4,7 +4,6 @@
  */
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { BadBlocks } from './faults/bad-blocks.ts';
-import { weightsOf } from './faults/nemesis.ts';
 import { type SimulationOptions, simulate } from './run.ts';
 import { onlyFaults } from './shrink.ts';
 
@@ -75,9 +74,5 @@ describe('bad blocks', { timeout: 120_000 }, () => {
     let seed = 1;
     while (seed <= SEEDS && !(await isCaught(seed))) seed += 1;
     expect(seed).toBeLessThanOrEqual(SEEDS);
-  });
-
-  it('occur by default only in seeds above 500', () => {
-    expect([500, 501].map((seed) => weightsOf(seed).rot > 0)).toEqual([false, true]);
   });
 });

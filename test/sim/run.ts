@@ -12,31 +12,14 @@ import type { PartitionRecord } from '../../src/common/topology.ts';
 import type { Leadership } from '../../src/node/core/leadership.ts';
 import { isMember } from '../../src/router/controller/state/index.ts';
 import { checkHistory, describeKey } from './checks/history.ts';
-import { hasRangeReaders } from './clients/range-readers.ts';
 import type { WorkloadClient } from './clients/workload.ts';
 import { DEFAULT_READ, SINGLE_KEY } from './clients/workload.ts';
-import {
-  Cluster,
-  type ClusterShape,
-  drawLease,
-  drawShape,
-  drawTransactionShape,
-  hasPlainLoad,
-  hasTransactions,
-  isLeased,
-} from './cluster.ts';
-import {
-  type FaultWeights,
-  hasSickness,
-  Nemesis,
-  type PlannedFault,
-  planFaults,
-  weightsOf,
-} from './faults/nemesis.ts';
+import { Cluster, type ClusterShape, drawLease, drawShape, drawTransactionShape } from './cluster.ts';
+import { type FaultWeights, Nemesis, type PlannedFault, planFaults, weightsOf } from './faults/nemesis.ts';
+import { choose, drawFeatures, type Feature, type FeatureChoices, formatChoices } from './features.ts';
 import { runCalmPhase } from './sickness/calm-phase.ts';
 import {
   addLoadAtCutOvers,
-  hasSplits,
   isPurged,
   isSplit,
   logCopyMs,
@@ -46,15 +29,9 @@ import {
 import { runVirtually } from './virtual-process.ts';
 import { SimulationFailure, World } from './world.ts';
 
-/** The options of a run, which all have defaults. Times are in virtual ms. */
-export interface SimulationOptions {
-  readonly shape?: Partial<ClusterShape>;
-  /** Whether the controller has a lease; the default depends on the seed. */
-  readonly leased?: boolean;
-  /** Whether some clients run transactions; the default depends on the seed. */
-  readonly transactions?: boolean;
-  /** Whether the partitions are doubled twice. The default depends on the seed, unless other features or faults are chosen. */
-  readonly splits?: boolean;
+/** The options of a run. The seed decides what is absent, including the features. Times are in virtual ms. */
+export interface SimulationOptions extends FeatureChoices {
+  readonly shape?: Partial<Omit<ClusterShape, Feature>>;
   readonly faults?: Partial<FaultWeights>;
   /** How long faults are injected. */
   readonly faultMs?: number;
@@ -66,13 +43,14 @@ export interface SimulationOptions {
   readonly operate?: (cluster: Cluster) => void;
   /** Sees every trace line. */
   readonly print?: (line: string) => void;
-  /** Flags of `npm run sim` that stand for these options in the text of a failure, each with a space before it. */
+  /** Flags of `npm run sim` that stand for the options other than features in the text of a failure, each with a space before it. */
   readonly flags?: string;
 }
 
 /** The result of a run. */
 export interface SimulationResult {
   readonly seed: number;
+  readonly features: readonly Feature[];
   readonly events: number;
   readonly operations: number;
   readonly virtualMs: number;
@@ -113,20 +91,19 @@ const ROUTERS_MS = 5_000;
 
 /** Runs one simulation to its end. Rejects with a `SimulationFailure`. */
 export async function simulate(seed: number, options: SimulationOptions = {}): Promise<SimulationResult> {
-  const world = new World(seed, options.print ?? null, options.flags);
-  const { leased = isLeased(seed), transactions = hasTransactions(seed) } = options;
-  const isChosen = (options.leased ?? options.transactions ?? options.faults) !== undefined;
-  const { splits = !isChosen && hasSplits(seed) } = options;
+  const world = new World(seed, options.print ?? null, formatChoices(options) + (options.flags ?? ''));
+  const features = drawFeatures(seed, options);
+  const chosen = choose(features, true);
+  const { leased, transactions, splits } = chosen;
   const shape = {
+    ...chosen,
     ...(leased && drawLease(world)),
     ...(transactions && drawTransactionShape(world)),
-    // A run that chooses its own faults tests particular paths, which need all kinds of calls.
-    ...(!transactions && options.faults === undefined && hasPlainLoad(world) && { plainLoad: true }),
-    ...(splits && { splits, partitions: world.pick([1, 1, 1, 1, 2, 2, 3]) }),
+    ...(splits && { partitions: world.pick([1, 1, 1, 1, 2, 2, 3]) }),
     ...options.shape,
   };
   const cluster = new Cluster(world, drawShape(world, shape));
-  const weights = { ...weightsOf(seed, leased, splits), ...options.faults };
+  const weights = { ...weightsOf(chosen), ...options.faults };
   const stretch = (leased ? LEASED_STRETCH : 1) * (splits ? SPLIT_STRETCH : 1);
   const durationMs =
     options.faultMs ?? world.between(1_500, 3_500) * stretch * (transactions ? TRANSACTION_SHARE : 1);
@@ -149,6 +126,7 @@ export async function simulate(seed: number, options: SimulationOptions = {}): P
   for (const [name, count] of Object.entries(counts)) world.counts.set(`operation ${name}`, count);
   return {
     seed,
+    features,
     events: world.events,
     operations: cluster.checks.history.length,
     virtualMs: world.now,
@@ -178,11 +156,8 @@ function run(
       at <= routedClients,
       at <= Math.max(1, routedClients),
     );
-  // Watches are expensive, so half of the seeds with transactions go without them.
-  if (!cluster.shape.transactions || world.seed % 16 >= 8) {
-    cluster.startReaders();
-    cluster.startCacheClient();
-  }
+  cluster.startReaders();
+  cluster.startCacheClient();
   cluster.startTransactionClients();
   if (cluster.shape.splits) {
     upgradeOldNodes(cluster, SPLIT_PROTOCOL, durationMs / 4);
@@ -202,7 +177,7 @@ function run(
   requireProgress(cluster);
   requireTransactionProgress(cluster);
   settle(cluster);
-  if (hasSickness(world.seed)) runCalmPhase(cluster);
+  if (cluster.shape.sickness) runCalmPhase(cluster);
   cluster.transactionClients?.check();
   cluster.checks.counterChecks.finish();
   cluster.checks.checkPutsOnce();
@@ -304,12 +279,12 @@ export function requireProgress(cluster: Cluster): void {
 
 /** A transaction and a snapshot succeed while the workload continues, unless old versions forbid them. */
 function requireTransactionProgress(cluster: Cluster): void {
-  const { transactionClients, hasOldSessions } = cluster;
+  const { transactionClients, shape } = cluster;
   if (transactionClients === null) return;
   let isDone = false;
   transactionClients.probe(
     () =>
-      !hasOldSessions &&
+      !shape.oldSessions &&
       (cluster.controller?.topology()?.protocolGate ?? PROTOCOL_MAX) >= TRANSACTION_PROTOCOL,
     () => {
       isDone = true;
@@ -347,7 +322,7 @@ export function settle(cluster: Cluster): void {
   cluster.salter.stop();
   runUntil(cluster, SETTLE_MS, 'all operations end', () => clients.every(({ open }) => open === 0));
   endTransactions(cluster);
-  if (hasRangeReaders(world)) endReaders(cluster);
+  if (cluster.shape.rangeReaders) endReaders(cluster);
   // Each request got its one last reply, and none is counted any more.
   runUntil(cluster, ROUTERS_MS, 'no router holds anything', () => cluster.routers.every(({ idle }) => idle));
   runUntil(cluster, SETTLE_MS, 'what is due has ended', () => !hasOverdueExpiry(cluster));

@@ -18,7 +18,6 @@ const SHAPE: Partial<ClusterShape> = {
 };
 
 const LIKE_PRODUCTION: ClusterOverrides = {
-  hasCurrentVersions: true,
   hasProductionWindows: true,
   hasProductionTimeouts: true,
   clockRate: 1,

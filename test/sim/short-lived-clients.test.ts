@@ -17,7 +17,6 @@ import { MESSAGE_BYTES_TARGET } from '../../src/wire/dial/outbox.ts';
 import type { Reply } from '../../src/wire/protocol/index.ts';
 import { SimBench } from '../support/fixtures/sim-bench.ts';
 
-/** A seed in which all nodes speak the current protocol. */
 const SEED = 3;
 const MINUTE_MS = 60_000;
 const MINUTES = 30;

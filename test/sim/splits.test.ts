@@ -2,13 +2,9 @@
 import { expect, it } from 'vitest';
 import { simulateRecovery } from './recovery.ts';
 import { simulate } from './run.ts';
-import { hasMixedVersions } from './versions.ts';
 
-const [FROM = 1, TO = 5] = process.env.RINGKEEP_RECOVERY_SEEDS?.split('-').map(Number) ?? [];
-/** A recovery refuses old versions, and may lose the increments of salted counters, which every third seed has. */
-const RECOVERY_SEEDS = Array.from({ length: TO - FROM + 1 }, (_, at) => FROM + at).filter(
-  (seed) => !hasMixedVersions(seed) && seed % 3 !== 0,
-);
+const [FROM = 1, TO = 4] = process.env.RINGKEEP_RECOVERY_SEEDS?.split('-').map(Number) ?? [];
+const RECOVERY_SEEDS = Array.from({ length: TO - FROM + 1 }, (_, at) => FROM + at);
 
 it.each([
   ['salted keys, scans and watches', 12, false],

@@ -1,4 +1,4 @@
-/** Chooses the seeds whose partitions are split, orders the splits as an operator would, and tells when they are done. */
+/** Orders the splits of partitions as an operator would, and tells when they are done. */
 
 import { RingkeepError } from '../../src/common/errors.ts';
 import { modulusOf } from '../../src/common/partition-map.ts';
@@ -7,16 +7,9 @@ import { mapOf } from './checks/lineage.ts';
 import { nextBurst, nextOperation } from './clients/workload.ts';
 import type { Cluster } from './cluster.ts';
 
-/** The seeds of the remainder with splits that tests name. They keep the runs that they have without splits. */
-const NAMED_SEEDS = [4, 9, 504, 509];
 const ORDER_EVERY_MS = 100;
 /** Each client makes this many further calls, or groups of calls, within this time after a leader is asked to split. */
 const CUT_OVER_LOAD = { turns: 8, withinMs: 60 };
-
-/** Returns true if a seed has splits by default. One in five does. */
-export function hasSplits(seed: number): boolean {
-  return seed % 5 === 4 && !NAMED_SEEDS.includes(seed);
-}
 
 /** Orders the splits after `delayMs`, and repeats the order, because a crash or a restore of the store can lose it. */
 export function orderSplits(cluster: Cluster, delayMs: number): void {

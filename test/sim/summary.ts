@@ -5,10 +5,12 @@
 import { SPLIT_STEPS } from './checks/split-checks.ts';
 import { FAULT_KINDS, type FaultKind, weightsOf } from './faults/nemesis.ts';
 import { SPLIT_VICTIMS } from './faults/reshard-faults.ts';
+import { choose, type Feature } from './features.ts';
 
 /** The result of one seed. `counts` are pairs, so that they can be sent between processes. */
 export interface SeedResult {
   readonly seed: number;
+  readonly features: readonly Feature[];
   readonly operations: number;
   readonly virtualMs: number;
   readonly traceHash: string;
@@ -228,8 +230,8 @@ export class Summary {
   /** By kind of fault: how many of the seeds may have it. */
   readonly eligibleSeeds = new Map<FaultKind, number>();
 
-  add({ seed, operations, virtualMs, counts }: SeedResult): void {
-    const weights = weightsOf(seed);
+  add({ features, operations, virtualMs, counts }: SeedResult): void {
+    const weights = weightsOf(choose(features, true));
     for (const kind of FAULT_KINDS)
       if (weights[kind] > 0) this.eligibleSeeds.set(kind, (this.eligibleSeeds.get(kind) ?? 0) + 1);
     this.seeds += 1;

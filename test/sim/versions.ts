@@ -14,18 +14,11 @@ import {
 import { createRandom, type Random } from '../../src/common/random.ts';
 import type { NodeRecord } from '../../src/common/topology.ts';
 import { type Entry, isTransactionCommand, keyCommands } from '../../src/node/core/state/entry.ts';
+import type { FeatureChoices } from './features.ts';
 import type { World } from './world.ts';
 
 /** The chance that a node starts old, or that a controller run is held, in a seed with mixed versions. */
 const OLD_CHANCE = 0.3;
-
-/**
- * Returns whether a seed has mixed versions. Three of eleven do, so that this combines with every other
- * choice that depends on the seed.
- */
-export function hasMixedVersions(seed: number): boolean {
-  return seed % 11 >= 8;
-}
 
 /** The versions of one simulation. */
 export class Versions {
@@ -38,10 +31,10 @@ export class Versions {
   private readonly hasTransactions: boolean;
   private readonly isMixed: boolean;
 
-  constructor(world: World, hasTransactions: boolean, areAllCurrent = false) {
-    this.isMixed = !areAllCurrent && hasMixedVersions(world.seed);
+  constructor(world: World, { mixedVersions = false, transactions = false }: FeatureChoices) {
+    this.isMixed = mixedVersions;
     this.world = world;
-    this.hasTransactions = hasTransactions;
+    this.hasTransactions = transactions;
     this.random = createRandom(world.seed * 7 + 6);
   }
 

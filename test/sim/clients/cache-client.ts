@@ -32,6 +32,8 @@ export interface CacheClientOptions extends RangeClientDeps {
   readonly workload: Workload;
   /** Sends the writes. It has no workload of its own. */
   readonly writer: WorkloadClient;
+  /** Whether results get the highest `seenIndex` that a node of an earlier build could have reported. */
+  readonly inflatesSeenIndex: boolean;
 }
 
 type Callback<T> = (reply: T | null, error: RingkeepError | null) => void;
@@ -48,11 +50,6 @@ const PROBE_MS = 20;
 
 const BASE_SPEC = { ack: 'quorum', condition: null, ttlMs: 0, ...SINGLE_KEY, ...DEFAULT_READ } as const;
 
-/** Returns whether a seed has a cache client: one in four does. */
-export function hasNearCache({ seed }: World): boolean {
-  return seed % 4 === 2;
-}
-
 export class CacheClient {
   readonly id = 'cache-client';
   readonly #options: CacheClientOptions;
@@ -60,8 +57,6 @@ export class CacheClient {
   readonly #client: RangeClient;
   readonly #state: CacheState;
   readonly #maxStalenessMs: number;
-  /** Whether results get the highest `seenIndex` that a node of an earlier build could have reported. */
-  readonly #inflatesSeenIndex: boolean;
   /** By key, the version of the last write that was acknowledged through the cache. */
   readonly #ownVersions = new Map<string, number>();
   /** Replies that have arrived and are being delayed. */
@@ -75,7 +70,6 @@ export class CacheClient {
     this.#world = world;
     this.#client = new RangeClient(this.id, { ...options, routers: world.chance(0.5) ? routers : [] });
     this.#maxStalenessMs = world.pick([100, 100, 300]);
-    this.#inflatesSeenIndex = world.seed % 8 === 2;
     const limits = { entriesMax: world.pick([4, 100]), bytesMax: 1e6, maxStalenessMs: this.#maxStalenessMs };
     this.#state = new CacheState(limits, (subscription) => this.#startWatch(subscription));
     for (let reader = 0; reader < READERS; reader += 1) this.#readLater();
@@ -161,7 +155,7 @@ export class CacheClient {
       }
       checks.seenIndex.check(this.id, { keyspace: '', key: bytes, sessionIndex: 0 }, value);
       if (fetch.newestVersion > value.version) world.count('near cache get overtaken by a write');
-      const seenIndex = this.#inflatesSeenIndex ? ghosts[value.partition]!.length : value.seenIndex;
+      const seenIndex = this.#options.inflatesSeenIndex ? ghosts[value.partition]!.length : value.seenIndex;
       this.#state.endFetch(fetch, { ...value, seenIndex });
       this.#check(operation, value, ownVersion);
       done();

@@ -1,18 +1,12 @@
 /**
- * The clients that scan and watch ranges of keys in a quarter of the seeds, with their own random numbers.
+ * The clients that scan and watch ranges of keys, with their own random numbers.
  * One is routed and one is direct. Each has a scanner, and every partition has a watcher on one of them.
  */
 import { slicesOf } from '../../../src/common/partition-map.ts';
 import { createRandom } from '../../../src/common/random.ts';
-import type { World } from '../world.ts';
 import { RangeClient, type RangeClientDeps } from './range-client.ts';
 import { type ReaderDeps, Scanner } from './scanner.ts';
 import { Watcher } from './watcher.ts';
-
-/** Whether ranges are read in a seed: in one of four. */
-export function hasRangeReaders({ seed }: World): boolean {
-  return seed % 4 === 0;
-}
 
 /** All of them, in one simulation. */
 export class RangeReaders {
@@ -23,7 +17,6 @@ export class RangeReaders {
   /** Begins to read; the cluster is formed. */
   start(deps: ReaderDeps & RangeClientDeps): void {
     const { world, routers } = deps;
-    if (!hasRangeReaders(world)) return;
     const random = createRandom(world.seed * 104_729);
     for (const [id, routerIds] of [['routed-reader', routers] as const, ['direct-reader', []] as const]) {
       const client = new RangeClient(id, { ...deps, routers: routerIds });

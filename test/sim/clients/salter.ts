@@ -1,6 +1,5 @@
 /**
  * Keeps salting and unsalting keys of the workload, at any node that believes that it leads their partition.
- * It runs in a third of the seeds and has its own random numbers, so that the other seeds are unaffected.
  */
 import { modulusFor } from '../../../lab/chaos/workload/raw-request.ts';
 import { NO_BYTES } from '../../../src/common/bytes.ts';
@@ -10,11 +9,6 @@ import { MIXED_PREFIX } from '../checks/salted-counter-checks.ts';
 import type { SimNode } from '../servers/sim-node.ts';
 import type { World } from '../world.ts';
 import type { Workload } from './workload.ts';
-
-/** Whether the keys of a seed are salted: of one in three. */
-export function hasSalting({ seed }: World): boolean {
-  return seed % 3 === 0;
-}
 
 /** The time between two commands, ms. */
 const INTERVAL_MS = 60;
@@ -35,7 +29,11 @@ export class Salter {
     this.nodes = nodes;
     this.workload = workload;
     this.random = createRandom(world.seed * 7_919);
-    if (hasSalting(world)) this.scheduleNext();
+  }
+
+  /** Begins to send commands. */
+  start(): void {
+    this.scheduleNext();
   }
 
   /** Sends no more commands. Salted keys stay salted. */

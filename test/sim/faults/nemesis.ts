@@ -8,8 +8,8 @@
  */
 
 import { createRandom } from '../../../src/common/random.ts';
-import { type Cluster, isLeased } from '../cluster.ts';
-import { hasSplits } from '../splits.ts';
+import type { Cluster } from '../cluster.ts';
+import { FEATURES, type Feature, type FeatureChoices } from '../features.ts';
 import * as control from './control-faults.ts';
 import * as seats from './election-faults.ts';
 import { type Fault, Injection, type InjectionHost } from './injection.ts';
@@ -67,7 +67,7 @@ const FAULTS = {
   store: { weight: 2, inject: control.store },
   restored: { weight: 1, inject: control.restored },
   move: { weight: 3, inject: control.move },
-  strand: { weight: 4, inject: control.strand },
+  strand: { weight: 9, inject: control.strand },
   overtake: { weight: 6, inject: control.overtake },
   join: { weight: 2, inject: members.join },
   leave: { weight: 2, inject: members.leave },
@@ -95,30 +95,24 @@ export const FAULT_WEIGHTS = Object.fromEntries(
   FAULT_KINDS.map((kind) => [kind, FAULTS[kind].weight]),
 ) as FaultWeights;
 
-/** The first so many seeds have no `rot`, `cleanStop` or `revokeViews`: tests rely on the paths that some of them take. */
-const PLAIN_SEEDS = 500;
+/** The kinds that occur only in runs with a feature. */
+const FAULTS_OF_FEATURES: { readonly [Name in Feature]?: readonly FaultKind[] } = {
+  leased: ELECTION_FAULT_KINDS,
+  splits: ['reshard'],
+  sickness: Object.keys(SICKNESS_FAULTS) as FaultKind[],
+  rot: ['rot'],
+  cleanStops: ['cleanStop'],
+  revokedViews: ['revokeViews'],
+};
 
-/**
- * Returns true if a seed has sick nodes, among its faults and in a calm phase at its end. Eight of nineteen do. The remainders are
- * chosen so that no seed that a test names for its plan of faults is among them.
- */
-export function hasSickness(seed: number): boolean {
-  return [1, 3, 7, 9, 11, 13, 15, 17].includes(seed % 19);
-}
-
-/** The weights of a seed for which no others are asked. */
-export function weightsOf(seed: number, leased = isLeased(seed), splits = hasSplits(seed)): FaultWeights {
-  const disabled = [
-    ...(seed > PLAIN_SEEDS ? [] : ['rot', 'cleanStop']),
-    // These seeds are among those whose clients open read views.
-    ...(seed > PLAIN_SEEDS && seed % 16 === 12 ? [] : ['revokeViews']),
-    ...(splits ? [] : ['reshard']),
-    ...(leased ? ['restored'] : ELECTION_FAULT_KINDS),
-    ...(hasSickness(seed) ? [] : Object.keys(SICKNESS_FAULTS)),
-  ];
-  // `strand` seldom takes effect. Only these seeds try it more often, because tests name others for their plans.
-  const strand = FAULT_WEIGHTS.strand * (hasSickness(seed) ? 4 : 1);
-  return { ...FAULT_WEIGHTS, strand, ...Object.fromEntries(disabled.map((kind) => [kind, 0])) };
+/** Returns the default weights of a run with these features. */
+export function weightsOf(features: FeatureChoices): FaultWeights {
+  const disabled = FEATURES.flatMap((feature) =>
+    features[feature] ? [] : (FAULTS_OF_FEATURES[feature] ?? []),
+  );
+  // With a lease, `staleEtcd` rolls the topology store back.
+  if (features.leased) disabled.push('restored');
+  return { ...FAULT_WEIGHTS, ...Object.fromEntries(disabled.map((kind) => [kind, 0])) };
 }
 
 /**

@@ -98,7 +98,6 @@ export class Trial {
     const cluster = new Cluster(world, drawShape(world, { ...SHAPE, ...shape }), {
       hasProductionTimeouts: true,
       hasProductionWindows,
-      hasCurrentVersions: true,
       core: CORE,
       segmentBytes: 4_096,
       storeReadMs: 0.2,
