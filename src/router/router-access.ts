@@ -48,7 +48,7 @@ export function createAccessHandlers(
     runOnController(
       sources,
       peer,
-      (shell) => shell.storeAccess(access, basedOn),
+      (controller) => controller.storeAccess(access, basedOn),
       async (at) => (await connector.storeAccess(at, hello(), { access, basedOn }, COMMAND_TIMEOUT_MS)).later,
     );
   const broadcast = async (access: StoredAccess): Promise<string[]> => {

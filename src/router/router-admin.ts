@@ -27,7 +27,7 @@ import type { ProxyStats } from './proxy/index.ts';
 import {
   type AddressProblem,
   type ClusterScrubs,
-  type ControllerShell,
+  type ControllerAdmin,
   collectTransactions,
   RecordsTag,
   SAMPLE_PROCESS_TIMEOUT_MS,
@@ -54,8 +54,8 @@ export interface AdminSources {
   readonly topologySource: TopologySource;
   readonly scrubs: ClusterScrubs;
   readonly events: EventLog;
-  /** Returns the controller's shell if this router is the controller, and null otherwise. */
-  shell(): ControllerShell | null;
+  /** Returns the controller's admin calls if this router is the controller, and null otherwise. */
+  controller(): ControllerAdmin | null;
   /** Returns the address of the router to forward controller requests to, or undefined if none is known. */
   controllerAddress(): string | undefined;
   hello(): Hello;
@@ -95,7 +95,7 @@ export function localStatus(
   more: Partial<RouterStats> = {},
   hasReplicas = true,
 ): StatusReply {
-  const shell = sources.shell();
+  const controller = sources.controller();
   const { mode, waitingFor, partitions, nodes } = sources.controllerStatus();
   const stats: RouterStats = {
     ...sources.localStats(),
@@ -105,14 +105,14 @@ export function localStatus(
       .filter(({ unavailable }) => unavailable !== '')
       .map(({ partition, phase, unavailable }) => ({ partition, phase, reason: unavailable })),
     nodes,
-    protocols: shell?.nodeProtocols() ?? [],
+    protocols: controller?.nodeProtocols() ?? [],
     addressTroubles: sources.addressProblems(),
     routerAddressTroubles: sources.routerAddressTroubles(),
     routers: sources.routers(),
-    ...(shell?.healthStats() ?? { missingRouters: [], handovers: [] }),
-    backups: shell?.backups(),
-    links: shell?.links(),
-    splits: shell?.splitStatus(),
+    ...(controller?.healthStats() ?? { missingRouters: [], handovers: [] }),
+    backups: controller?.backups(),
+    links: controller?.links(),
+    splits: controller?.splitStatus(),
     backupsExpectedMs: sources.backupsExpectedMs(),
     ...sources.topologySource.etcdMemberStats(),
     ...more,
@@ -120,8 +120,8 @@ export function localStatus(
   const json = JSON.stringify(stats);
   return {
     topology: sources.topology(),
-    nodes: shell?.nodeStatuses() ?? [],
-    replicas: (hasReplicas && shell?.leaderReports()) || [],
+    nodes: controller?.nodeStatuses() ?? [],
+    replicas: (hasReplicas && controller?.leaderReports()) || [],
     json,
   };
 }
@@ -143,11 +143,11 @@ function forwardAddress(sources: AdminSources, peer: Peer | null): string | unde
 export async function runOnController<T>(
   sources: AdminSources,
   peer: Peer | null,
-  local: (shell: ControllerShell) => T | Promise<T>,
+  local: (controller: ControllerAdmin) => T | Promise<T>,
   remote: (address: string) => Promise<T>,
 ): Promise<T> {
-  const shell = sources.shell();
-  if (shell !== null) return local(shell);
+  const controller = sources.controller();
+  if (controller !== null) return local(controller);
   const noController = (reason: string) =>
     new RingkeepError('NOT_READY', `there is no controller at present; ${reason}`, 'not_applied', {
       retryAfterMs: NO_CONTROLLER_RETRY_MS,
@@ -184,14 +184,14 @@ function createRecoveryHandlers(sources: AdminSources): Pick<AdminHandler, 'reco
       runOnController(
         sources,
         peer,
-        (shell) => shell.recover(request, (node) => isAnswering(sources, node)),
+        (controller) => controller.recover(request, (node) => isAnswering(sources, node)),
         (at) => connector.recover(at, hello(), request, COMMAND_TIMEOUT_MS),
       ),
     raiseVersions: (peer, request) =>
       runOnController(
         sources,
         peer,
-        (shell) => shell.raiseVersions(request),
+        (controller) => controller.raiseVersions(request),
         (at) => connector.raiseVersions(at, hello(), request, COMMAND_TIMEOUT_MS),
       ),
   };
@@ -217,35 +217,35 @@ function createSettingHandlers(
       runOnController(
         sources,
         peer,
-        (shell) => shell.setAck(change),
+        (controller) => controller.setAck(change),
         (at) => connector.setAck(at, hello(), change, COMMAND_TIMEOUT_MS),
       ),
     moves: (peer, request) =>
       runOnController(
         sources,
         peer,
-        (shell) => shell.moves(request),
+        (controller) => controller.moves(request),
         (at) => connector.moves(at, hello(), request, COMMAND_TIMEOUT_MS),
       ),
     split: (peer, request) =>
       runOnController(
         sources,
         peer,
-        (shell) => shell.split(request, () => surveyProcesses(sources)),
+        (controller) => controller.split(request, () => surveyProcesses(sources)),
         (at) => connector.split(at, hello(), request, COMMAND_TIMEOUT_MS),
       ),
     links: (peer, request) =>
       runOnController(
         sources,
         peer,
-        (shell) => shell.updateLinks(request),
+        (controller) => controller.updateLinks(request),
         (at) => connector.links(at, hello(), request, COMMAND_TIMEOUT_MS),
       ),
     backups: (peer, request) =>
       runOnController(
         sources,
         peer,
-        (shell) => shell.updateBackups(request),
+        (controller) => controller.updateBackups(request),
         (at) => connector.backups(at, hello(), request, COMMAND_TIMEOUT_MS),
       ),
   };
@@ -260,12 +260,12 @@ async function acceptReachReport(
   { hello }: Peer,
   unreachableNodes: readonly string[],
 ): Promise<Record<string, never>> {
-  const shell = sources.shell();
-  if (shell === null) throw new RingkeepError('NOT_READY', 'this router is not the controller');
+  const controller = sources.controller();
+  if (controller === null) throw new RingkeepError('NOT_READY', 'this router is not the controller');
   const router = hello.role === 'router' && sources.routers().find(({ id }) => id === hello.router?.id);
   if (!router)
     throw new RingkeepError('INVALID_ARGUMENT', 'only a router of this cluster can report unreachable nodes');
-  shell.routerReach(router.id, unreachableNodes);
+  controller.routerReach(router.id, unreachableNodes);
   return {};
 }
 
@@ -276,7 +276,7 @@ export function createAdminHandlers(sources: AdminSources): AdminHandler {
   return {
     status: async (peer, { recordsTag }) => {
       const call = recordsTag === undefined ? {} : { recordsTag };
-      const address = sources.shell() === null ? forwardAddress(sources, peer) : undefined;
+      const address = sources.controller() === null ? forwardAddress(sources, peer) : undefined;
       const reply =
         address && (await connector.adminStatus(address, hello(), call, STATUS_TIMEOUT_MS).catch(() => null));
       // While a cluster is switched to TLS, callers in plain text get the status too, but learn nothing of users.

@@ -25,7 +25,7 @@ import { type AdminSources, localStatus } from './router-admin.ts';
 
 /** Registers the metrics about backups. A series is absent while its value is unknown. */
 function exposeBackups(registry: Registry, sources: AdminSources): void {
-  const backups = (): BackupStatus[] => sources.shell()?.backups() ?? [];
+  const backups = (): BackupStatus[] => sources.controller()?.backups() ?? [];
   const define = (name: string, help: string, collect: () => MetricSeries[], ...labels: string[]) =>
     expose(registry, `ringkeep_router_${name}`, help, collect, labels);
   const newestAge = (): MetricSeries[] => {
@@ -93,7 +93,7 @@ function exposeLinks(registry: Registry, sources: AdminSources): void {
     read: (status: LinksStatus) => MetricSeries[],
   ): void => {
     const collect = (): MetricSeries[] => {
-      const status = sources.shell()?.links();
+      const status = sources.controller()?.links();
       return status ? read(status) : [];
     };
     expose(registry, `ringkeep_router_${name}`, help, collect, labels);
@@ -175,7 +175,7 @@ export function exposeHealth(registry: Registry, sources: AdminSources): void {
     read: (report: HealthReport) => MetricSeries[],
   ) => {
     const collect = (): MetricSeries[] => {
-      if (sources.shell() === null) return [];
+      if (sources.controller() === null) return [];
       if (report === null) queueMicrotask(() => (report = null));
       const facts = () => healthFactsOf(localStatus(sources), {}, Date.now());
       report ??= judgeHealth({ ...facts(), expiringTokens: sources.expiringTokens() });
@@ -198,7 +198,7 @@ export function exposeHealth(registry: Registry, sources: AdminSources): void {
     'Processes that the controller misses. `component` is node, router, etcd or backup.',
     ['component'],
     (current) =>
-      Object.entries(countProcessesDown(current, sources.shell()?.backups() ?? [])).map(
+      Object.entries(countProcessesDown(current, sources.controller()?.backups() ?? [])).map(
         ([component, count]) => [{ component }, count],
       ),
   );

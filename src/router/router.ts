@@ -293,7 +293,7 @@ class Router {
     if (httpListen !== undefined) this.#http = await this.#listenHttp(httpListen, server);
     const reporter = new ReachReporter({
       caller: this.#polling,
-      shell: () => this.#control.shell,
+      shell: () => this.#control.shell?.admin ?? null,
       controllerAddress: () => this.#feed.address,
       routers: () => this.#known.routers,
       hello: () => ({ ...this.#hello(), router: this.#self() }),
@@ -301,7 +301,7 @@ class Router {
     this.#stopTicks = onSlowTick(() => {
       this.#proxy.checkReach((unreachableNodes) => reporter.report(unreachableNodes));
       this.#watchers.tick();
-      void this.#control.shell?.checkSplits(() => surveyProcesses(this.#adminSources()));
+      void this.#control.shell?.admin.checkSplits(() => surveyProcesses(this.#adminSources()));
       if (this.#source.location.kind !== 'embedded') this.#reconcileRole();
     });
     this.#log.info('router_started', {
@@ -551,7 +551,7 @@ class Router {
       topologySource: this.#source,
       scrubs: this.#scrubs,
       events: this.#events,
-      shell: () => this.#control.shell,
+      controller: () => this.#control.shell?.admin ?? null,
       controllerAddress: () => this.#feed.address,
       hello: () => this.#hello(),
       topology: () => this.#topology(),
@@ -631,7 +631,7 @@ class Router {
       reachesStore: () => this.#storeProblem() === '',
       counts: () => this.#control.counts,
       moves: () => this.#control.shell?.moveStatus() ?? null,
-      splits: () => this.#control.shell?.splitStatus(),
+      splits: () => this.#control.shell?.admin.splitStatus(),
       server: () => server.stats(),
       watchers: () => this.#watchers.watchers,
     });

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { ReplicaStatsSampler } from '../../src/node/shell/replica-stats.ts';
 import { SplitCommands } from '../../src/router/controller/splits/split-commands.ts';
-import { ControllerShell } from '../../src/router/shell/controller-shell.ts';
+import { ControllerAdmin } from '../../src/router/shell/controller-admin.ts';
 import { openCluster } from '../support/cluster.ts';
 import { InProcessCluster } from '../support/in-process-cluster.ts';
 import { soon } from '../support/wait.ts';
@@ -27,7 +27,7 @@ it('waits with a plan until a restarted node has reported its sizes', async () =
   for (let at = 0; at < 40; at += 1) await db.put(`key${at}`, randomBytes(50_000));
   await soon(async () => expect((await db.admin.planSplit()).copyBytes).toBeGreaterThan(1_000_000));
   const updates = vi.spyOn(ReplicaStatsSampler.prototype, 'takeUpdates').mockReturnValue([]);
-  const calls = vi.spyOn(ControllerShell.prototype, 'split');
+  const calls = vi.spyOn(ControllerAdmin.prototype, 'split');
   onTestFinished(() => void vi.restoreAllMocks());
   await cluster.node('n1').restart();
   await db.put('after', 1);
@@ -56,7 +56,7 @@ it('waits with an automatic split until a restarted node has reported its sizes'
   const { db, updates } = await restartWithoutSizes();
   const isDue = vi.spyOn(SplitCommands.prototype, 'isDue', 'get').mockReturnValue(true);
   const start = vi.spyOn(SplitCommands.prototype, 'startAutomatically').mockImplementation(() => {});
-  const checks = vi.spyOn(ControllerShell.prototype, 'checkSplits');
+  const checks = vi.spyOn(ControllerAdmin.prototype, 'checkSplits');
   await db.admin.configureSplits({ automatic: true });
   checks.mockClear();
   await soon(() => expect(checks).toHaveBeenCalled());

@@ -107,7 +107,7 @@ function findMigrationBlocker(shell: ControllerShell | null): { text: string; is
       text: 'replicas are being moved: wait for that, or run `ringkeep rebalance --abort`',
       isTransient: false,
     };
-  if (shell.splitStatus()?.state === 'splitting')
+  if (shell.admin.splitStatus()?.state === 'splitting')
     return {
       text: 'partitions are being split: wait for that, or run `ringkeep split --stop`',
       isTransient: false,

@@ -195,19 +195,21 @@ describe('ControllerShell', () => {
   it('sets a default acknowledgement level once, and replies when it is stored and pushed', async () => {
     const store = new MemoryStore();
     const { shell } = await start(store);
-    await expect(shell.setAck({ keyspace: '', ack: 'ACK_ALL' })).rejects.toMatchObject({ code: 'NOT_READY' });
+    await expect(shell.admin.setAck({ keyspace: '', ack: 'ACK_ALL' })).rejects.toMatchObject({
+      code: 'NOT_READY',
+    });
     const nodes = IDS.map((id) => new FakeNode(id).attach(shell));
     await eventually('the cluster is formed', () => shell.formed);
     store.unknown = 1;
     const acks = { cluster: 'ACK_QUORUM', keyspaces: [{ keyspace: 'orders', ack: 'ACK_ALL' }] };
-    expect(await shell.setAck({ keyspace: 'orders', ack: 'ACK_ALL' })).toEqual(acks);
+    expect(await shell.admin.setAck({ keyspace: 'orders', ack: 'ACK_ALL' })).toEqual(acks);
     expect(store.table.read(['cluster'])[0]!.value).toMatchObject({ acks });
     for (const node of nodes) expect(node.topologies().at(-1)).toMatchObject({ acks });
-    expect(await shell.setAck({ keyspace: 'orders', ack: 'ACK_ALL' })).toEqual(acks);
-    await expect(shell.setAck({ keyspace: 'orders', ack: 9 as never })).rejects.toMatchObject({
+    expect(await shell.admin.setAck({ keyspace: 'orders', ack: 'ACK_ALL' })).toEqual(acks);
+    await expect(shell.admin.setAck({ keyspace: 'orders', ack: 9 as never })).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
     });
-    const waiting = shell.setAck({ keyspace: '', ack: 'ACK_LEADER' });
+    const waiting = shell.admin.setAck({ keyspace: '', ack: 'ACK_LEADER' });
     shell.stop();
     await expect(waiting).rejects.toMatchObject({ code: 'SHUTTING_DOWN', outcome: 'unknown' });
   });
@@ -237,7 +239,9 @@ describe('ControllerShell', () => {
     first.sink.onEnd();
     const disk = { diskBytes: 77, diskFull: false, durableLsn: 0, figures: [] };
     next.say({ heartbeat: { sequence: 1, draining: false, ...disk } });
-    expect(shell.nodeStatuses()).toEqual([{ id: 'n1', diskBytes: 77, diskFull: false, draining: false }]);
+    expect(shell.admin.nodeStatuses()).toEqual([
+      { id: 'n1', diskBytes: 77, diskFull: false, draining: false },
+    ]);
   });
 
   it('never forms a new cluster over nodes that hold data of an old one', async () => {

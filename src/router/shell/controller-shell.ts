@@ -11,44 +11,26 @@
  * at a time: the embedded store is locked, and etcd checks the controller's term.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { BackupStatus, LinksStatus } from '../../admin/health/index.ts';
-import type { SplitStatus } from '../../admin/model/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { Log, LogFields } from '../../common/log.ts';
 import { Ticker } from '../../common/slow-tick.ts';
 import {
-  type AckDefaults,
   makeTopologyChange,
   type NodeRecord,
   type Replica,
   type RouterRecord,
-  type StoredAccess,
   type Topology,
 } from '../../common/topology.ts';
 import type {
-  AckChange,
   AttachOpening,
   AttachSink,
-  BackupsCall,
-  BackupsReply,
   ControlHandler,
   ControlPush,
-  LinksCall,
-  LinksReply,
-  MovesReply,
-  MovesRequest,
   NodeMessage,
-  NodeStatus,
   Peer,
   Prepare,
-  RaiseVersionsCall,
-  RaiseVersionsReply,
-  RecoverCall,
-  RecoverReply,
   ReplicaReport,
   Seal,
-  SplitCall,
-  SplitReply,
 } from '../../wire/protocol/index.ts';
 import type {
   CasEffect,
@@ -58,16 +40,13 @@ import type {
   ControllerStatus,
   Effects,
   KnownRouter,
-  PendingReply,
   PlanStatus,
   ReadEffect,
-  SplitSurvey,
-  TransferSizes,
 } from '../controller/index.ts';
 import type { StoreState, TopologyStore } from '../store/index.ts';
 import type { AddressChecks } from './address-checks.ts';
+import { ControllerAdmin } from './controller-admin.ts';
 import { NodeStream } from './node-stream.ts';
-import { EMPTY_SURVEY, findUnsizedPartition } from './split-survey.ts';
 
 /** The constructor options of `ControllerShell`. */
 export interface ControllerShellOptions {
@@ -106,15 +85,7 @@ export class ControllerCounts {
   readonly events = new Map<string, number>();
 }
 
-/** The highest protocol version that a node reports it supports. */
-export interface NodeProtocol {
-  readonly node: string;
-  readonly protocol: number;
-}
-
 const TICK_MS = 30;
-/** The interval at which the rule for splits is applied. Nodes measure their replicas no more often. */
-const SPLIT_CHECK_MS = 5_000;
 /** A node id stays reserved for its current process for this many ms after that process's last message. */
 const NODE_ID_HELD_MS = 1_000;
 
@@ -128,6 +99,7 @@ const SECOND_ROUTER_FATAL_MS = 8_000;
 
 /** Connects one controller instance to the nodes, the topology store and the clock. */
 export class ControllerShell implements ControlHandler {
+  readonly admin: ControllerAdmin;
   readonly #options: ControllerShellOptions;
   /**
    * When this router began refusing nodes that obey a controller with a different topology store.
@@ -139,14 +111,7 @@ export class ControllerShell implements ControlHandler {
   readonly #controller: Controller;
   readonly #streams = new Map<string, NodeStream>();
   #ticker: Ticker | undefined;
-  /** The operator requests that are waiting for their change to be stored. */
-  readonly #waiters = new Set<PendingReply<void> & { reject(error: unknown): void }>();
-  readonly #sizes: TransferSizes = {
-    bytesOf: (partition, node) => this.#streams.get(node)?.replicaStats.get(partition)?.bytes ?? 0,
-    copiedOf: (partition, node) => this.#streams.get(node)?.replicaStats.get(partition)?.copied ?? 0,
-  };
   #runningRouters: readonly KnownRouter[] = [];
-  #splitsCheckedAt = Number.NEGATIVE_INFINITY;
   #hasSentFullTopology = false;
   #areEffectsScheduled = false;
   #stopped = false;
@@ -154,6 +119,12 @@ export class ControllerShell implements ControlHandler {
   constructor(options: ControllerShellOptions) {
     this.#options = options;
     this.#controller = options.controller;
+    this.admin = new ControllerAdmin({
+      controller: options.controller,
+      streams: this.#streams,
+      now: () => performance.now(),
+      scheduleEffects: () => this.#scheduleEffects(),
+    });
   }
 
   /**
@@ -185,10 +156,7 @@ export class ControllerShell implements ControlHandler {
     const streams = [...this.#streams.values()];
     this.#streams.clear();
     for (const stream of streams) stream.fail(new RingkeepError('UNAVAILABLE', 'the controller has stopped'));
-    const text = 'the controller stopped before the topology store had answered';
-    const error = new RingkeepError('SHUTTING_DOWN', text, 'unknown');
-    for (const { reject } of this.#waiters) reject(error);
-    this.#waiters.clear();
+    this.admin.stop();
   }
 
   get formed(): boolean {
@@ -218,153 +186,10 @@ export class ControllerShell implements ControlHandler {
     this.#scheduleEffects();
   }
 
-  /** Passes a router's report of the nodes that it cannot reach to the controller core. */
-  routerReach(router: string, unreachableNodes: readonly string[]): void {
-    this.#controller.routerReach(performance.now(), router, unreachableNodes);
-    this.#scheduleEffects();
-  }
-
-  /** Returns the missing routers, and the partitions that are in a planned handover. */
-  healthStats(): ReturnType<Controller['healthStats']> {
-    return this.#controller.healthStats(performance.now());
-  }
-
   /** Sends the current list of routers to all nodes and topology watchers. */
   broadcastRouters(): void {
     const topology = this.topology();
     if (topology !== null) this.#broadcast(makeTopologyChange(topology, { routers: topology.routers ?? [] }));
-  }
-
-  /**
-   * Sets a default acknowledgement level. Resolves with all defaults once the change is durable and is being
-   * pushed to the nodes. Rejects with RingkeepError NOT_READY before the cluster is formed, INVALID_ARGUMENT
-   * or SHUTTING_DOWN.
-   */
-  async setAck({ keyspace, ack }: AckChange): Promise<AckDefaults> {
-    this.#checkReady();
-    this.#controller.setAck(keyspace, ack);
-    return this.#replyWhenStored({
-      isStored: () => this.#controller.acks !== null,
-      reply: () => this.#controller.acks!,
-    });
-  }
-
-  /**
-   * Executes an operator's command about replica moves, and resolves with the status of the moves once the
-   * change is stored. Rejects with the same errors as `setAck`.
-   */
-  async moves(request: MovesRequest): Promise<MovesReply> {
-    this.#checkReady();
-    return this.#replyWhenStored(this.#controller.moves.handle(performance.now(), request, this.#sizes));
-  }
-
-  /**
-   * Stores an access policy that was derived from revision `basedOn`. Resolves with null once it is durable,
-   * or with the conflicting policy if one with a later revision exists. Rejects with the same errors as
-   * `setAck`.
-   */
-  async storeAccess(access: StoredAccess, basedOn: number): Promise<StoredAccess | null> {
-    this.#checkReady();
-    return this.#replyWhenStored(this.#controller.storeAccess(access, basedOn));
-  }
-
-  /** Records a report on a backup target, or forgets targets. Rejects with the same errors as `setAck`. */
-  async updateBackups(request: BackupsCall): Promise<BackupsReply> {
-    this.#checkReady();
-    return this.#replyToReport(this.#controller.updateBackups(performance.now(), Date.now(), request));
-  }
-
-  /** Changes the cluster's role, or records a report on a link. Rejects with the same errors as `setAck`. */
-  async updateLinks(request: LinksCall): Promise<LinksReply> {
-    this.#checkReady();
-    return this.#replyToReport(this.#controller.updateLinks(performance.now(), Date.now(), request));
-  }
-
-  /** Describes the cluster's role and links, if it has any. */
-  links(): LinksStatus | undefined {
-    return this.#controller.links(performance.now());
-  }
-
-  /** A routine report needs no write, and must not keep the controller from becoming quiescent. */
-  #replyToReport<Reply>(pending: PendingReply<Reply>): Reply | Promise<Reply> {
-    return pending.isStored?.() ? pending.reply() : this.#replyWhenStored(pending);
-  }
-
-  /** Describes the backup targets, the newest backup first. */
-  backups(): BackupStatus[] {
-    return this.#controller.backups(performance.now(), Date.now());
-  }
-
-  /**
-   * Lists the partitions that have lost their quorum, and starts to recover them if the call says so. `answers`
-   * resolves with whether a node answers at its address, as one that is only cut off from the controller does.
-   * Rejects with the same errors as `setAck`.
-   */
-  async recover(call: RecoverCall, answers: (node: NodeRecord) => Promise<boolean>): Promise<RecoverReply> {
-    this.#checkReady();
-    const preview = this.#controller.recover({ ...call, apply: false });
-    if (preview.partitions.length === 0 && !call.apply) return preview;
-    const declared = [...new Set(call.lostNodes)].flatMap((id) => this.#controller.lastKnownNode(id) ?? []);
-    const answering = await Promise.all(
-      declared.map(async (node) => ((await answers(node)) ? [node.id] : [])),
-    );
-    this.#checkReady();
-    this.#scheduleEffects();
-    return this.#controller.recover(call, answering.flat());
-  }
-
-  /** Starts to raise the versions of all partitions, or reports how far that has come. Rejects with RingkeepError. */
-  async raiseVersions(call: RaiseVersionsCall): Promise<RaiseVersionsReply> {
-    this.#checkReady();
-    this.#scheduleEffects();
-    return this.#controller.raiseVersions(call);
-  }
-
-  /** Executes a command about splits, and resolves once any change is stored. Rejects like `setAck`. */
-  async split(call: SplitCall, survey: () => Promise<SplitSurvey>): Promise<SplitReply> {
-    const needsPlan = call.order === 'SPLIT_PLAN' || call.order === 'SPLIT_START';
-    const found = needsPlan ? await survey() : EMPTY_SURVEY;
-    this.#checkReady();
-    const unsized = needsPlan ? findUnsizedPartition(this.#controller.topology(), this.#streams) : undefined;
-    if (unsized !== undefined)
-      throw new RingkeepError('NOT_READY', `no node has reported the size of partition ${unsized} yet`);
-    if (call.order === 'SPLIT_CONFIGURE') this.#splitsCheckedAt = Number.NEGATIVE_INFINITY;
-    const pending = this.#controller.splits.handle(performance.now(), call, this.#sizes, found);
-    return { json: JSON.stringify(await this.#replyWhenStored(pending)) };
-  }
-
-  /** Returns the status of splits, or undefined before the cluster is formed. */
-  splitStatus(): SplitStatus | undefined {
-    return this.formed ? this.#controller.splits.status(this.#sizes) : undefined;
-  }
-
-  /** Updates the recommendation to split, and starts an automatic split if one is due. Call it on every slow tick. */
-  async checkSplits(survey: () => Promise<SplitSurvey>): Promise<void> {
-    const now = performance.now();
-    if (!this.formed || now - this.#splitsCheckedAt < SPLIT_CHECK_MS) return;
-    this.#splitsCheckedAt = now;
-    const { splits } = this.#controller;
-    splits.sample(now, this.#sizes);
-    if (!splits.isDue) return;
-    const found = await survey();
-    if (this.#stopped || findUnsizedPartition(this.#controller.topology(), this.#streams) !== undefined)
-      return;
-    splits.startAutomatically(performance.now(), this.#sizes, found);
-    this.#scheduleEffects();
-  }
-
-  #checkReady(): void {
-    if (this.#stopped) throw new RingkeepError('SHUTTING_DOWN', 'the router is stopping');
-    if (!this.formed) throw new RingkeepError('NOT_READY', 'the cluster is not formed yet');
-  }
-
-  #replyWhenStored<Reply>({ isStored, reply }: PendingReply<Reply>): Reply | Promise<Reply> {
-    if (isStored === undefined) return reply();
-    this.#controller.wake();
-    this.#scheduleEffects();
-    return new Promise((resolve, reject) =>
-      this.#waiters.add({ isStored, reply: () => resolve(reply()), reject }),
-    );
   }
 
   /** Returns the status of the move plan, or null before the cluster is formed. */
@@ -381,34 +206,6 @@ export class ControllerShell implements ControlHandler {
   /** Returns the nodes of the topology that have no open control stream to this controller. */
   absentNodes(): NodeRecord[] {
     return this.topology()?.nodes.filter(({ id }) => !this.#streams.has(id)) ?? [];
-  }
-
-  /** Returns the status of each attached node, from its latest heartbeat. */
-  nodeStatuses(): NodeStatus[] {
-    return [...this.#streams.values()].map(({ id, heartbeat, vitals }) => ({
-      id,
-      diskBytes: heartbeat?.diskBytes ?? 0,
-      diskFull: heartbeat?.diskFull ?? false,
-      draining: heartbeat?.draining ?? false,
-      ...(vitals && { vitals }),
-      ...(heartbeat?.security && { security: heartbeat.security }),
-    }));
-  }
-
-  /** Returns the highest protocol version that each attached node supports. */
-  nodeProtocols(): NodeProtocol[] {
-    return [...this.#streams.values()].map(({ id, hello }) => ({ node: id, protocol: hello.protocolMax }));
-  }
-
-  /** Returns the latest replica report of each partition's recorded leader. */
-  leaderReports(): ReplicaReport[] {
-    const reports: ReplicaReport[] = [];
-    for (const { partition, leader } of this.topology()?.records ?? []) {
-      if (leader === null) continue;
-      const report = this.#streams.get(leader.node)?.report(partition, leader.replica);
-      if (report !== undefined) reports.push(report);
-    }
-    return reports;
   }
 
   // ------------------------------------------------------------ nodes
@@ -530,16 +327,7 @@ export class ControllerShell implements ControlHandler {
     if (effects.push !== null) this.#broadcast(effects.push);
     this.#sendCommands(effects);
     this.#ticker?.setQuiescent(this.#controller.isQuiescent);
-    if (this.formed) this.#controller.moves.sampleTransfers(performance.now(), this.#sizes);
-    for (const waiter of this.#waiters) {
-      if (!waiter.isStored?.()) continue;
-      this.#waiters.delete(waiter);
-      try {
-        waiter.reply();
-      } catch (error) {
-        waiter.reject(error);
-      }
-    }
+    this.admin.afterEffects();
   }
 
   #broadcast(change: Topology): void {

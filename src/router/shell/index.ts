@@ -9,6 +9,7 @@ export { ClusterScrubs } from './cluster-scrubs.ts';
 export { collectSlowRequests } from './cluster-slow-requests.ts';
 export { collectTransactions, settleTransaction, type TransactionSources } from './cluster-transactions.ts';
 export { type ControllerTerm, ControlService } from './control-service.ts';
+export type { ControllerAdmin } from './controller-admin.ts';
 export { ControllerAnnouncer } from './controller-announcer.ts';
 export { type ControllerCounts, ControllerShell } from './controller-shell.ts';
 export { KnownTopology } from './known-topology.ts';

@@ -71,7 +71,7 @@ export class NodeStream {
   }
 
   /** Stores the heartbeat, statistics and replica reports from a node's message. */
-  onMessage(message: NodeMessage, now: number): void {
+  onMessage(message: Pick<NodeMessage, 'heartbeat' | 'reports'>, now: number): void {
     this.lastSeenAt = now;
     const { heartbeat } = message;
     if (heartbeat !== null) {

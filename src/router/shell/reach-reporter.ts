@@ -6,13 +6,13 @@
 import { CONDITION_PROTOCOL } from '../../common/protocol-versions.ts';
 import type { RouterRecord } from '../../common/topology.ts';
 import type { Hello, PollingCaller } from '../../wire/protocol/index.ts';
-import type { ControllerShell } from './controller-shell.ts';
+import type { ControllerAdmin } from './controller-admin.ts';
 
 /** The dependencies that `ReachReporter` gets from its router. */
 export interface ReachReporterOptions {
   readonly caller: Pick<PollingCaller, 'reportReach'>;
-  /** Returns the controller's shell if this router is the controller, and null otherwise. */
-  shell(): Pick<ControllerShell, 'routerReach'> | null;
+  /** Returns the controller's admin calls if this router is the controller, and null otherwise. */
+  shell(): Pick<ControllerAdmin, 'routerReach'> | null;
   /** Returns the address of the router whose topology this one watches, or undefined if there is none. */
   controllerAddress(): string | undefined;
   /** Returns the most recently published list of routers. */

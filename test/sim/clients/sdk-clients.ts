@@ -6,6 +6,7 @@
 import { createClient } from '../../../src/client/api/client.ts';
 import type { ConnectOptions, RingkeepClient } from '../../../src/client/index.ts';
 import type { Cluster } from '../cluster.ts';
+import { adminCaller } from '../servers/admin-servers.ts';
 import type { SessionConnector } from '../sim-streams.ts';
 import { directTransport } from './direct-transport.ts';
 
@@ -32,10 +33,11 @@ export class SdkClients {
     const { nodes, routers, world } = this.#cluster;
     const servers = options.mode === 'direct' ? nodes : routers;
     const trace = (_fields: object, text: string): void => world.trace(`${host}: ${text}`);
-    const db = createClient(
+    const db: RingkeepClient = createClient(
       observe(directTransport(host, this.#cluster)),
       `ringkeep://${servers.map(({ id }) => `${id}:1`)}`,
       { discover: false, logger: { debug() {}, info() {}, warn: trace }, ...options },
+      adminCaller(this.#cluster, host, () => this.#clients.get(host)?.includes(db) === true),
     );
     this.#clients.set(host, [...(this.#clients.get(host) ?? []), db]);
     return db;

@@ -9,13 +9,18 @@
 import { SLOW_TICK_MS } from '../../../src/common/ticks.ts';
 import type { Topology } from '../../../src/common/topology.ts';
 import { Controller } from '../../../src/router/controller/controller.ts';
+import type { ControllerStatus } from '../../../src/router/controller/index.ts';
 import type { PlanStatus } from '../../../src/router/controller/replicas/move-status.ts';
 import type { BootstrapOptions, ControllerOptions } from '../../../src/router/controller/state/options.ts';
+import { ControllerAdmin } from '../../../src/router/shell/controller-admin.ts';
 import type { KnownTopology } from '../../../src/router/shell/known-topology.ts';
+import { NodeStream } from '../../../src/router/shell/node-stream.ts';
 import type { StoreCommit, TopologyStore } from '../../../src/router/store/topology-store.ts';
+import { makeHello } from '../../../src/wire/protocol/handshake.ts';
 import type { ElectionChecks } from '../checks/election-checks.ts';
 import { runGuarded } from '../sim-clock.ts';
 import type { World } from '../world.ts';
+import { unsimulated } from './admin-calls.ts';
 import type { ControlLinks, ToController } from './control-links.ts';
 import { type ControllerTerm, SimElection } from './sim-election.ts';
 import type { SimEtcd } from './sim-etcd.ts';
@@ -55,6 +60,9 @@ export class SimController {
   process: SimProcess;
   /** Null while it is down, and without a lease. */
   election: SimElection | null = null;
+  /** Null while it is down, loading or standing by. */
+  admin: ControllerAdmin | null = null;
+  private readonly streams = new Map<string, NodeStream>();
   private core: Controller | null = null;
   private controllerTerm: ControllerTerm | null = null;
   /** Whether this controller has sent the whole topology to the router in its process. */
@@ -63,11 +71,8 @@ export class SimController {
   private unwatch: () => void = () => {};
   /** The commits that were reported before the store was loaded. */
   private earlyCommits: StoreCommit[] = [];
-  /** The last heartbeat that this process has received from each node, and its start id. */
-  private readonly lastHeartbeats = new Map<
-    string,
-    { incarnation: string; boot: number; sequence: number }
-  >();
+  /** The latest stream of each node, even if it has ended. */
+  private readonly lastStreams = new Map<string, NodeStream>();
   private readonly polledRouters = new Set<KnownTopology>();
 
   constructor(id: string, deps: ControllerDeps) {
@@ -112,8 +117,7 @@ export class SimController {
     this.running = false;
     this.process.end();
     this.election = null;
-    this.core = null;
-    this.controllerTerm = null;
+    this.dropCore();
     this.unwatch();
     this.router?.crash();
     this.deps.control.stopped(this.id);
@@ -133,6 +137,11 @@ export class SimController {
       ? this.core.splits.status({ bytesOf: () => 0, copiedOf: () => 0 }).waitingFor
       : '';
     return `${this.id}: ${mode} ${waitingFor} ${parts.join('; ')}; ${plan}; ${split}`;
+  }
+
+  /** Null while it is down, loading or standing by. */
+  status(): ControllerStatus | null {
+    return this.core?.status() ?? null;
   }
 
   /** The whole confirmed topology, or null before the cluster is formed. */
@@ -183,19 +192,30 @@ export class SimController {
    * `lsn`.
    */
   hasSeenLsn(node: SimNode, lsn: number): boolean {
-    const last = this.core === null ? undefined : this.lastHeartbeats.get(node.id);
-    if (last === undefined || last.incarnation !== node.incarnation || last.boot !== node.boot) return false;
-    return node.reportedLsn(last.sequence) > lsn;
+    const last = this.core === null ? undefined : this.lastStreams.get(node.id);
+    if (last === undefined || last.hello.incarnation !== node.incarnation || last.hello.boot !== node.boot)
+      return false;
+    return node.reportedLsn(last.heartbeat?.sequence ?? 0) > lsn;
   }
 
-  private recordHeartbeat(node: string, { attachment, heartbeat }: ToController): void {
+  /** Keeps what a node has reported. Messages to the node do not go through these streams. */
+  private recordMessage(node: string, { attachment, heartbeat, reports = [] }: ToController): void {
     if (this.core === null) return;
+    const now = this.process.now();
     if (attachment !== undefined) {
-      const { incarnation, boot } = attachment;
-      this.lastHeartbeats.set(node, { incarnation, boot, sequence: 0 });
+      const { incarnation, boot, protocol, register, knownTopology: topology } = attachment;
+      const hello = makeHello({ role: 'node', nodeId: node, incarnation, boot, protocolMax: protocol });
+      const opening = { register, topology, reports: [...attachment.reports] };
+      const stream = new NodeStream(
+        { hello, protocol, remote: node },
+        opening,
+        unsimulated('a control stream'),
+        now,
+      );
+      this.streams.set(node, stream);
+      this.lastStreams.set(node, stream);
     }
-    const last = this.lastHeartbeats.get(node);
-    if (last !== undefined && heartbeat !== undefined) last.sequence = heartbeat.sequence;
+    this.lastStreams.get(node)?.onMessage({ heartbeat: heartbeat ?? null, reports: [...reports] }, now);
   }
 
   /** The first message that a router with a lease sends to a node. */
@@ -210,7 +230,7 @@ export class SimController {
   nodeMessage(node: string, message: ToController): void {
     const { attachment, heartbeat, sealReplies, reports } = message;
     this.election?.onNodeMessage(node);
-    this.recordHeartbeat(node, message);
+    this.recordMessage(node, message);
     this.dispatch((core, now) => {
       if (attachment !== undefined) {
         core.nodeAttached(now, node, attachment);
@@ -226,6 +246,7 @@ export class SimController {
   }
 
   nodeClosed(node: string): void {
+    this.streams.delete(node);
     this.dispatch((core, now) => core.nodeDetached(now, node));
   }
 
@@ -257,19 +278,33 @@ export class SimController {
   }
 
   private standBy(): void {
+    this.dropCore();
+    this.deps.control.closeAll(this.id);
+  }
+
+  private dropCore(): void {
+    this.admin?.stop();
+    this.admin = null;
     this.core = null;
     this.controllerTerm = null;
-    this.deps.control.closeAll(this.id);
   }
 
   private makeCore(controllerTerm: ControllerTerm): Controller {
     const { world, bootstrap, options } = this.deps;
     this.controllerTerm = controllerTerm;
     this.announced = false;
-    this.lastHeartbeats.clear();
+    this.streams.clear();
+    this.lastStreams.clear();
     this.polledRouters.clear();
     const protocolMax = this.deps.protocolMax();
     this.core = new Controller({ random: world.random, bootstrap, options: { ...options, protocolMax } });
+    const { process } = this;
+    this.admin = new ControllerAdmin({
+      controller: this.core,
+      streams: this.streams,
+      now: () => process.now(),
+      scheduleEffects: () => process.after(0, () => this.dispatch(() => {})),
+    });
     return this.core;
   }
 
@@ -347,5 +382,6 @@ export class SimController {
       else if (code === 'VERSION_MISMATCH') control.toNode(this.id, node, { belowGate: true });
       else control.close(this.id, node);
     }
+    this.admin?.afterEffects();
   }
 }

@@ -41,9 +41,10 @@ export class SimRouter implements SessionServer, ColocatedRouter {
   /** Takes no new sessions, and waits for open requests to end. */
   stopping = false;
   private readonly deps: RouterDeps;
-  private readonly controller: SimController;
+  readonly controller: SimController;
   private startId = 0;
-  private proxy: RequestProxy | null = null;
+  /** Null while it is down. Each process has its own. */
+  proxy: RequestProxy | null = null;
   private checks: RouterChecks | null = null;
   private serving: KeyValueHandler | null = null;
   private topology: Topology | null = null;
@@ -59,6 +60,11 @@ export class SimRouter implements SessionServer, ColocatedRouter {
 
   get running(): boolean {
     return this.proxy !== null;
+  }
+
+  /** The router whose controller holds the lease, as far as this one knows. */
+  get holder(): SimRouter | undefined {
+    return this.deps.routers().find(({ controller }) => controller.id === this.controller.election?.holder);
   }
 
   knownTopology(): Topology | null {
@@ -163,9 +169,9 @@ export class SimRouter implements SessionServer, ColocatedRouter {
   }
 
   private pollTopology(): Topology | null {
-    const { world, sessions, nodes, routers } = this.deps;
+    const { world, sessions, nodes } = this.deps;
     const isReachable = ({ id }: { id: string }): boolean => sessions.network.reachable(this.id, id);
-    const holder = routers().find(({ controller }) => controller.id === this.controller.election?.holder);
+    const { holder } = this;
     if (holder !== undefined && holder !== this && holder.running && isReachable(holder)) {
       holder.controller.learnFromRouter(this.known!);
       return holder.topology;
@@ -178,13 +184,13 @@ export class SimRouter implements SessionServer, ColocatedRouter {
 
   /** Sends the unreachable nodes to its own controller or, while that stands by, over the network to the elected one. */
   private reportReach(nodes: readonly string[]): void {
-    const { world, sessions, routers } = this.deps;
+    const { world, sessions } = this.deps;
     const deliver = ({ controller }: SimRouter): void => {
       if (controller.command((core, now) => core.routerReach(now, this.id, nodes)) && nodes.length > 0)
         world.count('router reported unreachable nodes');
     };
     if (this.controller.isActive) return deliver(this);
-    const holder = routers().find(({ controller }) => controller.id === this.controller.election?.holder);
+    const { holder } = this;
     if (holder?.running && sessions.network.reachable(this.id, holder.id))
       sessions.network.datagram(this.id, holder.id, () => deliver(holder));
   }
