@@ -114,6 +114,25 @@ export class World {
     }
   }
 
+  /**
+   * Returns this world as a further cluster sees it. The part shares the time, the random numbers and the counts. Its trace
+   * lines and failures begin with `name`, and none of its events runs after `end`.
+   */
+  openPart(name: string): { readonly part: World; end(): void } {
+    let isEnded = false;
+    // Every method that changes a field must be listed, or it would change only the part's copy of that field.
+    const own: Pick<World, 'schedule' | 'run' | 'trace' | 'failure'> = {
+      schedule: (delayMs, run) => this.schedule(delayMs, () => isEnded || run()),
+      run: (limitMs, until) => this.run(limitMs, until),
+      trace: (line) => this.trace(`[${name}] ${line}`),
+      failure: (reason, cause) => this.failure(`[${name}] ${reason}`, cause),
+    };
+    const end = (): void => {
+      isEnded = true;
+    };
+    return { part: Object.assign(Object.create(this), own), end };
+  }
+
   /** Adds a line to the trace and to its hash. */
   trace(line: string): void {
     const full = `${this.now.toFixed(2).padStart(9)} ${line}`;
