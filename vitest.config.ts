@@ -33,7 +33,7 @@ const SLOW = [
   'test/deploy/{render,render-again,compose-secure}.test.ts',
   'test/fuzz/fuzz.test.ts',
   'test/mutants/list.test.ts',
-  'test/sim/{contention,more-seeds,archive-retention,moves-under-writes,recovery,revoked-views,splits,transactions}.test.ts',
+  'test/sim/{contention,archive-retention,moves-under-writes,recovery,revoked-views,splits,transactions}.test.ts',
   'test/sim/sickness/*.test.ts',
   'test/store/{model,purge,value-log,version-order,views}.test.ts',
   'test/types/*.test.ts',

@@ -93,4 +93,25 @@ export const CONTROLLER_MUTANTS: readonly Mutant[] = [
     edits: [{ in: 'unhealthyVoter', returns: 'null' }],
     test: 'waits while another voter is dead, even if it was planned while all were healthy',
   },
+  {
+    name: 'a controller ignores a reservation that only routers know of',
+    breaks: [13],
+    edits: [{ in: 'Controller.observeRouterTopology', returns: 'undefined' }],
+    test: 'is rebuilt above a reservation that only the router knows of',
+  },
+  {
+    name: 'a partition whose leader was only late stays unavailable',
+    breaks: [13],
+    edits: [
+      { in: 'stepPartition', first: 'const reasonBefore = state.unavailableReason' },
+      { in: 'stepPartition', call: 'checkLoadedRecord', to: '(state.unavailableReason = reasonBefore, $)' },
+    ],
+    test: 'does not report a partition as unavailable if its leader is only late',
+  },
+  {
+    name: 'the repair of one of two voters ignores a removed learner',
+    breaks: [13],
+    edits: [{ in: 'findStrayReplica', returns: 'null' }],
+    test: 'take back a learner that was removed from the record',
+  },
 ];

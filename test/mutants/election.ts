@@ -48,4 +48,28 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
     simulation: 'seats',
     reason: /invariant 16/,
   },
+  {
+    name: 'a write to etcd names its term, but not its lease',
+    breaks: [14],
+    edits: [{ in: 'EtcdTopologyStore.commit', call: 'hasLease', to: 'compare[0]' }],
+    test: 'whose term a restored etcd has given to another router',
+  },
+  {
+    name: 'a controller takes a newer snapshot of etcd for its own write',
+    breaks: [13],
+    edits: [{ in: 'EtcdTopologyStore.catchUp', read: 'sentHeads', to: 'null' }],
+    test: 'a second restore brings a newer snapshot of its own term',
+  },
+  {
+    name: 'a controller that restarts in its term lets its earlier writes arrive',
+    breaks: [14],
+    edits: [{ in: 'Election.beginTenure', call: 'rewriteHead', to: 'etcd.loadStore(store)' }],
+    test: 'keeps out the late writes of an earlier controller in the same term',
+  },
+  {
+    name: 'a controller that restarts in its term leaves its earlier store open',
+    breaks: [14],
+    edits: [{ in: 'EtcdTopologyStore.abandon', returns: 'undefined' }],
+    test: 'keeps out the late writes of an earlier controller in the same term',
+  },
 ];

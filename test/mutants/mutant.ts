@@ -5,6 +5,7 @@
  * them.
  */
 import type { Guarantee } from '../../lab/chaos/workload/harness.ts';
+import { drawOnly } from '../sim/features.ts';
 import type { SimulationOptions } from '../sim/run.ts';
 import { onlyFaults } from '../sim/shrink.ts';
 import type { Edit } from './edits.ts';
@@ -27,8 +28,11 @@ export type Mutant = Bug & {
     | { readonly simulation: Scenario /** The failure that is meant. */; readonly reason: RegExp }
   );
 
+/** A scenario turns on the features that its mutants need. Only these cheap ones are left to the seed. */
+const BASE = drawOnly('defaultLeader', 'defaultAll', 'archivedSessions');
+
 const SPLITS: SimulationOptions = {
-  leased: false,
+  ...BASE,
   faultEveryMs: 80,
   shape: { nodes: 3, partitions: 1, clients: 3, datagrams: false },
   faults: { split: 20, crash: 4, pause: 4, wipe: 0, damage: 0, store: 0, drain: 0, move: 0 },
@@ -36,8 +40,13 @@ const SPLITS: SimulationOptions = {
 
 /** Simulations that quickly expose bugs which the default faults expose only rarely. */
 export const SCENARIOS = {
-  plain: { leased: false, plainLoad: false },
-  crashes: { leased: false, faultEveryMs: 60, shape: { nodes: 3 }, faults: { crash: 20 } },
+  plain: BASE,
+  salting: { ...BASE, salting: true },
+  ranges: { ...BASE, rangeReaders: true },
+  nearCache: { ...BASE, nearCache: true },
+  oldSeenIndex: { ...BASE, nearCache: true, oldSeenIndex: true },
+  mixedVersions: { ...BASE, mixedVersions: true },
+  crashes: { ...BASE, faultEveryMs: 60, shape: { nodes: 3 }, faults: { crash: 20 } },
   splits: SPLITS,
   isolation: {
     ...SPLITS,
@@ -46,14 +55,15 @@ export const SCENARIOS = {
     faults: { ...SPLITS.faults, isolate: 20, split: 0, crash: 12 },
   },
   repairs: {
-    leased: false,
+    ...BASE,
     faultEveryMs: 120,
     shape: { nodes: 4 },
     faults: { wipe: 20, damage: 4, move: 10 },
   },
-  transactions: { leased: false, transactions: true },
-  resharding: { leased: false, splits: true, shape: { partitions: 1 }, faults: onlyFaults(['reshard']) },
+  transactions: { ...BASE, transactions: true },
+  resharding: { ...BASE, splits: true, shape: { partitions: 1 }, faults: onlyFaults(['reshard']) },
   seats: {
+    ...BASE,
     leased: true,
     faultEveryMs: 200,
     shape: { leaseMs: 300, clients: 1 },

@@ -26,4 +26,16 @@ export const SPLIT_OPERATOR_MUTANTS: readonly Mutant[] = [
     edits: [{ in: 'storeFormatFor', returns: '1' }],
     test: 'writes the record of a split cluster in format 2',
   },
+  {
+    name: 'a controller misses an order of splits that a restore brings back',
+    breaks: [13],
+    edits: [{ in: 'StoreView.refresh', returns: 'undefined' }],
+    test: 'follow an order that a second restore of the store brings back',
+  },
+  {
+    name: 'a split copies to a sick node',
+    breaks: [],
+    edits: [{ in: 'nodeObstacle', call: 'isAvoided', to: 'false' }],
+    test: 'goes on with a split that waits for a sick node',
+  },
 ];

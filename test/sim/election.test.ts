@@ -4,6 +4,8 @@
  */
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { ELECTION_FAULT_KINDS } from './faults/nemesis.ts';
+import { drawOnly } from './features.ts';
+import { findUnreached } from './reach.ts';
 import { type SimulationOptions, simulate } from './run.ts';
 import { TermStore } from './servers/term-store.ts';
 import { onlyFaults } from './shrink.ts';
@@ -11,6 +13,7 @@ import { ELECTION_PATHS } from './summary.ts';
 
 const SEEDS = 40;
 const ELECTION_OPTIONS: SimulationOptions = {
+  ...drawOnly(),
   leased: true,
   shape: { clients: 1 },
   faults: onlyFaults([...ELECTION_FAULT_KINDS, 'crash', 'store']),
@@ -36,16 +39,15 @@ describe('faults of controllers with a lease', { timeout: 300_000 }, () => {
     expect(ELECTION_FAULT_KINDS.filter((kind) => seedsWith(kind) < SEEDS / 5)).toEqual([]);
     // A write whose response times out within a tenure is rare in the full mix. A slow etcd alone causes
     // one in about every eighth seed.
-    const slowPaths = await pathsOf({ ...ELECTION_OPTIONS, faults: onlyFaults(['slowEtcd', 'crash']) });
-    const reached = new Set([...paths, ...slowPaths]);
-    expect(ELECTION_PATHS.filter((path) => !reached.has(path))).toEqual([]);
-  });
-
-  // 781: only routers knew of a reservation that a restored etcd had lost.
-  // 2133: a write of an earlier run in the same term came late. 2280: a leader that was only late stayed "unavailable".
-  // 5482215: a restored etcd gave the same term to a second router.
-  it.each([781, 2133, 2280, 5482215])('are survived in seed %i', async (seed) => {
-    await expect(simulate(seed, {})).resolves.toBeDefined();
+    const slow = { ...ELECTION_OPTIONS, faults: onlyFaults(['slowEtcd', 'crash']) };
+    const runMore = async (seed: number) =>
+      (await simulate(SEEDS + seed, seed % 2 === 0 ? ELECTION_OPTIONS : slow)).counts;
+    expect(
+      await findUnreached(
+        ELECTION_PATHS.filter((path) => !paths.includes(path)),
+        runMore,
+      ),
+    ).toEqual([]);
   });
 
   it('fail the checks when writes name no term', async () => {

@@ -316,7 +316,7 @@ export async function simulateRaise(seed: number): Promise<ReadonlyMap<string, n
     cluster.world.schedule(cluster.world.between(0, 200), order);
   };
   const { counts } = await simulate(seed, {
-    ...drawOnly(...DRAWN, 'salting', 'rangeReaders', 'nearCache', 'sickness'),
+    ...drawOnly(...DRAWN, 'salting', 'rangeReaders', 'sickness'),
     faultMs: 1_500,
     faultEveryMs: 200,
     faults,

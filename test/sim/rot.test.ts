@@ -4,17 +4,26 @@
  */
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { BadBlocks } from './faults/bad-blocks.ts';
+import { drawOnly } from './features.ts';
+import { findUnreached } from './reach.ts';
 import { type SimulationOptions, simulate } from './run.ts';
 import { onlyFaults } from './shrink.ts';
 
 const SEEDS = 12;
-const ROT = { shape: { nodes: 3, replicationFactor: 3 }, faults: onlyFaults(['rot']), faultEveryMs: 100 };
+/** These features fill and read further tables. */
+const DRAWN = drawOnly('salting', 'rangeReaders', 'archivedSessions');
+const ROT = {
+  ...DRAWN,
+  shape: { nodes: 3, replicationFactor: 3 },
+  faults: onlyFaults(['rot']),
+  faultEveryMs: 100,
+};
 
 /** Runs the seeds, and returns the names of the paths that they have taken. */
 async function pathsOf(options: SimulationOptions): Promise<string[]> {
   const paths: string[] = [];
   for (let seed = 1; seed <= SEEDS; seed += 1)
-    for (const path of (await simulate(seed, { ...options, leased: false })).counts.keys()) paths.push(path);
+    for (const path of (await simulate(seed, { ...DRAWN, ...options })).counts.keys()) paths.push(path);
   return paths;
 }
 
@@ -24,7 +33,6 @@ afterEach(() => {
 
 describe('bad blocks', { timeout: 120_000 }, () => {
   it('break no guarantee in any table, however they are found', async () => {
-    const paths = await pathsOf(ROT);
     const wanted = [
       ...[1, 2, 3, 4, 5, 6, 7].map((table) => `rot in table ${table}`),
       'rot at rest',
@@ -34,7 +42,7 @@ describe('bad blocks', { timeout: 120_000 }, () => {
       'bad block failed a get',
       'bad block failed a readView',
     ];
-    expect(wanted.filter((path) => !paths.includes(path))).toEqual([]);
+    expect(await findUnreached(wanted, ROT)).toEqual([]);
   });
 
   it('are repaired in one of two voters, also amid crashes, splits and changes of the controller', async () => {
@@ -42,18 +50,6 @@ describe('bad blocks', { timeout: 120_000 }, () => {
     const paths = await pathsOf({ shape: { nodes: 3, replicationFactor: 2 }, faults, faultEveryMs: 150 });
     expect(paths.filter((path) => path === 'rot in one of two voters').length).toBeGreaterThan(SEEDS / 2);
   });
-
-  it.each([1023, 1028, 1032])(
-    'are repaired in one of two voters whose learner was removed, seed %i',
-    async (seed) => {
-      const shape = { nodes: 2 + (seed % 3), replicationFactor: 2 };
-      expect(
-        (await simulate(seed, { shape, leased: false, faults: { rot: 25 } })).counts.has(
-          'rot in one of two voters',
-        ),
-      ).toBe(true);
-    },
-  );
 
   it('fail the checks when a store cuts them out silently', async () => {
     const { takeFound } = BadBlocks.prototype;
@@ -65,7 +61,7 @@ describe('bad blocks', { timeout: 120_000 }, () => {
     // In some seeds, another check notices a consequence of the lost rows first.
     const isCaught = async (seed: number): Promise<boolean> => {
       try {
-        await simulate(seed, { ...ROT, leased: false });
+        await simulate(seed, ROT);
         return false;
       } catch (error) {
         return /, committed is |rows of \d+: without|invariant 10/.test(String(error));

@@ -70,7 +70,7 @@ const AFTER_SPLITS_MS = 500;
 /** No further fault is aimed at splits once one of them has taken this long. */
 const STALLED_SPLIT_MS = 4_000;
 /** After healing, each of the remaining splits takes at most this long, apart from the rate limit of its copies. */
-const SPLIT_MS = 20_000;
+export const SPLIT_MS = 20_000;
 /** After healing, the elected router must be the only controller within this many leases plus a second. */
 const ELECTION_LEASES = 3;
 /** A new cluster serves within this. */

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { ScriptedCluster } from '../../../../test/support/doubles/scripted-cluster.ts';
 import { stopLeading } from '../../../../test/support/doubles/scripted-node.ts';
+import { withLearners } from '../state/index.ts';
 
 /** One partition with some commits, and a voter on every node. */
 function formed(nodes = ['n1', 'n2']): { cluster: ScriptedCluster; leader: string; follower: string } {
@@ -73,6 +74,22 @@ describe('two voters', () => {
     damage(cluster, leader);
     cluster.linked = () => true;
     expectRepaired(cluster, lost);
+  });
+
+  it('take back a learner that was removed from the record during the repair', () => {
+    const { cluster, leader } = formed();
+    cluster.linked = () => false;
+    const lost = damage(cluster, leader);
+    cluster.until('a learner', () => cluster.store.record(0).learners.length === 1);
+    cluster.run(1_000);
+    cluster.stopControllers();
+    const record = cluster.store.record(0);
+    const value = withLearners(record, []);
+    cluster.store.restore([...cluster.store.all(), { key: 'partition/0', revision: value.revision, value }]);
+    cluster.start({}, 99);
+    cluster.linked = () => true;
+    expectRepaired(cluster, lost);
+    expect(cluster.store.record(0).voters).toContainEqual(record.learners[0]);
   });
 
   it('wait for a voter that is only silent', () => {

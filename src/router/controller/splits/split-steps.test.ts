@@ -53,6 +53,27 @@ describe('the steps of splits', () => {
     expect(cluster.events.filter(({ level }) => level !== 'info')).toEqual([]);
   });
 
+  it('follow an order that a second restore of the store brings back without a watch event', () => {
+    const { cluster, controller } = settled();
+    cluster.run(1_000);
+    const withoutOrder = cluster.store.all();
+    const orderOf = () => cluster.store.all().find(({ key }) => key === 'cluster')!;
+    const { revision } = orderOf();
+    controller.splitTo(2);
+    cluster.until('the stored order', () => orderOf().revision > revision);
+    const withOrder = [...withoutOrder, orderOf()];
+    cluster.stopControllers();
+    cluster.store.restore(withoutOrder);
+    cluster.start({}, 9);
+    cluster.node(cluster.store.record(0).leader!.node).restart();
+    cluster.run(10_000);
+    expect(cluster.store.records()).toHaveLength(1);
+    cluster.store.restore(withOrder);
+    // The next write of the partition's record reveals the restore.
+    for (const id of THREE) cluster.node(id).restart();
+    untilServed(cluster, 2);
+  });
+
   it('delay the balancing of both leaders, so that no handover prolongs the pause', () => {
     const { cluster, controller } = settled(3, [...THREE, 'n4', 'n5', 'n6']);
     cluster.run(10_000);
