@@ -45,7 +45,7 @@ function clocksOf(world: World): Replacement[] {
 function identityOf({ seed }: World): Replacement[] {
   const random = createRandom(~seed >>> 0);
   const randomBytes = (length: number): Buffer =>
-    Buffer.from(Array.from({ length }, () => random.integer(256)));
+    crypto.createHash('shake128', { outputLength: length }).update(random.id()).digest();
   return [
     [Math, { random: () => random.next() }],
     [crypto, { randomBytes }],
