@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { createRandom, type Random } from '../../src/common/random.ts';
 import { type Document, isBarrier, type Life, PLAIN_SPACES, type Slot, type Space, slotsOf } from './keys.ts';
-import { keyspaceOf, type World } from './world.ts';
+import { codeOf, keyspaceOf, type World } from './world.ts';
 
 export const CITIES = ['Bern', 'Oslo', 'Riga'];
 export const DOCUMENT_TAGS = ['x', 'y', 'z'];
@@ -71,6 +71,8 @@ export class Actor {
 
   /** Returns filler for a value. Some is large enough for the value log, which compresses half of that, and some fills a page of a watch. */
   #padding(id: string): string {
+    // The simulated store has no value log.
+    if (this.world.faults !== null) return ''.padEnd(this.pick([0, 0, 0, 0, 0, 600]), id);
     const large = this.between(2 * 1_024, 20 * 1_024);
     const bytes = this.chance(0.005) ? 350_000 : this.pick([0, 0, 0, 0, 100, large]);
     if (this.chance(0.5)) return ''.padEnd(bytes, id);
@@ -88,6 +90,13 @@ export class Actor {
       city: this.pick(CITIES),
       tags: this.some(DOCUMENT_TAGS, 2),
       padding: this.#padding(id),
+    };
+  }
+
+  /** Returns a handler that ignores errors with these codes, and those that a fault explains. */
+  tolerating(codes: readonly string[] = []): (error: unknown) => undefined {
+    return (error) => {
+      if (!codes.includes(codeOf(error) ?? '') && !this.world.faults?.explain(error, this.db)) throw error;
     };
   }
 

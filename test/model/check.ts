@@ -2,20 +2,22 @@
  * Checks the history of a run against its journal:
  *
  * 1. Every write is in the journal once, and has changed the previous state as the model says.
- * 2. Every other change is the expiry of a short-lived value, or a delete by a call that reports no version.
+ * 2. Every other change is the expiry of a short-lived value, a delete by a call that reports no version, or the
+ *    only effect of a call with an unknown outcome.
  * 3. Every read has seen a state that its key had during the call.
  * 4. All steps fit into one sequence that agrees with real time, so they are strictly serializable.
  */
+import { findUnexplained, type OpenChange, stepOf } from './doubts.ts';
 import {
   ABSENT,
   type History,
+  leadsTo,
   type Model,
   type Period,
   type Read,
   type State,
   type Step,
   sawEntry,
-  seenByWrites,
   type Write,
 } from './history.ts';
 import type { Entry } from './journal.ts';
@@ -47,6 +49,7 @@ class Checker implements Model {
   readonly #stages = new Map<Slot, Stage[]>();
   readonly #steps = new Set<Step>();
   readonly #precedences: [Step, Step][] = [];
+  readonly #open: OpenChange[] = [];
   /** The reads that the deletes which changed nothing amount to. */
   readonly #skipped = new Map<Step, Read[]>();
 
@@ -89,6 +92,8 @@ class Checker implements Model {
       this.#bound(slot);
       this.#checkChanges(slot);
     }
+    for (const { text } of findUnexplained(this.#open, history.doubts))
+      history.expect(false, 'unexplained change', text);
     for (const check of history.checks) check(this);
     for (const step of history.steps)
       for (const read of [...(step.reads ?? []), ...(this.#skipped.get(step) ?? [])])
@@ -141,7 +146,7 @@ class Checker implements Model {
       const before = stages[at - 1];
       if (before === undefined) continue;
       const change = `${slot.name} went from ${describe(before)} to ${describe(stage)}`;
-      const { write, content, earliest, latest } = stage;
+      const { write, earliest, latest } = stage;
       history.expect(
         stage.version > before.version,
         'unexplained change',
@@ -152,16 +157,12 @@ class Checker implements Model {
           (deletion) => deletion.slot === slot && deletion.began <= latest && deletion.ended >= earliest,
         );
         const isExplained = stage.type === 'delete' && (before.content?.life === 'short' || isDeleted);
-        history.expect(isExplained, 'unexplained change', `${change} without a successful call`);
+        if (!isExplained)
+          this.#open.push({ slot, before, after: stage, text: `${change} without a successful call` });
         stage.step = { label: change, began: -Infinity, ended: stage.seenAt! };
       } else {
-        const isRight = seenByWrites(before)
-          .map((state) => write.next(state))
-          .some(
-            (next) => next !== undefined && next?.token === content?.token && next?.life === content?.life,
-          );
         history.expect(
-          isRight && write.type === stage.type,
+          leadsTo(write, before, stage),
           'wrong write',
           `${change} by ${describeStep(stage.step!)}`,
         );
@@ -193,6 +194,8 @@ class Checker implements Model {
 
 /** Adds all contradictions of the journal to the history's findings, and returns the model. */
 export function checkHistory(history: History, journal: ReadonlyMap<string, readonly Entry[]>): Model {
+  for (const step of history.doubts.flatMap((doubt) => stepOf(doubt, journal) ?? []))
+    history.steps.push(step);
   const checker = new Checker(history, journal);
   checker.run();
   return checker;

@@ -4,6 +4,7 @@
  */
 import type { Change } from '../../src/client/index.ts';
 import type { Actor } from './actor.ts';
+import { recordWrite } from './calls.ts';
 import { peopleOf } from './documents.ts';
 import { type Model, type Read, sawEntry } from './history.ts';
 import { DOCUMENTS, documentId, isBarrier, prefixOf, type Slot, type Space, slotsOf } from './keys.ts';
@@ -14,11 +15,13 @@ const REWRITE_POLLS = 20;
 /** Writes the last key of each hash tag among these keys. Resolves with a version of each that is at least as new. */
 export async function writeBarriers(actor: Actor, slots: readonly Slot[]): Promise<Map<Slot, number>> {
   const written = slots.filter(isBarrier).map(async (slot) => {
-    const [keyspace, began] = [actor.keyspace(slot.space), performance.now()];
+    const keyspace = actor.keyspace(slot.space);
     const value = { ...actor.document(slot), email: null, padding: '' };
-    if (slot.space === DOCUMENTS) await peopleOf(actor.db).put(documentId(slot), value);
-    else await keyspace.put(slot.key, value);
-    actor.world.history.add('barrier', began, { writes: [putOf(slot, value)] });
+    await recordWrite<unknown>(actor.world.history, 'barrier', putOf(slot, value), () =>
+      slot.space === DOCUMENTS
+        ? peopleOf(actor.db).put(documentId(slot), value)
+        : keyspace.put(slot.key, value),
+    );
     return [slot, (await keyspace.getEntry(slot.key))!.version] as const;
   });
   return new Map(await Promise.all(written));
@@ -63,11 +66,12 @@ export class Feed {
   }
 
   /** Writes barriers and waits until they are delivered. Everything before them is checked at the end of the run. */
-  async catchUp(): Promise<void> {
+  async catchUp(signal?: AbortSignal): Promise<void> {
     const { world } = this.#actor;
     const barriers = [...(await writeBarriers(this.#actor, this.#slots))];
     let [polls, rewriteAt] = [0, REWRITE_POLLS];
     await world.until(async () => {
+      signal?.throwIfAborted();
       const missing = barriers.filter(([{ key }, version]) => this.#versionOf(key) < version);
       // A feed that has skipped a barrier must still come to an end, so that the check can report it.
       if (++polls === rewriteAt) {

@@ -56,6 +56,14 @@ export interface Step extends Period {
   readonly mayLag?: boolean;
 }
 
+/** A call that has failed, but may take effect at any time after it began. */
+export interface Doubt {
+  readonly label: string;
+  readonly began: number;
+  /** Returns the effects of which it may have one, such as those of each run of a transaction's function. */
+  possible(): readonly Pick<Step, 'reads' | 'writes'>[];
+}
+
 /** The states through which the keys went. */
 export interface Model {
   /** Returns all states of a key. The first is the absent key. */
@@ -81,6 +89,26 @@ export function contentOf(value: Value, life: Life): Content {
 /** Returns the states that a write may find: it treats an expired value as absent, although reads still return it. */
 export function seenByWrites(state: State): State[] {
   return state.content?.life === 'short' ? [state, ABSENT] : [state];
+}
+
+/** Returns true if a write can cause a change. */
+export function leadsTo(write: Write, before: State, { type, content }: State & { type?: string }): boolean {
+  const results = seenByWrites(before).map((state) => write.next(state));
+  return (
+    write.type === type &&
+    results.some(
+      (next) => next !== undefined && next?.token === content?.token && next?.life === content?.life,
+    )
+  );
+}
+
+/** Describes the first findings of each kind. */
+export function describeFindings(findings: readonly Finding[]): string {
+  const lines = [...new Set(findings.map(({ kind }) => kind))].flatMap((kind) => {
+    const texts = findings.filter((finding) => finding.kind === kind).map(({ text }) => `  ${text}`);
+    return [`${kind} (${texts.length}):`, ...texts.slice(0, 5)];
+  });
+  return lines.join('\n');
 }
 
 /** The result of a read for one key. Missing fields are not compared. */
@@ -116,6 +144,7 @@ export function sawValue(slot: Slot, value: unknown): Read {
 /** The claims and findings of one run. */
 export class History {
   readonly steps: Step[] = [];
+  readonly doubts: Doubt[] = [];
   /** The calls that may have deleted a key, but report no version. */
   readonly deletions: (Period & { readonly slot: Slot })[] = [];
   /** Checks that need the model. They may add steps that only read. */
@@ -125,6 +154,16 @@ export class History {
   /** Records a step that has just ended. */
   add(label: string, began: number, claims: Omit<Step, 'label' | keyof Period>): void {
     this.steps.push({ label, began, ended: performance.now(), ...claims });
+  }
+
+  /** Records a call with an unknown outcome. */
+  doubt(label: string, began: number, possible: Doubt['possible']): void {
+    this.doubts.push({ label, began, possible });
+  }
+
+  /** Records writes with unknown outcomes, each of which may take effect without the others. */
+  doubtEach(label: string, began: number, writes: readonly Write[]): void {
+    for (const write of writes) this.doubt(label, began, () => [{ writes: [write] }]);
   }
 
   /** Records the reads of a call that has just ended, and that need not have read its keys at the same moment. */

@@ -10,7 +10,7 @@ import { lifeOf, nameOf, type Slot, SPACES, type Value } from './keys.ts';
 export interface Entry extends State {
   readonly type: Change['type'];
   readonly transaction?: string | undefined;
-  /** When the watch delivered it, on the monotonic clock. */
+  /** A time by which reads showed it, on the monotonic clock. */
   readonly seenAt: number;
 }
 
@@ -24,7 +24,7 @@ export class Journal {
       const watch = (space.keyspace === '' ? db : db.keyspace(space.keyspace)).watch(space.prefix);
       await watch.ready();
       void (async () => {
-        for await (const change of watch) this.#add(nameOf(space, change.key), change);
+        for await (const change of watch) this.add(nameOf(space, change.key), change, performance.now());
       })().catch(onError);
     }
   }
@@ -34,13 +34,18 @@ export class Journal {
     return this.entries.get(name)?.at(-1);
   }
 
-  #add(name: string, { type, value, version, expiresAt, transaction }: Change): void {
+  add(
+    name: string,
+    change: Pick<Change, 'type' | 'value' | 'version' | 'expiresAt' | 'transaction'>,
+    seenAt: number,
+  ): void {
+    const { type, value, version, expiresAt, transaction } = change;
     const entries = this.entries.get(name) ?? [];
     const before = entries.at(-1)?.content ?? null;
     const life = lifeOf(expiresAt);
     const kept = type === 'touch' && before !== null ? { ...before, life } : null;
     const content = type === 'put' ? contentOf(value as Value, life) : kept;
-    entries.push({ type, content, version, transaction, seenAt: performance.now() });
+    entries.push({ type, content, version, transaction, seenAt });
     this.entries.set(name, entries);
   }
 }

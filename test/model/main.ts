@@ -5,7 +5,7 @@
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { ROOT } from '../support/user-project.ts';
-import { describeFailure, runModel } from './run.ts';
+import { describeFailure, runModel } from './real-run.ts';
 import { CLUSTER_KINDS } from './target.ts';
 
 const { values } = parseArgs({

@@ -2,7 +2,7 @@
 import { it } from 'vitest';
 import { SEED } from '../support/seed.ts';
 import { ROOT } from '../support/user-project.ts';
-import { describeFailure, runModel } from './run.ts';
+import { describeFailure, runModel } from './real-run.ts';
 import { CLUSTER_KINDS } from './target.ts';
 
 it.each(CLUSTER_KINDS)(

@@ -49,6 +49,15 @@ export function putOf(
   };
 }
 
+/** Turns a put into one with `keepTtl`, whose own time to live applies only to a new key. */
+export function keepingLife(put: Write): Write {
+  const next: Write['next'] = (before) => {
+    const content = put.next(before);
+    return content && { ...content, life: before.content?.life ?? content.life };
+  };
+  return { ...put, isBlind: false, next };
+}
+
 export function deleteOf(slot: Slot, condition: BatchConditions = {}): Write {
   const isBlind = Object.keys(condition).length === 0;
   return { slot, type: 'delete', isBlind, next: (before) => (holds(condition, before) ? null : undefined) };
@@ -99,6 +108,14 @@ export function drawOperations(actor: Actor, slots: readonly Slot[]): Operation[
       return { slot, condition, request: { type, key, ...condition }, write: () => null };
     const request = { type: 'put', key, value, ...ttlOf(life), ...condition } as const;
     return { slot, condition, request, write: () => putOf(slot, value, life, condition) };
+  });
+}
+
+/** Returns the claims of `batch` or `transact` if it has taken effect without a receipt. */
+export function effectOf(operations: readonly Operation[]): ReturnType<typeof claimsOf> {
+  return claimsOf(operations, {
+    applied: true,
+    results: operations.map(() => ({ failed: false, value: null })),
   });
 }
 

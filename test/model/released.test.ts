@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { RELEASES } from '../support/releases.ts';
 import { SEED } from '../support/seed.ts';
 import { INSTALL_MS, makeProject } from '../support/user-project.ts';
-import { RUN_MS_MAX, runModel } from './run.ts';
+import { RUN_MS_MAX, runModel } from './real-run.ts';
 
 /** Each fault, and the finding that it causes. */
 const FAULTS: Readonly<Record<string, RegExp>> = {

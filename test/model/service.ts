@@ -1,14 +1,13 @@
 /** Runs a command that lasts, such as `backup run`, beside a run of the model test. */
 import { spawn } from 'node:child_process';
-import { TIMEOUT_MS } from './target.ts';
-import type { World } from './world.ts';
+import { type RealWorld, TIMEOUT_MS } from './world.ts';
 
 /** Stops a service. Resolves with false if it has said that it could not finish in time. */
 export type Stop = () => Promise<boolean>;
 
 /** Starts `ringkeep ARGS`, and resolves when it has printed `awaited`. It ends with the run at the latest. */
 export async function startService(
-  { build, until }: World,
+  { build, until }: RealWorld,
   args: readonly string[],
   awaited: string,
 ): Promise<Stop> {

@@ -10,9 +10,7 @@ import type * as Sdk from '../../src/client/index.ts';
 import type * as Testing from '../../src/testing/index.ts';
 import { type CommandResult, runProgram } from '../support/command.ts';
 import { keyText } from '../support/encryption.ts';
-
-/** The timeout of every call and command. It only detects hangs, so no call ends with an unknown outcome. */
-export const TIMEOUT_MS = 240_000;
+import { TIMEOUT_MS } from './world.ts';
 
 /** `testing` is the cluster of `ringkeep/testing`, and `processes` has a real process for each server. */
 export const CLUSTER_KINDS = ['testing', 'processes'] as const;
@@ -25,13 +23,16 @@ export class Build {
   readonly program: string;
   /** True for releases up to 0.2.0, which lack some calls and options. */
   readonly isOldRelease: boolean;
+  readonly hasKeepTtl: boolean;
 
   constructor(directory: string) {
     const require = createRequire(join(directory, 'package.json'));
     this.sdk = require('ringkeep');
     this.testing = require('ringkeep/testing');
     this.program = join(directory, 'bin/ringkeep.js');
-    this.isOldRelease = /^0\.[12]\./.test(require('./package.json').version);
+    const { version } = require('./package.json');
+    this.isOldRelease = /^0\.[12]\./.test(version);
+    this.hasKeepTtl = !/^0\.[123]\./.test(version);
   }
 
   /** Runs `ringkeep ARGS` against a cluster. */

@@ -7,18 +7,50 @@ import type { Journal } from './journal.ts';
 import type { Slot } from './keys.ts';
 import type { Build, Cluster } from './target.ts';
 
-/** The parts of one run. */
-export interface World {
+/** The timeout of every call and command in real time. It only detects hangs, so no call ends with an unknown outcome there. */
+export const TIMEOUT_MS = 240_000;
+
+/** The faults of the simulation, amid which calls fail, outcomes stay unknown, and claims and locks are lost. */
+export interface Faults {
+  /** A duration for claims, leases and locks that faults often outlast. */
+  readonly leaseMs: number;
+  /** Creates a client with short timeouts that may be cut off or killed. `restart` is called after it was killed. */
+  connect(options?: Partial<ConnectOptions>, restart?: () => void): RingkeepClient;
+  isKilled(db: RingkeepClient): boolean;
+  /** Returns true if the faults may have caused an error of a client. */
+  explain(error: unknown, db?: RingkeepClient): boolean;
+  /** Sometimes stalls the calling handler or function, or hits its client. */
+  disturb(db: RingkeepClient): Promise<void>;
+}
+
+/** The system in which the model runs. */
+export interface Environment {
   readonly seed: number;
+  readonly build: Pick<Build, 'sdk' | 'isOldRelease' | 'hasKeepTtl'>;
+  readonly journal: Journal;
+  /** True if the cluster gets a standby, which prevents the salting of counters. */
+  readonly hasStandby: boolean;
+  /** Null in real time. */
+  readonly faults: Faults | null;
+  /** Creates a client with long timeouts, which ends with the run at the latest. */
+  connect(options?: Partial<ConnectOptions>): RingkeepClient;
+  closeClients(): Promise<unknown>;
+}
+
+/** An environment in real time, with commands and files. */
+export interface RealEnvironment extends Environment {
   readonly build: Build;
   readonly cluster: Cluster;
-  readonly history: History;
-  readonly journal: Journal;
   /** A temporary directory. */
   readonly directory: string;
+}
+
+export type RealWorld = RealEnvironment & World;
+
+/** The parts of one run. */
+export interface World extends Environment {
+  readonly history: History;
   readonly features: readonly Feature[];
-  /** Creates a client, which ends with the run at the latest. */
-  connect(options?: Partial<ConnectOptions>): RingkeepClient;
   /** Resolves when `holds` returns true. Rejects if the run has been ended as hung. */
   until(holds: () => boolean | Promise<boolean>): Promise<void>;
   /** Reports an error that no call is expected to have. */
@@ -31,6 +63,8 @@ export interface Action {
   readonly weight: number;
   /** True if only one actor may do it at a time. */
   readonly isExclusive?: boolean;
+  /** True if its checks allow no call to fail. The simulation runs it once, after the faults. */
+  readonly needsCalm?: boolean;
   /** The error codes with which it may end. Any other error is a finding. */
   readonly mayFail?: readonly string[];
   run(actor: Actor): Promise<void>;
@@ -44,6 +78,8 @@ export interface Call<R = unknown> {
   send(options: FencedOptions): Promise<R>;
   /** Records the result of a call that has just ended. */
   record(result: R, began: number): void;
+  /** Records that the call has failed, but may have taken effect, or may still do so. */
+  doubt(began: number): void;
   /**
    * Returns the result that a repeat with the same idempotency key must also give, or undefined if a repeat
    * runs again.
@@ -65,7 +101,7 @@ export interface Writer {
 /** A cluster into which an export or a backup was restored. The period is that of the export or backup. */
 export interface Copy extends Period {
   readonly label: string;
-  readonly cluster: TestCluster;
+  readonly cluster: Pick<TestCluster, 'advance'>;
   readonly db: RingkeepClient;
   /** True if the copy must show all keys at the same moment. */
   readonly isMoment: boolean;
@@ -101,6 +137,19 @@ export function keyspaceOf(
 /** Returns the code of an error. The errors of another build are not instances of this build's class. */
 export function codeOf(error: unknown): string | undefined {
   return (error as { code?: string } | null)?.code;
+}
+
+/** Returns true if a call that has failed with this error may have taken effect. */
+export function isInDoubt(error: unknown): boolean {
+  return ((error as { outcome?: string } | null)?.outcome ?? 'not_applied') !== 'not_applied';
+}
+
+/** Returns a handler that throws a call's error again, and first calls `record` if the call may have taken effect. */
+export function onDoubt(record: () => unknown): (error: unknown) => never {
+  return (error) => {
+    if (isInDoubt(error)) record();
+    throw error;
+  };
 }
 
 /** Returns a handler that turns an error with one of these codes into undefined. */

@@ -17,7 +17,7 @@ export interface Bug {
   readonly edits: readonly Edit[];
 }
 
-/** A deliberate bug and the test that catches it. */
+/** A deliberate bug and what catches it: a unit test, the simulation, or each of the two. */
 export type Mutant = Bug & {
   /** Guarantees, and invariants by the numbers that they have in the messages of the simulation. `ringkeep chaos` does not judge G12. */
   readonly breaks: readonly (Guarantee | 'G12' | number)[];

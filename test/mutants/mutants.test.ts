@@ -22,8 +22,8 @@ describe('is caught:', { timeout: TRIAL_TIMEOUT_MS }, () => {
       if ('test' in mutant) {
         expect(await units.run(mutant.test, []), 'without the mutant').toEqual([]);
         expect(await units.run(mutant.test, mutant.edits), `survives "${mutant.test}"`).not.toEqual([]);
-        return;
       }
+      if (!('simulation' in mutant)) return;
       const { simulation, reason, edits } = mutant;
       const runs = Array.from({ length: SEEDS }, (_, at) => ({ simulation, seed: at + 1 }));
       const failures = await runSimulations(runs, reason, edits);

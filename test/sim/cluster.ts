@@ -251,9 +251,10 @@ export class Cluster {
             ...keysFor(MIXED_PREFIX, 1, shape.partitions).slice(0, 1),
           ]
         : [],
-      concurrency: shape.transactions || shape.splits ? 2 : 8,
+      concurrency: shape.transactions || shape.splits || shape.applications ? 2 : 8,
       thinkMs:
-        world.pick(shape.salting ? [1, 2, 4] : [2, 4, 8]) * (shape.splits ? 20 : shape.transactions ? 8 : 1),
+        world.pick(shape.salting ? [1, 2, 4] : [2, 4, 8]) *
+        (shape.splits || shape.applications ? 20 : shape.transactions ? 8 : 1),
       // A key that is written all the time has no copies.
       reads: shape.salting ? 0.93 : 0.35,
       hot: shape.salting ? 0.6 : 0,

@@ -50,6 +50,16 @@ const ROWS = {
   cleanStops: { share: 0.6 },
   /** Stores close the views that clients, scrubs and outgoing snapshots are reading. */
   revokedViews: { share: 0.15 },
+  /** The model of all features runs on the published SDK. It needs the current protocol. */
+  applications: { share: 0.3, excludes: ['mixedVersions', 'oldSessions'] },
+  /** Its processes stall, are cut off and are killed. */
+  clientFaults: { share: 0.85, requires: ['applications'] },
+  /** It has workers of queues. */
+  queues: { share: 0.5, requires: ['applications'] },
+  /** It has schedules, and cancels and replaces messages. */
+  schedules: { share: 0.4, requires: ['applications'] },
+  /** It has consumer groups. */
+  groups: { share: 0.5, requires: ['applications'] },
 } as const;
 
 /** The name of a row. */

@@ -11,6 +11,7 @@ import { PROTOCOL_MAX, SPLIT_PROTOCOL, TRANSACTION_PROTOCOL } from '../../src/co
 import type { PartitionRecord } from '../../src/common/topology.ts';
 import type { Leadership } from '../../src/node/core/leadership.ts';
 import { isMember } from '../../src/router/controller/state/index.ts';
+import { APPLICATION_SHAPE, Applications, drawApplicationOverrides } from './applications/applications.ts';
 import { checkHistory, describeKey } from './checks/history.ts';
 import type { WorkloadClient } from './clients/workload.ts';
 import { DEFAULT_READ, SINGLE_KEY } from './clients/workload.ts';
@@ -65,6 +66,8 @@ const LEASED_STRETCH = 1.6;
 const TRANSACTION_SHARE = 0.5;
 /** Splits need all of their replicas, so a run with splits spreads its faults over so much more time. */
 const SPLIT_STRETCH = 2;
+/** Applications need time for claims and leases to expire. Their faults are also rarer, because their work takes many calls. */
+const APPLICATION_STRETCH = 2.5;
 /** Faults go on for at most this long after the last split. */
 const AFTER_SPLITS_MS = 500;
 /** No further fault is aimed at splits once one of them has taken this long. */
@@ -94,24 +97,32 @@ export async function simulate(seed: number, options: SimulationOptions = {}): P
   const world = new World(seed, options.print ?? null, formatChoices(options) + (options.flags ?? ''));
   const features = drawFeatures(seed, options);
   const chosen = choose(features, true);
-  const { leased, transactions, splits } = chosen;
+  const { leased, transactions, splits, applications } = chosen;
   const shape = {
     ...chosen,
     ...(leased && drawLease(world)),
     ...(transactions && drawTransactionShape(world)),
     ...(splits && { partitions: world.pick([1, 1, 1, 1, 2, 2, 3]) }),
+    ...(applications && APPLICATION_SHAPE),
     ...options.shape,
   };
-  const cluster = new Cluster(world, drawShape(world, shape));
+  const cluster = new Cluster(
+    world,
+    drawShape(world, shape),
+    applications ? drawApplicationOverrides(world) : {},
+  );
   const weights = { ...weightsOf(chosen), ...options.faults };
-  const stretch = (leased ? LEASED_STRETCH : 1) * (splits ? SPLIT_STRETCH : 1);
+  const stretch = applications
+    ? APPLICATION_STRETCH
+    : (leased ? LEASED_STRETCH : 1) * (splits ? SPLIT_STRETCH : 1);
   const durationMs =
-    options.faultMs ?? world.between(1_500, 3_500) * stretch * (transactions ? TRANSACTION_SHARE : 1);
+    options.faultMs ??
+    world.between(1_500, 3_500) * stretch * (transactions && !applications ? TRANSACTION_SHARE : 1);
   const plan = planFaults(
     seed,
     weights,
     durationMs,
-    options.faultEveryMs ?? world.between(30, 200) * stretch,
+    options.faultEveryMs ?? (applications ? world.between(100, 400) : world.between(30, 200)) * stretch,
   );
   try {
     await runVirtually(world, () => run(cluster, weights, plan, durationMs, options));
@@ -147,6 +158,7 @@ function run(
   for (const node of cluster.nodes.slice(0, cluster.shape.nodes)) node.start();
   for (const controller of cluster.controllers) controller.start();
   runUntil(cluster, FORMATION_MS, 'the cluster is formed', () => isEstablished(cluster));
+  const applications = cluster.shape.applications ? new Applications(cluster) : null;
   const { clients, routedClients } = cluster.shape;
   // Without a routed client, the first one is the production engine in direct mode: every seed has runs.
   for (let at = 1; at <= clients; at += 1)
@@ -167,15 +179,18 @@ function run(
   options.operate?.(cluster);
   const nemesis = new Nemesis(cluster, weights);
   nemesis.start(plan.filter(({ index }) => options.keepFaults?.has(index) ?? true));
+  applications?.play();
   const endMs = world.now + durationMs;
   if (cluster.shape.splits) world.run(endMs, () => isSplit(cluster));
   world.run(cluster.shape.splits ? Math.min(endMs, world.now + AFTER_SPLITS_MS) : endMs);
   nemesis.heal();
   if (cluster.shape.splits && weights.reshard > 0) hitRemainingSplits(cluster, new Nemesis(cluster, weights));
+  applications?.heal();
   requireController(cluster);
   requireSplits(cluster);
   requireProgress(cluster);
   requireTransactionProgress(cluster);
+  applications?.finish();
   settle(cluster);
   if (cluster.shape.sickness) runCalmPhase(cluster);
   cluster.transactionClients?.check();
@@ -183,6 +198,7 @@ function run(
   cluster.checks.checkPutsOnce();
   for (const key of checkHistory(cluster.checks.history)) world.check(false, () => describeKey(key));
   world.counts.set('operation lost', cluster.checks.lostWrites().length);
+  applications?.audit();
   world.trace(`end after ${world.events} events`);
 }
 

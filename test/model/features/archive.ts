@@ -7,11 +7,11 @@ import { writeBarriers } from '../feeds.ts';
 import type { Period } from '../history.ts';
 import { SLOTS } from '../keys.ts';
 import { type Stop, startService } from '../service.ts';
-import type { Feature, World } from '../world.ts';
+import type { Feature, RealWorld } from '../world.ts';
 import { restoreCopy } from './copies.ts';
 
 /** Compares the number of puts of each key in `backup changes` with that in the journal. */
-async function checkChanges(world: World, target: string): Promise<void> {
+async function checkChanges(world: RealWorld, target: string): Promise<void> {
   const { build, history, journal } = world;
   const changes: { kind: string; keyspace: string; key: unknown }[] = (
     await build.runAlone(['backup', 'changes', '--from', target, '--all', '--json'])
@@ -32,7 +32,7 @@ async function checkChanges(world: World, target: string): Promise<void> {
   }
 }
 
-export function archive(world: World): Feature {
+export function archive(world: RealWorld): Feature {
   const { build, cluster, directory, journal, until } = world;
   // The service of old releases lacks a clean stop.
   if (build.isOldRelease) return {};
@@ -56,7 +56,7 @@ export function archive(world: World): Feature {
       await build.runAlone(['backup', 'verify', '--from', target]);
       await checkChanges(world, target);
       const restore = ['backup', 'restore', '--from', target, '--yes'];
-      await restoreCopy(actor, { label: 'archive', isMoment: true, restore }, period);
+      await restoreCopy(world, actor, { label: 'archive', isMoment: true, restore }, period);
     },
   };
 }

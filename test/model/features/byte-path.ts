@@ -3,7 +3,7 @@
  * also begins with a phase of such writes, before the features that use transactions start.
  */
 import type { Actor } from '../actor.ts';
-import { attempt, writersOf } from '../calls.ts';
+import { attempt, complete, writersOf } from '../calls.ts';
 import { sawEntry } from '../history.ts';
 import type { Feature, World } from '../world.ts';
 
@@ -24,7 +24,7 @@ export function bytePath(world: World): Feature {
       pickWriter(actor, BURST_WRITERS).draw(actor, slot),
     );
     await Promise.all([
-      ...calls.map(async (call) => call.record(await call.send({}), began)),
+      ...calls.map(complete),
       actor
         .keyspace(slot.space)
         .getEntry(slot.key)
@@ -33,7 +33,7 @@ export function bytePath(world: World): Feature {
   }
 
   async function playRounds(actor: Actor): Promise<void> {
-    for (let round = 0; round < ROUNDS; round++)
+    for (let round = 0; round < (world.faults ? 1 : ROUNDS); round++)
       await Promise.all([burst(actor), attempt(actor, pickWriter(actor, OTHER_WRITERS))]);
   }
 

@@ -2,73 +2,98 @@
  * A queue whose messages are cancelled and replaced while a worker takes them, and which is paused at times. Each message
  * belongs to a *series* of one actor, which sends a message, replaces it, and may cancel the last one.
  */
-import type { Message, Queue, Worker } from '../../../src/client/index.ts';
+import type { Message, Queue } from '../../../src/client/index.ts';
 import type { Actor } from '../actor.ts';
+import { recordWrite } from '../calls.ts';
 import { putOf } from '../operations.ts';
-import { collect, type Feature, type World } from '../world.ts';
+import { type Closable, supervise } from '../supervisor.ts';
+import { collect, type Feature, onDoubt, type World } from '../world.ts';
 
 const QUEUE = 'timers';
 /** The completion of a message increments the key with its value in this keyspace. */
 const EFFECTS = 'timer-effects';
 const YEAR_MS = 365 * 86_400_000;
 
-export function cancellation({ history, until, fail }: World): Feature {
+export function cancellation(world: World): Feature {
+  const { faults, history, until } = world;
   /** The number of times that each value must be completed. */
   const expected = new Map<string, number>();
+  /** The values that a call with an unknown outcome may have sent or cancelled. */
+  const doubtful = new Set<string | undefined>();
+  /** True if a call with an unknown outcome may still end a pause. */
+  let mayResume = false;
   /** The values that were sent during the current pause. */
   const heldBack = new Set<string>();
   /** Undefined for releases up to 4ca8b4d2, which have none of these calls. */
-  let worker: Worker | undefined;
+  let worker: Closable | undefined;
   const queueOf = ({ db }: Pick<Actor, 'db'>): Queue<string> => db.queue(QUEUE);
 
   async function handle(actor: Actor, { value, complete }: Message<string>): Promise<void> {
     history.expect(!heldBack.has(value), 'wrong queue', `${value} was delivered during a pause`);
+    await faults?.disturb(actor.db);
     if (actor.chance(0.2)) throw new Error('the handler fails');
     await complete((tx) => tx.keyspace(EFFECTS).increment(value));
+  }
+
+  async function sendValue(actor: Actor, value: string, options?: Parameters<Queue['send']>[1]) {
+    expected.set(value, 0);
+    const receipt = await queueOf(actor)
+      .send(value, options)
+      .catch(onDoubt(() => doubtful.add(value)));
+    expected.set(value, 1);
+    return receipt;
   }
 
   async function cancel(actor: Actor, selector: Parameters<Queue['cancel']>[0]): Promise<boolean> {
     if (actor.chance(0.5)) return queueOf(actor).cancel(selector);
     const slot = actor.slot();
-    const [value, began] = [actor.document(slot), performance.now()];
-    const isCancelled = await actor.db.transaction((tx) => {
-      tx.keyspace(slot.space.keyspace).put(slot.key, value);
-      return tx.queue(QUEUE).cancel(selector);
-    });
-    history.add('transaction with a cancellation', began, { writes: [putOf(slot, value)] });
-    return isCancelled;
+    const value = actor.document(slot);
+    return recordWrite(history, 'transaction with a cancellation', putOf(slot, value), () =>
+      actor.db.transaction((tx) => {
+        tx.keyspace(slot.space.keyspace).put(slot.key, value);
+        return tx.queue(QUEUE).cancel(selector);
+      }),
+    );
   }
 
   async function runSeries(actor: Actor): Promise<void> {
     if (worker === undefined) return;
     const key = actor.chance(0.5) ? actor.id() : undefined;
-    const send = async (replaces?: string) => {
-      const [value, aheadMs] = [actor.id(), actor.pick([-1_000, 20, YEAR_MS])];
+    const send = async (earlier?: { id: string; value: string }) => {
+      // Amid faults, a series may end before it has cancelled its message.
+      const [value, aheadMs] = [actor.id(), actor.pick([-1_000, 20, faults ? 3_000 : YEAR_MS])];
+      const replaces = key === undefined ? earlier?.id : undefined;
       const options = { at: Date.now() + aheadMs, group: actor.pick([undefined, 'g', 'h']), key, replaces };
-      expected.set(value, 1);
-      return { value, mustWait: aheadMs === YEAR_MS, ...(await queueOf(actor).send(value, options)) };
+      const receipt = await sendValue(actor, value, options).catch(
+        onDoubt(() => doubtful.add(earlier?.value)),
+      );
+      return { value, mustWait: aheadMs === YEAR_MS, ...receipt };
     };
     const record = ({ value, mustWait }: { value: string; mustWait: boolean }, isCancelled = false): void => {
       history.expect(isCancelled || !mustWait, 'lost message', `the waiting message ${value} was not found`);
       if (isCancelled) expected.set(value, 0);
     };
     const first = await send();
-    const second = await send(key === undefined ? first.id : undefined);
+    const second = await send(first);
     record(first, second.replaced);
-    if (second.mustWait || actor.chance(0.5))
-      record(second, await cancel(actor, key !== undefined && actor.chance(0.7) ? { key } : second.id));
+    if (!second.mustWait && actor.chance(0.5)) return;
+    const selector = key !== undefined && actor.chance(0.7) ? { key } : second.id;
+    record(second, await cancel(actor, selector).catch(onDoubt(() => doubtful.add(second.value))));
   }
 
   async function pause(actor: Actor): Promise<void> {
     if (worker === undefined) return;
     const [queue, value] = [queueOf(actor), actor.id()];
     await queue.pause();
-    heldBack.add(value);
-    expected.set(value, 1);
-    await queue.send(value);
-    history.expect((await queue.stats()).paused === true, 'wrong queue', 'stats do not show the pause');
-    heldBack.clear();
-    await queue.resume();
+    if (!mayResume) heldBack.add(value);
+    try {
+      await sendValue(actor, value);
+      const { paused } = await queue.stats();
+      history.expect(paused === true || mayResume, 'wrong queue', 'stats do not show the pause');
+    } finally {
+      heldBack.clear();
+      await queue.resume().catch(onDoubt(() => (mayResume = true)));
+    }
   }
 
   return {
@@ -80,11 +105,12 @@ export function cancellation({ history, until, fail }: World): Feature {
         attemptsMax: Infinity,
         backoffMs: 10,
         backoffMsMax: 50,
-        claimMs: 10_000,
+        claimMs: faults?.leaseMs ?? 10_000,
         onError: () => {},
       };
-      worker = queueOf(actor).consume((message) => handle(actor, message), options);
-      worker.done.catch((error) => fail('worker', error));
+      worker = supervise(world, 'worker', (db) =>
+        queueOf({ db }).consume((message) => handle(actor.fork(db), message), options),
+      );
     },
     actions: {
       'replace and cancel': { weight: 2, run: runSeries },
@@ -100,6 +126,7 @@ export function cancellation({ history, until, fail }: World): Feature {
     },
     async finish({ db }) {
       if (worker === undefined) return;
+      await queueOf({ db }).resume();
       const rows = db.keyspace(`@queue:${QUEUE}`);
       await until(async () => (await rows.count('next:')) === 0 && (await rows.count('schedule:')) === 1);
       await worker.close();
@@ -109,7 +136,7 @@ export function cancellation({ history, until, fail }: World): Feature {
       for (const [value, wanted] of expected) {
         const times = effects.get(value) ?? 0;
         history.expect(
-          times === wanted,
+          times === wanted || (doubtful.has(value) && times <= 1),
           times < wanted ? 'lost message' : 'repeated message',
           `${value} was completed ${times} times instead of ${wanted}`,
         );

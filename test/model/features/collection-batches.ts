@@ -5,7 +5,7 @@ import { drawLookup, peopleOf, sawMatches } from '../documents.ts';
 import { sawEntry } from '../history.ts';
 import { DOCUMENTS, type Document, documentId, type Slot } from '../keys.ts';
 import { putOf } from '../operations.ts';
-import { collect, type Feature, type World } from '../world.ts';
+import { collect, type Feature, isInDoubt, type World } from '../world.ts';
 
 const PAGE_DOCUMENTS = 2;
 
@@ -32,6 +32,8 @@ export function collectionBatches({ build, history }: World): Feature {
               peopleOf(actor.db).put(documentId(slot), value, { ...options, ifAbsent: true }),
             record: ({ applied }, began) =>
               history.add('collection put if absent', began, effectOf(slot, value, true, applied)),
+            doubt: (began) =>
+              history.doubt('collection put if absent', began, () => [effectOf(slot, value, true, true)]),
             summarize: (receipt) => receipt,
           });
         },
@@ -42,6 +44,10 @@ export function collectionBatches({ build, history }: World): Feature {
         draw(actor) {
           const [slots, ifAbsent] = [actor.slots(6, [DOCUMENTS]), actor.chance(0.5)];
           const entries = slots.map((slot) => [documentId(slot), actor.document(slot)] as const);
+          const doubt = (at: number, began: number): void =>
+            history.doubt('collection putMany', began, () => [
+              effectOf(slots[at]!, entries[at]![1], ifAbsent, true),
+            ]);
           return call({
             send: () => peopleOf(actor.db).putMany(entries, { ifAbsent }),
             record(results, began) {
@@ -52,8 +58,13 @@ export function collectionBatches({ build, history }: World): Feature {
                     began,
                     effectOf(slots[at]!, entries[at]![1], ifAbsent, result.receipt.applied),
                   );
-                else if (result.error.code !== 'UNIQUE_VIOLATION') throw result.error;
+                else if (isInDoubt(result.error)) doubt(at, began);
               }
+              for (const result of results)
+                if (!result.ok) actor.tolerating(['UNIQUE_VIOLATION'])(result.error);
+            },
+            doubt(began) {
+              for (const at of slots.keys()) doubt(at, began);
             },
           });
         },

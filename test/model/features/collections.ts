@@ -2,9 +2,10 @@
 import type { RingkeepClient } from '../../../src/client/index.ts';
 import { call } from '../calls.ts';
 import { drawLookup, peopleOf, sawMatches } from '../documents.ts';
-import { type Read, sawValue } from '../history.ts';
+import { sawValue } from '../history.ts';
 import { DOCUMENTS, type Document, documentId, tokenOf } from '../keys.ts';
-import { putOf } from '../operations.ts';
+import { deleteOf, putOf } from '../operations.ts';
+import type { Claims } from '../program.ts';
 import { collect, type Feature, type World, type Writer } from '../world.ts';
 
 function writers({ history }: World): Record<string, Writer> {
@@ -22,6 +23,7 @@ function writers({ history }: World): Record<string, Writer> {
         return call({
           send: (options) => peopleOf(actor.db).put(documentId(slot), value, options),
           record: (_, began) => history.add('collection put', began, { writes: [putOf(slot, value)] }),
+          doubt: (began) => history.doubtEach('collection put', began, [putOf(slot, value)]),
           summarize: () => 'done',
         });
       },
@@ -34,6 +36,7 @@ function writers({ history }: World): Record<string, Writer> {
           identity: `collection delete ${slot.name}`,
           send: (options) => peopleOf(actor.db).delete(documentId(slot), options),
           record: (_, began) => history.addDeletion('collection delete', began, [slot]),
+          doubt: (began) => history.doubtEach('collection delete', began, [deleteOf(slot)]),
           summarize: () => 'done',
         });
       },
@@ -42,19 +45,18 @@ function writers({ history }: World): Record<string, Writer> {
       ...common,
       draw(actor) {
         const slot = actor.slot([DOCUMENTS]);
-        const reads = new Map<string, Read>();
+        const runs = new Map<string, Claims>();
         const compute = (current: Document | undefined): Document => {
           const value = actor.document(slot);
-          reads.set(value.id, sawValue(slot, current));
+          runs.set(tokenOf(value), { reads: [sawValue(slot, current)], writes: [putOf(slot, value)] });
           return value;
         };
         return call({
           identity: `collection update ${slot.name}`,
           send: (options) => peopleOf(actor.db).update(documentId(slot), compute, options),
           record(value, began) {
-            const read = reads.get(value?.id ?? '');
-            if (read !== undefined)
-              history.add('collection update', began, { reads: [read], writes: [putOf(slot, value!)] });
+            const claims = value && runs.get(tokenOf(value));
+            if (claims !== undefined) history.add('collection update', began, claims);
             else
               history.expect(
                 false,
@@ -62,6 +64,7 @@ function writers({ history }: World): Record<string, Writer> {
                 `collection update of ${slot.name} returned ${value?.id}, which it had not computed`,
               );
           },
+          doubt: (began) => history.doubt('collection update', began, () => [...runs.values()]),
           summarize: (value) => value && tokenOf(value),
         });
       },

@@ -9,8 +9,7 @@ import type { Actor } from '../actor.ts';
 import { type Period, type Seen, sawEntry } from '../history.ts';
 import { PLAIN_SPACES, slotsOf } from '../keys.ts';
 import { putOf } from '../operations.ts';
-import { TIMEOUT_MS } from '../target.ts';
-import type { Feature, World } from '../world.ts';
+import { type Feature, type RealWorld, TIMEOUT_MS } from '../world.ts';
 
 const LINK_DELAY_MS = 60;
 
@@ -52,7 +51,7 @@ function methodsIn(directory: string): Method[] {
 
 /** Runs a command, and resolves with its output. Resolves with null if a failover has ended its snapshot. */
 async function run(
-  { build }: World,
+  { build }: RealWorld,
   url: string,
   args: readonly string[],
   input?: string,
@@ -73,8 +72,7 @@ async function fromAfar<T>(url: string, work: (url: string) => Promise<T>): Prom
 }
 
 /** Makes an export or a backup, and resolves with the period of the command. */
-async function save(actor: Actor, method: Method): Promise<Period> {
-  const { world } = actor;
+async function save(world: RealWorld, method: Method): Promise<Period> {
   const { url } = world.cluster;
   const saveFrom = (from: string): Promise<string | null> => run(world, from, method.save);
   let began = 0;
@@ -87,8 +85,12 @@ async function save(actor: Actor, method: Method): Promise<Period> {
 }
 
 /** Restores a copy into a new cluster, and lets every feature inspect it. */
-export async function restoreCopy(actor: Actor, method: Omit<Method, 'save'>, period: Period): Promise<void> {
-  const { world } = actor;
+export async function restoreCopy(
+  world: RealWorld,
+  actor: Actor,
+  method: Omit<Method, 'save'>,
+  period: Period,
+): Promise<void> {
   const cluster = await world.build.testing.startCluster({ partitions: actor.between(1, 4) });
   try {
     await run(world, cluster.url, method.restore);
@@ -99,8 +101,8 @@ export async function restoreCopy(actor: Actor, method: Omit<Method, 'save'>, pe
   }
 }
 
-async function load(actor: Actor): Promise<void> {
-  const [{ world }, space, began] = [actor, actor.pick(PLAIN_SPACES), performance.now()];
+async function load(world: RealWorld, actor: Actor): Promise<void> {
+  const [space, began] = [actor.pick(PLAIN_SPACES), performance.now()];
   const records = actor.slots(30, [space]).map((slot) => ({ slot, value: actor.document(slot) }));
   const input = records.map(({ value }) => `${JSON.stringify(value)}\n`).join('');
   await run(world, world.cluster.url, ['import', '-', '--key', 'key', '--keyspace', space.keyspace], input);
@@ -108,8 +110,8 @@ async function load(actor: Actor): Promise<void> {
 }
 
 /** Exports one keyspace, which needs no snapshot. */
-async function dump(actor: Actor): Promise<void> {
-  const [{ world }, space, began] = [actor, actor.pick(PLAIN_SPACES), performance.now()];
+async function dump(world: RealWorld, actor: Actor): Promise<void> {
+  const [space, began] = [actor.pick(PLAIN_SPACES), performance.now()];
   const output = await run(world, world.cluster.url, ['export', '--with-keys', '--keyspace', space.keyspace]);
   const rows: (Seen & { key: string })[] = output!
     .split('\n')
@@ -124,19 +126,19 @@ async function dump(actor: Actor): Promise<void> {
   world.history.addEach('export of one keyspace', began, reads);
 }
 
-export function copies({ directory }: World): Feature {
+export function copies(world: RealWorld): Feature {
   const saved = new Map<Method, Period>();
   return {
     async script(actor) {
-      const methods = methodsIn(directory);
+      const methods = methodsIn(world.directory);
       // With a backup at the start, the one that is restored is incremental.
       for (const method of actor.chance(0.5) ? [methods.at(-1)!, ...methods] : methods) {
-        if (method === methods[0]) await Promise.all([load(actor.fork()), dump(actor.fork())]);
-        saved.set(method, await save(actor, method));
+        if (method === methods[0]) await Promise.all([load(world, actor.fork()), dump(world, actor.fork())]);
+        saved.set(method, await save(world, method));
       }
     },
     async finish(actor) {
-      for (const [method, period] of saved) await restoreCopy(actor, method, period);
+      for (const [method, period] of saved) await restoreCopy(world, actor, method, period);
     },
   };
 }

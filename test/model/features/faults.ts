@@ -1,14 +1,13 @@
 /** Failovers, and a disk that is slow and then hangs. Every call outlasts them, because its timeout only detects hangs. */
 import type { Actor } from '../actor.ts';
-import { TIMEOUT_MS } from '../target.ts';
-import type { Feature, World } from '../world.ts';
+import { type Feature, type RealWorld, TIMEOUT_MS } from '../world.ts';
 
 /** The number of steps that the other features take before each fault. */
 const STEPS_BETWEEN = 1_500;
 
 const SLOW_FSYNC_MS_MAX = 20;
 
-export function faults({ cluster, history, until, connect }: World): Feature {
+export function faults({ cluster, history, until, connect }: RealWorld): Feature {
   function letOthersRun(actor: Actor): Promise<void> {
     const due = history.steps.length + actor.between(1, STEPS_BETWEEN);
     return until(() => history.steps.length >= due);

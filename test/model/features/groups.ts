@@ -3,8 +3,7 @@ import { once } from 'node:events';
 import { type GroupChange, RetryLaterError } from '../../../src/client/index.ts';
 import { Feed } from '../feeds.ts';
 import { SPACES, TAGS } from '../keys.ts';
-import { TIMEOUT_MS } from '../target.ts';
-import type { Feature, World } from '../world.ts';
+import { type Feature, TIMEOUT_MS, type World } from '../world.ts';
 
 const LEDGER = 'ledger';
 const RETRIES = { attemptsMax: Infinity, backoffMs: 1, backoffMsMax: 20, onError: () => {} };
@@ -14,6 +13,7 @@ export function groups({ build: { isOldRelease }, history }: World): Feature {
     actions: {
       'consumer group': {
         weight: 1.5,
+        needsCalm: true,
         async run(parent) {
           const actor = parent.fork();
           const [space, snapshot, completes, group] = [

@@ -12,14 +12,14 @@ import {
   type TestGateway,
 } from '../../support/gateway.ts';
 import type { Actor } from '../actor.ts';
+import { complete } from '../calls.ts';
 import { PLAIN_SPACES, type Slot, ttlOf } from '../keys.ts';
 import { deleteOf, drawCondition, putOf } from '../operations.ts';
 import { drawQuery, sawRows } from '../ranges.ts';
-import { TIMEOUT_MS } from '../target.ts';
-import type { Feature, World } from '../world.ts';
+import { type Feature, type RealWorld, TIMEOUT_MS } from '../world.ts';
 import { single } from './writes.ts';
 
-export function http(world: World): Feature {
+export function http(world: RealWorld): Feature {
   let gateways: TestGateway[] = [];
 
   async function send(
@@ -68,8 +68,7 @@ export function http(world: World): Feature {
       () => sendWrite(actor, slot, { ...condition, ...(value && ttlOf(life)) }, value),
       () => (value ? putOf(slot, value, life, condition) : deleteOf(slot, condition)),
     );
-    const began = performance.now();
-    call.record(await call.send({}), began);
+    await complete(call);
   }
 
   async function scan(actor: Actor): Promise<void> {

@@ -1,6 +1,6 @@
-/** The features of the model test. To add one, write a file like the others and list it here. */
+/** The features of the model test. To add one, write a file like the others and list it here and in test/sim/applications/features.ts. */
 
-import type { Feature, World } from '../world.ts';
+import type { Feature, RealWorld } from '../world.ts';
 import { archive } from './archive.ts';
 import { bytePath } from './byte-path.ts';
 import { cancellation } from './cancellation.ts';
@@ -12,6 +12,7 @@ import { faults } from './faults.ts';
 import { groups } from './groups.ts';
 import { http } from './http.ts';
 import { idempotency } from './idempotency.ts';
+import { lastingGroup } from './lasting-group.ts';
 import { loads } from './loads.ts';
 import { locks } from './locks.ts';
 import { profiles } from './profiles.ts';
@@ -33,7 +34,7 @@ import { writes } from './writes.ts';
  * Features finish in this order. Those that write in the background therefore precede those that read the final state.
  * They start in the reverse order, so that `archive` sees all writes, and `bytePath` starts before any transaction.
  */
-export const FEATURES: Readonly<Record<string, (world: World) => Feature>> = {
+export const FEATURES: Readonly<Record<string, (world: RealWorld) => Feature>> = {
   schedules,
   queues,
   workers,
@@ -53,6 +54,7 @@ export const FEATURES: Readonly<Record<string, (world: World) => Feature>> = {
   views,
   watches,
   groups,
+  lastingGroup,
   bytePath,
   archive,
   standby,

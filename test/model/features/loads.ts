@@ -1,5 +1,6 @@
 /** `getOrLoad` of the shared keys. A call does not report whether its value was stored, so the journal decides that. */
 import type { Actor } from '../actor.ts';
+import { recordWrite } from '../calls.ts';
 import { writeBarriers } from '../feeds.ts';
 import { type Period, type Read, sawValue } from '../history.ts';
 import { type Document, type Life, SLOTS, type Slot, tokenOf, ttlOf, type Value } from '../keys.ts';
@@ -9,15 +10,16 @@ import type { Feature, World } from '../world.ts';
 interface LoadCall extends Period {
   readonly slot: Slot;
   readonly life: Life;
-  readonly result: Value;
+  /** Undefined if the call has failed. */
+  readonly result: Value | undefined;
   /** The value of each run of the call's loader, and the time at which that run began. */
   readonly runs: readonly { readonly value: Document; readonly at: number }[];
 }
 
 async function invalidate(actor: Actor, slot: Slot): Promise<void> {
-  const began = performance.now();
-  const { version } = await actor.keyspace(slot.space).delete(slot.key);
-  actor.world.history.add('delete', began, { writes: [deleteOf(slot)], version });
+  await recordWrite(actor.world.history, 'delete', deleteOf(slot), () =>
+    actor.keyspace(slot.space).delete(slot.key),
+  );
 }
 
 async function getOrLoad(actor: Actor, slot: Slot): Promise<LoadCall> {
@@ -27,13 +29,15 @@ async function getOrLoad(actor: Actor, slot: Slot): Promise<LoadCall> {
     const value = actor.document(slot);
     runs.push({ value, at: performance.now() });
     if (actor.chance(0.3)) await invalidate(actor, slot);
+    await actor.world.faults?.disturb(actor.db);
     return value;
   };
-  const result = (await actor.keyspace(slot.space).getOrLoad(slot.key, load, ttlOf(life))) as Value;
+  const loading = actor.keyspace(slot.space).getOrLoad(slot.key, load, ttlOf(life));
+  const result = (await loading.catch(actor.tolerating())) as Value | undefined;
   return { slot, life, result, runs, began, ended: performance.now() };
 }
 
-function record({ history, journal }: World, calls: readonly LoadCall[]): void {
+function record({ faults, history, journal }: World, calls: readonly LoadCall[]): void {
   const unstored = new Set<string>();
   for (const { slot, life, runs, began, ended } of calls)
     for (const { value, at } of runs) {
@@ -53,10 +57,17 @@ function record({ history, journal }: World, calls: readonly LoadCall[]): void {
           ended: at,
           reads: [{ slot, saw: `no value at version ${previous}`, accepts }],
         },
-        { label: 'getOrLoad', began: at, ended, writes: [putOf(slot, value, life)] },
+        // A call does not report a write with an unknown outcome either.
+        {
+          label: 'getOrLoad',
+          began: at,
+          ended: faults ? Infinity : ended,
+          writes: [putOf(slot, value, life)],
+        },
       );
     }
   for (const { slot, result, began, ended } of calls) {
+    if (result === undefined) continue;
     const reads = [sawValue(slot, unstored.has(tokenOf(result)) ? undefined : result)];
     history.steps.push({ label: 'getOrLoad', began, ended, reads });
   }

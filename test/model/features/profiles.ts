@@ -2,12 +2,12 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { CommandResult } from '../../support/command.ts';
-import type { Feature, World } from '../world.ts';
+import type { Feature, RealWorld } from '../world.ts';
 
 /** The errors for a node that is killed meanwhile. In the test cluster, its profile then still occupies the process. */
 const INTERRUPTED = /UNAVAILABLE|SHUTTING_DOWN|OVERLOADED/;
 
-export function profiles({ build, cluster, directory, history, until }: World): Feature {
+export function profiles({ build, cluster, directory, history, until }: RealWorld): Feature {
   async function takeProfile(id: string): Promise<void> {
     const file = join(directory, `${id}.cpuprofile`);
     const args = ['slow', '--json', '--profile', id, '--seconds', '1', '--output', file];

@@ -10,7 +10,6 @@ import type {
   SendOptions,
   Snapshot,
   Transaction,
-  Worker,
 } from '../../../src/client/index.ts';
 import { shardOf } from '../../../src/client/messages/layout.ts';
 import type { Actor } from '../actor.ts';
@@ -18,12 +17,20 @@ import { call } from '../calls.ts';
 import { type Document, tokenOf } from '../keys.ts';
 import { putOf } from '../operations.ts';
 import { type Claims, drawProgram } from '../program.ts';
-import { TIMEOUT_MS } from '../target.ts';
-import { type Copy, collect, type Feature, ignoring, type World, type Writer } from '../world.ts';
+import { type Closable, supervise } from '../supervisor.ts';
+import {
+  type Copy,
+  collect,
+  type Feature,
+  ignoring,
+  onDoubt,
+  TIMEOUT_MS,
+  type World,
+  type Writer,
+} from '../world.ts';
 
 const ATTEMPTS_MAX = { mail: Infinity, jobs: 2, backlog: Infinity };
 type QueueName = keyof typeof ATTEMPTS_MAX;
-const QUEUES = Object.keys(ATTEMPTS_MAX) as QueueName[];
 const WORKER = { backoffMs: 10, backoffMsMax: 50, claimMs: 10_000, onError: () => {} };
 /** The completion of a message increments the key with its id in this keyspace. */
 const EFFECTS = 'effects';
@@ -39,6 +46,8 @@ interface Letter {
   readonly sendBegan: number;
   /** When the send succeeded. */
   sentAt: number;
+  /** True if a send has failed that may have taken effect. */
+  isInDoubt?: true;
   deliveredAt: number;
   /** When a handler first set out to acknowledge it. */
   handledAt: number;
@@ -48,8 +57,8 @@ interface Letter {
  * Retries the dead letters, and waits until the workers have nothing left to take. `stats` would also count the
  * messages that wait behind a lost one of their group, so this looks for the rows of due and claimed messages.
  */
-async function drain({ until }: World, db: RingkeepClient): Promise<void> {
-  for (const name of QUEUES) {
+async function drain({ until }: World, db: RingkeepClient, names: readonly QueueName[]): Promise<void> {
+  for (const name of names) {
     await db.queue(name).deadLetters.retryAll();
     await until(async () => {
       const firstRow = (source: Snapshot | RingkeepClient): Promise<unknown[]> =>
@@ -67,11 +76,14 @@ async function drain({ until }: World, db: RingkeepClient): Promise<void> {
 class Queues {
   readonly #world: World;
   readonly #letters = new Map<string, Letter>();
-  readonly #workers: Worker[] = [];
+  /** The simulation has no exports, which the backlog is for. */
+  readonly #names: readonly QueueName[];
+  readonly #workers: Closable[] = [];
   #isEnding = false;
 
   constructor(world: World) {
     this.#world = world;
+    this.#names = world.faults ? ['mail', 'jobs'] : ['mail', 'jobs', 'backlog'];
   }
 
   #draw(actor: Actor, queue: QueueName, handling: Letter['handling'], padding?: string): Letter {
@@ -95,6 +107,8 @@ class Queues {
   }
 
   async start(actor: Actor): Promise<void> {
+    for (const name of ['mail', 'mail', 'jobs'] as const) this.#startWorker(actor, name, 4);
+    if (!this.#names.includes('backlog')) return;
     const idempotencyKeys: string[] = [];
     for (let key = 0; idempotencyKeys.length < BACKLOG.messages; key++)
       if (shardOf(Buffer.from(`${key}`)) === 0) idempotencyKeys.push(`${key}`);
@@ -104,14 +118,15 @@ class Queues {
       letter.sentAt = performance.now();
     });
     await Promise.all(backlog);
-    for (const name of QUEUES) this.#startWorker(actor, name, name === 'backlog' ? 1 : 8);
+    this.#startWorker(actor, 'backlog', 1);
   }
 
   #startWorker(actor: Actor, name: QueueName, concurrency: number): void {
-    const options = { ...WORKER, concurrency, attemptsMax: ATTEMPTS_MAX[name] };
-    const worker = actor.db.queue<Document>(name).consume((message) => this.#handle(actor, message), options);
-    worker.done.catch((error) => this.#world.fail('worker', error));
-    this.#workers.push(worker);
+    const claimMs = this.#world.faults?.leaseMs ?? WORKER.claimMs;
+    const options = { ...WORKER, claimMs, concurrency, attemptsMax: ATTEMPTS_MAX[name] };
+    const start = (db: RingkeepClient) =>
+      db.queue<Document>(name).consume((message) => this.#handle(actor.fork(db), message), options);
+    this.#workers.push(supervise(this.#world, 'worker', start));
   }
 
   #identify(label: string, value: Document | undefined): Letter | undefined {
@@ -130,6 +145,8 @@ class Queues {
     const letter = this.#identify('a worker', message.value);
     if (letter === undefined) return;
     letter.deliveredAt = Math.min(letter.deliveredAt, began);
+    const { faults, history } = this.#world;
+    await faults?.disturb(actor.db);
     if (!this.#isEnding && (letter.handling === 'fail' || letter.queue === 'backlog')) {
       // Without a pause, the backlog would take all the time of the other features.
       await delay(BACKLOG.pauseMs);
@@ -138,12 +155,14 @@ class Queues {
     letter.handledAt = Math.min(letter.handledAt, began);
     if (letter.handling === 'return') return;
     const program = actor.chance(0.3) ? drawProgram(actor) : undefined;
-    let claims: Claims | undefined;
-    await message.complete(async (tx) => {
-      claims = await program?.(tx);
+    const runs: Claims[] = [];
+    const body = async (tx: Transaction): Promise<void> => {
+      if (program === undefined) await faults?.disturb(actor.db);
+      else runs.push(await program(tx));
       tx.keyspace(EFFECTS).increment(letter.value.id);
-    });
-    if (claims !== undefined) this.#world.history.add('completion', began, claims);
+    };
+    await message.complete(body).catch(onDoubt(() => history.doubt('completion', began, () => runs)));
+    if (program !== undefined) history.add('completion', began, runs.at(-1)!);
   }
 
   writers(): Record<string, Writer> {
@@ -162,6 +181,7 @@ class Queues {
                 .queue(letter.queue)
                 .send(letter.value, { ...letter.options, ...(idempotencyKey && { idempotencyKey }) }),
             record: () => Object.assign(letter, { sentAt: performance.now() }),
+            doubt: () => Object.assign(letter, { isInDoubt: true }),
             summarize: ({ id }) => id,
           });
         },
@@ -180,6 +200,21 @@ class Queues {
             record(_, began) {
               history.add('transaction with sends', began, { writes: [putOf(slot, value)] });
               for (const letter of letters) letter.sentAt = performance.now();
+            },
+            doubt(began) {
+              history.doubtEach('transaction with sends', began, [putOf(slot, value)]);
+              for (const letter of letters) letter.isInDoubt = true;
+              history.checks.push((model) => {
+                const isApplied = model
+                  .statesOf(slot)
+                  .some(({ content }) => content?.token === tokenOf(value));
+                const isWhole = letters.every(({ deliveredAt }) => deliveredAt < Infinity === isApplied);
+                history.expect(
+                  isWhole,
+                  'wrong queue',
+                  `only a part of the transaction that put ${value.id} took effect`,
+                );
+              });
             },
           });
         },
@@ -206,8 +241,8 @@ class Queues {
     await cluster.advance(2 * WORKER.claimMs);
     // No claim expires here, so each row is delivered once.
     const options = { ...WORKER, concurrency: 256, claimMs: TIMEOUT_MS, attemptsMax: Infinity };
-    const workers = QUEUES.map((name) => db.queue<Document>(name).consume(count, options));
-    const drained = drain(this.#world, db).finally(() =>
+    const workers = this.#names.map((name) => db.queue<Document>(name).consume(count, options));
+    const drained = drain(this.#world, db, this.#names).finally(() =>
       Promise.all(workers.map((worker) => worker.close())),
     );
     await Promise.all([drained, ...workers.map(({ done }) => done)]);
@@ -226,10 +261,14 @@ class Queues {
     const { db } = actor;
     const { history, until } = this.#world;
     this.#isEnding = true;
-    await this.#workers.pop()!.close();
-    this.#startWorker(actor, 'backlog', 256);
+    if (this.#names.includes('backlog')) {
+      await this.#workers.pop()!.close();
+      this.#startWorker(actor, 'backlog', 256);
+    }
     // A handler that had already failed may make one more dead letter.
-    await until(() => drain(this.#world, db).then(async () => (await db.queue('jobs').stats()).dead === 0));
+    await until(() =>
+      drain(this.#world, db, this.#names).then(async () => (await db.queue('jobs').stats()).dead === 0),
+    );
     await Promise.all(this.#workers.map((worker) => worker.close()));
     const effects = new Map(
       (await collect(db.keyspace(EFFECTS).scan())).map(({ key, value }) => [key, value]),
@@ -241,10 +280,11 @@ class Queues {
       options,
       sendBegan,
       sentAt,
+      isInDoubt,
       deliveredAt,
       handledAt,
     } of letters) {
-      const isSent = sentAt < Infinity;
+      const isSent = sentAt < Infinity || (isInDoubt === true && deliveredAt < Infinity);
       history.expect(
         isSent || deliveredAt === Infinity,
         'wrong queue',

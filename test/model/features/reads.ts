@@ -1,5 +1,6 @@
 /** Reads of the current state: gets at every level, the near cache, scans and counts. */
 import type { Actor } from '../actor.ts';
+import { recordWrite } from '../calls.ts';
 import { type Read, sawEntry, sawValue, seenByWrites } from '../history.ts';
 import { lifeOf, PLAIN_SPACES, SPACES, TAGS } from '../keys.ts';
 import { putOf } from '../operations.ts';
@@ -50,10 +51,11 @@ function gets({ history }: World): Record<string, Action> {
     'session and stale gets': {
       weight: 2,
       async run(actor) {
-        const [slot, session, began] = [actor.slot(), actor.db.session(), performance.now()];
+        const [slot, session] = [actor.slot(), actor.db.session()];
         const [keyspace, value] = [actor.keyspace(slot.space), actor.document(slot)];
-        const { version } = await keyspace.put(slot.key, value, { session });
-        history.add('put in a session', began, { writes: [putOf(slot, value)], version });
+        const { version } = await recordWrite(history, 'put in a session', putOf(slot, value), () =>
+          keyspace.put(slot.key, value, { session }),
+        );
         const own = sawEntry(slot, await keyspace.getEntry(slot.key, { session, read: 'session' }));
         const stale = sawEntry(slot, await keyspace.getEntry(slot.key, { read: 'stale' }));
         history.add('lagging get', -Infinity, { reads: [notBefore(own, version), stale], mayLag: true });
@@ -67,9 +69,10 @@ function gets({ history }: World): Record<string, Action> {
         let version = 0;
         for (const writesFirst of [false, actor.chance(0.3)]) {
           if (writesFirst) {
-            const [value, began] = [actor.document(slot!), performance.now()];
-            ({ version } = await cached.put(slot!.key, value));
-            history.add('put through the near cache', began, { writes: [putOf(slot!, value)], version });
+            const value = actor.document(slot!);
+            ({ version } = await recordWrite(history, 'put through the near cache', putOf(slot!, value), () =>
+              cached.put(slot!.key, value),
+            ));
           }
           const began = performance.now() - CACHE.maxStalenessMs;
           const read = sawEntry(slot!, await cached.getEntry(slot!.key));

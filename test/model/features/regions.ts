@@ -7,9 +7,7 @@ import type { RingkeepClient } from '../../../src/client/index.ts';
 import type { TestCluster } from '../../../src/testing/index.ts';
 import type { Actor } from '../actor.ts';
 import { type Stop, startService } from '../service.ts';
-import { TIMEOUT_MS } from '../target.ts';
-import { collect, type Feature, type World } from '../world.ts';
-import { hasStandby } from './standby.ts';
+import { collect, type Feature, type RealWorld, TIMEOUT_MS } from '../world.ts';
 
 const LISTS = ['a', 'b', 'c'];
 /** Keys that are only written together. */
@@ -26,9 +24,9 @@ async function readItems(db: RingkeepClient, scans: boolean): Promise<string[]> 
   return union(entries.flatMap((entry) => (entry ? [entry.value, ...entry.conflicts] : [])));
 }
 
-export function regions(world: World): Feature {
+export function regions(world: RealWorld): Feature {
   const { build, cluster, history, until } = world;
-  if (hasStandby(world) || !('shared' in build.sdk.RingkeepClient.prototype)) return {};
+  if (world.hasStandby || !('shared' in build.sdk.RingkeepClient.prototype)) return {};
   let other: TestCluster | undefined;
   let remote: RingkeepClient;
   let stops: Stop[] = [];

@@ -5,8 +5,7 @@
 import type { Actor } from '../actor.ts';
 import { type Period, sawEntry } from '../history.ts';
 import { SPACES } from '../keys.ts';
-import { collect, type Feature, ignoring, type World } from '../world.ts';
-import { hasStandby } from './standby.ts';
+import { codeOf, collect, type Feature, ignoring, isInDoubt, type World } from '../world.ts';
 
 const KEYSPACE = 'tally';
 const KEY = 'visits';
@@ -25,7 +24,7 @@ async function unsalt({ db, world }: Actor, key: string, keyspace: string): Prom
 
 async function saltCounter({ db, world }: Actor): Promise<void> {
   await db.admin.saltCounter(KEY, { copies: 2, keyspace: KEYSPACE }).catch((error: unknown) => {
-    if (!hasStandby(world) || !String(error).includes('cannot be salted while a standby')) throw error;
+    if (!world.hasStandby || !String(error).includes('cannot be salted while a standby')) throw error;
   });
 }
 
@@ -94,12 +93,14 @@ export function salts({ history }: World): Feature {
           const add = { began: performance.now(), ended: Infinity };
           adds.add(add);
           const tally = actor.db.keyspace(KEYSPACE);
-          if (actor.chance(0.7)) await tally.add(KEY);
-          else
-            await tally
-              .transaction((tx) => tx.increment(KEY))
-              .catch((error) => ignoring('COUNTER_SALTED')(error) ?? adds.delete(add));
-          add.ended = performance.now();
+          const isPlain = actor.chance(0.7);
+          try {
+            await (isPlain ? tally.add(KEY) : tally.transaction((tx) => tx.increment(KEY)));
+            add.ended = performance.now();
+          } catch (error) {
+            if (!isInDoubt(error)) adds.delete(add);
+            if (isPlain || codeOf(error) !== 'COUNTER_SALTED') throw error;
+          }
         },
       },
       'read the counter': {

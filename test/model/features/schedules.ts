@@ -3,6 +3,7 @@
  * others. Each occurrence up to its `lastAt` must take effect once, in the cluster and in every copy of one moment.
  */
 import type { RingkeepClient, Worker } from '../../../src/client/index.ts';
+import { type Closable, supervise } from '../supervisor.ts';
 import { collect, type Feature, type World } from '../world.ts';
 
 const QUEUE = 'recurring';
@@ -12,14 +13,15 @@ const EVERY_SECOND = ['* * * * * *', '0-59 * * * * *'];
 const RARELY = { cron: '0 0 29 2 *' };
 const CLAIM_MS = 10_000;
 
-export function schedules({ build, history, fail, until, connect }: World): Feature {
+export function schedules(world: World): Feature {
+  const { build, faults, history, fail, until } = world;
   if (build.isOldRelease) return {};
-  let workers: Worker[] = [];
+  let workers: Closable[] = [];
   let firstAt = 0;
   let created = 0;
 
   function startWorker(db: RingkeepClient): Worker {
-    const worker = db
+    return db
       .queue(QUEUE)
       .consume(
         ({ occurrence, complete }) => complete((tx) => tx.keyspace(EFFECTS).increment(`${occurrence!.at}`)),
@@ -28,19 +30,17 @@ export function schedules({ build, history, fail, until, connect }: World): Feat
           attemptsMax: Infinity,
           backoffMs: 10,
           backoffMsMax: 50,
-          claimMs: CLAIM_MS,
+          claimMs: faults?.leaseMs ?? CLAIM_MS,
           onError() {},
         },
       );
-    worker.done.catch((error) => fail('worker of schedules', error));
-    return worker;
   }
 
   /** Lets `running` handle the remaining messages of a series that has ended at `lastAt`, and checks the effects. */
   async function check(
     label: string,
     db: RingkeepClient,
-    running: readonly Worker[],
+    running: readonly Closable[],
     lastAt: number | null,
   ): Promise<void> {
     const queue = db.queue(QUEUE);
@@ -68,7 +68,7 @@ export function schedules({ build, history, fail, until, connect }: World): Feat
   return {
     async start({ db }) {
       firstAt = (await db.queue(QUEUE).schedules.set('tick', null, { cron: EVERY_SECOND[0]! })).nextAt;
-      workers = [db, connect()].map(startWorker);
+      workers = [1, 2].map(() => supervise(world, 'worker of schedules', startWorker));
     },
     actions: {
       'declare a schedule again': {
@@ -100,7 +100,9 @@ export function schedules({ build, history, fail, until, connect }: World): Feat
       const tick = (await collect(db.queue(QUEUE).schedules.list())).find(({ name }) => name === 'tick');
       await db.queue(QUEUE).schedules.delete('tick');
       await cluster.advance(2 * CLAIM_MS);
-      await check(label, db, [startWorker(db)], tick?.lastAt ?? null);
+      const worker = startWorker(db);
+      worker.done.catch((error) => fail(`worker of schedules in ${label}`, error));
+      await check(label, db, [worker], tick?.lastAt ?? null);
     },
     async finish({ db }) {
       const { lastAt } = await db.queue(QUEUE).schedules.set('tick', null, RARELY);

@@ -5,19 +5,13 @@
 import { type LinkPosition, POSITION_KEY, STANDBY_KEYSPACE } from '../../../src/common/link-position.ts';
 import type { TestCluster } from '../../../src/testing/index.ts';
 import { type Stop, startService } from '../service.ts';
-import { TIMEOUT_MS } from '../target.ts';
-import type { Feature, World } from '../world.ts';
+import { type Feature, type RealWorld, TIMEOUT_MS } from '../world.ts';
 
 /** The most steps that the other features take before the standby is added. */
 const STEPS_BEFORE = 1_000;
 
-/** Returns whether a run gets a standby. Only half of the seeds do, because a standby prevents the salting of counters. */
-export function hasStandby({ seed, build }: World): boolean {
-  return seed % 2 === 0 && !build.isOldRelease;
-}
-
-export function standby(world: World): Feature {
-  if (!hasStandby(world)) return {};
+export function standby(world: RealWorld): Feature {
+  if (!world.hasStandby) return {};
   const { build, cluster: primary, history, until } = world;
   const run = (...args: string[]): Promise<string> =>
     build.runAlone(['standby', ...args, '--timeout', `${TIMEOUT_MS}`, '--connect-timeout', '60000']);

@@ -5,7 +5,7 @@
 import type { CommandResult } from '../../support/command.ts';
 import type { Model } from '../history.ts';
 import { SLOTS, TTL_MS } from '../keys.ts';
-import type { Feature, World } from '../world.ts';
+import type { Feature, RealWorld } from '../world.ts';
 
 /** The exit status of a scrub in which some replica has not answered in time. */
 const STATUS_UNDECIDED = 3;
@@ -25,7 +25,7 @@ function longLivedRowsMax(model: Model): number {
   return rows;
 }
 
-export function storage({ build, cluster, history, until }: World): Feature {
+export function storage({ build, cluster, history, until }: RealWorld): Feature {
   const countRows = async (): Promise<number> => {
     let scrub!: CommandResult;
     await until(async () => {

@@ -1,7 +1,7 @@
 /** Transactions with a function and without one, across all keyspaces. */
 import type { RingkeepError, Transaction } from '../../../src/client/index.ts';
 import { call } from '../calls.ts';
-import { claimsOf, drawOperations } from '../operations.ts';
+import { claimsOf, drawOperations, effectOf } from '../operations.ts';
 import { type Claims, drawProgram, PROGRAM_REFUSALS } from '../program.ts';
 import type { Feature, World } from '../world.ts';
 
@@ -27,6 +27,7 @@ export function transactions({ build, history }: World): Feature {
                 ...(idempotencyKey && { idempotencyKey: `${idempotencyKey}:${suffix}` }),
               }),
             record: (run, began) => history.add('transaction', began, runs[run - 1]!),
+            doubt: (began) => history.doubt('transaction', began, () => runs),
             summarize: (run) => run,
           });
         },
@@ -45,6 +46,7 @@ export function transactions({ build, history }: World): Feature {
           return call({
             send: (options) => actor.db.transact(requests, { ...options, ...coalescing }),
             record: (receipt, began) => history.add('transact', began, claimsOf(operations, receipt)),
+            doubt: (began) => history.doubt('transact', began, () => [effectOf(operations)]),
             summarize: ({ applied }) => applied || undefined,
           });
         },

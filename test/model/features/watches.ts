@@ -29,7 +29,7 @@ async function watch(parent: Actor): Promise<void> {
       changes = actor.keyspace(space).watch(feed.prefix, { ...options, from: changes.token });
     }
   };
-  await Promise.all([follow(), feed.catchUp().finally(() => stop.abort())]);
+  await Promise.all([follow(), feed.catchUp(stop.signal)].map((task) => task.finally(() => stop.abort())));
 }
 
 export function watches(): Feature {

@@ -57,7 +57,12 @@ export function workers(world: World): Feature {
   if (world.build.sdk.PermanentError === undefined) return {};
   return {
     actions: {
-      'interrupt a handler': { weight: 2, isExclusive: true, run: (actor) => interrupt(world, actor) },
+      'interrupt a handler': {
+        weight: 2,
+        isExclusive: true,
+        needsCalm: true,
+        run: (actor) => interrupt(world, actor),
+      },
     },
   };
 }

@@ -9,13 +9,15 @@ import {
   deleteOf,
   drawCondition,
   drawOperations,
+  effectOf,
   holds,
   incrementOf,
+  keepingLife,
   putOf,
   sawCondition,
   seemsCountable,
 } from '../operations.ts';
-import type { Call, Feature, World, Writer } from '../world.ts';
+import { type Call, type Feature, isInDoubt, type World, type Writer } from '../world.ts';
 
 const BOTH = ['idempotencyKey', 'ifFence'] as const;
 
@@ -38,7 +40,7 @@ export function single<R extends Receipt>(
   slot: Slot,
   condition: BatchConditions,
   send: Call<R>['send'],
-  writeOf: (receipt: R) => Write,
+  writeOf: (receipt?: R) => Write,
 ): Call {
   return call<R>({
     identity: `${label} ${slot.name}`,
@@ -51,6 +53,7 @@ export function single<R extends Receipt>(
         applied ? { writes: [write], version } : { reads: [sawFailure(slot, condition, version)] },
       );
     },
+    doubt: (began) => history.doubtEach(label, began, [writeOf()]),
     summarize: ({ applied, version }) => [applied, version],
   });
 }
@@ -67,9 +70,13 @@ function singleWriters(world: World): Record<string, Writer> {
       accepts: BOTH,
       draw(actor, slot) {
         const [value, life, condition] = [actor.document(slot), actor.life(), drawCondition(actor, slot)];
+        const put = putOf(slot, value, life, condition);
+        const keeping = world.build.hasKeepTtl && actor.chance(0.2) && { keepTtl: true };
         const send: Call<Receipt>['send'] = (options) =>
-          actor.keyspace(slot.space).put(slot.key, value, { ...options, ...condition, ...ttlOf(life) });
-        return single(world, 'put', slot, condition, send, () => putOf(slot, value, life, condition));
+          actor
+            .keyspace(slot.space)
+            .put(slot.key, value, { ...options, ...condition, ...ttlOf(life), ...keeping });
+        return single(world, 'put', slot, condition, send, () => (keeping ? keepingLife(put) : put));
       },
     },
     delete: {
@@ -95,7 +102,7 @@ function singleWriters(world: World): Record<string, Writer> {
           slot,
           {},
           (options) => keyspace.increment(slot.key, delta, { ...options, ...ttlOf(life) }),
-          ({ value }) => incrementOf(slot, delta, life, value),
+          (receipt) => incrementOf(slot, delta, life, receipt?.value),
         );
       },
     },
@@ -136,6 +143,7 @@ function compositeWriters({ history }: World): Record<string, Writer> {
             ),
           record: (receipt, began) =>
             history.add('batch', began, { ...claimsOf(operations, receipt), version: receipt.version }),
+          doubt: (began) => history.doubt('batch', began, () => [effectOf(operations)]),
           summarize: ({ applied, version, results }) => [applied, version, results.map(({ value }) => value)],
         });
       },
@@ -145,22 +153,24 @@ function compositeWriters({ history }: World): Record<string, Writer> {
       accepts: [],
       draw(actor, slot) {
         const life = actor.life();
-        let write: Write;
+        const runs: { writes: Write[] }[] = [];
         const compute = (current: unknown): unknown => {
           const value = actor.document(slot);
           const { accepts } = sawValue(slot, current);
           const put = putOf(slot, value, life);
-          write = {
+          const write: Write = {
             ...put,
             isBlind: false,
             next: (before) => (accepts(before) ? put.next(before) : undefined),
           };
+          runs.push({ writes: [write] });
           return value;
         };
         return call({
           send: () => actor.keyspace(slot.space).update(slot.key, compute, ttlOf(life)),
           record: ({ receipt }, began) =>
-            history.add('update', began, { writes: [write], version: receipt!.version }),
+            history.add('update', began, { ...runs.at(-1), version: receipt!.version }),
+          doubt: (began) => history.doubt('update', began, () => runs),
         });
       },
     },
@@ -171,20 +181,20 @@ function compositeWriters({ history }: World): Record<string, Writer> {
         // From eight pending calls on, the client coalesces them.
         const [slots, life, isPut] = [actor.slots(20, [space]), actor.life(), actor.chance(0.7)];
         const entries = slots.map((slot) => [slot.key, actor.document(slot)] as const);
-        const keyspace = actor.keyspace(space);
+        const [keyspace, label] = [actor.keyspace(space), isPut ? 'putMany' : 'deleteMany'];
+        const writes = slots.map((slot, at) => (isPut ? putOf(slot, entries[at]![1], life) : deleteOf(slot)));
         return call({
           send: () =>
             isPut ? keyspace.putMany(entries, ttlOf(life)) : keyspace.deleteMany(slots.map(({ key }) => key)),
           record(results, began) {
             for (const [at, result] of results.entries()) {
-              if (!result.ok) throw result.error;
-              const write = isPut ? putOf(slots[at]!, entries[at]![1], life) : deleteOf(slots[at]!);
-              history.add(isPut ? 'putMany' : 'deleteMany', began, {
-                writes: [write],
-                version: result.receipt.version,
-              });
+              if (result.ok)
+                history.add(label, began, { writes: [writes[at]!], version: result.receipt.version });
+              else if (isInDoubt(result.error)) history.doubtEach(label, began, [writes[at]!]);
             }
+            for (const result of results) if (!result.ok) actor.tolerating()(result.error);
           },
+          doubt: (began) => history.doubtEach(label, began, writes),
         });
       },
     },
@@ -197,6 +207,12 @@ function compositeWriters({ history }: World): Record<string, Writer> {
         return call({
           send: () => actor.keyspace(space).clear(prefix),
           record: (_, began) => history.addDeletion('clear', began, slots),
+          doubt: (began) =>
+            history.doubtEach(
+              'clear',
+              began,
+              slots.map((slot) => deleteOf(slot)),
+            ),
         });
       },
     },

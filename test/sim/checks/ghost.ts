@@ -410,10 +410,17 @@ export class GhostPartition {
     });
   }
 
+  private incrementsValue(commands: readonly KeyCommand[], index: number): boolean {
+    return commands.some(
+      (command) => command.kind === 'increment' && this.stateOf(command, index).kind === 'value',
+    );
+  }
+
   private prepare(entry: Entry, { id, items, reads, ranges }: Step<'prepare'>): void {
     const { index } = entry;
     if (
       this.dependsOnExpired(entry) ||
+      this.incrementsValue(items, index) ||
       items.some((item) => !conditionHolds(item, this.stateOf(item, index)))
     )
       return this.world.count('transaction part refused by its entry');
@@ -511,6 +518,7 @@ export class GhostPartition {
     const commands = keyCommands(write);
     const failed = commands.map((command) => !conditionHolds(command, this.stateOf(command, index)));
     const isFailed = failed.includes(true);
+    if (!isFailed && this.incrementsValue(commands, index)) return 'refused';
     const versions = commands.map((command) => this.versionOf(command, index));
     if (!isFailed) {
       this.world.check(
@@ -653,10 +661,6 @@ export class GhostPartition {
       const kind = command.codec === CODEC_COUNTER ? 'counter' : 'value';
       return { index, kind, content: toLatin1(command.value), expiresAt };
     }
-    this.world.check(
-      last.kind !== 'value',
-      () => `the workload increments a value at p${this.partition}/${index}`,
-    );
     if (last.kind === 'absent') return { index, kind: 'counter', content: String(command.delta), expiresAt };
     return { ...last, index, content: String(BigInt(last.content) + command.delta) };
   }

@@ -1,0 +1,91 @@
+/**
+ * A consumer group that lasts for the whole run, with two members on separate clients. Either each completion appends its
+ * change's version to a list, which must then have each change once and in order, or the handlers only return, and must
+ * have seen each change.
+ */
+import type { GroupChange, RingkeepClient } from '../../../src/client/index.ts';
+import type { Actor } from '../actor.ts';
+import { writeBarriers } from '../feeds.ts';
+import { PLAIN_SPACES, prefixOf, type Slot, slotsOf, TAGS } from '../keys.ts';
+import { type Closable, supervise } from '../supervisor.ts';
+import { type Feature, keyspaceOf, TIMEOUT_MS, type World } from '../world.ts';
+
+const GROUP = 'lasting';
+const LEDGER = 'lasting-ledger';
+
+export function lastingGroup(world: World): Feature {
+  const { build, faults, history, until } = world;
+  if (build.isOldRelease) return {};
+  const delivered = new Map<string, Set<number>>();
+  let members: Closable[] = [];
+  let slots: Slot[] = [];
+  let [completes, hasGap] = [false, false];
+  /** The last version of each key before the group existed. */
+  const starts = new Map<Slot, number>();
+
+  async function handle(actor: Actor, { key, version, initial, complete }: GroupChange): Promise<void> {
+    await faults?.disturb(actor.db);
+    if (actor.chance(0.1)) throw new Error('the handler fails');
+    delivered.set(key, (delivered.get(key) ?? new Set<number>()).add(version));
+    // After a gap, the group delivers entries again.
+    if (!completes || initial) return;
+    await complete(async (tx) => {
+      const ledger = tx.keyspace<number[]>(LEDGER);
+      ledger.put(key, [...((await ledger.get(key)) ?? []), version]);
+      await faults?.disturb(actor.db);
+    });
+  }
+
+  async function check(db: RingkeepClient, slot: Slot, barrier: number): Promise<void> {
+    const isDue = (version: number): boolean => version > starts.get(slot)! && version < barrier;
+    const handled = completes
+      ? ((await db.keyspace<number[]>(LEDGER).get(slot.key)) ?? [])
+      : [...(delivered.get(slot.key) ?? [])].sort((left, right) => left - right);
+    history.checks.push((model) => {
+      const versions = model.statesOf(slot).map(({ version }) => version);
+      const expected = versions.filter((version) => handled.includes(version) || (isDue(version) && !hasGap));
+      const text = `a lasting group ${completes ? 'completed' : 'got'} the versions ${handled} of ${slot.name}, not ${expected}`;
+      history.expect(`${handled}` === `${expected}`, 'wrong feed', text);
+    });
+  }
+
+  return {
+    async start(actor) {
+      // In real time, a transaction for each change could not keep up with all keys.
+      const [space, tag] = [actor.pick(PLAIN_SPACES), faults ? undefined : actor.pick(TAGS)];
+      [slots, completes] = [slotsOf(space, tag), actor.chance(0.75)];
+      const options = {
+        group: GROUP,
+        leaseMs: faults?.leaseMs ?? TIMEOUT_MS,
+        attemptsMax: Infinity,
+        backoffMs: 5,
+        backoffMsMax: 50,
+        onError: () => {},
+        // A new replica lacks the old part of the log.
+        onGap: faults ? () => (hasGap = true) : undefined,
+      };
+      let ready: Promise<void> | undefined;
+      const join = (db: RingkeepClient) => {
+        const own = actor.fork(db);
+        const member = keyspaceOf(db, space.keyspace).consume(
+          prefixOf(space, tag),
+          (change) => handle(own, change),
+          options,
+        );
+        ready ??= member.ready();
+        return member;
+      };
+      members = [1, 2].map(() => supervise(world, 'member of a lasting group', join));
+      await ready;
+      for (const [{ tag }, version] of await writeBarriers(actor, slots))
+        for (const slot of slotsOf(space, tag)) starts.set(slot, version);
+    },
+    async finish(actor) {
+      for (const [{ space, tag, key }, barrier] of await writeBarriers(actor, slots)) {
+        await until(() => delivered.get(key)?.has(barrier) === true);
+        await Promise.all(slotsOf(space, tag).map((slot) => check(actor.db, slot, barrier)));
+      }
+      await Promise.all(members.map((member) => member.close()));
+    },
+  };
+}

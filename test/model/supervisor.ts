@@ -1,0 +1,23 @@
+/** Keeps a worker or a member of a group running on a client of its own, as a process manager would. */
+import type { RingkeepClient, Worker } from '../../src/client/index.ts';
+import type { World } from './world.ts';
+
+export type Closable = Pick<Worker, 'close'>;
+
+/** Calls `start` again whenever its client has been killed. A consumer that stops for another reason is a finding. */
+export function supervise(
+  world: World,
+  label: string,
+  start: (db: RingkeepClient) => Pick<Worker, 'done' | 'close'>,
+): Closable {
+  const { faults } = world;
+  let current: Closable;
+  const launch = (): void => {
+    const db = faults?.connect({}, launch) ?? world.connect();
+    const consumer = start(db);
+    consumer.done.catch((error) => faults?.isKilled(db) || world.fail(label, error));
+    current = consumer;
+  };
+  launch();
+  return { close: (options) => current.close(options) };
+}

@@ -1,0 +1,107 @@
+/**
+ * The faults that hit the processes of applications: they stall, are cut off, lose their replies, or are killed. Some
+ * come at random times, and others within a handler or just before a commit, which random times rarely hit.
+ * INVARIANT: an error is excused only if its client was killed, or if faults can cause its code and the cluster has yet to recover.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { retryClass } from '../../../src/client/engine/retry-policy.ts';
+import type { ConnectOptions, RingkeepClient } from '../../../src/client/index.ts';
+import { type ErrorCode, RingkeepError } from '../../../src/common/errors.ts';
+import { CLAIM_MS_MIN } from '../../../src/common/limits.ts';
+import type { Faults } from '../../model/world.ts';
+import type { Cluster } from '../cluster.ts';
+
+/** The codes that faults may cause, besides those that the SDK retries until its time is up. */
+const FAULT_CODES: ReadonlySet<ErrorCode> = new Set(['CONFLICT', 'DISK_FULL', 'TOO_OLD', 'VIEW_GONE']);
+const FAULT_EVERY_MS = 500;
+const DISTURBANCE_CHANCE = 0.08;
+
+interface Host {
+  readonly name: string;
+  readonly timeoutMs: number;
+  readonly restart: (() => void) | undefined;
+}
+
+export class ClientFaults implements Faults {
+  readonly leaseMs = CLAIM_MS_MIN;
+  /** `recovering` lasts from the healing until the last action has ended. */
+  phase: 'calm' | 'faulty' | 'recovering' = 'calm';
+  readonly #cluster: Cluster;
+  readonly #connect: (host: string, options: Partial<ConnectOptions>) => RingkeepClient;
+  readonly #hosts = new Map<RingkeepClient, Host>();
+  readonly #killed = new Set<RingkeepClient>();
+
+  constructor(cluster: Cluster, connect: (host: string, options: Partial<ConnectOptions>) => RingkeepClient) {
+    this.#cluster = cluster;
+    this.#connect = connect;
+  }
+
+  connect(options: Partial<ConnectOptions> = {}, restart?: () => void): RingkeepClient {
+    const { world } = this.#cluster;
+    const name = `app${this.#hosts.size + this.#killed.size + 1}`;
+    const timeoutMs = world.pick([500, 1_000, 2_000]);
+    const db = this.#connect(name, { requestTimeoutMs: timeoutMs, connectTimeoutMs: timeoutMs, ...options });
+    this.#hosts.set(db, { name, timeoutMs, restart });
+    return db;
+  }
+
+  isKilled(db: RingkeepClient): boolean {
+    return this.#killed.has(db);
+  }
+
+  explain(error: unknown, db?: RingkeepClient): boolean {
+    if (!(error instanceof RingkeepError)) return false;
+    const { code, outcome } = error;
+    this.#cluster.world.count(`application got ${code}, ${outcome}`);
+    if (code === 'CLOSED') return db !== undefined && this.isKilled(db);
+    return this.phase !== 'calm' && (FAULT_CODES.has(code) || retryClass(code) !== 'never');
+  }
+
+  async disturb(db: RingkeepClient): Promise<void> {
+    const { world } = this.#cluster;
+    if (!this.#mayHit(db) || !world.chance(DISTURBANCE_CHANCE)) return;
+    const kind = world.pick(['slow', 'frozen', 'frozen', 'deaf', 'deaf', 'killed'] as const);
+    const stallMs = world.between(0.5, 3) * this.leaseMs;
+    if (kind === 'killed') return world.schedule(world.between(0, 20), () => this.#kill(db));
+    if (kind === 'deaf')
+      return this.#cutOff(db, 'replies', world.between(0.5, 1.5) * this.#hosts.get(db)!.timeoutMs);
+    if (kind === 'frozen') this.#cutOff(db, 'both', stallMs);
+    world.count('application stalled');
+    await delay(stallMs);
+  }
+
+  /** Hits random hosts until the phase `faulty` ends. */
+  start(): void {
+    const { world } = this.#cluster;
+    this.phase = 'faulty';
+    const hit = (): void => {
+      const db = world.pick([...this.#hosts.keys()]);
+      if (world.chance(0.4)) this.#kill(db);
+      else this.#cutOff(db, world.pick(['requests', 'replies', 'both']), world.between(50, 2 * this.leaseMs));
+      if (this.phase === 'faulty') world.schedule(world.between(0, 2 * FAULT_EVERY_MS), hit);
+    };
+    world.schedule(FAULT_EVERY_MS, hit);
+  }
+
+  #mayHit(db: RingkeepClient): boolean {
+    return this.phase === 'faulty' && this.#cluster.shape.clientFaults === true && this.#hosts.has(db);
+  }
+
+  #kill(db: RingkeepClient): void {
+    if (!this.#mayHit(db)) return;
+    const { name, restart } = this.#hosts.get(db)!;
+    this.#hosts.delete(db);
+    this.#killed.add(db);
+    this.#cluster.world.count('application killed');
+    this.#cluster.sdk.kill(name);
+    restart?.();
+  }
+
+  #cutOff(db: RingkeepClient, lost: 'requests' | 'replies' | 'both', durationMs: number): void {
+    if (!this.#mayHit(db)) return;
+    const [{ world, sdk }, { name }] = [this.#cluster, this.#hosts.get(db)!];
+    world.count('application cut off');
+    world.trace(`${name}: loses ${lost} for ${durationMs.toFixed(0)} ms`);
+    world.schedule(durationMs, sdk.cutOff(name, lost));
+  }
+}
