@@ -2,7 +2,9 @@
 import type { RingkeepClient, Worker } from '../../src/client/index.ts';
 import type { World } from './world.ts';
 
-export type Closable = Pick<Worker, 'close'>;
+export interface Closable {
+  close(): Promise<void>;
+}
 
 /** Calls `start` again whenever its client has been killed. A consumer that stops for another reason is a finding. */
 export function supervise(
@@ -19,5 +21,5 @@ export function supervise(
     current = consumer;
   };
   launch();
-  return { close: (options) => current.close(options) };
+  return { close: () => current.close() };
 }

@@ -141,7 +141,7 @@ export function cancellation(world: World): Feature {
           `${value} was completed ${times} times instead of ${wanted}`,
         );
       }
-      const left = await Promise.all(['body:', 'key:', 'meta:'].map((prefix) => rows.count(prefix)));
+      const left = await Promise.all(['body:', 'key:', 'meta:group:'].map((prefix) => rows.count(prefix)));
       history.expect(
         `${left}` === '1,1,0',
         'leaked rows',

@@ -24,12 +24,13 @@ async function watch(parent: Actor): Promise<void> {
         feed.add(change);
         if (--left === 0) break;
       }
-      if (stop.signal.aborted) return;
+      if (stop.signal.aborted || actor.world.faults?.isKilled(actor.db)) return;
       if (left > 0) throw new Error('the watch has ended by itself');
       changes = actor.keyspace(space).watch(feed.prefix, { ...options, from: changes.token });
     }
   };
-  await Promise.all([follow(), feed.catchUp(stop.signal)].map((task) => task.finally(() => stop.abort())));
+  const caughtUp = feed.catchUp(stop.signal).finally(() => stop.abort());
+  await Promise.all([follow(), caughtUp]).finally(() => stop.abort());
 }
 
 export function watches(): Feature {

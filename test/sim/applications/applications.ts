@@ -70,7 +70,7 @@ export class Applications {
       faults,
       connect: (options) =>
         this.#connect('app0', { requestTimeoutMs: PATIENT_MS, connectTimeoutMs: PATIENT_MS, ...options }),
-      closeClients: () => Promise.all(this.#clients.map((db) => db.close())),
+      closeClients: () => Promise.all(this.#clients.map((db) => faults.isKilled(db) || db.close())),
       sim: cluster,
       get isFaulty() {
         return faults.phase === 'faulty';

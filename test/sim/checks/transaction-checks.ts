@@ -191,9 +191,10 @@ export class TransactionChecks {
           `transaction invariant 4: ${label} with p${partition}/${told}, where ${id} finishes at ${endIndex}`,
       );
     }
-    for (const [at, { key, increment }] of transact!.items.entries()) {
+    for (const [at, { keyspace, key, increment }] of transact!.items.entries()) {
       if (!increment) continue;
-      const { content } = ownerGhost(this.#ghosts, key).stateAt(userName(key), this.writeIndex(commit, key));
+      const name = toLatin1(userKey(keyspace, key));
+      const { content } = ownerGhost(this.#ghosts, key).stateAt(name, this.writeIndex(commit, key));
       const told = String(receipt.items[at]?.counter);
       world.check(told === content, () => `invariant 11: ${label}: counter ${told}, is ${content}`);
     }
