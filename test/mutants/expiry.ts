@@ -10,6 +10,20 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     test: 'succeeds if it requires an absent key',
   },
   {
+    name: 'a put with keepTtl replaces the expiry',
+    breaks: ['G2'],
+    edits: [{ in: 'decide', read: 'keepsExpiry', to: 'false' }],
+    simulation: 'plain',
+    reason: /at \d+ has|with seenIndex/,
+  },
+  {
+    name: 'a put with keepTtl is logged below its protocol gate',
+    breaks: ['G1'],
+    edits: [{ in: 'Leader.cannotKeepExpiry', returns: 'false' }],
+    simulation: 'mixedVersions',
+    reason: /keeps an expiry, but the gate/,
+  },
+  {
     name: 'rounds of expiry do not grow with the writes',
     breaks: ['G9'],
     edits: [{ in: 'Expiry.startRound', variable: 'growth', to: '0' }],

@@ -91,6 +91,7 @@ export const PATHS: readonly string[] = [
   'operation notApplied',
   'operation unknown',
   'plain receipt',
+  'put kept an expiry',
   'reply ACK_NOT_REACHED',
   'reply DISK_FULL',
   'reply NOT_LEADER',

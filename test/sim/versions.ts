@@ -5,6 +5,7 @@
  * old processes have a later version instead: the last one without transactions, or the last one whose transactions leave expiry rows.
  */
 import {
+  KEEP_TTL_PROTOCOL,
   PROTOCOL_MAX,
   RENEWAL_PROTOCOL,
   SPLIT_PROTOCOL,
@@ -13,7 +14,12 @@ import {
 } from '../../src/common/protocol-versions.ts';
 import { createRandom, type Random } from '../../src/common/random.ts';
 import type { NodeRecord } from '../../src/common/topology.ts';
-import { type Entry, isTransactionCommand, keyCommands } from '../../src/node/core/state/entry.ts';
+import {
+  type Entry,
+  isTransactionCommand,
+  keepsExpiry,
+  keyCommands,
+} from '../../src/node/core/state/entry.ts';
 import type { FeatureChoices } from './features.ts';
 import type { World } from './world.ts';
 
@@ -79,6 +85,11 @@ export class Versions {
         this.highestGate >= RENEWAL_PROTOCOL,
         () => `protocol gate: ${where} removes expiry rows, but the gate never passed ${this.highestGate}`,
       );
+    if (keepsExpiry(command))
+      this.world.check(
+        this.highestGate >= KEEP_TTL_PROTOCOL,
+        () => `protocol gate: ${where} keeps an expiry, but the gate never passed ${this.highestGate}`,
+      );
     if (command.kind === 'split')
       this.world.check(
         this.highestGate >= SPLIT_PROTOCOL,
@@ -98,6 +109,7 @@ export class Versions {
     if (requestId === null) return;
     const isPlain =
       command.kind !== 'once' &&
+      !keepsExpiry(command) &&
       keyCommands(command).every(
         (keyCommand) =>
           (keyCommand.kind === 'delete' || (keyCommand.kind === 'put' && keyCommand.expiresAt === 0)) &&

@@ -11,7 +11,7 @@ import { toLatin1 } from '../../../src/common/bytes.ts';
 import type { ErrorCode, Outcome } from '../../../src/common/errors.ts';
 import { partitionOf } from '../../../src/common/hash.ts';
 import type { HistoryOutput } from '../../../src/common/history.ts';
-import { decodeEntry, keyCommands } from '../../../src/node/core/state/entry.ts';
+import { decodeEntry, keepsExpiry, keyCommands } from '../../../src/node/core/state/entry.ts';
 import { userKey } from '../../../src/node/core/state/layout.ts';
 import type {
   Condition,
@@ -40,6 +40,7 @@ export interface BatchItemSpec {
   readonly kind: 'put' | 'delete' | 'increment' | 'check';
   readonly condition: Condition | null;
   readonly ttlMs: number;
+  readonly keepTtl?: boolean;
 }
 
 /** An operation that a client wants to perform. */
@@ -51,6 +52,8 @@ export interface OperationSpec {
   readonly condition: Condition | null;
   /** Time to live that it gives, ms; 0: none. */
   readonly ttlMs: number;
+  /** Whether a put keeps the expiry of an existing value. `ttlMs` then applies only to an absent key. */
+  readonly keepTtl?: boolean;
   /** Of gets. */
   readonly level: ReadLevel;
   /** Of stale reads; 0: any. */
@@ -441,7 +444,11 @@ export class ClientChecks {
     }
     const index = repeat?.index ?? ghost.effectOf(name);
     this.world.check(index === receipt.version, () => `invariant 6: ${label}, committed is ${index}`);
-    const { epoch } = ghost.at(receipt.version)!.entry;
+    const { epoch, command } = ghost.at(receipt.version)!.entry;
+    this.world.check(
+      keepsExpiry(command) === (request.batch?.items ?? [request]).some(({ put }) => put?.keepTtl),
+      () => `${label}, whose entry differs from the request in keepTtl`,
+    );
     const epochKnown = receipt.epoch === epoch || (receipt.duplicate && receipt.epoch === 0);
     this.world.check(epochKnown, () => `${label} in epoch ${receipt.epoch}, committed in ${epoch}`);
     const checkCounter = (key: Uint8Array, counter: number | bigint): void => {
@@ -591,5 +598,5 @@ function describe(operation: Operation): string {
   const { client, kind, key, input, ack, request, call, condition, ttlMs } = operation;
   const argument =
     condition === null ? input : `${input} if ${condition.kind.slice(10)} ${condition.version}`;
-  return `${client} ${kind} ${key} ${argument} ${ttlMs === 0 ? '' : `ttl ${ttlMs} `}${kind === 'get' ? `${operation.level} ` : `${ack} ${request} `}(called ${call.toFixed(0)})`;
+  return `${client} ${kind} ${key} ${argument} ${ttlMs === 0 ? '' : `ttl ${ttlMs} `}${operation.keepTtl ? 'keepTtl ' : ''}${kind === 'get' ? `${operation.level} ` : `${ack} ${request} `}(called ${call.toFixed(0)})`;
 }

@@ -93,6 +93,7 @@ type Once = Extract<Command, { kind: 'once' }>;
 type Step<Kind> = Extract<TransactionCommand, { kind: Kind }>;
 
 function isBlind(command: KeyCommand): boolean {
+  if (command.kind === 'put' && command.keepsExpiry === true) return false;
   return (command.kind === 'put' || command.kind === 'delete') && command.condition.kind === 'none';
 }
 
@@ -659,7 +660,14 @@ export class GhostPartition {
     if (command.kind === 'touch') return { ...last, index, expiresAt };
     if (command.kind === 'put') {
       const kind = command.codec === CODEC_COUNTER ? 'counter' : 'value';
-      return { index, kind, content: toLatin1(command.value), expiresAt };
+      const isKept = command.keepsExpiry === true && last.kind !== 'absent';
+      if (isKept && last.expiresAt > 0) this.world.count('put kept an expiry');
+      return {
+        index,
+        kind,
+        content: toLatin1(command.value),
+        expiresAt: isKept ? last.expiresAt : expiresAt,
+      };
     }
     if (last.kind === 'absent') return { index, kind: 'counter', content: String(command.delta), expiresAt };
     return { ...last, index, content: String(BigInt(last.content) + command.delta) };

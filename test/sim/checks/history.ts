@@ -38,6 +38,7 @@ export function toEvent(operation: Operation): HistoryEvent {
     ...(condition === null ? {} : { condition: historyCondition(condition) }),
     // The clocks of simulated nodes are seconds apart, and an expiry comes by those; the ghost checks its log time.
     ...(ttlMs === 0 ? {} : { ttlMs: 1 }),
+    ...(operation.keepTtl && { keepTtl: true }),
     ...(kind === 'get' ? { level } : { ack }),
     call: toMicros(call),
     return: end === null ? null : toMicros(end),

@@ -10,6 +10,9 @@ export const TAGGED_COUNTERS = ['{t}n', '{t}m'];
 
 const ITEMS_MAX = 4;
 
+/** The share of the puts that keep their key's expiry, among those that may depend on stored data. */
+export const KEEP_TTL_CHANCE = 0.2;
+
 /** Draws a condition, given that the last version that was shown of the key is `version`. */
 export type NextCondition = (world: World, version: number, kind: OperationSpec['kind']) => Condition;
 
@@ -35,7 +38,8 @@ export function nextItems(world: World, checks: ClientChecks, nextCondition: Nex
     else {
       const kind = roll < 0.4 ? 'delete' : 'put';
       const condition = world.chance(0.3) ? nextCondition(world, version, kind) : null;
-      items.push({ key, kind, condition, ttlMs: kind === 'put' ? ttlMs : 0 });
+      const keepTtl = kind === 'put' && world.chance(KEEP_TTL_CHANCE);
+      items.push({ key, kind, condition, ttlMs: kind === 'put' ? ttlMs : 0, keepTtl });
     }
   }
   return items;
@@ -43,15 +47,17 @@ export function nextItems(world: World, checks: ClientChecks, nextCondition: Nex
 
 /** Whether no operation depends on stored data. */
 export function isBlind(items: readonly BatchItemSpec[]): boolean {
-  return items.every(({ kind, condition }) => condition === null && kind !== 'increment');
+  return items.every(
+    ({ kind, condition, keepTtl }) => condition === null && kind !== 'increment' && !keepTtl,
+  );
 }
 
 /** The batch as it is sent. `inputs` has the values of its puts. */
 export function toWireItems(items: readonly BatchItemSpec[], inputs: readonly string[]): BatchItem[] {
-  return items.map(({ key, kind, condition, ttlMs }, at): BatchItem => {
+  return items.map(({ key, kind, condition, ttlMs, keepTtl = false }, at): BatchItem => {
     const base = { key: Buffer.from(key), condition };
     if (kind === 'put') {
-      const put = { value: Buffer.from(inputs[at]!), codec: CODEC_BYTES, ttlMs };
+      const put = { value: Buffer.from(inputs[at]!), codec: CODEC_BYTES, ttlMs, keepTtl };
       return { ...base, operation: kind, put };
     }
     if (kind === 'increment') return { ...base, operation: kind, increment: { delta: 1, ttlMs } };

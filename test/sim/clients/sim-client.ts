@@ -120,8 +120,8 @@ export function ackOf(spec: OperationSpec, { defaultAck }: Workload): AckName {
   return spec.ack === byDefault ? 'ACK_DEFAULT' : ACKS[spec.ack];
 }
 
-function isBlindWrite({ kind, condition, once, items }: OperationSpec): boolean {
-  if (once !== '') return false;
+function isBlindWrite({ kind, condition, once, items, keepTtl }: OperationSpec): boolean {
+  if (once !== '' || keepTtl) return false;
   if (kind === 'batch') return isBlind(items);
   return (kind === 'put' || kind === 'delete') && condition === null;
 }
@@ -255,7 +255,18 @@ export class SimClient implements WorkloadClient {
   }
 
   private buildRequest(pending: PendingOperation, id: number, waitMs: number): Request {
-    const { kind, key, input, condition, ttlMs, items, parts, once, unread } = pending.operation;
+    const {
+      kind,
+      key,
+      input,
+      condition,
+      ttlMs,
+      keepTtl = false,
+      items,
+      parts,
+      once,
+      unread,
+    } = pending.operation;
     assert(kind !== 'check', 'checks are in batches');
     const base: Request = {
       id,
@@ -278,7 +289,8 @@ export class SimClient implements WorkloadClient {
       const inputs = parts.map((part) => part.input);
       return { ...base, batch: { items: toWireItems(items, inputs) } };
     }
-    if (kind === 'put') return { ...base, put: { value: Buffer.from(input), codec: CODEC_BYTES, ttlMs } };
+    if (kind === 'put')
+      return { ...base, put: { value: Buffer.from(input), codec: CODEC_BYTES, ttlMs, keepTtl } };
     if (kind === 'increment') {
       const { sub } = pending;
       const pinned = sub === null ? {} : { saltIn: sub.partition + 1, saltSet: sub.set };

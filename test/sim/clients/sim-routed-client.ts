@@ -59,7 +59,8 @@ const PLAIN_KINDS = { put: PLAIN_PUT, delete: PLAIN_DELETE, get: PLAIN_GET };
 function toPlain(spec: CallSpec): CallSpec | null {
   const { kind, keyspace, key, put, condition, idempotencyKey, level } = spec;
   if (kind !== 'put' && kind !== 'delete' && kind !== 'get') return null;
-  if (condition !== null || idempotencyKey.length > 0 || level !== 'READ_LINEARIZABLE') return null;
+  if (condition !== null || put?.keepTtl || idempotencyKey.length > 0 || level !== 'READ_LINEARIZABLE')
+    return null;
   const record = PlainRecord.acquire(PLAIN_KINDS[kind], keyspace, key, key.length, put?.value.length ?? 0);
   if (put !== null) {
     record.beginValue(put.codec, put.ttlMs);
@@ -115,7 +116,7 @@ export class SimRoutedClient implements WorkloadClient {
 
   run(spec: OperationSpec, done: (applied: boolean) => void): void {
     const { world, checks, workload } = this.deps;
-    const { kind, key, condition, ttlMs, items } = spec;
+    const { kind, key, condition, ttlMs, keepTtl = false, items } = spec;
     assert(kind !== 'check', 'checks are in batches');
     const { cluster } = this.runner;
     const partition = ownerOf(Buffer.from(key), cluster.partitions > 0 ? cluster : partitionMapOf(workload));
@@ -136,7 +137,7 @@ export class SimRoutedClient implements WorkloadClient {
       deadline: world.now + workload.timeoutMs,
       ack: ackOf(spec, workload),
       condition,
-      put: kind === 'put' ? { value: Buffer.from(input), codec: BYTES_CODEC, ttlMs } : null,
+      put: kind === 'put' ? { value: Buffer.from(input), codec: BYTES_CODEC, ttlMs, keepTtl } : null,
       delta: kind === 'increment' ? spec.delta : 0,
       ttlMs: kind === 'put' ? 0 : ttlMs,
       batch: kind === 'batch' ? toWireItems(items, inputs) : null,

@@ -7,7 +7,7 @@ import type { Condition } from '../../../src/wire/protocol/messages.ts';
 import type { ClientChecks, OperationSpec } from '../checks/client-checks.ts';
 import { MIXED_PREFIX } from '../checks/salted-counter-checks.ts';
 import type { World } from '../world.ts';
-import { isBlind, nextItems, nextTtl } from './sim-batch.ts';
+import { isBlind, KEEP_TTL_CHANCE, nextItems, nextTtl } from './sim-batch.ts';
 
 /** The mix of operations of a client. */
 export interface Workload {
@@ -121,6 +121,7 @@ export function nextOperation(world: World, workload: Workload, checks: ClientCh
     ack,
     condition: conditional && once === '' ? nextCondition(world, checks.versionOf(key), kind) : null,
     ttlMs: once === '' || world.chance(0.1) ? ttlMs : 0,
+    keepTtl: kind === 'put' && ack !== 'leader' && world.chance(KEEP_TTL_CHANCE),
     ...SINGLE_KEY,
     once,
     ...(read ? nextRead(world, workload) : DEFAULT_READ),
