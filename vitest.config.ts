@@ -1,6 +1,7 @@
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
+import { SUITES } from './test/all/suites.ts';
 import { FROM_SOURCE } from './test/support/from-source.ts';
 
 // No test sees the contexts of whoever runs it.
@@ -8,7 +9,7 @@ process.env.RINGKEEP_CONFIG = join(tmpdir(), `ringkeep-tests-${process.pid}`, 'c
 
 const WITHOUT_PROCESSES = [
   '{src,lab,bench,console}/**/*.test.ts',
-  'test/{all,sim,contract,store,fuzz,deploy,types,released}/**/*.test.ts',
+  'test/{all,support,sim,contract,store,fuzz,deploy,types,released}/**/*.test.ts',
   'test/model/check.test.ts',
   'test/mutants/list.test.ts',
 ];
@@ -21,6 +22,7 @@ const EXHAUSTIVE = [
 ];
 /** Of the others, the ones that take more than about five seconds. `npm run test:integration` runs them. */
 const SLOW = [
+  'test/all/{machine-lock,membership,system}.test.ts',
   'src/cli/usage-errors.test.ts',
   'src/client/features/{watch,scan}.test.ts',
   'src/node/core/memory.test.ts',
@@ -70,11 +72,21 @@ const OVERLAPPING = { maxWorkers: availableParallelism() + 1, sequence: { groupO
 const PACKAGE_TEST = 'test/release/package.test.ts';
 /** That test installs without a lock file, as users do. It ignores later releases, so that they cannot fail an unchanged commit. */
 const PINNED_DATE = '2026-12-28';
-const PACKED = {
-  globalSetup: ['test/release/pack.ts'],
-  testTimeout: 300_000,
+const MACHINE_LOCK = 'test/all/machine-lock.ts';
+const WITH_PROCESSES = {
+  globalSetup: [MACHINE_LOCK],
+  testTimeout: 360_000,
+  hookTimeout: 180_000,
   fileParallelism: false,
-  sequence: { groupOrder: 2 },
+  // After the unit tests: real processes need the cores for themselves.
+  sequence: { groupOrder: 1 },
+};
+const PACKED = { ...WITH_PROCESSES, globalSetup: [MACHINE_LOCK, 'test/release/pack.ts'] };
+/** Its hooks build the image. */
+const WITH_DOCKER = {
+  ...WITH_PROCESSES,
+  globalSetup: [MACHINE_LOCK, 'test/support/docker-engine.ts'],
+  hookTimeout: 600_000,
 };
 
 /** `npm test` runs `unit`, `timers` and `smoke`, and `npm run test:integration` runs `slow` and `cluster`. See docs/internals/testing.md. */
@@ -118,86 +130,30 @@ export default defineConfig({
           sequence: { groupOrder: 1 },
         },
       },
-      {
-        test: {
-          name: 'e2e',
-          include: ['test/e2e/**/*.test.ts', 'test/crash/**/*.test.ts'],
-          testTimeout: 180_000,
-          hookTimeout: 60_000,
-          fileParallelism: false,
-          // After the unit tests: real processes need the cores for themselves.
-          sequence: { groupOrder: 1 },
-        },
-      },
       ...['nginx', 'haproxy'].map((name) => ({
         test: {
           ...SIDE_BY_SIDE,
           name,
           include: ['test/gateway/{keys,ranges,transactions,queues}.test.ts'],
           env: { RINGKEEP_TEST_PROXY: name },
+          globalSetup: [MACHINE_LOCK],
           isolate: true,
         },
       })),
-      ...[
-        'etcd',
-        'secure',
-        'proxies',
-        'grpcurl',
-        's3',
-        'backup',
-        'disk',
-        'netns',
-        'soak',
-        'growth',
-        'regions',
-        'monitoring',
-      ].map((name) => ({
+      ...SUITES.filter(({ command }) => command === undefined).map(({ name }) => ({
         test: {
+          ...(name === 'docker' ? WITH_DOCKER : WITH_PROCESSES),
           name,
           include: [`test/${name}/**/*.test.ts`],
-          testTimeout: 120_000,
-          hookTimeout: 60_000,
-          fileParallelism: false,
-          sequence: { groupOrder: 1 },
         },
       })),
       {
         test: {
+          ...WITH_PROCESSES,
           name: 'model',
           include: ['test/model/{model,released}.test.ts'],
           // A run reports a hang by itself before this limit.
           testTimeout: 900_000,
-          fileParallelism: false,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      {
-        test: {
-          name: 'kubernetes',
-          include: ['test/kubernetes/**/*.test.ts'],
-          testTimeout: 120_000,
-          hookTimeout: 120_000,
-          sequence: { groupOrder: 1 },
-          fileParallelism: false,
-        },
-      },
-      {
-        test: {
-          name: 'console',
-          include: ['test/console/**/*.test.ts'],
-          testTimeout: 360_000,
-          hookTimeout: 180_000,
-          fileParallelism: false,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      {
-        test: {
-          name: 'chaos',
-          include: ['test/chaos/**/*.test.ts'],
-          testTimeout: 180_000,
-          fileParallelism: false,
-          sequence: { groupOrder: 3 },
         },
       },
       {
@@ -214,18 +170,6 @@ export default defineConfig({
           name: 'toolchains',
           include: ['test/release/**/*.test.ts'],
           exclude: [PACKAGE_TEST],
-        },
-      },
-      {
-        test: {
-          name: 'docker',
-          include: ['test/docker/**/*.test.ts'],
-          globalSetup: ['test/support/docker-engine.ts'],
-          testTimeout: 120_000,
-          // Building the image, on a machine that is busy.
-          hookTimeout: 600_000,
-          fileParallelism: false,
-          sequence: { groupOrder: 4 },
         },
       },
     ].map(({ test }) => ({

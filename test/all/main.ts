@@ -1,77 +1,177 @@
 /**
- * `npm run test:all -- [SUITE...] [--list]`: runs the long suites, and records each result for the commit. Without names it
- * runs those that have not passed yet. RINGKEEP_SEED replaces the fresh seed. Exits with 1 if a suite fails or cannot run,
- * and with 2 after a wrong command line.
+ * The command lines of `npm run test:system`, `test:search` and `test:all`. Exits with 1 after a failure, with 2 if nothing could
+ * start, and with 130 after an interruption.
  */
-import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { delimiter, join, relative } from 'node:path';
-import { parseArgs } from 'node:util';
+import { join } from 'node:path';
+import { Argument, Command, InvalidArgumentError } from 'commander';
 import { formatTable } from '../../src/common/text-table.ts';
-import { stateOf, TestRecord } from './record.ts';
-import { obstacleOf, SUITES, type Suite } from './suites.ts';
+import { type Needs, obstacleOf } from '../support/programs.ts';
+import { SCALE, SEED, sized } from '../support/scale.ts';
+import type { RunContext } from './execution.ts';
+import { Journal, stateOf } from './journal.ts';
+import { lockMachine } from './machine-lock.ts';
+import { formatTurns, runSearch } from './search.ts';
+import { SEARCHES } from './searches.ts';
+import { SUITES, stepsOf } from './suites.ts';
+import { runSystem } from './system.ts';
+
+interface Options {
+  readonly list?: boolean;
+  readonly failed?: boolean;
+  readonly jobs?: number;
+  readonly minutes?: number;
+  readonly full?: boolean;
+}
+
+type Named = { readonly name: string };
 
 const ROOT = join(import.meta.dirname, '../..');
-const MACHINE = {
-  isRoot: process.getuid?.() === 0,
-  has: (program: string): boolean =>
-    (process.env.PATH ?? '').split(delimiter).some((folder) => existsSync(join(folder, program))),
-};
+/** Two weeks, which a timer can still measure. */
+const MINUTES_MAX = 20_160;
+const program = new Command('npm run').exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2));
+const ending = new AbortController();
 
-function usage(text: string): never {
-  console.error(`test:all: ${text}`);
-  process.exit(2);
+/** The limit only detects hangs. */
+const timeoutMsOf = (minutes: number): number => (10 + 3 * minutes) * 60_000;
+
+function contextOf(kind: 'system' | 'search'): RunContext {
+  return {
+    root: ROOT,
+    directory: join(ROOT, '.test-results', kind),
+    // Somebody may edit or commit during a long run.
+    get commit() {
+      return stateOf(ROOT);
+    },
+    signal: ending.signal,
+    print: console.log,
+  };
 }
 
-function parseCommandLine() {
-  try {
-    return parseArgs({ options: { list: { type: 'boolean' } }, allowPositionals: true });
-  } catch (error) {
-    return usage((error as Error).message);
+function select<T extends Named>(all: readonly T[], names: readonly string[]): T[] {
+  return all.filter(({ name }) => names.length === 0 || names.includes(name));
+}
+
+function requireAll(needs: readonly Needs[]): void {
+  const obstacle = obstacleOf(needs);
+  if (obstacle !== null)
+    program.error(`Nothing has run, because of this:\n${obstacle}\nOr name those that can run; see --list.`);
+}
+
+async function runLocked(run: () => Promise<boolean>): Promise<void> {
+  await lockMachine(ending.signal);
+  if (!(await run())) process.exitCode ??= 1;
+}
+
+async function system(
+  names: readonly string[],
+  { list, failed, jobs = sized(2, 1) }: Options,
+): Promise<void> {
+  const context = contextOf('system');
+  const journal = new Journal(context.directory);
+  const suites = select(SUITES, names).filter(
+    ({ name }) => !failed || journal.lastOf(name)?.result !== 'passed',
+  );
+  if (list) {
+    const rows = suites.map((suite) => {
+      const { result = 'not run', seconds = '', commit = '' } = journal.lastOf(suite.name) ?? {};
+      return [suite.name, result, `${seconds}`, commit, obstacleOf([suite])?.replace('\n', '; ') ?? ''];
+    });
+    return console.log(formatTable([['SUITE', 'LAST RESULT', 'SECONDS', 'COMMIT', ''], ...rows]));
   }
+  requireAll(suites);
+  const plans = suites.map((suite) => ({
+    name: suite.name,
+    timeoutMs: timeoutMsOf(sized(suite.minutes, suite.fullMinutes ?? 2 * suite.minutes)),
+    steps: stepsOf(suite, jobs),
+  }));
+  await runLocked(() => runSystem(plans, context));
 }
 
-const { values, positionals } = parseCommandLine();
-const names = SUITES.map(({ name }) => name);
-for (const name of positionals)
-  if (!names.includes(name)) usage(`there is no suite ${name}; the suites are ${names.join(', ')}`);
-const state = stateOf(ROOT);
-const record = new TestRecord(ROOT, state);
-const seed = Number(process.env.RINGKEEP_SEED ?? record.seed);
-if (!Number.isSafeInteger(seed) || seed < 1) usage('RINGKEEP_SEED must be a positive integer');
-
-function run(suite: Suite): void {
-  const start = performance.now();
-  const obstacle = obstacleOf(suite, MACHINE);
-  const command = suite.command(seed);
-  console.log(`=== ${suite.name}: ${obstacle ?? `RINGKEEP_SEED=${seed} ${command}`}`);
-  const env = { ...process.env, RINGKEEP_SEED: `${seed}` };
-  const passed =
-    obstacle === null && spawnSync(command, { cwd: ROOT, env, shell: true, stdio: 'inherit' }).status === 0;
-  if (stateOf(ROOT) !== state) {
-    console.error(
-      `test:all: the sources changed while ${suite.name} ran, so its result is not recorded. Run it again`,
-    );
-    process.exit(1);
+async function search(
+  names: readonly string[],
+  { list, minutes, full = SCALE === 'full' }: Options,
+): Promise<void> {
+  const context = contextOf('search');
+  const chosen = select(SEARCHES, names);
+  if (list) {
+    const { commit } = context;
+    const entries = new Journal(context.directory).entries.filter((entry) => entry.commit === commit);
+    return console.log(`Turns on ${commit}:\n${formatTurns(chosen, entries)}`);
   }
-  record.set(suite.name, { passed, seed, seconds: Math.round((performance.now() - start) / 1_000) });
+  if (minutes === undefined && !full)
+    program.error('error: give --minutes N, or --full to run each search once at full size');
+  const parts = chosen.flatMap((each) => each.parts);
+  if (full || names.length > 0) requireAll(parts);
+  const blocked = parts.filter((part) => obstacleOf([part]) !== null);
+  const reduced = chosen
+    .filter((each) => each.parts.some((part) => blocked.includes(part)))
+    .map(({ name }) => name);
+  if (blocked.length > 0)
+    console.log(`Leaving out turns of ${reduced.join(', ')}, because of this:\n${obstacleOf(blocked)}`);
+  const searches = chosen.map((each) => ({
+    ...each,
+    parts: each.parts.filter((part) => !blocked.includes(part)),
+  }));
+  // The time counts from the start of this process, and includes the wait for the lock.
+  const endsAt = (minutes ?? MINUTES_MAX) * 60_000;
+  setTimeout(() => ending.abort(), Math.max(0, endsAt - performance.now())).unref();
+  const seed = full && process.env.RINGKEEP_SEED ? SEED : undefined;
+  const options = {
+    scale: full ? 'full' : 'small',
+    endsAt,
+    repeatsPassed: names.length > 0,
+    seed,
+    timeoutMsOf,
+  } as const;
+  await runLocked(() => runSearch(searches, options, context));
 }
 
-function rowOf(suite: Suite): string[] {
-  const result = record.get(suite.name);
-  const note = result?.passed === true ? '' : (obstacleOf(suite, MACHINE) ?? '');
-  if (result === undefined) return [suite.name, 'not run', '', '', note];
-  return [suite.name, result.passed ? 'passed' : 'FAILED', `${result.seconds}`, `${result.seed}`, note];
+async function all(names: readonly string[], { list = false }: Options): Promise<void> {
+  const [suites, searches] = [select(SUITES, names), select(SEARCHES, names)];
+  if (!list) requireAll([...suites, ...searches.flatMap(({ parts }) => parts)]);
+  if (suites.length > 0) await system(names, { list });
+  if (searches.length > 0 && !ending.signal.aborted) await search(names, { list, full: true });
+  if (suites.length > 0 && searches.length > 0 && process.exitCode === 1)
+    console.log('test:all has failed; see both reports.');
 }
 
-const hasPassed = ({ name }: Suite): boolean => record.get(name)?.passed === true;
-const chosen = SUITES.filter((suite) =>
-  positionals.length > 0 ? positionals.includes(suite.name) : !hasPassed(suite),
-);
-if (values.list !== true) for (const suite of chosen) run(suite);
-console.log(formatTable([['SUITE', 'RESULT', 'SECONDS', 'SEED', ''], ...SUITES.map(rowOf)]));
-const passed = SUITES.filter(hasPassed).length;
-console.log(
-  `${passed} of ${SUITES.length} suites have passed for ${state}; see ${relative(ROOT, record.path)}`,
-);
-process.exitCode = values.list === true || chosen.every(hasPassed) ? 0 : 1;
+function parseMinutes(text: string): number {
+  if (Number(text) > 0 && Number(text) <= MINUTES_MAX) return Number(text);
+  throw new InvalidArgumentError(`It must be a number above 0, and at most ${MINUTES_MAX}.`);
+}
+
+function parseJobs(text: string): number {
+  if (/^[1-9]\d?$/.test(text)) return Number(text);
+  throw new InvalidArgumentError('It must be a whole number from 1 to 99.');
+}
+
+function declare(name: string, choices: readonly Named[]): Command {
+  return program
+    .command(name)
+    .usage('-- [options] [name...]')
+    .addArgument(
+      new Argument('[name...]', 'run only these').choices([...new Set(choices.map((each) => each.name))]),
+    )
+    .option('--list', 'show the recorded results, and run nothing');
+}
+
+declare('test:system', SUITES)
+  .option('--failed', 'leave out the suites whose last run has passed')
+  .option(
+    '--jobs <count>',
+    'files of a suite that run at a time (default: 2, or 1 at the full scale)',
+    parseJobs,
+  )
+  .action(system);
+declare('test:search', SEARCHES)
+  .option('--minutes <number>', 'stop after this time', parseMinutes)
+  .option('--full', 'run each search once at full size, unless it has passed on this commit and is not named')
+  .action(search);
+declare('test:all', [...SUITES, ...SEARCHES]).action(all);
+
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
+  process.on(signal, () => {
+    process.exitCode = 130;
+    ending.abort();
+  });
+await program.parseAsync();

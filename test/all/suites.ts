@@ -1,115 +1,134 @@
-/** The suites of `npm run test:all`, in the order in which they run, and the programs that each needs. */
-import { keyText } from '../support/encryption.ts';
-import { missingPackages, type Package } from '../support/programs.ts';
+/**
+ * The suites of `npm run test:system`, in the order in which they run. A suite is the folder of test/ with its name, and
+ * vitest.config.ts makes a project of it.
+ */
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { COMMITS } from '../released/selection.ts';
+import type { Needs } from '../support/programs.ts';
+import { sized } from '../support/scale.ts';
+import type { Command } from './system.ts';
 
-export interface Suite {
+export interface Suite extends Needs {
   readonly name: string;
-  /** Returns the shell command. The environment variable RINGKEEP_SEED has the same seed. */
-  readonly command: (seed: number) => string;
-  readonly packages?: readonly Package[];
-  readonly needsRoot?: boolean;
+  /** Its budget at the small scale, on two slow cores. The time limit is a multiple of it. */
+  readonly minutes: number;
+  /** The same at the full scale, if its tests have sizes. */
+  readonly fullMinutes?: number;
+  /** Matches the files that need all cores, or that judge times. They never run beside another file. */
+  readonly alone?: RegExp;
+  /** Runs in Linux namespaces of its own. */
+  readonly hasNamespaces?: boolean;
+  /** Further vitest projects that belong to it. */
+  readonly projects?: readonly string[];
+  /** Replaces the run of a folder. */
+  readonly command?: (jobs: number) => Command;
 }
 
-const ETCD = ['etcd-server', 'etcd-client', 'openssl'] as const;
-const FAULTS = ['strace', 'faketime', 'util-linux'] as const;
-const PEERS = ['redis-server', 'redis-tools'] as const;
+export const ETCD = ['etcd-server', 'etcd-client', 'openssl'] as const;
+export const FAULTS = ['strace', 'faketime', 'util-linux'] as const;
 
-const vitest = (args: string) => (): string => `npx vitest run ${args}`;
-const range = (first: number, count: number): string => `${first}..${first + count - 1}`;
+/** Returns the test files in a folder of test/, relative to the checkout. */
+export function filesOf(folder: string): string[] {
+  return readdirSync(join(import.meta.dirname, '..', folder), { recursive: true, encoding: 'utf8' })
+    .filter((file) => file.endsWith('.test.ts'))
+    .map((file) => `test/${folder}/${file}`)
+    .sort();
+}
+
+function vitest(jobs: number, args: readonly string[], program = 'npx vitest run'): Command {
+  return { line: `VITEST_MAX_WORKERS=${jobs} ${program} ${args.join(' ')}`, isVitest: true };
+}
+
+/** Runs crash tests with a key that every server inherits, except those that open stored directories or set their own keys. */
+function encryptedCrashes(jobs: number): Command {
+  const files = filesOf('crash').filter((file) =>
+    sized(
+      /kill-all|disk-damage|value-log|wiped-node/.test(file),
+      !/golden|released-data|stale-versions|encrypted-/.test(file),
+    ),
+  );
+  return vitest(jobs, files, `RINGKEEP_MASTER_KEY=${'0123456789abcdef'.repeat(4)} npx vitest run`);
+}
 
 export const SUITES: readonly Suite[] = [
   {
-    name: 'properties',
-    command: vitest('--project unit --project timers --project slow'),
+    name: 'e2e',
+    minutes: 18,
+    fullMinutes: 60,
+    alone: /bench-steady|\/slow\.test/,
+    packages: [
+      ...ETCD,
+      'redis-server',
+      'redis-tools',
+      'zsh',
+      'fish',
+      'tmux',
+      'curl',
+      'python3',
+      'bsdutils',
+      'procps',
+    ],
   },
-  { name: 'gateway', command: vitest('--project smoke --project cluster test/gateway/') },
+  { name: 'crash', minutes: 7, fullMinutes: 25, alone: /expiry-herd/ },
+  { name: 'crash-encrypted', minutes: 1, fullMinutes: 20, command: encryptedCrashes },
+  { name: 'secure', minutes: 4, fullMinutes: 8, packages: [...ETCD, 'bsdutils'] },
+  { name: 'etcd', minutes: 2, fullMinutes: 4, packages: ETCD },
+  { name: 'grpcurl', minutes: 0.5, packages: ['grpcurl'] },
   {
     name: 'proxies',
-    command: vitest('--project proxies --project nginx --project haproxy'),
+    minutes: 2,
+    fullMinutes: 5,
+    projects: ['nginx', 'haproxy'],
     packages: ['nginx', 'haproxy', 'curl'],
   },
-  { name: 'exhaustive', command: vitest('--project exhaustive') },
-  { name: 'many-clients', command: vitest('--project many-clients') },
-  { name: 'simulation', command: (seed) => `npm run --silent sim -- --seeds ${range(seed, 600)}` },
-  { name: 'sick-nodes', command: () => 'RINGKEEP_SICK_TRIALS=all npx vitest run test/sim/sickness/' },
-  { name: 'store', command: (seed) => `npm run --silent test:store -- --seeds ${range(seed, 50)}` },
+  { name: 'console', minutes: 2.5, packages: process.env.RINGKEEP_CHROMIUM ? [] : ['chromium'] },
+  { name: 's3', minutes: 1, packages: ['minio-server', 'rclone'] },
+  { name: 'backup', minutes: 1.5, fullMinutes: 3, packages: ['minio-server'] },
+  { name: 'model', minutes: 1.5, command: () => vitest(1, ['test/model/model.test.ts', '-t', 'processes']) },
+  { name: 'regions', minutes: 1, fullMinutes: 4 },
+  { name: 'growth', minutes: 1, fullMinutes: 40 },
+  { name: 'soak', minutes: 1, fullMinutes: 40 },
   {
-    name: 'model',
-    command: (seed) => `npm run --silent test:model -- --seeds ${range(seed, 10)}`,
+    name: 'released',
+    minutes: 4,
+    fullMinutes: 30,
+    packages: ['curl', 'python3'],
+    command: () => ({
+      line: `npm run --silent test:released${sized(` -- --changed --release ${COMMITS.at(-1)}`, '')}`,
+    }),
   },
-  { name: 'model-released', command: vitest('--project model test/model/released') },
-  { name: 'released', command: () => 'npm run --silent test:released', packages: ['curl', 'python3'] },
-  {
-    name: 'damage',
-    command: (seed) =>
-      `npm run --silent test:damage -- --at-rest ${range(seed, 24)} --running ${range(seed, 6)} --alone ${range(seed, 12)}`,
-  },
-  {
-    name: 'backup-damage',
-    command: () => 'RINGKEEP_DAMAGE_RUNS=100 npx vitest run test/cluster/backup-engine/damage',
-  },
-  { name: 'toolchains', command: vitest('--project toolchains') },
-  { name: 'mutants', command: vitest('--project mutants'), packages: ETCD },
-  { name: 'etcd', command: vitest('--project etcd'), packages: ETCD },
-  { name: 'secure', command: vitest('--project secure'), packages: [...ETCD, 'bsdutils'] },
-  {
-    name: 'e2e',
-    command: vitest('--project e2e test/e2e/'),
-    packages: [...ETCD, ...PEERS, 'zsh', 'fish', 'tmux', 'curl', 'python3', 'bsdutils', 'procps'],
-  },
-  { name: 'grpcurl', command: vitest('--project grpcurl'), packages: ['grpcurl'] },
-  { name: 's3', command: vitest('--project s3'), packages: ['minio-server', 'rclone'] },
-  { name: 'backup', command: vitest('--project backup'), packages: ['minio-server'] },
-  {
-    name: 'console',
-    command: vitest('--project console'),
-    packages: process.env.RINGKEEP_CHROMIUM ? [] : ['chromium'],
-  },
-  { name: 'crash', command: vitest('--project e2e test/crash/') },
-  {
-    name: 'crash-encrypted',
-    // Every server inherits the key. The excluded files open stored directories, or set their own keys.
-    command: () =>
-      `RINGKEEP_MASTER_KEY=${keyText('crash')} npx vitest run --project e2e test/crash/ --exclude '**/{golden,released-data,stale-versions,encrypted-*}.test.ts'`,
-  },
-  { name: 'soak', command: vitest('--project soak') },
-  { name: 'growth', command: vitest('--project growth') },
-  { name: 'regions', command: vitest('--project regions') },
+  { name: 'chaos', minutes: 15, fullMinutes: 90, alone: /mutants/, packages: [...ETCD, ...FAULTS, 'procps'] },
   {
     name: 'disk',
-    command: () => 'scripts/test-rooted.sh disk',
-    packages: [...FAULTS, 'mount', 'e2fsprogs', 'perl-base', 'etcd-server'],
+    minutes: 5,
+    fullMinutes: 15,
     needsRoot: true,
+    hasNamespaces: true,
+    packages: [...FAULTS, 'mount', 'e2fsprogs', 'perl-base', 'etcd-server'],
   },
   {
     name: 'netns',
-    command: () => 'scripts/test-rooted.sh netns',
-    packages: [
-      'util-linux',
-      'mount',
-      'nftables',
-      'iproute2',
-      'procps',
-      'passwd',
-      'systemd',
-      'prometheus',
-      'curl',
-      'jq',
-      'minio-server',
-      'perl-base',
-      ...ETCD,
-    ],
+    minutes: 6,
     needsRoot: true,
+    hasNamespaces: true,
+    packages: [
+      ...ETCD,
+      ...(['util-linux', 'mount', 'nftables', 'iproute2', 'procps', 'passwd', 'systemd'] as const),
+      ...(['prometheus', 'curl', 'jq', 'minio-server', 'perl-base'] as const),
+    ],
   },
   {
     name: 'monitoring',
-    command: () => 'scripts/test-rooted.sh monitoring',
-    packages: [...ETCD, 'prometheus', 'util-linux', 'mount'],
+    minutes: 4,
+    fullMinutes: 25,
     needsRoot: true,
+    hasNamespaces: true,
+    packages: [...ETCD, 'prometheus', 'util-linux', 'mount'],
   },
   {
     name: 'kubernetes',
-    command: vitest('--project kubernetes'),
+    minutes: 4,
     packages: [
       ...ETCD,
       'kubernetes-server',
@@ -119,26 +138,59 @@ export const SUITES: readonly Suite[] = [
       'perl-base',
     ],
   },
+  // Its files share one engine, and the names of their images.
   {
     name: 'docker',
-    command: vitest('--project docker'),
-    packages: [...ETCD, 'docker.io', 'docker-compose', 'curl'],
+    minutes: 7,
+    alone: /./,
     needsRoot: true,
+    packages: [...ETCD, 'docker.io', 'docker-compose', 'curl'],
   },
-  {
-    name: 'chaos',
-    command: vitest("--project chaos --exclude '**/{drivers,mutants}.test.ts'"),
-    packages: [...ETCD, ...FAULTS, 'procps'],
-  },
-  { name: 'chaos-faults', command: vitest('--project chaos test/chaos/drivers'), packages: FAULTS },
-  { name: 'chaos-mutants', command: vitest('--project chaos test/chaos/mutants') },
+  // It comes last, because it rebuilds dist.
+  { name: 'toolchains', minutes: 6, command: (jobs) => vitest(jobs, ['--project', 'toolchains']) },
 ];
 
-/** Returns why a suite cannot run here, and what to do about it; null if it can. */
-export function obstacleOf(
-  { packages = [], needsRoot = false }: Suite,
-  machine: { readonly isRoot: boolean; has(program: string): boolean },
-): string | null {
-  const lacksRoot = needsRoot && !machine.isRoot;
-  return missingPackages(packages, machine.has) ?? (lacksRoot ? 'it needs root. Run it with sudo' : null);
+/** Returns the steps that run a suite with at most `jobs` files at a time. */
+export function stepsOf(
+  { name, alone, hasNamespaces, projects = [], command }: Suite,
+  jobs: number,
+): Command[][] {
+  if (command) return [[command(jobs)]];
+  const files = filesOf(name);
+  const run = (some: readonly string[], workers: number): Command[] =>
+    some.length === 0
+      ? []
+      : [
+          vitest(
+            workers,
+            some,
+            hasNamespaces ? `scripts/test-rooted.sh ${name}` : `npx vitest run --project ${name}`,
+          ),
+        ];
+  // Each of these files sets up the same network, so those that run at the same time need separate namespaces.
+  if (name === 'netns')
+    return [
+      Array.from({ length: jobs }, (_, lane) =>
+        run(
+          files.filter((_, at) => at % jobs === lane),
+          1,
+        ),
+      ).flat(),
+    ];
+  const apart = files.filter((file) => alone?.test(file));
+  return [
+    run(
+      files.filter((file) => !apart.includes(file)),
+      jobs,
+    ),
+    run(apart, 1),
+    projects.length === 0
+      ? []
+      : [
+          vitest(
+            jobs,
+            projects.map((project) => `--project ${project}`),
+          ),
+        ],
+  ];
 }

@@ -27,13 +27,14 @@ import { runCommand } from '../support/command.ts';
 import { type Minio, startMinio } from '../support/minio.ts';
 import { type ProcessCluster, prepareCluster } from '../support/processes.ts';
 import { inspect, type Keys, readRestoredKeys } from '../support/restored-keys.ts';
+import { sized } from '../support/scale.ts';
 import { eventually } from '../support/wait.ts';
 import { History } from './history.ts';
 import { KEYSPACES, Workload } from './workload.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../bin/ringkeep.js', import.meta.url));
-/** Rounds of all faults are started for this long. */
-const DURATION_MS = 1_000 * Number(process.env.RINGKEEP_BACKUP_TEST_SECONDS ?? 60);
+/** Rounds of all faults are started for this long. The small size is one round. */
+const DURATION_MS = sized(1_000, 60_000);
 const CLOCK_OFFSETS_MS = [300, -300, 0, 150];
 const SKEW_MS = Math.max(...CLOCK_OFFSETS_MS) - Math.min(...CLOCK_OFFSETS_MS);
 const KEY = 'the key of the backup suite';

@@ -1,22 +1,23 @@
 /**
- * A node that was cut off and is 100 MB behind catches up, and the replicas are then equal by hash. test/sim/deadlines.test.ts bounds
+ * A node that was cut off and is far behind catches up, and the replicas are then equal by hash. test/sim/deadlines.test.ts bounds
  * the time that it takes on virtual time.
  */
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { startCluster } from '../support/processes.ts';
+import { sized } from '../support/scale.ts';
 import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 6;
 const VALUE_BYTES = 64 * 1024;
-const BEHIND_BYTES = 100_000_000;
+const BEHIND_BYTES = sized(20_000_000, 100_000_000);
 /** Only detects a hang. */
 const CATCH_UP_MS = 180_000;
 /** Writes at a time: a client takes a bounded number of bytes. */
 const TOGETHER = 100;
 
-it('catches up after a split in which it missed 100 MB', { timeout: 600_000 }, async () => {
+it(`catches up after a split in which it missed ${BEHIND_BYTES / 1e6} MB`, { timeout: 600_000 }, async () => {
   const cluster = await startCluster({ partitions: PARTITIONS, links: true });
   const client = connect(cluster.url);
   onTestFinished(() => client.destroy());

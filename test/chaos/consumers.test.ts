@@ -1,7 +1,7 @@
 /**
  * Checks G12 with real processes: messages, changes and indexes, while workers and nodes are killed, paused and cut off. The run
- * consists of rounds, each of which sends a part of the messages during one fault. RINGKEEP_CONSUMER_TEST_MESSAGES sets the number of
- * messages, each of which causes one change. The seed decides the messages and the faults, but not their timing.
+ * consists of rounds, each of which sends a part of the messages during one fault. Each message causes one change.
+ * The seed decides the messages and the faults, but not their timing.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -11,6 +11,7 @@ import { createRandom, type Random } from '../../src/common/random.ts';
 import { keysOf, storageOf } from '../support/collections.ts';
 import { collect, numbers } from '../support/consumers.ts';
 import { type ProcessCluster, startCluster } from '../support/processes.ts';
+import { sized } from '../support/scale.ts';
 import { SEED } from '../support/seed.ts';
 import { eventually, soon } from '../support/wait.ts';
 import { WorkerProcess } from '../support/worker-process.ts';
@@ -27,10 +28,7 @@ import {
   untilSuccess,
 } from './consumers/workload.ts';
 
-const MESSAGES = Number(process.env.RINGKEEP_CONSUMER_TEST_MESSAGES ?? 100_000);
-if (!(MESSAGES >= 3_000 && MESSAGES % LANE_LENGTH === 0))
-  throw new Error('RINGKEEP_CONSUMER_TEST_MESSAGES must be a multiple of 10, and at least 3000');
-
+const MESSAGES = sized(3_000, 100_000);
 const WORKER = fileURLToPath(new URL('consumers/worker.mjs', import.meta.url));
 const WORKERS = 3;
 const LANES = MESSAGES / LANE_LENGTH;

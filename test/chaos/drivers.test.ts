@@ -1,6 +1,6 @@
 /**
  * Each fault of `ringkeep chaos` takes effect on real processes, is undone, and breaks no guarantee. Each has a run of its own, and
- * one more run has several at once.
+ * one more run has several at once. The small scale takes a sample of the faults.
  */
 import { describe, expect, it } from 'vitest';
 import { DRIVERS } from '../../lab/chaos/faults/drivers.ts';
@@ -10,6 +10,7 @@ import { FRAMES_PROTOCOL, PLAIN_PROTOCOL, PROTOCOL_MAX } from '../../src/common/
 import { forceFloodRefusal, SLACK } from '../support/chaos-run.ts';
 import { runCommand } from '../support/command.ts';
 import { requireFault } from '../support/programs.ts';
+import { sample, sized } from '../support/scale.ts';
 
 const TIMEOUT_MS = 420_000;
 const SIZE = { nodes: [1, 2, 3] };
@@ -70,7 +71,7 @@ async function chaos(args: readonly string[], timeoutMs: number): Promise<ChaosS
 }
 
 describe('takes effect and breaks no guarantee:', () => {
-  for (const driver of DRIVERS) {
+  for (const driver of sample(DRIVERS, 12)) {
     const { kind } = driver;
     for (const { seed = 1, held = [], proof = /./, damage = '' } of EXPECTATIONS[kind] ?? [{}]) {
       it(`${kind}, seed ${seed}`, { timeout: TIMEOUT_MS }, async () => {
@@ -95,10 +96,12 @@ it('has expectations only of faults that exist', () => {
 it('hits a leader in every round, although the nodes of earlier rounds are still avoided', {
   timeout: TIMEOUT_MS,
 }, async () => {
-  const args = ['--faults', 'split-peers', '--rounds', '5', '--seconds', '400', '--seed', '1'];
+  // By the third round, only one node has not been hit.
+  const rounds = sized(3, 5);
+  const args = ['--faults', 'split-peers', '--rounds', `${rounds}`, '--seconds', '400', '--seed', '1'];
   const { sickNodes } = await chaos(args, TIMEOUT_MS - 10_000);
   expect(sickNodes.map(({ covered }) => covered.some(({ isLeaderHit }) => isLeaderHit))).toEqual(
-    Array(5).fill(true),
+    Array(rounds).fill(true),
   );
 });
 
@@ -107,8 +110,9 @@ it('concurrent faults break no guarantee, and the run finishes', {
 }, async () => {
   // The scenario would leave out a fault whose program is missing.
   for (const driver of DRIVERS) requireFault(driver.unsupportedReason(SIZE));
-  const rounds = ['--mixed', '100', '--rounds', '4', '--seconds', '600'];
+  const count = sized(1, 4);
+  const rounds = ['--mixed', '100', '--rounds', `${count}`, '--seconds', '600'];
   const { totals, faults } = await chaos(['--scenario', 'all', ...rounds, '--seed', '5'], 880_000);
-  expect(totals.rounds).toBe(4);
-  expect(faults.length).toBeGreaterThan(6);
+  expect(totals.rounds).toBe(count);
+  expect(faults.length).toBeGreaterThan(1.5 * count);
 });

@@ -13,6 +13,7 @@ import { partitionOf } from '../../src/common/hash.ts';
 import { computeSplices, ROOT, readSources } from '../mutants/edits.ts';
 import { forceFloodRefusal } from '../support/chaos-run.ts';
 import { runProgram } from '../support/command.ts';
+import { sample } from '../support/scale.ts';
 import { mutate } from '../support/typescript-source.mjs';
 import { CHAOS_MUTANTS, type ChaosMutant } from './mutant-list.ts';
 
@@ -72,7 +73,7 @@ async function chaos(
 }
 
 describe('a chaos run finds', () => {
-  for (const [promise, mutant] of Object.entries(CHAOS_MUTANTS)) {
+  for (const [promise, mutant] of sample(Object.entries(CHAOS_MUTANTS), Number.POSITIVE_INFINITY)) {
     it(`${promise}: ${mutant.bug.name}`, { timeout: TEST_TIMEOUT_MS }, async () => {
       const { status, summary, page, stderr } = await chaos(mutant);
       const broken = summary.rulings.filter(({ result }) => result === 'broken');

@@ -16,6 +16,7 @@ import { formatEvent } from '../../lab/chaos/text-report.ts';
 import { Inserts, LeaderAckWrites, WorkloadHarness } from '../../lab/chaos/workload/index.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { requireFault } from '../support/programs.ts';
+import { SEED, sample } from '../support/scale.ts';
 
 const PARTITIONS = 2;
 /** Each set has one fault under which a node cannot exit, so that neither of the two hides the other. */
@@ -123,7 +124,9 @@ async function expectRound(
 }
 
 describe.each(BLOCKING.map((kinds) => [kinds.join(', '), kinds] as const))('beside %s:', (_, kinds) => {
-  it.each(STOPPING.map((driver) => [driver.kind, driver] as const))('%s', async (kind, stopping) => {
+  const stoppers = sample(STOPPING, 8, SEED + 4 * BLOCKING.indexOf(kinds));
+
+  it.each(stoppers.map((driver) => [driver.kind, driver] as const))('%s', async (kind, stopping) => {
     const blocking = kinds.map(driverOf).filter((driver) => !excludes(driver, stopping));
     const { nodes, spares } = target.cluster;
     if (STOPPING_A_NEW_NODE.includes(kind))

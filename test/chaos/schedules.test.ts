@@ -14,6 +14,7 @@ import { createRandom } from '../../src/common/random.ts';
 import { collect, numbers, statsReach } from '../support/consumers.ts';
 import { type ProcessCluster, partitionsLedBy, startCluster } from '../support/processes.ts';
 import { requirePackages } from '../support/programs.ts';
+import { sample } from '../support/scale.ts';
 import { clockChange, HOUR_MS } from '../support/schedules.ts';
 import { SEED } from '../support/seed.ts';
 import { eventually, soon } from '../support/wait.ts';
@@ -48,10 +49,15 @@ function expectedKeys(change: number, offsets: readonly number[], daily: readonl
   return keys.sort();
 }
 
-it.for([
-  { month: 'March', offsets: [1, 2], daily: [0, 23.5] },
-  { month: 'October', offsets: [2, 1], daily: [-0.5, 24.5] },
-] as const)(
+it.for(
+  sample(
+    [
+      { month: 'March', offsets: [1, 2], daily: [0, 23.5] },
+      { month: 'October', offsets: [2, 1], daily: [-0.5, 24.5] },
+    ] as const,
+    2,
+  ),
+)(
   'each occurrence takes effect once through kills and the change of the clocks in $month',
   { timeout: 600_000 },
   async ({ month, offsets, daily }) => {

@@ -11,6 +11,7 @@ import type { ChaosSummary } from '../../lab/chaos/summary.ts';
 import { SLACK, startChaos } from '../support/chaos-run.ts';
 import { runCommand, runProgram } from '../support/command.ts';
 import { requirePackages } from '../support/programs.ts';
+import { sized } from '../support/scale.ts';
 import { eventually } from '../support/wait.ts';
 
 const TIMEOUT_MS = 600_000;
@@ -36,7 +37,10 @@ it('meets the bounds of every loss, and reports them', { timeout: TIMEOUT_MS }, 
   const directory = await mkdtemp(join(tmpdir(), 'ringkeep-chaos-test-'));
   onTestFinished(() => rm(directory, { recursive: true, force: true }));
   const file = join(directory, 'chaos.html');
-  const kinds = ZONE_DRIVERS.map(({ kind }) => kind);
+  const kinds = sized(
+    ['controller-and-node-die', 'zone-cut'],
+    ZONE_DRIVERS.map(({ kind }) => kind),
+  );
   const flags = ['--clients', '12', '--outage-seconds', '6', '--html', file];
   const { bounds = [], rulings } = await runEach(kinds, ...flags);
   expect(new Set(bounds.map(({ kind }) => kind))).toEqual(new Set(kinds));
@@ -55,7 +59,9 @@ it('has a client at each router that it kills, however few there are', { timeout
 });
 
 it('also injects the ordinary faults into a cluster with zones', { timeout: TIMEOUT_MS }, async () => {
-  const { rulings } = await runEach(['split-minority', 'kill-router', 'kill-all', 'wipe', 'join']);
+  const { rulings } = await runEach(
+    sized(['kill-router'], ['split-minority', 'kill-router', 'kill-all', 'wipe', 'join']),
+  );
   expect(rulings.find(({ guarantee }) => guarantee === 'G10')?.result).toBe('held');
   expect(rulings.find(({ guarantee }) => guarantee === 'bounds')?.result).toBe('not exercised');
 });

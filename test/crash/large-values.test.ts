@@ -1,6 +1,6 @@
 /**
  * Every operation that reads, copies or rewrites values, with values of 1 MiB and a slow disk: no process reaches the
- * memory that G9 allows. The values together exceed that limit, so a process that holds them all fails the test.
+ * memory that G9 allows. At the full size, the values together exceed that limit, so a process that holds them all fails.
  * The steps share one cluster, because filling it takes most of the time. src/node/core/memory.test.ts checks each bound.
  */
 import { randomBytes } from 'node:crypto';
@@ -12,14 +12,15 @@ import { PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
 import { PROGRAM, runProgram } from '../support/command.ts';
 import { type ProcessCluster, prepareCluster } from '../support/processes.ts';
 import { requireLinux } from '../support/programs.ts';
+import { sized } from '../support/scale.ts';
 import { eventually } from '../support/wait.ts';
 
 const MIB = 1024 * 1024;
 const RESIDENT_MIB_MAX = 1024;
 const VALUE = randomBytes(MIB);
-const KEYS = Array.from({ length: 1_200 }, (_, at) => `image:${at}`);
+const KEYS = Array.from({ length: sized(48, 1_200) }, (_, at) => `image:${at}`);
 /** The number of values in the steps that need not write all of them. */
-const SOME = 300;
+const SOME = sized(24, 300);
 const CALL_MS = 300_000;
 const STEP_MS = 900_000;
 const SLOW_DISK = join(import.meta.dirname, '../support/slow-disk.cjs');
@@ -80,7 +81,7 @@ const STEPS: Record<string, (scene: Scene) => Promise<unknown>> = {
   async 'scans, counts and a snapshot'({ db, direct }) {
     expect(await countValues(db.scan('image:'))).toBe(KEYS.length);
     expect(await db.count('image:')).toBe(KEYS.length);
-    await inLanes(200, 200, async (at) => {
+    await inLanes(KEYS.length / 6, 200, async (at) => {
       for await (const _ of direct.keys('image:', { gte: KEYS[at]!, limit: 1 }));
     });
     const snapshot = await db.snapshot();
@@ -122,7 +123,7 @@ const STEPS: Record<string, (scene: Scene) => Promise<unknown>> = {
   },
 
   async 'many watches of one key, and its copies'({ db }) {
-    const watches = Array.from({ length: 500 }, () => db.watch('hot:{1}'));
+    const watches = Array.from({ length: sized(20, 500) }, () => db.watch('hot:{1}'));
     await Promise.all(watches.map((watch) => watch.ready()));
     for (let round = 0; round < 2; round++) await db.put('hot:{1}', VALUE);
     expect(await Promise.all(watches.map((watch) => countValues(watch, 2)))).toEqual(watches.map(() => 2));

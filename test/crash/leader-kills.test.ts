@@ -8,9 +8,10 @@ import { expect, it } from 'vitest';
 import type { Topology } from '../../src/common/topology.ts';
 import { Load } from '../support/generators/load.ts';
 import { type ProcessCluster, partitionsLedBy, startCluster } from '../support/processes.ts';
+import { sized } from '../support/scale.ts';
 import { eventually } from '../support/wait.ts';
 
-const KILLS = Number(process.env.RINGKEEP_KILLS ?? 10);
+const KILLS = sized(2, 10);
 const PARTITIONS = 48;
 /** Between health and the next kill, so that the victim leads under load. */
 const BETWEEN_KILLS_MS = 500;

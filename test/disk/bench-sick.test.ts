@@ -15,11 +15,13 @@ import { missingPrograms, missingTmpfsDisk, missingTracing } from '../../lab/cha
 import { runProgram } from '../support/command.ts';
 import { faultTest } from '../support/faults.ts';
 import { processesIn } from '../support/leftovers.ts';
+import { sample } from '../support/scale.ts';
 import { eventually, soon } from '../support/wait.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../dist/bench/sick/main.js', import.meta.url));
 const TIMEOUT_MS = 400_000;
-const FAULTS = ['none', 'disk-hangs', 'disk-full', 'links-cut', 'disk-slow', 'links-slow', 'cpu-starved'];
+const ALL_FAULTS = ['none', 'disk-hangs', 'disk-full', 'links-cut', 'disk-slow', 'links-slow', 'cpu-starved'];
+const FAULTS = ['none', ...sample(ALL_FAULTS.slice(1), 6)];
 
 const root = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
 afterAll(() => rmSync(root, { recursive: true, force: true }));
@@ -39,7 +41,7 @@ faultTest(
   'measures both systems under every fault, and prints the table',
   async () => {
     const [data, output] = [join(root, 'data'), join(root, 'sick.json')];
-    const args = [PROGRAM, '--quick', '--data', data, '--output', output];
+    const args = [PROGRAM, '--quick', '--only', FAULTS.join(), '--data', data, '--output', output];
     const { status, stdout, stderr } = await runProgram(process.execPath, args, { timeoutMs: TIMEOUT_MS });
     expect(status, stderr + stdout).toBe(0);
     const { cases } = (JSON.parse(readFileSync(output, 'utf8')) as Report).sections[0]!;
@@ -95,5 +97,5 @@ it('refuses an unknown fault', async () => {
   const args = [PROGRAM, '--only', 'any'];
   const { status, stderr } = await runProgram(process.execPath, args);
   expect(status).toBe(1);
-  expect(stderr).toContain(`There is no "any"; there are ${FAULTS.join(', ')}.`);
+  expect(stderr).toContain(`There is no "any"; there are ${ALL_FAULTS.join(', ')}.`);
 });

@@ -13,6 +13,7 @@ import { faultTest, injectAndRecover, underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { keysOf } from '../support/generators/load.ts';
 import { type ProcessCluster, partitionsLedBy, prepareCluster } from '../support/processes.ts';
+import { sized } from '../support/scale.ts';
 import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 6;
@@ -49,7 +50,7 @@ faultTest(
       cluster,
       PARTITIONS,
       async () => {
-        for (const driver of [one!, all!, one!, all!, all!]) {
+        for (const driver of sized([one!, all!], [one!, all!, one!, all!, all!])) {
           const proof = await injectAndRecover(cluster, driver, { holdMs: 200 });
           expect(proof).toContain('unsynced data was lost');
         }

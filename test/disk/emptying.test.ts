@@ -5,6 +5,7 @@ import { missingTmpfsDisk, type TmpfsDisk } from '../../lab/chaos/os/mounts.ts';
 import { DISK_FLOOR_BYTES_MIN, DISK_RESERVE_BYTES } from '../../src/common/limits.ts';
 import { faultTest } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
+import { sample, sized } from '../support/scale.ts';
 import { eventually } from '../support/wait.ts';
 import {
   type Client,
@@ -56,7 +57,7 @@ const SHAPES: [name: string, valueBytes: number, diskMib: number[]][] = [
   ['small values on three nodes, of which two are full', 900, [360, 376, 1_024]],
 ];
 
-for (const [name, valueBytes, diskMib] of SHAPES)
+for (const [name, valueBytes, diskMib] of sized(SHAPES.slice(1), SHAPES))
   faultTest(
     missingTmpfsDisk(),
     `gets the space of ${name} back with clear, after a restart`,
@@ -81,7 +82,7 @@ for (const [name, valueBytes, diskMib] of SHAPES)
     TEST_MS,
   );
 
-for (const valueBytes of [900, MIB / 4])
+for (const valueBytes of sample([900, MIB / 4], 2))
   faultTest(
     missingTmpfsDisk(),
     `gets the space of values of ${valueBytes} bytes back when they expire`,

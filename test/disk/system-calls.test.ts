@@ -12,9 +12,11 @@ import { faultTest, injectAndRecover, underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { keysOf } from '../support/generators/load.ts';
 import { type ClusterProcess, partitionsLedBy, startCluster } from '../support/processes.ts';
+import { sized } from '../support/scale.ts';
 import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 6;
+const SEEDS = sized([1], [1, 2]);
 
 function driverOf(kind: string): FaultDriver {
   return DISK_CALL_FAULTS.find((driver) => driver.kind === kind)!;
@@ -37,7 +39,7 @@ for (const kind of ['fsync-fails', 'write-fails', 'short-write']) {
     async () => {
       const cluster = await startCluster({ partitions: PARTITIONS });
       await underLoad(cluster, PARTITIONS, async () => {
-        for (const seed of [1, 2]) {
+        for (const seed of SEEDS) {
           const pids = new Map(cluster.nodes.map((node) => [node.name, node.pid]));
           let target = '';
           const proof = await injectAndRecover(cluster, driverOf(kind), {
@@ -67,7 +69,7 @@ faultTest(
     const cluster = await startCluster({ partitions: PARTITIONS });
     await underLoad(cluster, PARTITIONS, async () => {
       const pids = cluster.nodes.map(({ pid }) => pid);
-      for (const seed of [1, 2])
+      for (const seed of SEEDS)
         expect(await injectAndRecover(cluster, driverOf('slow-disk'), { seed })).toContain('delayed by');
       expect(cluster.nodes.map(({ pid }) => pid)).toEqual(pids);
     });

@@ -11,7 +11,6 @@ import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import type { Topology } from '../../src/common/topology.ts';
 import { ComposeCluster, type ComposeContainer } from '../support/compose.ts';
 import { buildImage } from '../support/docker-image.ts';
-import { REPEATS } from '../support/faults.ts';
 import { keysOf, Load } from '../support/generators/load.ts';
 import { freePort, partitionsLedBy } from '../support/processes.ts';
 import './use-engine.ts';
@@ -125,9 +124,7 @@ describe('containers of deploy/compose.yaml', () => {
       await load.start();
     });
 
-    it('keep working while a node is off the network, which comes back under its name', {
-      repeats: REPEATS,
-    }, async () => {
+    it('keep working while a node is off the network, which comes back under its name', async () => {
       const { victim, led } = foremost(await cluster.whenHealthy());
       await victim.disconnect();
       await writeTo(led, partitions, `${victim.name} off the network`);
@@ -135,7 +132,7 @@ describe('containers of deploy/compose.yaml', () => {
       await cluster.whenHealthy();
     });
 
-    it('keep working while a node is paused', { repeats: REPEATS }, async () => {
+    it('keep working while a node is paused', async () => {
       const { victim, led } = foremost(await cluster.whenHealthy());
       await victim.docker.pause();
       await writeTo(led, partitions, `${victim.name} paused`);
@@ -143,9 +140,7 @@ describe('containers of deploy/compose.yaml', () => {
       await cluster.whenHealthy();
     });
 
-    it('keep working while a node is killed, which recovers from its volume', {
-      repeats: REPEATS,
-    }, async () => {
+    it('keep working while a node is killed, which recovers from its volume', async () => {
       const { victim, led } = foremost(await cluster.whenHealthy());
       await victim.docker.kill();
       await writeTo(led, partitions, `${victim.name} killed`);
@@ -154,9 +149,7 @@ describe('containers of deploy/compose.yaml', () => {
       await victim.whenHealthy();
     });
 
-    it('keep working while a node is stopped, which hands over and exits within the grace period', {
-      repeats: REPEATS,
-    }, async () => {
+    it('keep working while a node is stopped, which hands over and exits within the grace period', async () => {
       const { victim, led } = foremost(await cluster.whenHealthy());
       const stopped = victim.stop();
       await writeTo(led, partitions, `${victim.name} stopped`);
@@ -168,9 +161,7 @@ describe('containers of deploy/compose.yaml', () => {
       await cluster.whenHealthy();
     });
 
-    it('keep working after the router is restarted, and after it is killed', {
-      repeats: REPEATS,
-    }, async () => {
+    it('keep working after the router is restarted, and after it is killed', async () => {
       const router = cluster.container('router');
       const ended = async () =>
         (await router.logEvents()).filter(({ event }) => event === 'router_stopped').length;

@@ -15,11 +15,14 @@ import { connect } from '../../src/client/index.ts';
 import { type CommandResult, runCommand, runProgram } from '../support/command.ts';
 import { collect, numbers } from '../support/consumers.ts';
 import { type ProcessCluster, partitionsLedBy, startCluster } from '../support/processes.ts';
+import { sized } from '../support/scale.ts';
 import { eventually, soon } from '../support/wait.ts';
 
 const EXAMPLE = fileURLToPath(new URL('../../examples/apt-catalogue.mjs', import.meta.url));
 const RECORDS_MIN = 1_000;
 const RECORDS_GENERATED = 20_000;
+/** A smaller import could end before the kill that must interrupt it. */
+const RECORDS_MAX = sized(RECORDS_GENERATED, Number.POSITIVE_INFINITY);
 /** For the slowest of shared machines; the figures are printed, not asserted. */
 const IMPORT_MS = 240_000;
 const TEST_MS = 600_000;
@@ -76,9 +79,10 @@ function generated(number: number): object {
 
 async function writeCatalogue(): Promise<string> {
   const made = await runProgram(process.execPath, [EXAMPLE]).catch(() => null);
-  const records = made?.status === 0 ? made.stdout.split('\n').length - 1 : 0;
-  if (made !== null && records >= RECORDS_MIN) {
-    await writeFile(source, made.stdout);
+  const real = made?.status === 0 ? made.stdout.split('\n').slice(0, -1).slice(0, RECORDS_MAX) : [];
+  const records = real.length;
+  if (records >= RECORDS_MIN) {
+    await writeFile(source, `${real.join('\n')}\n`);
     return `${records} records of this machine's package catalogue`;
   }
   const lines = Array.from({ length: RECORDS_GENERATED }, (_, n) => `${JSON.stringify(generated(n))}\n`);

@@ -23,6 +23,7 @@ import {
 } from '../support/installed-release.ts';
 import { freePort } from '../support/processes.ts';
 import { BEFORE_SPLITS, WITH_SPLITS, WITH_TRANSACTIONS } from '../support/releases.ts';
+import { sample } from '../support/scale.ts';
 import { beginDay, caughtUp, DAY_MS } from '../support/schedules.ts';
 import { httpSchema, missingFrom } from '../support/surface.ts';
 import { soon } from '../support/wait.ts';
@@ -39,7 +40,7 @@ async function start(servers: Build): Promise<{ url: string; clients: present.Ri
   return { url, clients: BUILDS.map((build) => clientOf(build, url)) };
 }
 
-describe.each(PAIRINGS)(
+describe.each(sample(PAIRINGS, 3))(
   'clients of $release.commit and this build in a $servers cluster',
   ({ release, servers }) => {
     useRelease(release);

@@ -17,6 +17,7 @@ import {
   useRelease,
 } from '../support/installed-release.ts';
 import { BEFORE_SPLITS, WITH_TRANSACTIONS } from '../support/releases.ts';
+import { SEED, sample } from '../support/scale.ts';
 import { soon } from '../support/wait.ts';
 
 /** Runs a service until it has taken `backups` backups and archived the writes of `work`. Resolves with its log. */
@@ -52,7 +53,7 @@ async function serve(
 describe.each(WITH_TRANSACTIONS)('beside $commit, the service', (release) => {
   useRelease(release);
 
-  it.each(BUILDS)(
+  it.each(sample(BUILDS, 2, SEED + WITH_TRANSACTIONS.indexOf(release)))(
     'continues the released archive of a %s cluster, unless that was rolled back',
     async (servers) => {
       const cluster = await clusterOf(servers, { nodes: 1, replicationFactor: 1, partitions: 2 });

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { ClusterLogs } from '../../src/tools/up/logs.ts';
 import { runCommand } from '../support/command.ts';
 import { TestEtcd } from '../support/etcd.ts';
+import { sample } from '../support/scale.ts';
 import { allGone, cleanUpAfterEach, startUp, type UpCluster } from '../support/up-cluster.ts';
 import { soon } from '../support/wait.ts';
 
@@ -62,13 +63,15 @@ async function secureEtcdOptions(data: string): Promise<string[]> {
   return ['--routers', '2', '--secure', '--topology', `etcds://${own.members[0]!.address}`];
 }
 
-it.for([
+const SETUPS = [
   { name: 'the embedded store', options: () => ['--routers', '2'] },
   { name: 'TLS', options: () => ['--routers', '2', '--secure'] },
   { name: 'etcd', options: () => ['--routers', '2', '--topology', etcd.freshUrl()] },
   { name: 'TLS and etcd', options: secureEtcdOptions },
   { name: 'one node', options: () => ['--nodes', '1'] },
-])(
+];
+
+it.for(sample(SETUPS, 3))(
   'logs no alarm in clean starts, restarts and stops with $name',
   { timeout: TIMEOUT_MS },
   async ({ options }) => {

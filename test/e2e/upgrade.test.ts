@@ -14,6 +14,7 @@ import { underLoad } from '../support/faults.ts';
 import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { type ClusterProcess, prepareCluster } from '../support/processes.ts';
 import { RELEASES } from '../support/releases.ts';
+import { sized } from '../support/scale.ts';
 import { INSTALL_MS, makeProject } from '../support/user-project.ts';
 import { soon } from '../support/wait.ts';
 
@@ -37,7 +38,7 @@ async function startReleased() {
   return { cluster, old, run: (...args: string[]) => runCommand([...args, '--url', cluster.url]) };
 }
 
-describe.each(RELEASES)('from $commit', (release) => {
+describe.each(sized(RELEASES.slice(-1), RELEASES))('from $commit', (release) => {
   beforeAll(async () => {
     project = await makeProject(release.packed);
   }, INSTALL_MS);

@@ -10,11 +10,11 @@ import { openCluster } from '../support/cluster.ts';
 import { openGateway, type TestGateway } from '../support/gateway.ts';
 import { type GeneratedRequest, type Json, requestsOf, resolve } from '../support/generators/openapi.ts';
 import { declareRegions } from '../support/lone-region.ts';
+import { sized } from '../support/scale.ts';
 import { LOOPBACK, SecureCluster } from '../support/secure-cluster.ts';
 import { soon } from '../support/wait.ts';
 
-/** `npm run test:all` sets a fresh seed, and has time for more requests. */
-const SCALE = process.env.RINGKEEP_SEED === undefined ? 1 : 8;
+const SCALE = sized(1, 8);
 /** Only detects a hang, so it grows with the number of requests. */
 const LIMIT = { timeout: 180_000 * SCALE };
 

@@ -1,6 +1,6 @@
 /**
  * Grows a cluster of real processes from 3 to 24 partitions and from 3 to 6 nodes, under traffic and a backup service.
- * It prints the pauses, for which the target is 500 ms. RINGKEEP_GROWTH_MB sets the size of the values (default 2000).
+ * It prints the pauses, for which the target is 500 ms. The small size ends at 6 partitions.
  */
 import { spawn } from 'node:child_process';
 import { createCipheriv } from 'node:crypto';
@@ -14,11 +14,12 @@ import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { firstModulusOf, parentOf } from '../../src/common/partition-map.ts';
 import { backupJson, temporaryFolder } from '../support/backup-command.ts';
 import { type ProcessCluster, startCluster } from '../support/processes.ts';
+import { sized } from '../support/scale.ts';
 import { soon } from '../support/wait.ts';
 import { Traffic } from './traffic.ts';
 
-const MEGABYTES = Number(process.env.RINGKEEP_GROWTH_MB ?? 2_000);
-const [FIRST_PARTITIONS, LAST_PARTITIONS] = [3, 24];
+const MEGABYTES = sized(10, 2_000);
+const [FIRST_PARTITIONS, LAST_PARTITIONS] = [3, sized(6, 24)];
 /** Half of the values stay in LevelDB, and the others go to the value log. */
 const VALUE_BYTES = [500, 19_500];
 const KEYS = MEGABYTES * 100;
@@ -28,7 +29,7 @@ const DISK_GROWTH_MAX = 1.3;
 const DISK_WAIT_MS = 600_000;
 /** The puts this long before and after the client learns of a split count as around it. */
 const AROUND_MS = 2_000;
-const BASELINE_MS = 10_000;
+const BASELINE_MS = sized(1_000, 10_000);
 /** Only a hang takes this long. */
 const HANG_MS = 900_000 + 2_000 * MEGABYTES;
 /** The timeout of the requests that fill and check a cluster. The traffic keeps the default. */

@@ -8,6 +8,7 @@ import { expect, onTestFinished } from 'vitest';
 import { MONITORING } from '../support/monitoring-files.ts';
 import { freePort, type ProcessCluster } from '../support/processes.ts';
 import { requirePackages } from '../support/programs.ts';
+import { sized } from '../support/scale.ts';
 import { soon } from '../support/wait.ts';
 
 /** The value of the label `cluster`. */
@@ -36,6 +37,13 @@ function writeTargets(directory: string, targets: readonly string[], file = 'tar
   writeFileSync(join(directory, file), JSON.stringify([{ labels: { cluster: CLUSTER }, targets }]));
 }
 
+/** Makes the alerts that wait for up to five minutes fire ten times sooner. rules.test.ts checks the real waits. */
+function shortenWaits(rules: string): string {
+  return rules
+    .replace(/for: 30s$/gm, 'for: 3s')
+    .replace(/for: ([1-5])m$/gm, (_, minutes) => `for: ${6 * minutes}s`);
+}
+
 export class Prometheus {
   readonly #address: string;
   readonly #directory: string;
@@ -47,13 +55,16 @@ export class Prometheus {
   }
 
   /**
-   * Starts Prometheus, which is stopped after the test, and waits until it has scraped every process. The
-   * rules are unchanged, but it scrapes and evaluates every second. A secure cluster needs a `token`.
+   * Starts Prometheus, which is stopped after the test, and waits until it has scraped every process. It scrapes and
+   * evaluates every second. At the full scale, the rules are unchanged. A secure cluster needs a `token`.
    */
   static async start(cluster: ProcessCluster, token?: string): Promise<Prometheus> {
     requirePackages('prometheus', 'util-linux');
     const directory = mkdtempSync(join(tmpdir(), 'ringkeep-prometheus-'));
     cpSync(MONITORING, directory, { recursive: true });
+    const alerts = join(directory, 'rules/alerts.yaml');
+    const rules = readFileSync(alerts, 'utf8');
+    writeFileSync(alerts, sized(shortenWaits(rules), rules));
     const targets = cluster.processes.map(({ http }) => http!);
     writeTargets(directory, targets);
     if (token !== undefined) {

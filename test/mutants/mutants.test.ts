@@ -4,6 +4,7 @@
  * mutants that many seeds catch, and tries the seeds from 1 upwards.
  */
 import { afterAll, describe, expect, it } from 'vitest';
+import { batchOf } from './batches.ts';
 import type { Run } from './child.ts';
 import { MUTANTS } from './list.ts';
 import { runSimulations, TRIAL_TIMEOUT_MS, UnitTrials } from './trials.ts';
@@ -17,8 +18,8 @@ afterAll(() => units.close());
 describe('is caught:', { timeout: TRIAL_TIMEOUT_MS }, () => {
   const catches = new Map<string, Run>();
 
-  for (const mutant of MUTANTS) {
-    it(mutant.name, async () => {
+  for (const [at, mutant] of MUTANTS.entries()) {
+    it(`${batchOf(at)} ${mutant.name}`, async () => {
       if ('test' in mutant) {
         expect(await units.run(mutant.test, []), 'without the mutant').toEqual([]);
         expect(await units.run(mutant.test, mutant.edits), `survives "${mutant.test}"`).not.toEqual([]);
@@ -38,7 +39,7 @@ describe('is caught:', { timeout: TRIAL_TIMEOUT_MS }, () => {
   }, TRIAL_TIMEOUT_MS);
 });
 
-describe('does not count as caught:', { timeout: TRIAL_TIMEOUT_MS }, () => {
+describe(`${batchOf(0)} does not count as caught:`, { timeout: TRIAL_TIMEOUT_MS }, () => {
   it.each([
     ['a syntax error', ')'],
     ['a name that is not there', 'nowhere()'],

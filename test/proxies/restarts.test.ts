@@ -4,13 +4,14 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { issue } from '../../src/tools/certs/index.ts';
 import { startGatewayProcess } from '../support/gateway-process.ts';
+import { sized } from '../support/scale.ts';
 import { SecureCluster } from '../support/secure-cluster.ts';
 import { REJOIN_MS } from './entrance.ts';
 import { ProxyLoad } from './load.ts';
 import { PROXIES, startProxy } from './proxy.ts';
 import { ReconnectingClient } from './reconnecting-client.ts';
 
-const RESTARTS = 6;
+const RESTARTS = sized(2, 6);
 
 it.each(PROXIES)(
   'fails no request and no watch behind %s while gateways restart',

@@ -1,6 +1,6 @@
 /**
  * Writes a few shared keys in three regions whose clocks are an hour apart, while links are cut and delayed, nodes restart,
- * partitions split and the cleaners run. RINGKEEP_CONVERGENCE_ROUNDS sets the number of faults, and RINGKEEP_SEED the choices.
+ * partitions split and the cleaners run. RINGKEEP_SEED sets the choices.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
@@ -8,10 +8,12 @@ import type { RingkeepClient } from '../../src/client/index.ts';
 import { createRandom, type Random } from '../../src/common/random.ts';
 import { linkRegions } from '../../src/testing/index.ts';
 import { temporaryCluster } from '../support/linked-pair.ts';
+import { sized } from '../support/scale.ts';
 import { SEED } from '../support/seed.ts';
 import { soon } from '../support/wait.ts';
 
-const ROUNDS = Number(process.env.RINGKEEP_CONVERGENCE_ROUNDS ?? 30);
+/** The first rounds have each fault once, and the others draw theirs. */
+const ROUNDS = sized(7, 30);
 const NAMES = ['eu', 'us', 'ap'];
 /** Some keys are written rarely, so that the cleaners get to them in the middle of the run. */
 const KEYS = Array.from({ length: 60 }, (_, at) => `key${at}`);
@@ -131,7 +133,7 @@ it(
       () => links.heal(),
     ];
     for (let round = 0; round < ROUNDS; round++)
-      await Promise.all([pick(faults)(), ...writers.map((writer) => writer.work())]);
+      await Promise.all([(faults[round] ?? pick(faults))(), ...writers.map((writer) => writer.work())]);
     await links.heal();
 
     const expected = [...ledger.written].filter((value) => !ledger.replaced.has(value)).sort();

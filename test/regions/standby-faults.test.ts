@@ -1,12 +1,13 @@
 /**
  * Checks the guarantees of a standby under load. Each round injects faults into both regions, and then changes the roles.
- * A seed fixes the faults and what the programs draw, but not how they interleave. RINGKEEP_STANDBY_ROUNDS sets the length.
+ * A seed fixes the faults and what the programs draw, but not how they interleave.
  */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { createRandom, type Random } from '../../src/common/random.ts';
 import { temporaryDirectory } from '../contract/callbacks.ts';
 import { contentsOf, Pair, recordingLog, runService } from '../support/linked-pair.ts';
+import { sized } from '../support/scale.ts';
 import { SEED } from '../support/seed.ts';
 import { eventually, soon } from '../support/wait.ts';
 import { checkAllHandled, checkMoment, Ledger, type Rows, readLostFile, takeSnapshot } from './checks.ts';
@@ -16,9 +17,7 @@ import { isOutage, openAccounts, QUEUE, rest, Workload } from './workload.ts';
 
 /** In a `split brain`, the services cannot reach the old primary, so both clusters take writes for a while. */
 const CHANGES = ['switch-over', 'promotion', 'split brain'] as const;
-const ROUNDS = Number(process.env.RINGKEEP_STANDBY_ROUNDS ?? 2 * CHANGES.length);
-if (!Number.isInteger(ROUNDS) || ROUNDS < CHANGES.length)
-  throw new Error(`RINGKEEP_STANDBY_ROUNDS must be an integer of at least ${CHANGES.length}`);
+const ROUNDS = sized(1, 2) * CHANGES.length;
 const ROUND_TIMEOUT_MS = 180_000;
 const SNAPSHOT_PAUSE_MS = 100;
 const SPLIT_BRAIN_WRITES = 30;

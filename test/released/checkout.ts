@@ -33,6 +33,12 @@ export function missingHistory(commit: string, root = ROOT): string | null {
     : `The tests of ${commit} come from git's history. Install git, and run this in a full clone of Ringkeep.`;
 }
 
+/** Returns the files that have been changed, moved or removed since a commit. */
+export function changedSince(commit: string): string[] {
+  const args = ['diff', '--name-only', '--no-renames', '-z', commit];
+  return execFileSync('git', args, { cwd: ROOT, encoding: 'utf8' }).split('\0');
+}
+
 /** Fills the empty `directory`, and returns the paths of the release's TypeScript files in it. */
 export function checkOut(commit: string, directory: string): string[] {
   const input = execFileSync('git', ['archive', commit, ...FROM_RELEASE], { cwd: ROOT, maxBuffer: 2 ** 30 });

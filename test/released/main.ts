@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command, Option } from 'commander';
-import { checkOut, missingHistory } from './checkout.ts';
+import { changedSince, checkOut, missingHistory } from './checkout.ts';
 import { EXCEPTIONS } from './exceptions.ts';
 import { compileTypeTests, type RunOptions, runTests } from './run.ts';
 import { COMMITS, type Commit, isCandidate, isTypeTest, reasonToLeaveOut } from './selection.ts';
@@ -17,21 +17,25 @@ const command = new Command('npm run test:released --')
   .addOption(new Option('--release <commit>', 'run only the tests of this release').choices(COMMITS))
   .option('-t, --name <pattern>', 'run only the tests whose name matches')
   .option('--jobs <count>', 'files that run at a time', Number, availableParallelism() + 1)
+  .option('--changed', "run only the files that differ from today's, which have their own runs")
   .option('--list', 'print the selection, and run nothing')
   .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
   .parse();
-const { release, name, jobs, list } = command.opts<{
+const { release, name, jobs, list, changed } = command.opts<{
   release?: Commit;
   name?: string;
   jobs: number;
   list?: true;
+  changed?: true;
 }>();
 if (!Number.isInteger(jobs) || jobs < 1) command.error('--jobs takes a positive integer');
 const commits = release === undefined ? COMMITS : [release];
 for (const obstacle of commits.map((commit) => missingHistory(commit))) if (obstacle) command.error(obstacle);
 
+const changedFiles = changed && new Set(commits.flatMap(changedSince));
 const isWanted = (file: string): boolean =>
-  command.args.length === 0 || command.args.some((part) => file.includes(part));
+  (changedFiles?.has(file) ?? true) &&
+  (command.args.length === 0 || command.args.some((part) => file.includes(part)));
 const unusedFilters = new Set(command.args);
 const problems: string[] = [];
 let testsRun = 0;
@@ -114,6 +118,6 @@ for (const commit of commits) {
 }
 for (const part of unusedFilters)
   problems.push(`No selected file matches "${part}"; --list shows the selection.`);
-if (!list && testsRun === 0) problems.push('No test ran.');
+if (!list && !changed && testsRun === 0) problems.push('No test ran.');
 console.log(['', ...problems, ...summaries].join('\n'));
 process.exitCode = problems.length === 0 ? 0 : 1;

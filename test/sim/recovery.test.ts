@@ -1,10 +1,10 @@
-/** Runs the simulations of recovery.ts. `RINGKEEP_RECOVERY_SEEDS=FROM-TO` runs other seeds than those of CI. */
+/** Runs the simulations of recovery.ts. */
 import { expect, it } from 'vitest';
+import { SEED, sized } from '../support/scale.ts';
 import { findUnreached } from './reach.ts';
 import { simulateRaise, simulateRecovery } from './recovery.ts';
 
-const [FROM = 1, TO = 4] = process.env.RINGKEEP_RECOVERY_SEEDS?.split('-').map(Number) ?? [];
-const SEEDS = Array.from({ length: TO - FROM + 1 }, (_, at) => FROM + at);
+const SEEDS = Array.from({ length: sized(4, 200) }, (_, at) => SEED + at);
 
 it('keeps all data of the survivor after a lost quorum, even when the lost nodes return', async () => {
   const paths = [
@@ -17,7 +17,7 @@ it('keeps all data of the survivor after a lost quorum, even when the lost nodes
   ];
   const taken = new Set(SEEDS.flatMap((seed) => [...simulateRecovery(seed).keys()]));
   const missing = paths.filter((path) => !taken.has(path));
-  expect(await findUnreached(missing, (seed) => simulateRecovery(TO + seed))).toEqual([]);
+  expect(await findUnreached(missing, (seed) => simulateRecovery(SEEDS.at(-1)! + seed))).toEqual([]);
 });
 
 it('continues from the more advanced of two survivors, and shuts out the lost nodes', () => {

@@ -1,11 +1,11 @@
-/** Runs a few simulations with splits. `RINGKEEP_RECOVERY_SEEDS=FROM-TO` runs other recoveries than those of CI. */
+/** Runs a few simulations with splits. */
 import { expect, it } from 'vitest';
+import { SEED, sized } from '../support/scale.ts';
 import { drawOnly } from './features.ts';
 import { findUnreached } from './reach.ts';
 import { simulateRecovery } from './recovery.ts';
 
-const [FROM = 1, TO = 4] = process.env.RINGKEEP_RECOVERY_SEEDS?.split('-').map(Number) ?? [];
-const RECOVERY_SEEDS = Array.from({ length: TO - FROM + 1 }, (_, at) => FROM + at);
+const RECOVERY_SEEDS = Array.from({ length: sized(4, 200) }, (_, at) => SEED + at);
 
 it('doubles the partitions twice amid faults, while clients follow their keys', async () => {
   const options = { ...drawOnly(), splits: true, shape: { partitions: 1 } };

@@ -2,7 +2,7 @@
  * Writes several GB through real processes at the default sizes, while scrubs, read views, moves and kills go on: once with the
  * value log, whose garbage is collected, and once without it, so that LevelDB compacts its deeper levels.
  * Every key is compared with a model before each write of it, and at the end.
- * RINGKEEP_SOAK_GB sets the bytes of values (default 3), and RINGKEEP_SEED the seed.
+ * Only the full size reaches those levels.
  */
 import { createCipheriv } from 'node:crypto';
 import { readdirSync } from 'node:fs';
@@ -15,13 +15,13 @@ import { createRandom, type Random } from '../../src/common/random.ts';
 import type { MovesReply } from '../../src/wire/protocol/index.ts';
 import { runCommand } from '../support/command.ts';
 import { type ProcessCluster, startCluster } from '../support/processes.ts';
+import { SEED, sized } from '../support/scale.ts';
 
-const BYTES = Number(process.env.RINGKEEP_SOAK_GB ?? 3) * 1e9;
-const SEED = Number(process.env.RINGKEEP_SEED ?? 1);
+const BYTES = sized(3e7, 3e9);
 const PARTITIONS = 4;
 const WRITERS = 24;
-/** About 500 MB of live values in all, which reach LevelDB's level 3 without the value log. */
-const KEYS_PER_WRITER = 1_000;
+/** At the full size, about 500 MB of live values in all, which reach LevelDB's level 3 without the value log. */
+const KEYS_PER_WRITER = sized(20, 1_000);
 const VALUE_BYTES_MAX = 100_000;
 /** Only a hang takes this long. */
 const HANG_MS = 600_000;
@@ -69,6 +69,11 @@ class Soak {
     expect(scanned).toBe(this.model.size);
   }
 
+  #hasDoneEverything(): boolean {
+    const { bytes, viewReads, scrubs, kills } = this.counts;
+    return bytes >= BYTES && Math.min(viewReads, scrubs, kills) > 0;
+  }
+
   #compare(what: string, found: Uint8Array | undefined, expected: Buffer | undefined): void {
     if (found === undefined ? expected === undefined : expected?.equals(found) === true) return;
     this.wrong.push(
@@ -85,7 +90,9 @@ class Soak {
   /** Writes each chosen key twice in a row, because a compaction can only split versions that lie together. */
   async #write(writer: number): Promise<void> {
     const random = createRandom(SEED * 100 + writer);
-    while (!this.#isOver && this.counts.bytes < BYTES) {
+    while (!this.#isOver && !this.#hasDoneEverything()) {
+      // Past the size, a light load accompanies the remaining tasks.
+      if (this.counts.bytes >= BYTES) await delay(500);
       const key = `key:${random.integer(KEYS_PER_WRITER)}:${writer}`;
       await this.#check(key);
       for (const value of [newValue(random), random.integer(6) === 0 ? null : newValue(random)]) {
@@ -139,9 +146,9 @@ class Soak {
     while (!this.#isOver) {
       const { name } = anyNode();
       for (const membership of ['NODE_LEAVING', 'NODE_MEMBER'] as const) {
-        await delay(10_000);
+        await delay(sized(1_000, 10_000));
         await cluster.moves({ order: 'MOVES_MEMBERSHIP', node: name, membership });
-        await delay(random.integer(5_000));
+        await delay(random.integer(sized(1_000, 5_000)));
         const victim = anyNode();
         await victim.kill('SIGKILL');
         await victim.start();

@@ -10,9 +10,6 @@ import { createRandom } from '../../src/common/random.ts';
 import { Load, type LoadOptions } from './generators/load.ts';
 import { requireFault } from './programs.ts';
 
-/** How often a test of faults is made again after the first time. */
-export const REPEATS = Math.max(1, Number(process.env.RINGKEEP_FAULT_TIMES ?? 1)) - 1;
-
 /** Declares a test of a fault. It fails at once if `missing` says why the fault cannot be injected here. */
 export function faultTest(
   missing: string | null,
@@ -20,7 +17,7 @@ export function faultTest(
   run: () => Promise<void>,
   timeout = 120_000,
 ): void {
-  it(name, { timeout, repeats: REPEATS }, () => {
+  it(name, { timeout }, () => {
     requireFault(missing);
     return run();
   });

@@ -1,7 +1,7 @@
 /** The system programs that the long suites need. A test that lacks one fails with the command that installs it; it is never skipped. */
 import { findProgram } from '../../lab/chaos/os/tools.ts';
 
-/** Programs by the package that has them: Debian's, unless OTHER_SOURCES lists it. */
+/** Programs by the package that has them: Debian's, unless FROM_CONDA_FORGE lists it. */
 const PACKAGES = {
   'etcd-server': ['etcd'],
   'etcd-client': ['etcdctl'],
@@ -40,16 +40,15 @@ const PACKAGES = {
   'kubernetes-helm': ['helm'],
 } as const;
 
-/** How to install the programs that Debian does not package. */
-const OTHER_SOURCES: Partial<Record<Package, string>> = {
-  // Debian 12 has only version 1 of Compose.
-  'docker-compose': 'conda install -c conda-forge docker-compose',
-  grpcurl: 'conda install -c conda-forge grpcurl',
-  'minio-server': 'conda install -c conda-forge minio-server',
-  'kubernetes-server': 'conda install -c conda-forge kubernetes-server',
-  'kubernetes-client': 'conda install -c conda-forge kubernetes-client',
-  'kubernetes-helm': 'conda install -c conda-forge kubernetes-helm',
-};
+/** The packages that Debian 12 lacks. It has only version 1 of Compose. */
+const FROM_CONDA_FORGE: readonly Package[] = [
+  'docker-compose',
+  'grpcurl',
+  'minio-server',
+  'kubernetes-server',
+  'kubernetes-client',
+  'kubernetes-helm',
+];
 
 export type Package = keyof typeof PACKAGES;
 
@@ -57,15 +56,35 @@ const isInstalled = (program: string): boolean => findProgram(program) !== null;
 
 /** Returns which programs of these packages are missing, and how to install them; null if none is. */
 export function missingPackages(packages: readonly Package[], has = isInstalled): string | null {
-  const missing = packages.filter((name) => !PACKAGES[name].every((program) => has(program)));
+  const missing = [...new Set(packages)].filter((name) => !PACKAGES[name].every((program) => has(program)));
   if (missing.length === 0) return null;
   const programs = missing.flatMap((name) => PACKAGES[name].filter((program) => !has(program)));
-  const debian = missing.filter((name) => OTHER_SOURCES[name] === undefined);
+  const debian = missing.filter((name) => !FROM_CONDA_FORGE.includes(name));
+  const conda = missing.filter((name) => FROM_CONDA_FORGE.includes(name));
   const commands = [
     ...(debian.length === 0 ? [] : [`sudo apt-get install ${debian.join(' ')}`]),
-    ...missing.flatMap((name) => OTHER_SOURCES[name] ?? []),
+    ...(conda.length === 0 ? [] : [`conda install -c conda-forge ${conda.join(' ')}`]),
   ];
   return `not found: ${programs.join(', ')}. Install with: ${commands.join(' && ')}`;
+}
+
+/** What a suite or a search needs of the machine. */
+export interface Needs {
+  readonly packages?: readonly Package[];
+  readonly needsRoot?: boolean;
+}
+
+/** Returns what the machine lacks for all of these, with one command that installs it; null if it lacks nothing. */
+export function obstacleOf(
+  all: readonly Needs[],
+  { isRoot, has } = { isRoot: process.getuid?.() === 0, has: isInstalled },
+): string | null {
+  const missing = missingPackages(
+    all.flatMap(({ packages = [] }) => packages),
+    has,
+  );
+  const lacksRoot = !isRoot && all.some(({ needsRoot }) => needsRoot);
+  return [missing, lacksRoot && 'needs root. Run it with sudo'].filter(Boolean).join('\n') || null;
 }
 
 /** Throws the install command if a program of these packages is missing. */

@@ -7,11 +7,9 @@ import { relative } from 'node:path';
 import fc from 'fast-check';
 import { beforeEach, expect } from 'vitest';
 import { createRandom } from '../../src/common/random.ts';
+import { SEED, sized } from './scale.ts';
 
-/** The seed of this run. */
-export const SEED = Number(process.env.RINGKEEP_SEED ?? 1);
-if (!Number.isSafeInteger(SEED) || SEED < 1)
-  throw new Error(`RINGKEEP_SEED must be a positive integer, not "${process.env.RINGKEEP_SEED}"`);
+export { SEED };
 
 /** Gives each file and each test a sequence of its own, so that it does not depend on earlier tests. */
 function seedMathRandom(name: string): void {
@@ -27,7 +25,7 @@ seedMathRandom(file);
 beforeEach(({ task, onTestFailed }) => {
   seedMathRandom(`${file} ${task.fullTestName}`);
   onTestFailed(() => {
-    const hint = `\nRepeat with: RINGKEEP_SEED=${SEED} npx vitest run ${file}`;
+    const hint = `\nRepeat with: ${sized('', 'RINGKEEP_SCALE=full ')}RINGKEEP_SEED=${SEED} npx vitest run ${file}`;
     // The terminal reporter prints the message, and the JSON reporter the stack.
     for (const error of task.result?.errors ?? []) {
       error.message += hint;

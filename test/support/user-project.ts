@@ -1,7 +1,9 @@
 /** An empty project of a user's, with a packed Ringkeep installed in it. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { rename } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { runProgram } from './command.ts';
 
 export const ROOT = resolve(import.meta.dirname, '../..');
@@ -16,9 +18,28 @@ export async function runIn(cwd: string, command: string, args: readonly string[
   return stdout;
 }
 
-/** Resolves with its directory, which the caller removes. */
-export async function makeProject(...packages: string[]): Promise<string> {
+/** Copies the project of a packed release, which is installed only once because it never changes. */
+async function copyProjectOf(packed: string): Promise<string> {
+  const cached = join(ROOT, 'node_modules/.cache/releases', basename(packed, '.tgz'));
+  if (!existsSync(cached)) {
+    mkdirSync(dirname(cached), { recursive: true });
+    const own = await install(dirname(cached), [packed]);
+    // Another test may have been faster.
+    await rename(own, cached).catch(() => rmSync(own, { recursive: true }));
+  }
   const directory = mkdtempSync(join(tmpdir(), 'ringkeep-package-'));
+  await runIn(ROOT, 'cp', ['-RPp', `${cached}/.`, directory]);
+  return directory;
+}
+
+/** Resolves with its directory, which the caller removes. */
+export function makeProject(...packages: string[]): Promise<string> {
+  const isRelease = packages.length === 1 && dirname(packages[0]!) === join(ROOT, 'test/golden');
+  return isRelease ? copyProjectOf(packages[0]!) : install(tmpdir(), packages);
+}
+
+async function install(parent: string, packages: readonly string[]): Promise<string> {
+  const directory = mkdtempSync(join(parent, 'ringkeep-package-'));
   writeFileSync(join(directory, 'package.json'), '{ "name": "user", "private": true, "type": "module" }\n');
   await runIn(directory, 'npm', [...INSTALL, ...packages]).catch((error: unknown) => {
     rmSync(directory, { recursive: true });

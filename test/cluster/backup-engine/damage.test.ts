@@ -19,9 +19,10 @@ import { createRandom, type Random } from '../../../src/common/random.ts';
 import { MemoryTarget } from '../../support/doubles/memory-target.ts';
 import { HOUR_MS, type RecordedTarget, recordTarget, type Values } from '../../support/recorded-target.ts';
 import { inspect, readKeys } from '../../support/restored-keys.ts';
+import { sized } from '../../support/scale.ts';
 import { SEED } from '../../support/seed.ts';
 
-const RUNS = Number(process.env.RINGKEEP_DAMAGE_RUNS ?? 4);
+const RUNS = sized(4, 100);
 const STEPS = 5;
 const KINDS_OF_FILES = [/\.rows$/, /\.rows$/, /\.(log|keys)$/, /^archive/, /^archive/, /^backups/, /^[^/]+$/];
 

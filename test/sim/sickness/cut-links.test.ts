@@ -4,6 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { createRandom } from '../../../src/common/random.ts';
+import { SEED } from '../../support/scale.ts';
 import type { Link } from '../faults/network-faults.ts';
 import { allLinks, CONTROLLER, cutLinks, hungDisk, peerLinks, slowLinks } from './ailments.ts';
 import { hasHealthyQuorum, subsets } from './oracle.ts';
@@ -19,9 +20,9 @@ const UNCOVERED = PATTERNS.filter(({ isCovered }) => !isCovered);
 /** The long suite watches the leaders for longer than a node must be well to be trusted again. */
 const STEADY_MS = IS_EXHAUSTIVE ? 15_000 : 2_000;
 
-/** Returns all items in the long suite, and every `step`th one in CI. */
+/** Returns all items at the full scale, and otherwise every `step`th one. */
 function sample<Item>(items: readonly Item[], step: number): Item[] {
-  return items.filter((_, at) => IS_EXHAUSTIVE || at % step === step - 1);
+  return items.filter((_, at) => IS_EXHAUSTIVE || (at + SEED) % step === 0);
 }
 
 describe('the oracle', () => {

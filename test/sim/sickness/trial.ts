@@ -6,6 +6,7 @@ import * as limits from '../../../src/common/limits.ts';
 import type { MoveSettings } from '../../../src/common/topology.ts';
 import { APPEND_ENTRIES_MAX, CHECKPOINT_BYTES, LOG_CACHE_BYTES } from '../../../src/node/shell/options.ts';
 import { MESSAGE_BYTES_TARGET } from '../../../src/wire/dial/outbox.ts';
+import { SEED, sized } from '../../support/scale.ts';
 import { checkHistory, describeKey } from '../checks/history.ts';
 import { Cluster, type ClusterShape, drawShape } from '../cluster.ts';
 import { isEstablished, runUntil } from '../run.ts';
@@ -22,8 +23,8 @@ export const LOADS = {
   idle: { everyMs: 500, idleMs: 7_000 },
 } as const;
 
-/** True in the long suite `sick-nodes`, which runs every combination. CI runs a sample. */
-export const IS_EXHAUSTIVE = process.env.RINGKEEP_SICK_TRIALS === 'all';
+/** The full scale runs every combination. CI runs a sample. */
+export const IS_EXHAUSTIVE = sized(false, true);
 
 /** The nodes of the default cluster, and of one with five. */
 export const THREE = ['n1', 'n2', 'n3'];
@@ -94,7 +95,7 @@ export class Trial {
     hasProductionWindows = false,
     print,
   }: TrialOptions = {}) {
-    const world = new World(seed, print);
+    const world = new World(seed + SEED - 1, print);
     const cluster = new Cluster(world, drawShape(world, { ...SHAPE, ...shape }), {
       hasProductionTimeouts: true,
       hasProductionWindows,

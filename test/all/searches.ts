@@ -1,0 +1,126 @@
+/** The searches of `npm run test:search`. Each pair of numbers is for an ordinary turn, and for the full size. */
+import { basename } from 'node:path';
+import { MUTANT_BATCHES } from '../mutants/batches.ts';
+import type { Needs } from '../support/programs.ts';
+import { ETCD, FAULTS, filesOf, SUITES, type Suite } from './suites.ts';
+import type { Part, Search } from './turns.ts';
+
+/** Returns a command. `size` picks a number by the scale, and `seeds` returns a range of that many. */
+type Template = (turn: {
+  readonly seed: number;
+  size(small: number, full: number): number;
+  seeds(small: number, full: number): string;
+}) => string;
+
+function part(name: string, [small, full]: [number, number], template: Template, needs: Needs = {}): Part {
+  const command: Part['command'] = (seed, scale) => {
+    const size = (few: number, many: number): number => (scale === 'full' ? many : few);
+    return template({ seed, size, seeds: (few, many) => `${seed}..${seed + size(few, many) - 1}` });
+  };
+  return { ...needs, name, minutes: { small, full }, command };
+}
+
+function single(name: string, minutes: [number, number], template: Template, needs: Needs = {}): Search {
+  return { name, parts: [part('', minutes, template, needs)] };
+}
+
+function numbered(count: number, make: (number: string) => Part): Part[] {
+  return Array.from({ length: count }, (_, at) => make(`${at + 1}`));
+}
+
+const vitest =
+  (args: string): Template =>
+  () =>
+    `npx vitest run ${args}`;
+
+const PROPERTY_SHARDS = 6;
+/** These suites draw their load and their faults from the seed. */
+const SOAKS = SUITES.filter(({ name }) => ['backup', 'regions', 'growth', 'soak'].includes(name));
+/** The other suites with sizes, the shortest first. `chaos` has searches of its own. */
+const SIZED = SUITES.filter(
+  (suite) => suite.fullMinutes && !SOAKS.includes(suite) && suite.name !== 'chaos',
+).sort((one, other) => one.fullMinutes! - other.fullMinutes!);
+
+function soakOf(suite: Suite): Part {
+  return part(suite.name, [suite.minutes, suite.fullMinutes!], vitest(`--project ${suite.name}`), suite);
+}
+
+function fullSizeOf(suite: Suite): Part {
+  const command = `RINGKEEP_SCALE=full npm run --silent test:system -- ${suite.name}`;
+  return part(suite.name, [suite.fullMinutes!, suite.fullMinutes!], () => command, suite);
+}
+
+function chaosTestOf(file: string): Part {
+  const minutes: [number, number] = [3, /drivers|consumers/.test(file) ? 30 : 10];
+  return part(basename(file, '.test.ts'), minutes, vitest(file), {
+    packages: [...ETCD, ...FAULTS, 'procps'],
+  });
+}
+
+export const SEARCHES: readonly Search[] = [
+  single('simulation', [1, 40], ({ seeds }) => `npm run --silent sim -- --seeds ${seeds(16, 600)}`),
+  single(
+    'fuzzer',
+    [0.5, 10],
+    ({ seed, size }) => `npm run --silent fuzz -- --seed ${seed} --seconds ${size(20, 600)}`,
+  ),
+  single(
+    'store',
+    [1, 30],
+    ({ seeds, size }) =>
+      `npm run --silent test:store -- --seeds ${seeds(4, 50)} --megabytes ${size(40, 150)}`,
+  ),
+  single(
+    'model',
+    [2, 40],
+    ({ seeds, size }) =>
+      `npm run --silent test:model -- --seeds ${seeds(1, 10)} --actions ${size(600, 3_000)}`,
+  ),
+  single(
+    'damage',
+    [1, 6],
+    ({ seeds }) =>
+      `npm run --silent test:damage -- --at-rest ${seeds(4, 24)} --running ${seeds(2, 6)} --alone ${seeds(2, 12)}`,
+  ),
+  single('backup-damage', [1, 15], vitest('test/cluster/backup-engine/damage.test.ts')),
+  single('recoveries', [1, 20], vitest('test/sim/recovery.test.ts test/sim/splits.test.ts')),
+  single('sick-nodes', [1.5, 60], vitest('test/sim/sickness/')),
+  single(
+    'chaos',
+    [2, 12],
+    ({ seed, size }) => `node bin/ringkeep.js chaos --seed ${seed} --seconds ${size(60, 600)} --slack 10`,
+    { packages: FAULTS },
+  ),
+  {
+    name: 'chaos-faults',
+    parts: filesOf('chaos')
+      .filter((file) => !file.includes('mutants'))
+      .map(chaosTestOf),
+  },
+  single('chaos-mutants', [1, 12], vitest('test/chaos/mutants.test.ts')),
+  { name: 'soaks', parts: SOAKS.map(soakOf) },
+  {
+    name: 'properties',
+    parts: numbered(PROPERTY_SHARDS, (shard) =>
+      // Their full sizes belong to other searches.
+      part(
+        shard,
+        [2, 2],
+        () =>
+          `RINGKEEP_SCALE=small npx vitest run --project unit --project timers --project slow --shard ${shard}/${PROPERTY_SHARDS}`,
+      ),
+    ),
+  },
+  single('gateway', [1.5, 10], vitest('test/gateway/openapi.test.ts')),
+  single('exhaustive', [8, 8], vitest('--project exhaustive')),
+  {
+    name: 'mutants',
+    isFixed: true,
+    parts: numbered(MUTANT_BATCHES, (batch) =>
+      part(batch, [2, 2], vitest(`--project mutants -t 'batch ${batch}:'`), { packages: ETCD }),
+    ),
+  },
+  { ...single('many-clients', [15, 15], vitest('--project many-clients')), isFixed: true },
+  { ...single('model-released', [6, 6], vitest('test/model/released.test.ts')), isFixed: true },
+  { name: 'full-size', parts: SIZED.map(fullSizeOf), isFixed: true },
+];
