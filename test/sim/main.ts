@@ -11,6 +11,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import {
+  COVERING_SEEDS,
   choose,
   drawFeatures,
   FEATURES,
@@ -25,7 +26,7 @@ import { SimulationFailure } from './world.ts';
 
 type Mutable<T> = { -readonly [Field in keyof T]: T[Field] };
 
-interface Task {
+interface SeedRange {
   readonly from: number;
   readonly to: number;
 }
@@ -34,9 +35,6 @@ type Report =
   | { readonly kind: 'seed'; readonly result: Parameters<Summary['add']>[0] }
   | { readonly kind: 'failed'; readonly seed: number; readonly text: string }
   | { readonly kind: 'idle' };
-
-/** Seeds that a child gets at a time. */
-const SEEDS_PER_TASK = 8;
 
 const { values } = parseArgs({
   options: {
@@ -105,14 +103,14 @@ function runOptions(): SimulationOptions {
   return options;
 }
 
-function seedRange(): Task {
+function seedRange(): SeedRange {
   if (values.seed !== undefined) {
     const seed = Number(values.seed);
     if (!Number.isSafeInteger(seed)) usage(`--seed takes a number, not ${values.seed}`);
     return { from: seed, to: seed };
   }
   const match = /^(\d+)\.\.(\d+)$/.exec(
-    values.seeds ?? (values.minutes === undefined ? '1..200' : '1..999999999'),
+    values.seeds ?? (values.minutes === undefined ? `1..${COVERING_SEEDS}` : '1..999999999'),
   );
   if (match === null || Number(match[1]) > Number(match[2])) usage('--seeds takes FROM..TO');
   return { from: Number(match![1]), to: Number(match![2]) };
@@ -138,15 +136,15 @@ async function runSeed(seed: number): Promise<Report> {
 }
 
 function serve(): void {
-  process.on('message', async ({ from, to }: Task) => {
-    for (let seed = from; seed <= to; seed += 1) process.send!(await runSeed(seed));
+  process.on('message', async (seed: number) => {
+    process.send!(await runSeed(seed));
     process.send!({ kind: 'idle' });
   });
   process.on('disconnect', () => process.exit(0));
 }
 
 /** Hands the seeds to child processes until they, or the minutes, are used up. */
-async function runInChildren(seeds: Task, jobs: number, untilMs: number): Promise<Summary> {
+async function runInChildren(seeds: SeedRange, jobs: number, untilMs: number): Promise<Summary> {
   const summary = new Summary();
   let next = seeds.from;
   const work = (child: ChildProcess, done: () => void): void => {
@@ -154,9 +152,8 @@ async function runInChildren(seeds: Task, jobs: number, untilMs: number): Promis
       child.disconnect();
       return done();
     }
-    const to = Math.min(seeds.to, next + SEEDS_PER_TASK - 1);
-    child.send({ from: next, to } satisfies Task);
-    next = to + 1;
+    child.send(next);
+    next += 1;
   };
   const job = (): Promise<void> =>
     new Promise((resolve, reject) => {
@@ -204,15 +201,18 @@ async function main(): Promise<void> {
   }
   const seconds = (performance.now() - startedAt) / 1_000;
   process.stdout.write(`${summary.describe()}\n`);
-  const isPlain = values.faults === undefined && values.keep === undefined && !values.leased;
+  const isPlain =
+    values.faults === undefined && values.keep === undefined && !values.leased && values.without.length === 0;
+  const isDrawn = formatChoices(featureChoices()) === '';
   const missing = isPlain
     ? [
-        ...(formatChoices(featureChoices()) !== '' ? [] : findCoverageGaps(summary)),
+        ...(isDrawn ? findCoverageGaps(summary) : []),
         ...findTransactionGaps(summary),
         ...findSplitGaps(summary),
       ]
     : [];
-  for (const text of missing) process.stdout.write(`${text}\n`);
+  const unmet = isDrawn && summary.seeds > 1 ? summary.describeUnmetPairs() : [];
+  for (const text of new Set([...missing, ...unmet])) process.stdout.write(`${text}\n`);
   process.stdout.write(`${summary.formatLine(seconds)}\n`);
   // A range drawn at random may miss a rare path by chance, so only the fixed ranges fail for that.
   const lacksCoverage = missing.length > 0 && seeds.from === 1;

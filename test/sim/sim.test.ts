@@ -2,12 +2,14 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { FAULT_KINDS, FAULT_WEIGHTS, planFaults } from './faults/nemesis.ts';
+import { FAULT_WEIGHTS, planFaults } from './faults/nemesis.ts';
+import { drawOnly, formatChoices } from './features.ts';
+import { findUnreached } from './reach.ts';
 import { simulate } from './run.ts';
 import { failureSignature, onlyFaults, shrink } from './shrink.ts';
 import { SimulationFailure } from './world.ts';
 
-/** Of so many seeds, with either choice of faults, the traces are compared between processes. */
+/** Of so many seeds, the traces are compared between processes. */
 const COMPARED = 6;
 const ROOT = join(import.meta.dirname, '../..');
 
@@ -23,6 +25,7 @@ describe('simulated cluster', () => {
     for (let seed = 1; seed <= 6; seed += 1) {
       const shape = { nodes: 4, replicationFactor: 3 };
       const { counts } = await simulate(seed, {
+        ...drawOnly('leased', 'salting', 'rangeReaders', 'defaultLeader', 'defaultAll'),
         shape,
         faultEveryMs: 400,
         faults: onlyFaults(['drain', 'move']),
@@ -42,25 +45,32 @@ describe('simulated cluster', () => {
     expect((await simulate(5)).traceHash).not.toBe(first.traceHash);
   });
 
-  it.each([
-    ['with all faults', FAULT_KINDS],
-    ['with the rarest faults', ['restored', 'staleEtcd', 'oldCopy', 'crash', 'controller', 'move']],
-  ])('repeats seeds in another process, %s', { timeout: 120_000 }, async (_, faults) => {
-    const flags = ['--faults', faults.join(','), '--jobs', '1', '--hashes'];
-    const { status, stdout } = command('--seeds', `1..${COMPARED}`, ...flags);
+  it('repeats a range of seeds in another process', { timeout: 300_000 }, async () => {
+    const { status, stdout } = command('--seeds', `1..${COMPARED}`, '--jobs', '1', '--hashes');
     expect(status).toBe(0);
-    const counted = new Set<string>();
     const lines: string[] = [];
-    for (let seed = 1; seed <= COMPARED; seed += 1) {
-      const { traceHash, counts } = await simulate(seed, { faults: onlyFaults(faults) });
-      lines.push(`seed ${seed} trace ${traceHash}`);
-      for (const name of counts.keys()) counted.add(name);
-    }
+    for (let seed = COMPARED; seed >= 1; seed -= 1)
+      lines.unshift(`seed ${seed} trace ${(await simulate(seed)).traceHash}`);
     expect(stdout.split('\n').filter((line) => line.includes(' trace '))).toEqual(lines);
-    if (faults.length < FAULT_KINDS.length)
-      expect([...counted]).toEqual(
-        expect.arrayContaining(['fault restored', 'fault staleEtcd', 'fault oldCopy']),
-      );
+    expect(stdout).toMatch(/^never met: \w+ with /m);
+  });
+
+  it('repeats the rarest faults in another process', { timeout: 300_000 }, async () => {
+    const rare = ['restored', 'staleEtcd', 'oldCopy'];
+    const faults = [...rare, 'crash', 'controller', 'move'];
+    const choices = drawOnly('leased');
+    const lines: string[] = [];
+    const unreached = await findUnreached(
+      rare.map((kind) => `fault ${kind}`),
+      async (seed) => {
+        const { traceHash, counts } = await simulate(seed, { ...choices, faults: onlyFaults(faults) });
+        lines.push(`trace ${traceHash}\n`);
+        return counts;
+      },
+    );
+    expect(unreached).toEqual([]);
+    const flags = `--seeds 1..${lines.length} --faults ${faults.join(',')} --jobs 1 --hashes${formatChoices(choices)}`;
+    expect(command(...flags.split(' ')).stdout.match(/trace \w+\n/g)).toEqual(lines);
   });
 
   it('repeats a seed in another process, as the command line does', async () => {
@@ -76,6 +86,9 @@ describe('simulated cluster', () => {
       ['--seeds', '9..1'],
       ['--faults', 'earthquake'],
       ['--keep', 'a'],
+      ['--with', 'telepathy'],
+      ['--splits', '--with', 'oldSessions'],
+      ['--leased', '--without', 'leased'],
     ]) {
       expect(command(...flags).status, flags.join(' ')).toBe(2);
     }
@@ -104,12 +117,17 @@ describe('the shrinker', () => {
       if (line.includes(', pause')) paused = true;
       if (paused && line.includes(', isolate')) throw new SimulationFailure(3, 'n1 paused before 7', []);
     };
-    const options = { print, faults: onlyFaults(['pause', 'isolate', 'split']), faultEveryMs: 40 };
+    const options = {
+      ...drawOnly(),
+      print,
+      faults: onlyFaults(['pause', 'isolate', 'split']),
+      faultEveryMs: 40,
+    };
     const smaller = await shrink(3, options);
     expect(smaller?.failure.reason).toBe('n1 paused before 7');
     expect(smaller?.keepFaults).toHaveLength(2);
     expect(smaller?.clients).toBe(1);
-    expect(await shrink(3, { faults: onlyFaults([]) })).toBeNull();
+    expect(await shrink(3, { ...drawOnly(), faults: onlyFaults([]) })).toBeNull();
   });
 
   it('treats two failures of the same check as the same', () => {

@@ -5,7 +5,7 @@
 import { SPLIT_STEPS } from './checks/split-checks.ts';
 import { FAULT_KINDS, type FaultKind, weightsOf } from './faults/nemesis.ts';
 import { SPLIT_VICTIMS } from './faults/reshard-faults.ts';
-import { choose, type Feature } from './features.ts';
+import { COVERING_SEEDS, choose, type Feature, type FeaturePair, findUnmetPairs } from './features.ts';
 
 /** The result of one seed. `counts` are pairs, so that they can be sent between processes. */
 export interface SeedResult {
@@ -17,8 +17,8 @@ export interface SeedResult {
   readonly counts: readonly (readonly [name: string, count: number])[];
 }
 
-/** Seeds from which on a path that was never taken counts as missing. */
-const COVERAGE_SEEDS_MIN = 200;
+/** The number of seeds from which on rare paths and faults are required too. */
+export const LONG_RANGE_SEEDS = 600;
 
 /** The paths that the seeds with a lease must exercise together. */
 export const ELECTION_PATHS: readonly string[] = [
@@ -44,121 +44,163 @@ export const ELECTION_PATHS: readonly string[] = [
   'zone of the controller cut off',
 ];
 
-/** The paths that a large set of seeds must exercise together. */
-export const PATHS: readonly string[] = [
-  ...ELECTION_PATHS,
+/** The kinds of faults that take effect in about one seed in five, or more often. */
+const COMMON_FAULTS: readonly FaultKind[] = [
+  'cleanStop',
+  'controller',
+  'crash',
+  'cutPeers',
+  'deafController',
+  'drain',
+  'halves',
+  'hungDisk',
+  'isolate',
+  'join',
+  'loss',
+  'pause',
+  'rebalance',
+  'ring',
+  'router',
+  'slowClock',
+  'split',
+  'starve',
+  'store',
+  'swizzle',
+  'wipe',
+  'reshard',
+  'rot',
+];
+
+/** The paths that about one seed in five takes, or more, so that CI's seeds take them whatever their traces are. */
+export const COMMON_PATHS: readonly string[] = [
+  ...COMMON_FAULTS.map((kind) => `fault ${kind}`),
+  'calm phase with a sick node',
+  'controller failover_started',
+  'controller learner_added',
+  'controller node_avoided',
+  'controller planned_change_finished',
+  'controller record_rebuilt',
+  'controller run ended: the etcd lease was not renewed in time',
+  'controller sick_leader_replaced',
+  'controller store_has_forgotten',
   'copy looked at',
   'copy read',
   'counter salted',
   'counter unsalted',
-  'peer counterOrder',
-  'peer counterReply',
-  'sub-counter incremented',
-  'sub-counter was closed',
-  'reply COUNTER_SALTED',
-  'node key_salted',
-  'node key_unsalted',
-  'peer copyOrder',
-  'peer copyReply',
-  'controller cluster_record_rebuilt',
-  'controller failover_started',
-  'controller learner_added',
-  'controller node_avoided',
-  'controller sick_leader_replaced',
-  'calm phase with a sick node',
-  'controller planned_change_became_unplanned',
-  'controller planned_change_finished',
-  'controller record_rebuilt',
-  'controller reconfiguration_reverted',
-  'damage found',
-  'damaged',
-  'few copies',
-  'controller node_rolled_back',
-  'controller store_has_forgotten',
   'near cache get overtaken by a write',
   'near cache hit',
   'near cache miss',
+  'node key_salted',
   'node leader_established',
   'node leader_stepped_down',
-  'node leader_writes_lost',
   'node replica_damaged',
   'node replica_dropped',
   'node scrub_agreed',
   'node scrub_undecided',
   'node snapshot_installed',
-  'old copy of the same run put back',
-  'old copy put back',
   'operation notApplied',
   'operation unknown',
+  'peer copyOrder',
+  'peer copyReply',
+  'peer counterOrder',
+  'peer counterReply',
   'plain receipt',
   'put kept an expiry',
   'reply ACK_NOT_REACHED',
-  'reply DISK_FULL',
+  'reply COUNTER_SALTED',
   'reply NOT_LEADER',
-  'reply NO_QUORUM',
+  'reply PARTITION_SPLIT',
   'reply SESSION_EXPIRED',
   'reply SESSION_TIME',
+  'reply TOO_OLD',
   'reply all',
   'reply duplicate',
   'reply leader',
   'reply quorum',
   'reply value',
-  'reply TOO_OLD',
+  'router forwarded again',
+  'router handed a plain request over',
+  'router held',
+  'router passed an answer on',
+  'router passed an answer on as bytes',
+  'router said NO_QUORUM not_applied',
+  'router said OVERLOADED not_applied',
+  'router said UNAVAILABLE not_applied',
+  'router said UNAVAILABLE unknown',
+  'router served without a controller',
   'run cut short',
   'run failed',
   'run found by an inquiry',
   'run of gets',
   'run of writes',
-  'run was a duplicate',
-  'ticks of a controller left out',
-  'turns at rest',
-  'scan on',
   'scan back',
   'scan of several pages',
-  'scan summed up a counter',
+  'scan on',
+  'session archived',
+  'session restored',
+  'snapshot read',
+  'split committed amid faults',
+  'start from summaries',
+  'sub-counter incremented',
+  'takeover',
+  'ticks of a controller left out',
+  'transaction committed in several partitions',
+  'transaction conflict: written',
+  'turns at rest',
   'view read',
+  'wal truncate',
+  'watch passed over condition',
+  'watch told expireKeys',
+  'watch told from the WAL',
+  'watch told no news',
+  'watch told put',
+  'watch went on at another leader',
+  'wiped',
+  'write met an expired key: applied',
+  'write met an expired key: condition',
+];
+
+/** The further paths that a large set of seeds must exercise together. */
+const RARE_PATHS: readonly string[] = [
+  ...ELECTION_PATHS,
+  'sub-counter was closed',
+  'node key_unsalted',
+  'controller cluster_record_rebuilt',
+  'controller planned_change_became_unplanned',
+  'controller reconfiguration_reverted',
+  'damage found',
+  'damaged',
+  'few copies',
+  'controller node_rolled_back',
+  'node leader_writes_lost',
+  'old copy of the same run put back',
+  'old copy put back',
+  'reply DISK_FULL',
+  'reply NO_QUORUM',
+  'run was a duplicate',
+  'scan summed up a counter',
   'view read while another leads',
   'view given up',
   'view gone with its node',
   ...['put', 'delete', 'increment', 'touch', 'batch', 'once', 'expireKeys', 'salt', 'fold'].map(
     (command) => `watch told ${command}`,
   ),
-  'write met an expired key: applied',
-  'write met an expired key: condition',
   'write without the gate after it was raised',
   'controller protocol_gate_raised',
   'controller protocol_gate_lowered',
-  'watch passed over condition',
   'watch passed over refused',
   'watch passed over repeated',
-  'watch told no news',
-  'watch told from the WAL',
-  'watch went on at another leader',
   'watch of a leader that a snapshot has filled',
-  'router forwarded again',
-  'router handed a plain request over',
   'router heard goaway',
-  'router held',
-  'router passed an answer on',
-  'router passed an answer on as bytes',
   'router sent gets together',
   'router said CANCELLED not_applied',
   'router said DEADLINE_EXCEEDED not_applied',
   'router said DEADLINE_EXCEEDED unknown',
-  'router said NO_QUORUM not_applied',
-  'router said OVERLOADED not_applied',
   'router said SHUTTING_DOWN not_applied',
-  'router said UNAVAILABLE not_applied',
-  'router said UNAVAILABLE unknown',
-  'session archived',
-  'session restored',
-  'start from summaries',
   'damage found behind a summary',
   'store emptied',
   'store put back',
   'sync failed',
-  'wal truncate',
-  'wiped',
 ];
 
 /** The paths of transactions and snapshots that a dozen seeds with transactions take between them. */
@@ -230,15 +272,19 @@ export class Summary {
   readonly counts = new Map<string, { total: number; seeds: number }>();
   /** By kind of fault: how many of the seeds may have it. */
   readonly eligibleSeeds = new Map<FaultKind, number>();
+  /** The allowed pairs of features that no seed has had. */
+  unmetPairs: readonly FeaturePair[] = findUnmetPairs([]);
 
   add({ features, operations, virtualMs, counts }: SeedResult): void {
     const weights = weightsOf(choose(features, true));
     for (const kind of FAULT_KINDS)
       if (weights[kind] > 0) this.eligibleSeeds.set(kind, (this.eligibleSeeds.get(kind) ?? 0) + 1);
+    this.unmetPairs = this.unmetPairs.filter((pair) => !pair.every((feature) => features.includes(feature)));
     this.seeds += 1;
     this.operations += operations;
     this.virtualMs += virtualMs;
-    for (const [name, count] of counts) {
+    const drawn = features.map((feature) => [`feature ${feature}`, 1] as const);
+    for (const [name, count] of [...drawn, ...counts]) {
       if (count === 0) continue;
       const known = this.counts.get(name);
       if (known === undefined) this.counts.set(name, { total: count, seeds: 1 });
@@ -259,6 +305,14 @@ export class Summary {
         return `${name.padEnd(width)}  ${String(total).padStart(9)}  ${part.padStart(5)}`;
       })
       .join('\n');
+  }
+
+  /** Names the allowed pairs of features that never met, with one line for each first feature. */
+  describeUnmetPairs(): string[] {
+    return [...new Set(this.unmetPairs.map(([first]) => first))].map((feature) => {
+      const others = this.unmetPairs.filter(([first]) => first === feature).map(([, second]) => second);
+      return `never met: ${feature} with ${others.join(', ')}`;
+    });
   }
 
   /** The summary in one line. */
@@ -305,9 +359,12 @@ export function findSplitGaps({ counts }: Summary): string[] {
 }
 
 /** Returns the required coverage that the seeds have missed, if there were enough of them. */
-export function findCoverageGaps({ seeds, counts, eligibleSeeds }: Summary): string[] {
-  if (seeds < COVERAGE_SEEDS_MIN) return [];
-  const found = PATHS.filter((name) => !counts.has(name)).map((name) => `never taken: ${name}`);
+export function findCoverageGaps(summary: Summary): string[] {
+  const { seeds, counts, eligibleSeeds } = summary;
+  if (seeds < COVERING_SEEDS) return [];
+  const isLong = seeds >= LONG_RANGE_SEEDS;
+  const paths = [...new Set([...COMMON_PATHS, ...(isLong ? RARE_PATHS : [])])];
+  const found = paths.filter((name) => !counts.has(name)).map((name) => `never taken: ${name}`);
   const total = (name: string): number => counts.get(name)?.total ?? 0;
   const withFault = FAULT_KINDS.map((kind) => counts.get(`fault ${kind}`)?.seeds ?? 0);
   const averages = {
@@ -320,6 +377,8 @@ export function findCoverageGaps({ seeds, counts, eligibleSeeds }: Summary): str
     const least = COVERAGE_MIN[name as keyof typeof averages];
     if (average < least) found.push(`${average.toFixed(1)} ${name} a seed, not ${least}`);
   }
+  for (const line of summary.describeUnmetPairs()) found.push(line);
+  if (!isLong) return found;
   for (const [at, kind] of FAULT_KINDS.entries()) {
     const among = eligibleSeeds.get(kind) ?? 0;
     if (withFault[at]! < Math.floor(among * COVERAGE_MIN.partWithFault))
