@@ -99,9 +99,27 @@ describe('among five nodes and the controller', () => {
     trial.finish();
   }
 
-  // With pattern 96, a node is trusted again although its links are still cut, and balancing moves leaders after 13 s.
-  for (const seed of seeds)
-    (seed === 96 ? it.fails : it)(`writes resume and leaders stay put with random pattern ${seed}`, () =>
-      tryPattern(seed),
+  it.each(seeds)('writes resume and leaders stay put with random pattern %i', tryPattern);
+
+  it('a node that is cut off stays avoided when the other voters lose their quorum too', () => {
+    const shape = { nodes: 5, partitions: 5, replicationFactor: 3 };
+    const trial = new Trial({ shape, hasProductionWindows: true });
+    // Partitions 2 and 3 have the voters n1, n2 and n4. Node n2 could still lead partition 0, with n5 as its follower.
+    trial.begin(
+      cutLinks([
+        ['n1', 'n5'],
+        ['n2', 'n1'],
+        ['n2', 'n3'],
+        ['n3', 'n1'],
+        ['n4', 'n2'],
+      ]),
     );
+    trial.requireWrites(RESUME_MS);
+    const avoided = { n1: 'links_cut', n2: 'links_cut' };
+    expect(trial.avoided).toEqual(avoided);
+    trial.begin(cutLinks([['n1', 'n4']]));
+    expect(trial.requireGuarantee(6_000)).toEqual([0, 1, 4]);
+    expect(trial.avoided).toEqual(avoided);
+    trial.finish();
+  });
 });

@@ -82,25 +82,30 @@ export function leaderFitness(diagnosis: Diagnosis, leader: string, voters: read
   return worse(ownFitness(diagnosis, leader, AS_LEADER), quorumFitness(diagnosis, leader, voters));
 }
 
-/**
- * Returns the nodes whose links make them worse leaders of some partition than another of its voters. One bad link
- * between two of three voters blames neither, because each still has a quorum.
- */
-export function blameLinks(
-  diagnosis: Diagnosis,
-  voterSets: Iterable<readonly string[]>,
-): Map<string, Avoidance> {
+/** The nodes whose links keep them from a healthy quorum of some partition. */
+interface LinkBlame {
+  readonly hindered: ReadonlySet<string>;
+  /** Those of them that are therefore worse leaders than another voter of that partition. */
+  readonly blamed: ReadonlyMap<string, Avoidance>;
+}
+
+/** Judges the nodes by their links. One bad link between two of three voters hinders neither, because each still has a quorum. */
+export function blameLinks(diagnosis: Diagnosis, voterSets: Iterable<readonly string[]>): LinkBlame {
+  const hindered = new Set<string>();
   const blamed = new Map<string, Avoidance>();
   for (const voters of voterSets) {
     const best = minOf(voters.map((voter) => leaderFitness(diagnosis, voter, voters)));
     for (const node of voters) {
       const grade = quorumFitness(diagnosis, node, voters);
-      if (!diagnosis.live.has(node) || grade <= best || blamed.get(node)?.reason === 'links_cut') continue;
+      if (!diagnosis.live.has(node) || grade === FITNESS.well || blamed.get(node)?.reason === 'links_cut')
+        continue;
       const peers = voters.filter((peer) => linkFitness(diagnosis, node, peer) >= grade).sort();
-      if (peers.length > 0) blamed.set(node, describeLinks(diagnosis, node, peers));
+      if (peers.length === 0) continue;
+      hindered.add(node);
+      if (grade > best) blamed.set(node, describeLinks(diagnosis, node, peers));
     }
   }
-  return blamed;
+  return { hindered, blamed };
 }
 
 function describeLinks({ links }: Diagnosis, node: string, peers: readonly string[]): Avoidance {

@@ -325,6 +325,19 @@ describe('trust', () => {
     expect(scene.sickness.statusOf('n1')).toMatchObject({ reason: 'links_cut', trustedInMs: null });
   });
 
+  it.each([
+    ['lose their link too', (scene: Scene) => scene.setLinks('n2', ['n3'], { silentMs: 1_100 })],
+    ['lose a node', (scene: Scene) => Object.assign(scene, { live: ['n1', 'n2'] })],
+  ])('returns to a node that is cut off only after the repair, even if the other voters %s', (_, worsen) => {
+    const scene = new Scene();
+    scene.setLinks('n1', ['n2', 'n3'], { silentMs: 1_100 });
+    scene.run(STEP_MS);
+    worsen(scene);
+    expect(scene.run(2 * PROBATION_MS)).toEqual({ n1: 'links_cut' });
+    scene.setLinks('n1', ['n2'], {});
+    expect(scene.run(PROBATION_MS + STEP_MS)).toEqual({});
+  });
+
   it('does not return while the node is down', () => {
     const scene = new Scene();
     scene.conditions.set('n1', { refusesWrites: true });

@@ -2,6 +2,7 @@
  * Holds the controller's current assessment of which nodes and links are sick, and answers its questions about them.
  * A fault that stops writes counts at once, and slowness only once it has lasted.
  * INVARIANT: safety never depends on the assessment. It only chooses among leaders that the protocol allows.
+ * INVARIANT: a node's probation does not start while its links keep it from a healthy quorum.
  */
 import { AVOIDANCE_REASONS, type Avoidance } from '../../../common/topology.ts';
 import {
@@ -83,9 +84,11 @@ export class Sickness {
     const links = this.#assessLinks(now, elapsedMs, linkSymptoms);
     const diagnosis = { live, nodes, links };
     this.#diagnosis = cluster.isOff || nodes.size + links.size === 0 ? null : diagnosis;
-    const blamed = blameLinks(diagnosis, links.size === 0 ? [] : cluster.voterSets());
+    const { hindered, blamed } = blameLinks(diagnosis, links.size === 0 ? [] : cluster.voterSets());
     this.#sick = worstOf(nodes, blamed, findRelapses(views));
+    // A node's blame also ends when the other voters become as badly off, which does not make the node well.
     const isSuspect = (node: string): boolean =>
+      hindered.has(node) ||
       this.#slowNodes.isRecent(now, node) ||
       linkSymptoms.some(({ kind, nodes }) => kind === 'late' && nodes.includes(node));
     return cluster.isOff ? this.trust.clear() : this.trust.update(now, live, this.#sick, isSuspect);
