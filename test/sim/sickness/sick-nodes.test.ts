@@ -88,16 +88,17 @@ describe.each(SEEDS)('seed %i', (seed) => {
   );
 
   describe.each(kindsOr(HUNG_DISK))('after a node with $name', (first) => {
-    for (const second of kindsOr(SLOW_DISK).filter((_, at) => at % SEEDS.length === seed - 1)) {
-      // With seed 2, a write to the slow leader takes 3.1 s, because slowness must last 4 s before a handover.
-      const isLate = seed === 2 && first === HUNG_DISK && second === SLOW_DISK;
-      (isLate ? it.fails : it)(`five voters also bear one with ${second.name}`, () => {
-        const trial = new Trial({ seed, shape: { nodes: 5, partitions: 5, replicationFactor: 5 } });
+    it.each(kindsOr(SLOW_DISK).filter((_, at) => at % SEEDS.length === seed - 1))(
+      'five voters also bear one with $name',
+      (second) => {
+        const shape = { nodes: 5, partitions: 5, replicationFactor: 5 };
+        // If a stream takes only a few requests, the writes to a slow leader queue until its handover, and would count as stopped.
+        const trial = new Trial({ seed, shape, hasProductionWindows: true });
         trial.begin(first.of('n1', FIVE), second.of('n2', FIVE));
         expect(trial.requireGuarantee()).toHaveLength(5);
         trial.finish();
-      });
-    }
+      },
+    );
 
     it.each(kindsOr(CUT_LINKS).filter((_, at) => at % SEEDS.length === seed - 1))(
       'that is well but not yet trusted, three voters bear one with $name',

@@ -68,7 +68,7 @@ export interface TrialOptions {
   readonly writers?: readonly Writer[];
   /** Conditions that the cluster has from its start. */
   readonly always?: readonly Ailment[];
-  /** Set it if some partitions lose their quorum, whose writes would fill a stream that takes only a few requests. */
+  /** Set it if some partitions lose their quorum or have a slow leader. Their writes would fill a stream that takes only a few requests. */
   readonly hasProductionWindows?: boolean;
   /** Sees every trace line. */
   readonly print?: (line: string) => void;
