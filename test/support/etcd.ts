@@ -1,23 +1,16 @@
 /** Real members of etcd on loopback, for tests: Debian's `etcd-server` and `etcd-client`, or any others on the PATH. */
-import { type ChildProcess, execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
+import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { EtcdMember, type MemberAddresses } from '../../lab/chaos/cluster/etcd.ts';
 import { freePort } from '../../lab/chaos/cluster/ports.ts';
 import { etcdRestoreProgram } from '../../lab/chaos/os/tools.ts';
 import { requirePackages } from './programs.ts';
 import { soon } from './wait.ts';
 
 const run = promisify(execFile);
-
-interface Member {
-  readonly name: string;
-  readonly address: string;
-  readonly peerUrl: string;
-  process: ChildProcess | null;
-}
 
 /** Files in PEM, for a server on 127.0.0.1 and for its clients. */
 export interface TlsFiles {
@@ -58,7 +51,7 @@ export async function makeCertificates(directory: string, name: string, ip = '12
 /** One etcd cluster. The caller that starts it must stop it. */
 export class TestEtcd {
   readonly directory = mkdtempSync(join(tmpdir(), 'ringkeep-etcd-'));
-  readonly members: Member[] = [];
+  readonly members: EtcdMember[] = [];
   /** Null: plain text. */
   tls: TlsFiles | null = null;
   #prefixes = 0;
@@ -69,10 +62,13 @@ export class TestEtcd {
     const etcd = new TestEtcd();
     if (secure) etcd.tls = secure === true ? await makeCertificates(etcd.directory, 'etcd') : secure;
     const free = async (): Promise<string> => `127.0.0.1:${await freePort()}`;
+    const all: MemberAddresses[] = [];
     for (let n = 1; n <= members; n += 1) {
-      const [address, peerUrl] = [await free(), `http://${await free()}`];
-      etcd.members.push({ name: `e${n}`, address, peerUrl, process: null });
+      const [address, peerAddress] = [await free(), await free()];
+      all.push({ name: `e${n}`, address, peerAddress, advertisedPeerAddress: peerAddress });
     }
+    const tls = etcd.tls && { server: etcd.tls, client: etcd.tls };
+    for (const own of all) etcd.members.push(new EtcdMember(own, all, etcd.directory, tls));
     await etcd.startMembers().catch(async (error: unknown) => {
       await etcd.stop();
       throw error;
@@ -85,64 +81,28 @@ export class TestEtcd {
     return `etcd://${this.members.map(({ address }) => address).join(',')}/test${++this.#prefixes}`;
   }
 
-  #urlOf({ address }: Member): string {
-    return `${this.tls ? 'https' : 'http'}://${address}`;
-  }
-
-  #identity({ name, peerUrl }: Member): string[] {
-    const cluster = this.members.map((member) => `${member.name}=${member.peerUrl}`).join(',');
-    const data = join(this.directory, name);
-    return [
-      `--name=${name}`,
-      `--data-dir=${data}`,
-      `--initial-cluster=${cluster}`,
-      `--initial-advertise-peer-urls=${peerUrl}`,
-    ];
-  }
-
   /** Starts the members that do not run, and waits until all can read. */
   async startMembers(): Promise<void> {
-    const { tls } = this;
-    const secure = tls
-      ? [
-          `--cert-file=${tls.cert}`,
-          `--key-file=${tls.key}`,
-          `--trusted-ca-file=${tls.ca}`,
-          '--client-cert-auth',
-        ]
-      : [];
-    for (const member of this.members) {
-      const url = this.#urlOf(member);
-      const urls = [
-        `--listen-client-urls=${url}`,
-        `--advertise-client-urls=${url}`,
-        `--listen-peer-urls=${member.peerUrl}`,
-      ];
-      member.process ??= spawn('etcd', [...this.#identity(member), ...urls, ...secure], { stdio: 'ignore' });
-    }
+    for (const member of this.members) member.start({ isDetached: false });
     await soon(() => this.leader(), { timeout: 30_000, interval: 100 });
   }
 
-  async kill(...members: Member[]): Promise<void> {
-    const ends = members.map((member) => {
-      const { process } = member;
-      member.process = null;
-      return process?.kill('SIGKILL') && once(process, 'exit');
-    });
-    await Promise.all(ends);
+  async kill(...members: EtcdMember[]): Promise<void> {
+    await Promise.all(members.map((member) => member.kill()));
   }
 
   /** Runs etcdctl against the members that run; resolves with its output. */
   async ctl(...args: string[]): Promise<string> {
-    const { tls } = this;
-    const urls = this.members.filter(({ process }) => process !== null).map((member) => this.#urlOf(member));
-    const secure = tls ? [`--cacert=${tls.ca}`, `--cert=${tls.cert}`, `--key=${tls.key}`] : [];
+    const endpoints = this.members
+      .filter(({ pid }) => pid !== 0)
+      .flatMap(({ endpointFlags }) => endpointFlags);
+    if (endpoints.length === 0) throw new Error('no member of etcd is running');
     const options = { env: { ...process.env, ETCDCTL_API: '3' }, maxBuffer: 2 ** 26 };
-    return (await run('etcdctl', [`--endpoints=${urls}`, ...secure, ...args], options)).stdout;
+    return (await run('etcdctl', [...endpoints, ...args], options)).stdout;
   }
 
   /** Rejects unless all members that run name the same one. */
-  async leader(): Promise<Member> {
+  async leader(): Promise<EtcdMember> {
     // The columns of the default output differ between versions of etcd. The ids are quoted before parsing,
     // because they have 64 bits.
     const json = (await this.ctl('endpoint', 'status', '--write-out=json')).replace(
@@ -154,7 +114,7 @@ export class TestEtcd {
     const leaders = this.members.filter((member) =>
       statuses.some(
         ({ Endpoint, Status }) =>
-          Endpoint === this.#urlOf(member) && Status.leader === Status.header.member_id,
+          Endpoint.endsWith(member.address) && Status.leader === Status.header.member_id,
       ),
     );
     if (leaders.length !== 1) throw new Error(`etcd has ${leaders.length} leaders`);
@@ -172,13 +132,12 @@ export class TestEtcd {
    */
   async backup(): Promise<() => Promise<void>> {
     const file = join(this.directory, `backup-${await this.revision()}`);
-    const from = this.#urlOf(await this.leader());
-    await run('etcdctl', [`--endpoints=${from}`, 'snapshot', 'save', file]);
+    await run('etcdctl', [...(await this.leader()).endpointFlags, 'snapshot', 'save', file]);
     return async () => {
       await this.kill(...this.members);
       for (const member of this.members) {
-        rmSync(join(this.directory, member.name), { recursive: true });
-        await run(etcdRestoreProgram(), ['snapshot', 'restore', file, ...this.#identity(member)]);
+        await member.wipe();
+        await run(etcdRestoreProgram(), ['snapshot', 'restore', file, ...member.identityFlags]);
       }
       await this.startMembers();
     };

@@ -1,6 +1,6 @@
 /**
- * Runs and inspects the etcd cluster of a chaos run. The members are real processes of the `etcd` on the
- * PATH, with default timing. They are queried through their HTTP gateway, bypassing the fault-injecting
+ * Runs and inspects the etcd cluster of a chaos run or a test. The members are real processes of the `etcd` on
+ * the PATH, with default timing. They are queried through their HTTP gateway, bypassing the fault-injecting
  * proxies, so that what the chaos run observes does not depend on the router's own etcd client.
  * INVARIANT: a member keeps its name, ports and directory across restarts.
  */
@@ -8,12 +8,12 @@ import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, openSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
+import type { Agent } from 'node:https';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { RingkeepError } from '#src/common/errors.ts';
 import type { PartitionRecord } from '#src/common/topology.ts';
-import { certificateFiles } from '#src/disk/certificate-files.ts';
-import type { CertificateAuthority } from './certificate-authority.ts';
+import type { CertificateFiles } from '#src/disk/certificate-files.ts';
 import { eventually } from './eventually.ts';
 import { sendHttpRequest } from './http.ts';
 import { STEP_TIMEOUT_MS } from './process.ts';
@@ -31,6 +31,16 @@ export interface MemberAddresses {
   /** The member listens for its peers on `peerAddress`, but they dial `advertisedPeerAddress`. */
   readonly peerAddress: string;
   readonly advertisedPeerAddress: string;
+}
+
+/** The credentials of a member that uses TLS, and of its callers. */
+export interface MemberTls {
+  /** What the member presents to clients and peers. */
+  readonly server: CertificateFiles;
+  /** What `etcdctl` presents. */
+  readonly client: CertificateFiles;
+  /** Holds the client's credentials for the member's HTTP gateway. Without it, only `etcdctl` can query the member. */
+  readonly agent?: Agent;
 }
 
 /**
@@ -55,8 +65,7 @@ function environmentWithoutEtcd(): NodeJS.ProcessEnv {
 /**
  * Returns the flags that make an etcd member present its certificate and require one from clients and peers.
  */
-function tlsFlags({ directory }: CertificateAuthority, name: string): string[] {
-  const { ca, cert, key } = certificateFiles(directory, 'etcd', name);
+function tlsFlags({ ca, cert, key }: CertificateFiles): string[] {
   return ['--', '--peer-'].flatMap((side) => [
     ...[`${side}cert-file`, cert, `${side}key-file`, key],
     ...[`${side}trusted-ca-file`, ca, `${side}client-cert-auth`],
@@ -75,16 +84,16 @@ export class EtcdMember {
   /** Called with the exit reason if the member exits without having been killed through `kill`. */
   onUnexpectedExit: (reason: string) => void = () => {};
   readonly #peerAddress: string;
-  readonly #ca: CertificateAuthority | null;
+  readonly #tls: MemberTls | null;
   #child: ChildProcess | null = null;
 
   constructor(
     addresses: MemberAddresses,
     all: readonly MemberAddresses[],
     directory: string,
-    ca: CertificateAuthority | null,
+    tls: MemberTls | null,
   ) {
-    this.#ca = ca;
+    this.#tls = tls;
     this.name = addresses.name;
     this.address = addresses.address;
     this.data = join(directory, addresses.name);
@@ -102,12 +111,12 @@ export class EtcdMember {
   }
 
   #urlOf(address: string): string {
-    return `http${this.#ca === null ? '' : 's'}://${address}`;
+    return `http${this.#tls === null ? '' : 's'}://${address}`;
   }
 
   /** The flags that `etcdctl` needs to connect to this member. */
   get endpointFlags(): string[] {
-    const files = this.#ca?.files;
+    const files = this.#tls?.client;
     const tls = files ? ['--cacert', files.ca, '--cert', files.cert, '--key', files.key] : [];
     return ['--endpoints', this.#urlOf(this.address), ...tls];
   }
@@ -117,21 +126,23 @@ export class EtcdMember {
     return this.#child?.pid ?? 0;
   }
 
-  /** Starts the member unless it is already running. It responds to requests once etcd has a quorum. */
-  start(): void {
+  /**
+   * Starts the member unless it is already running. It responds to requests once etcd has a quorum. Ctrl-C, which
+   * signals the whole process group, does not reach a detached member.
+   */
+  start({ isDetached = true }: { readonly isDetached?: boolean } = {}): void {
     if (this.#child !== null) return;
     const url = this.#urlOf(this.address);
     const args = [
       ...[...this.identityFlags, '--listen-peer-urls', this.#urlOf(this.#peerAddress)],
       ...['--listen-client-urls', url, '--advertise-client-urls', url, '--logger', 'zap'],
-      ...(this.#ca === null ? [] : tlsFlags(this.#ca, this.name)),
+      ...(this.#tls === null ? [] : tlsFlags(this.#tls.server)),
     ];
     const log = openSync(`${this.data}.log`, 'a');
-    // Detach the child so that Ctrl-C, which signals the whole process group, does not reach it.
     const child = spawn('etcd', args, {
       stdio: ['ignore', log, log],
       env: environmentWithoutEtcd(),
-      detached: true,
+      detached: isDetached,
     });
     closeSync(log);
     this.#child = child;
@@ -186,7 +197,7 @@ export class EtcdMember {
 
   async #post<T>(method: string, request: object, timeoutMs = REQUEST_TIMEOUT_MS): Promise<T | null> {
     try {
-      const options = { agent: this.#ca?.agent ?? null, timeoutMs, body: JSON.stringify(request) };
+      const options = { agent: this.#tls?.agent ?? null, timeoutMs, body: JSON.stringify(request) };
       const { ok, text } = await sendHttpRequest(this.address, `/v3/${method}`, options);
       return ok ? (JSON.parse(text) as T) : null;
     } catch {

@@ -12,6 +12,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import type { Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { certificateFiles } from '#src/disk/certificate-files.ts';
 import { parseAddress } from '#src/wire/dial/index.ts';
 import { CertificateAuthority } from './certificate-authority.ts';
 import { EtcdMember, type MemberAddresses, requireEtcd } from './etcd.ts';
@@ -98,7 +99,14 @@ async function openLinks(
   const fromClients = cutsClients ? servers.map(({ name }) => ({ from: CLIENTS, to: name })) : [];
   const toEtcd = routers.flatMap((router) => members.map(({ name }) => ({ from: router.name, to: name })));
   const asPeers = members.map(({ name, peerAddress }) => ({ name, address: peerAddress }));
-  const etcd = members.map((addresses) => new EtcdMember(addresses, members, directory, ca));
+  const etcd = members.map((addresses) => {
+    const tls = ca && {
+      server: certificateFiles(ca.directory, 'etcd', addresses.name),
+      client: ca.files,
+      agent: ca.agent,
+    };
+    return new EtcdMember(addresses, members, directory, tls);
+  });
   const zoneOf = new Map(
     [routers, nodes, members].flatMap((kind) =>
       kind.map(({ name }, at) => [name, ZONES[at % ZONES.length]!]),
