@@ -11,7 +11,7 @@ import { createRandom } from '../../src/common/random.ts';
 import { checkDatabase } from '../../src/disk/tables/table-check.ts';
 import { eventually } from '../support/wait.ts';
 import { type Corruption, corruptFile, dropCaches } from './corruption.ts';
-import { InProcessCluster, RECOVERY_TIMEOUT_MS } from './in-process-cluster.ts';
+import { RECOVERY_TIMEOUT_MS, SupervisedCluster } from './supervised-cluster.ts';
 import { checkAll, checkRefusals, type Model, restore, writeRound } from './workload.ts';
 
 /** The courses, with their nodes. All but `running` damage a cluster that has stopped or, with odd seeds, crashed. */
@@ -41,7 +41,7 @@ export function isEncrypted(seed: number): boolean {
 const CHECKPOINT_MS = 800;
 
 async function withRunningCluster(
-  cluster: InProcessCluster,
+  cluster: SupervisedCluster,
   use: (db: RingkeepClient) => Promise<void>,
   spawnedNode?: string,
 ): Promise<void> {
@@ -62,7 +62,7 @@ async function prepare(directory: string, nodes: number, keyNames: readonly stri
   const model: Model = new Map();
   for (const [round, share] of [1, 0.6, 0.15].entries()) {
     // The master key is rotated after the first round, so `earlier` has outdated copies of KEYS.
-    const cluster = new InProcessCluster(stopped, nodes, round === 0 ? keyNames.slice(1) : keyNames);
+    const cluster = new SupervisedCluster(stopped, nodes, round === 0 ? keyNames.slice(1) : keyNames);
     await withRunningCluster(cluster, async (db) => {
       await cluster.waitUntilHealthy();
       // The writes of the last round are in no table of a crashed node.
@@ -96,7 +96,7 @@ export class TrialRunner {
     if (!this.#models.has(prepared)) this.#models.set(prepared, await prepare(prepared, nodes, keyNames));
     const model = new Map(this.#models.get(prepared));
     const random = createRandom(seed);
-    const cluster = new InProcessCluster(join(this.#root, 'trial'), nodes, keyNames.slice(0, 1));
+    const cluster = new SupervisedCluster(join(this.#root, 'trial'), nodes, keyNames.slice(0, 1));
     const { directory, lines } = cluster;
     const hasCrashed = seed % 2 === 1;
     cpSync(join(prepared, hasCrashed ? 'crashed' : 'stopped'), directory, { recursive: true });
@@ -155,7 +155,11 @@ async function waitForIntactTables(store: string): Promise<void> {
   );
 }
 
-async function abandonAndRestore(cluster: InProcessCluster, db: RingkeepClient, model: Model): Promise<void> {
+async function abandonAndRestore(
+  cluster: SupervisedCluster,
+  db: RingkeepClient,
+  model: Model,
+): Promise<void> {
   await cluster.waitUntilHealthy();
   const { lost } = await cluster.damageOf('n1');
   const lostKeys = await checkRefusals(db, model, lost);

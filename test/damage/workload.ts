@@ -9,7 +9,7 @@ import { partitionOf } from '../../src/common/hash.ts';
 import { VALUE_LOG_BYTES_MIN } from '../../src/common/limits.ts';
 import type { Random } from '../../src/common/random.ts';
 import { exportChunks } from '../../src/tools/import-export/export-pages.ts';
-import { PARTITIONS, RECOVERY_TIMEOUT_MS } from './in-process-cluster.ts';
+import { PARTITIONS, RECOVERY_TIMEOUT_MS } from './supervised-cluster.ts';
 
 export type Model = Map<string, unknown>;
 

@@ -26,7 +26,7 @@ const HELLO = makeHello({ role: 'client' });
 
 type SupervisedNode = Pick<RunningNode, 'address' | 'stop' | 'failed'>;
 
-export class InProcessCluster {
+export class SupervisedCluster {
   /** Warnings and worse, of all starts. */
   readonly lines: string[] = [];
   readonly directory: string;
@@ -53,7 +53,7 @@ export class InProcessCluster {
     return this.#router!.url;
   }
 
-  /** `apart` runs in a process of its own, which damage may end. */
+  /** `spawnedNode` runs in a process of its own, which damage may end. */
   async start(spawnedNode?: string): Promise<void> {
     const shape = { partitions: PARTITIONS, replicationFactor: this.names.length };
     this.#router = await startRouter({
@@ -137,7 +137,7 @@ export class InProcessCluster {
     await grpcConnector.giveUp((await this.#nodes.get(id)!).address, HELLO, partitions, RECOVERY_TIMEOUT_MS);
   }
 
-  /** Resolves when all partitions are led, no replica is damaged or being filled, and all have equal rows. Rejects at `until`. */
+  /** Resolves when all partitions are led, no replica is damaged or being filled, and all have equal rows. Rejects at `deadline`. */
   async waitUntilHealthy(deadline = performance.now() + RECOVERY_TIMEOUT_MS): Promise<void> {
     for (; ; await delay(200)) {
       const missing = await this.#findProblem().catch(String);
