@@ -12,7 +12,7 @@ import { describeUnjudged, formatSickNodeRows, SICK_NODE_COLUMNS } from './sick-
 import type { PhaseStats } from './stats.ts';
 import type { ChaosSummary, Quantiles } from './summary.ts';
 import { describeFailure } from './text-report.ts';
-import { describeTransactions } from './verdict.ts';
+import { describeTransactions, printedTitle } from './verdict.ts';
 
 const COLOURS: Readonly<Record<string, number>> = {
   links: 0,
@@ -59,7 +59,7 @@ function renderVerdicts({ rulings: all }: ChaosSummary): string {
         breaches.length > VIOLATIONS_MAX ? `<br>… and ${breaches.length - VIOLATIONS_MAX} more` : '';
       return [
         escapeHtml(guarantee),
-        escapeHtml(title),
+        escapeHtml(printedTitle(guarantee, title)),
         `<span class="${CLASSES[result]}">${result}</span>`,
         `${escapeHtml(reason)}${more.join('')}${rest}`,
       ];

@@ -60,6 +60,12 @@ it.each([
   expect(rulings.find(({ guarantee }) => guarantee === 'G10')).toMatchObject({ result });
 });
 
+it('prints the title of G6 as in the manual, and keeps the released one in JSON', () => {
+  const summary = summarize(runWith({}));
+  expect(summary.rulings.find(({ guarantee }) => guarantee === 'G6')?.title).toBe('Splits');
+  expect(formatVerdict(summary, '').join('\n')).toMatch(/G6 +Network splits/);
+});
+
 it('shows the cycle of transactions that are not strictly serializable in every report', async () => {
   const event = (call: number, end: number, ...steps: TransactionStep[]): TransactionEvent => ({
     op: 'transaction',

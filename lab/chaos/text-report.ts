@@ -7,7 +7,7 @@ import { formatBoundCells, VERDICT_OF_RESULT } from './bounds.ts';
 import type { ChaosEvent, RunFailure } from './run-result.ts';
 import { describeUnjudged, formatSickNodeRows, SICK_NODE_COLUMNS } from './sick-node-verdict.ts';
 import type { ChaosSummary, Quantiles } from './summary.ts';
-import { describeTransactions } from './verdict.ts';
+import { describeTransactions, printedTitle } from './verdict.ts';
 
 const MARKS = { held: '✓', broken: '✗', 'not exercised': '–' } as const;
 
@@ -108,7 +108,7 @@ export function formatVerdict(summary: ChaosSummary, repeat: string): string[] {
     ...formatColumns(
       rulings.map(({ guarantee, title, result, reason }) => [
         `${MARKS[result]} ${guarantee}`,
-        title,
+        printedTitle(guarantee, title),
         result,
         reason,
       ]),

@@ -95,6 +95,11 @@ const TITLES: Readonly<Record<GeneralGuarantee, string>> = {
   recovery: 'Recovery',
 };
 
+/** Returns the title that the reports print. The JSON summary keeps the released title of G6, which programs may compare. */
+export function printedTitle(guarantee: Guarantee, title: string): string {
+  return guarantee === 'G6' ? 'Network splits' : title;
+}
+
 /** The guarantees that can be shown to hold without reading the data back at the end. */
 const JUDGED_WITHOUT_FINAL_CHECKS: readonly GeneralGuarantee[] = ['G2', 'G6', 'G7', 'G10', 'session'];
 

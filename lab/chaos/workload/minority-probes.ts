@@ -1,6 +1,6 @@
 /**
  * Sends probe requests to nodes that cannot reach a quorum. Any response other than an error violates
- * guarantee G6 (splits). Reads of the keys of the `Registers` workload are also recorded in the history, so
+ * guarantee G6 (network splits). Reads of the keys of the `Registers` workload are also recorded in the history, so
  * that the checker can show whether the returned value was wrong too.
  */
 import { setTimeout as delay } from 'node:timers/promises';
@@ -21,7 +21,7 @@ interface IsolatedNode {
 
 /**
  * Sends requests to nodes that are cut off from a quorum, from `start` until `stop`. Any successful response
- * in that time violates guarantee G6 (splits).
+ * in that time violates guarantee G6 (network splits).
  */
 export class MinorityProbes {
   /** The number of requests that `judge` has covered. */
