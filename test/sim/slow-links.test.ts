@@ -2,9 +2,10 @@
  * Links with a limited bandwidth, on virtual time and with the production engine and proxy: a transfer that
  * fits into the timeout succeeds, its bytes cross the link once, and a dead link is still noticed.
  */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import * as limits from '../../src/common/limits.ts';
 import { CHECKPOINT_BYTES, LOG_CACHE_BYTES } from '../../src/node/shell/options.ts';
+import { VoterReads } from '../../src/router/proxy/voter-reads.ts';
 import type { OperationSpec } from './checks/client-checks.ts';
 import { DEFAULT_READ, SINGLE_KEY, type WorkloadClient } from './clients/workload.ts';
 import { Cluster, drawShape } from './cluster.ts';
@@ -113,23 +114,45 @@ describe.each(Object.entries(PATHS))('a slow link between %s', (_, path) => {
   });
 });
 
-function expectUnhedgedStaleRead(earlierReads: number): void {
+/** Reads a value at the level `stale` from a follower of an idle partition, and returns how often it has crossed the slow link. */
+function countStaleTransfers({ isFirstRead }: { isFirstRead: boolean }): number {
   const scenario = new Scenario(PATHS['a client and its router'], TOTAL_BYTES);
+  const { world, network, invariants, baseProfile } = scenario.cluster;
+  const { leader, epoch } = invariants.record(0)!;
+  const follower = NODES.find((id) => id !== leader!.node)!;
+  const choose = vi.spyOn(VoterReads.prototype, 'choose');
+  onTestFinished(() => choose.mockRestore());
+  const read = (): void => {
+    choose.mockReturnValueOnce({ node: follower, epoch });
+    expect(scenario.run(1, 'get', 'stale')).toEqual([true]);
+  };
   scenario.run(1, 'put');
-  for (let read = 0; read < earlierReads; read++) scenario.run(1, 'get', 'stale');
-  // All replicas have applied the put, so the reply begins to arrive before the shortest delay of a hedge.
-  scenario.cluster.world.run(scenario.cluster.world.now + 2_000);
-  scenario.cluster.network.profile = { ...scenario.cluster.baseProfile, delayMsMax: 0.2 };
+  if (!isFirstRead) read();
+  // All replicas apply the put, and the leader becomes quiescent.
+  world.run(world.now + 3_000);
+  // A reply begins to arrive before the shortest delay of a hedge, unless the follower waits for its leader.
+  network.profile = { ...baseProfile, delayMsMax: 0.2 };
+  network.slowDown(follower, leader!.node, 40);
   scenario.slowDown();
-  expect(scenario.run(1, 'get', 'stale')).toEqual([true]);
-  expect(scenario.bytes).toBeLessThan(TOTAL_BYTES * 1.12);
+  read();
+  return scenario.bytes / TOTAL_BYTES;
 }
 
-it('a stale read is not hedged while its reply is arriving', () => expectUnhedgedStaleRead(6));
+it('a stale read is not hedged while its reply is arriving', () => {
+  expect(countStaleTransfers({ isFirstRead: false })).toBeLessThan(1.12);
+});
 
-// The follower holds this read until its quiescent leader has renewed its staleness bound (`Freshness.isBeingRenewed`).
-// That outlasts the delay of a hedge, so the value crosses the slow link twice.
-it.fails('the first stale read of a follower is not hedged either', () => expectUnhedgedStaleRead(0));
+// A limitation of G13 (docs/concepts/guarantees.md). The follower holds this read until its quiescent leader has renewed its
+// staleness bound (`Freshness.isBeingRenewed`), which outlasts the delay of a hedge.
+describe('the first stale read of a follower', () => {
+  it.fails('is not hedged either', () => {
+    expect(countStaleTransfers({ isFirstRead: true })).toBeLessThan(1.12);
+  });
+
+  it('succeeds in a time that fits only one transfer, and its value crosses the link at most twice', () => {
+    expect(countStaleTransfers({ isFirstRead: true })).toBeLessThan(2 * 1.12);
+  });
+});
 
 it('a write that is crossing a slow link goes to the new leader when the old one is cut off', () => {
   const scenario = new Scenario(PATHS['a direct client and the nodes'], TOTAL_BYTES / 2);

@@ -198,10 +198,30 @@ describe.each([
   });
 });
 
-// A limitation of G13 (docs/concepts/guarantees.md). Node n3 leads both partitions.
-it.fails("keeps room in a node's queue while the writes of one partition get no answer", async () => {
-  const { state, send, result } = await start({ limits: { nodeRequestsMax: 8 } });
-  state.mutePuts = true;
-  for (let n = 0; n < 20; n += 1) send(put, 2);
-  expect(await result(send(get, 3))).toBe('ok');
+// A limitation of G13 (docs/concepts/guarantees.md). Node n3 leads the partitions 2 and 3.
+describe('while the writes of one partition get no answer', () => {
+  const NODE_REQUESTS_MAX = 8;
+
+  async function flood() {
+    const test = await start({ limits: { nodeRequestsMax: NODE_REQUESTS_MAX } });
+    test.state.mutePuts = true;
+    const puts = Array.from({ length: 20 }, () => test.send(put, 2));
+    await eventually('the puts at n3', () => test.nodes[2]!.requests().length > 0);
+    return { ...test, puts };
+  }
+
+  it.fails("their node's queue keeps room for its other partitions", async () => {
+    const { send, result } = await flood();
+    expect(await result(send(get, 3))).toBe('ok');
+  });
+
+  it('other nodes serve, and their node refuses requests only until one of the writes ends', async () => {
+    const { nodes, puts, send, result } = await flood();
+    const gets = [0, 1, 3].map((partition) => send(get, partition));
+    expect(await Promise.all(gets.map(result))).toEqual(['ok', 'ok', 'OVERLOADED']);
+    expect(router.proxy.stats().requests).toBe(NODE_REQUESTS_MAX);
+    nodes[2]!.sessions[0]!.session.reply([receiptReply(nodes[2]!.requests()[0]!)]);
+    expect(await result(puts[0]!)).toBe('ok');
+    expect(await result(send(get, 3))).toBe('ok');
+  });
 });
