@@ -25,6 +25,7 @@ const SHAPE = {
 };
 const OVERRIDES = {
   hasProductionTimeouts: true,
+  storeReadMs: 0.2,
   core: {
     checkpointBytes: CHECKPOINT_BYTES,
     walRetentionBytes: limits.WAL_RETENTION_BYTES,

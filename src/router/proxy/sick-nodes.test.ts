@@ -220,7 +220,7 @@ describe('while the writes of one partition get no answer', () => {
     const gets = [0, 1, 3].map((partition) => send(get, partition));
     expect(await Promise.all(gets.map(result))).toEqual(['ok', 'ok', 'OVERLOADED']);
     expect(router.proxy.stats().requests).toBe(NODE_REQUESTS_MAX);
-    nodes[2]!.sessions[0]!.session.reply([receiptReply(nodes[2]!.requests()[0]!)]);
+    nodes[2]!.sessions[0]?.connection.reply([receiptReply(nodes[2]!.requests()[0]!)]);
     expect(await result(puts[0]!)).toBe('ok');
     expect(await result(send(get, 3))).toBe('ok');
   });

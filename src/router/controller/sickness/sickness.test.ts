@@ -334,7 +334,7 @@ describe('trust', () => {
     scene.run(STEP_MS);
     worsen(scene);
     expect(scene.run(2 * PROBATION_MS)).toEqual({ n1: 'links_cut' });
-    scene.setLinks('n1', ['n2'], {});
+    scene.links.clear();
     expect(scene.run(PROBATION_MS + STEP_MS)).toEqual({});
   });
 
