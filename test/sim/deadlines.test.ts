@@ -12,6 +12,7 @@ import type { OperationSpec } from './checks/client-checks.ts';
 import { DEFAULT_READ, SINGLE_KEY, type WorkloadClient } from './clients/workload.ts';
 import { Cluster, drawShape } from './cluster.ts';
 import type { SimNode } from './servers/sim-node.ts';
+import { runVirtually } from './virtual-process.ts';
 import { World } from './world.ts';
 
 const SEEDS = [1, 2, 4];
@@ -48,8 +49,7 @@ class Scenario {
   readonly cluster: Cluster;
   private readonly client: WorkloadClient;
 
-  constructor(seed: number, mode: 'direct' | 'routed', shape = {}) {
-    const world = new World(seed);
+  constructor(seed: number, mode: 'direct' | 'routed', shape = {}, world = new World(seed)) {
     this.cluster = new Cluster(world, drawShape(world, { ...SHAPE, ...shape }), PRODUCTION);
     for (const each of [...this.cluster.nodes, ...this.cluster.controllers]) each.start();
     world.run(8_000);
@@ -119,9 +119,12 @@ describe.each(SEEDS)('seed %i', (seed) => {
   });
 
   it.each([0, 1])('a write takes at most 1 s when router %i of two is killed', (index) => {
-    const scenario = new Scenario(seed, 'routed', { controllers: 2, leaseMs: 2_000 });
-    scenario.cluster.controllers[index]!.crash();
-    expect(scenario.longestWrite()).toBeLessThanOrEqual(1_000);
+    const world = new World(seed);
+    return runVirtually(world, () => {
+      const scenario = new Scenario(seed, 'routed', { controllers: 2, leaseMs: 2_000 }, world);
+      scenario.cluster.controllers[index]!.crash();
+      expect(scenario.longestWrite()).toBeLessThanOrEqual(1_000);
+    });
   });
 });
 

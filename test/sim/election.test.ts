@@ -7,7 +7,7 @@ import { ELECTION_FAULT_KINDS } from './faults/nemesis.ts';
 import { drawOnly } from './features.ts';
 import { findUnreached } from './reach.ts';
 import { type SimulationOptions, simulate } from './run.ts';
-import { TermStore } from './servers/term-store.ts';
+import { SimEtcd } from './servers/sim-etcd.ts';
 import { onlyFaults } from './shrink.ts';
 import { ELECTION_PATHS } from './summary.ts';
 
@@ -51,7 +51,10 @@ describe('faults of controllers with a lease', { timeout: 300_000 }, () => {
   });
 
   it('fail the checks when writes name no term', async () => {
-    vi.spyOn(TermStore.prototype, 'isInTerm').mockReturnValue(true);
+    const { holds } = SimEtcd.prototype;
+    vi.spyOn(SimEtcd.prototype, 'holds').mockImplementation(function (this: SimEtcd, condition) {
+      return condition.key.endsWith('/controller') || holds.call(this, condition);
+    });
     await expect(pathsOf(ELECTION_OPTIONS)).rejects.toThrow('invariant 14');
   });
 });

@@ -8,6 +8,7 @@ import { Cluster, drawShape } from './cluster.ts';
 import type { SimController } from './servers/sim-controller.ts';
 import { ETCD, type SimEtcd } from './servers/sim-etcd.ts';
 import type { SimNode } from './servers/sim-node.ts';
+import { runVirtually } from './virtual-process.ts';
 import { World } from './world.ts';
 
 const SHAPE = {
@@ -32,8 +33,8 @@ class Scenario {
   readonly second: SimController;
   private readonly client: WorkloadClient;
 
-  constructor(seed: number) {
-    this.world = new World(seed);
+  constructor(world: World) {
+    this.world = world;
     this.cluster = new Cluster(this.world, drawShape(this.world, SHAPE));
     this.etcd = this.cluster.etcd!;
     for (const each of [...this.cluster.nodes, ...this.cluster.controllers]) each.start();
@@ -100,8 +101,14 @@ class Scenario {
 }
 
 describe.each([1, 2, 4])('with a lease, seed %i', (seed) => {
-  it('has new leaders within 4 s when the controller is killed, and then a node', () => {
-    const scenario = new Scenario(seed);
+  function itInScenario(title: string, body: (scenario: Scenario) => void): void {
+    it(title, () => {
+      const world = new World(seed);
+      return runVirtually(world, () => body(new Scenario(world)));
+    });
+  }
+
+  itInScenario('has new leaders within 4 s when the controller is killed, and then a node', (scenario) => {
     const { leader, first } = scenario;
     first.crash();
     scenario.cluster.stopNode(leader, 'power');
@@ -109,39 +116,42 @@ describe.each([1, 2, 4])('with a lease, seed %i', (seed) => {
     scenario.writesWithin(2_000);
   });
 
-  it('serves through a minute without an etcd quorum, also at routers started meanwhile, and fails over 5 s after it', () => {
-    const scenario = new Scenario(seed);
-    const { cluster, etcd } = scenario;
-    etcd.outages = 1;
-    scenario.wait(30_000);
-    expect(cluster.controller).toBeUndefined();
-    scenario.writesWithin(1_000);
-    for (const each of cluster.controllers) each.crash();
-    for (const each of cluster.controllers) each.start();
-    scenario.wait(30_000);
-    scenario.writesWithin(2_000);
-    const { leader } = scenario;
-    cluster.stopNode(leader, 'power');
-    etcd.outages = 0;
-    scenario.within(5_000, 'new leaders', () => scenario.isLedWithout(leader));
-  });
-
-  it('takes writes within 8 s when the zone of the controller and of the leader of etcd is cut off', () => {
-    const scenario = new Scenario(seed);
-    const { cluster, etcd, first, leader, world } = scenario;
-    const { nodes, controllers, routers } = cluster;
-    const places = [...nodes, ...controllers, ...routers].map(({ id }) => id);
-    scenario.cut([leader.id, first.id, routers[controllers.indexOf(first)]!.id], [...places, ETCD, 'u1']);
-    etcd.outages = 1;
-    world.schedule(2_000, () => {
+  itInScenario(
+    'serves through a minute without an etcd quorum, also at routers started meanwhile, and fails over 5 s after it',
+    (scenario) => {
+      const { cluster, etcd } = scenario;
+      etcd.outages = 1;
+      scenario.wait(30_000);
+      expect(cluster.controller).toBeUndefined();
+      scenario.writesWithin(1_000);
+      for (const each of cluster.controllers) each.crash();
+      for (const each of cluster.controllers) each.start();
+      scenario.wait(30_000);
+      scenario.writesWithin(2_000);
+      const { leader } = scenario;
+      cluster.stopNode(leader, 'power');
       etcd.outages = 0;
-    });
-    scenario.writesWithin(8_000);
-    expect(cluster.checks.lostWrites()).toEqual([]);
-  });
+      scenario.within(5_000, 'new leaders', () => scenario.isLedWithout(leader));
+    },
+  );
 
-  it('is unaffected by a controller that resumes after 30 s', () => {
-    const scenario = new Scenario(seed);
+  itInScenario(
+    'takes writes within 8 s when the zone of the controller and of the leader of etcd is cut off',
+    (scenario) => {
+      const { cluster, etcd, first, leader, world } = scenario;
+      const { nodes, controllers, routers } = cluster;
+      const places = [...nodes, ...controllers, ...routers].map(({ id }) => id);
+      scenario.cut([leader.id, first.id, routers[controllers.indexOf(first)]!.id], [...places, ETCD, 'u1']);
+      etcd.outages = 1;
+      world.schedule(2_000, () => {
+        etcd.outages = 0;
+      });
+      scenario.writesWithin(8_000);
+      expect(cluster.checks.lostWrites()).toEqual([]);
+    },
+  );
+
+  itInScenario('is unaffected by a controller that resumes after 30 s', (scenario) => {
     const { cluster, etcd, first, second, leader } = scenario;
     first.process.paused = true;
     cluster.stopNode(leader, 'power');
@@ -155,8 +165,7 @@ describe.each([1, 2, 4])('with a lease, seed %i', (seed) => {
     scenario.writesWithin(1_000);
   });
 
-  it('replaces a controller that reaches etcd but no node', () => {
-    const scenario = new Scenario(seed);
+  itInScenario('replaces a controller that reaches etcd but no node', (scenario) => {
     const { cluster, first, second } = scenario;
     scenario.cut(
       [first.id],
@@ -169,8 +178,7 @@ describe.each([1, 2, 4])('with a lease, seed %i', (seed) => {
     scenario.within(4_000, 'new leaders', () => scenario.isLedWithout(leader));
   });
 
-  it('does not keep using a lease that it has asked etcd to revoke', () => {
-    const scenario = new Scenario(seed);
+  itInScenario('does not keep using a lease that it has asked etcd to revoke', (scenario) => {
     const { cluster, etcd, first, second } = scenario;
     const { lease } = etcd.keys.electionKey!;
     // The call takes effect only after the reason for it has gone.
@@ -192,21 +200,22 @@ describe.each([1, 2, 4])('with a lease, seed %i', (seed) => {
     expect([first.isActive, second.isActive]).toEqual([false, true]);
   });
 
-  it('rebuilds the lost records of an etcd that is restored under a running controller', () => {
-    const scenario = new Scenario(seed);
-    const { cluster, etcd, leader, world } = scenario;
-    const backup = etcd.backups.at(-1)!;
-    cluster.stopNode(leader, 'power');
-    scenario.within(4_000, 'new leaders', () => scenario.isLedWithout(leader));
-    etcd.restore(backup);
-    cluster.restoreEntries(backup.topology);
-    scenario.within(4_000, 'new leaders', () => scenario.isLedWithout(leader));
-    expect(world.counts.get('controller record_rebuilt')).toBeGreaterThan(0);
-    scenario.writesWithin(2_000);
-  });
+  itInScenario(
+    'rebuilds the lost records of an etcd that is restored under a running controller',
+    (scenario) => {
+      const { cluster, etcd, leader, world } = scenario;
+      const backup = etcd.backups.at(-1)!;
+      cluster.stopNode(leader, 'power');
+      scenario.within(4_000, 'new leaders', () => scenario.isLedWithout(leader));
+      etcd.restore(backup);
+      cluster.restoreEntries(backup.topology);
+      scenario.within(4_000, 'new leaders', () => scenario.isLedWithout(leader));
+      expect(world.counts.get('controller record_rebuilt')).toBeGreaterThan(0);
+      scenario.writesWithin(2_000);
+    },
+  );
 
-  it('writes nothing to etcd while idle', () => {
-    const scenario = new Scenario(seed);
+  itInScenario('writes nothing to etcd while idle', (scenario) => {
     scenario.wait(10_000);
     const { revision } = scenario.etcd.keys;
     scenario.wait(20_000);

@@ -30,7 +30,7 @@ import {
   type NodePart,
   type Welcome,
 } from '../../wire/protocol/index.ts';
-import { FollowedStore, isSuperseded } from './followed-store.ts';
+import { FollowedStore } from './followed-store.ts';
 import type { NodeOptions } from './options.ts';
 
 export interface ControllerEvents {
@@ -165,7 +165,6 @@ export class ControllerLinks {
     const { address } = link;
     const storeId = this.#followed.current(performance.now());
     const hello = { ...this.#events.hello(), expectedNode: link.routerId ?? '', storeId };
-    let isFollowing = false;
     const attachment = this.#connector.attachController(address, hello, this.#events.opening(), {
       onWelcome: (welcome) => {
         if (!this.#events.acceptWelcome(welcome)) {
@@ -184,16 +183,12 @@ export class ControllerLinks {
       onMessage: (message) => {
         if (message.addressCheck !== null) return this.#logAddressCheck(address, message.addressCheck);
         if (message.routers?.length) return this.mergeRouters(message.routers);
-        if (!this.#acceptsController(link)) return attachment.close();
-        if (message.topology !== null && !isFollowing) {
-          isFollowing = true;
-          this.#followed.onStreamStarted(link.welcome!.storeId);
-        }
+        if (!this.#acceptsController(link, message)) return attachment.close();
         this.#events.onMessage(message);
       },
       onEnd: (error) => {
         link.isUp = false;
-        if (isFollowing) this.#followed.onStreamEnded(link.welcome!.storeId, performance.now());
+        if (link.welcome !== undefined) this.#followed.release(link.welcome, performance.now());
         this.#log.debug('controller_detached', { router: address, code: error.code });
         if (REFUSALS.has(error.code) || isAuthError(error)) this.#events.onRefused(error, address);
         else if (link.outage.shouldWarn(performance.now(), error, !this.attached && error.code !== 'CLOSED'))
@@ -205,16 +200,13 @@ export class ControllerLinks {
     return attachment;
   }
 
-  #acceptsController({ address, welcome }: Link): boolean {
+  #acceptsController({ address, welcome }: Link, { topology }: ControllerMessage): boolean {
     const { storeId, term = 0 } = welcome!;
-    if (!this.#followed.allows(storeId, performance.now())) {
-      this.#log.error('second_router', { router: address, storeId });
-      return false;
-    }
     const connected = [...this.#links].flatMap((link) => (link.isUp ? link.welcome! : []));
-    if (!isSuperseded(welcome!, connected)) return true;
-    this.#log.warn('stale_controller_refused', { router: address, term });
-    return false;
+    const verdict = this.#followed.admit(welcome!, connected, topology !== null, performance.now());
+    if (verdict === 'otherStore') this.#log.error('second_router', { router: address, storeId });
+    if (verdict === 'superseded') this.#log.warn('stale_controller_refused', { router: address, term });
+    return verdict === 'accepted';
   }
 
   /**

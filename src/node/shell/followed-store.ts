@@ -22,7 +22,7 @@ interface ControllerIdentity {
  * of disconnected controllers are ignored, because terms restart from a lower value after etcd is restored
  * from a backup.
  */
-export function isSuperseded(
+function isSuperseded(
   { storeId, term = 0 }: ControllerIdentity,
   connected: readonly ControllerIdentity[],
 ): boolean {
@@ -34,6 +34,32 @@ export class FollowedStore {
   #storeId = '';
   #streams = 0;
   #lastStreamEndedAt = Number.NEGATIVE_INFINITY;
+  /** The welcomes of the open streams that have delivered a topology. */
+  readonly #following = new Set<ControllerIdentity>();
+
+  /**
+   * Decides whether the node obeys a message on the stream that began with `welcome`. `connected` has the welcomes of all
+   * open streams. Unless the message is accepted, the caller must close the stream.
+   */
+  admit(
+    welcome: ControllerIdentity,
+    connected: readonly ControllerIdentity[],
+    hasTopology: boolean,
+    now: number,
+  ): 'accepted' | 'otherStore' | 'superseded' {
+    if (!this.allows(welcome.storeId, now)) return 'otherStore';
+    if (isSuperseded(welcome, connected)) return 'superseded';
+    if (hasTopology && !this.#following.has(welcome)) {
+      this.#following.add(welcome);
+      this.onStreamStarted(welcome.storeId);
+    }
+    return 'accepted';
+  }
+
+  /** Records the end of the stream that began with `welcome`. Further calls have no effect. */
+  release(welcome: ControllerIdentity, now: number): void {
+    if (this.#following.delete(welcome)) this.onStreamEnded(welcome.storeId, now);
+  }
 
   /**
    * Returns the id of the topology store whose routers the node accepts commands from, or an empty string if

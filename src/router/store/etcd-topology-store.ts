@@ -32,6 +32,9 @@ export const TRANSACTION_LIMITS = { entries: 120, bytes: 1024 * 1024 };
 /** The timeout for the initial read of the whole store, which may be several megabytes. */
 const OPEN_TIMEOUT_MS = 10_000;
 
+/** The part of an etcd client that the store uses. */
+export type StoreClient = Pick<EtcdClient, 'txn' | 'watch'> & { readonly url: { readonly prefix: string } };
+
 /** The options for opening the etcd topology store. */
 export interface EtcdTopologyStoreOptions {
   /**
@@ -68,7 +71,7 @@ export function countFitting(writes: Iterable<readonly object[]>): number {
  * migrated.
  */
 export async function openEtcdTopologyStore(
-  client: EtcdClient,
+  client: StoreClient,
   options: EtcdTopologyStoreOptions,
 ): Promise<EtcdTopologyStore> {
   const keys = new EtcdKeys(client.url.prefix);
@@ -90,7 +93,7 @@ export async function openEtcdTopologyStore(
  * `openEtcdTopologyStore`. The caller remains responsible for closing the etcd client.
  */
 export class EtcdTopologyStore extends QueuedStore {
-  readonly #client: EtcdClient;
+  readonly #client: StoreClient;
   readonly #keys: EtcdKeys;
   readonly #options: EtcdTopologyStoreOptions;
   #head: StoreHead;
@@ -105,7 +108,7 @@ export class EtcdTopologyStore extends QueuedStore {
   #failure: RingkeepError | null = null;
   #stopWatch: (() => void) | null = null;
 
-  constructor(client: EtcdClient, head: StoreHead, state: StoreState, options: EtcdTopologyStoreOptions) {
+  constructor(client: StoreClient, head: StoreHead, state: StoreState, options: EtcdTopologyStoreOptions) {
     super();
     this.#client = client;
     this.#keys = new EtcdKeys(client.url.prefix);

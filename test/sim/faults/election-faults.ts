@@ -3,7 +3,7 @@
  * restored; a zone is cut off. In other clusters they do nothing.
  */
 import type { SimController } from '../servers/sim-controller.ts';
-import { ETCD, type SimEtcd } from '../servers/sim-etcd.ts';
+import { EMPTY_ETCD, ETCD, type SimEtcd } from '../servers/sim-etcd.ts';
 import { whenMayLoseRecords } from './control-faults.ts';
 import type { Fault, Injection } from './injection.ts';
 import { bothWays, cutFor } from './network-faults.ts';
@@ -128,7 +128,7 @@ export const staleEtcd = etcdFault((injection, etcd) => {
     const formed = etcd.backups.filter(({ topology }) => topology.entries.has('cluster'));
     const isEmptied = injection.chance(0.1);
     const backup = isEmptied
-      ? etcd.emptyBackup(`store-${etcd.newId()}`)
+      ? EMPTY_ETCD
       : injection.pick(injection.chance(0.5) ? formed : formed.slice(-12));
     const action = isEmptied ? 'emptied' : 'restored';
     injection.trace(`etcd is ${action}, from revision ${etcd.keys.revision} to ${backup.keys.revision}`);

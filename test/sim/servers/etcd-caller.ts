@@ -1,49 +1,51 @@
 /**
- * How a simulated router calls etcd. Promises cannot run on virtual time, so a task is a generator in which
- * `yield*` takes the place of `await`. The tasks are those of the production election and of `term-store.ts`.
- * INVARIANT: a task runs only inside its process: not while that is paused, and never after its end.
+ * Carries the calls of a simulated router to etcd, and runs the generators of its election.
+ * INVARIANT: calls are sent and answered only inside their process: not while that is paused, and never after its end.
  */
 import { RingkeepError } from '../../../src/common/errors.ts';
 import type { SimEtcd } from './sim-etcd.ts';
 import type { SimProcess } from './sim-process.ts';
 
-/** One request to the simulated etcd. */
-export interface Call {
-  readonly timeoutMs: number;
-  readonly isLocal: boolean;
-  /** Runs in etcd. */
-  effect(): unknown;
-}
+/** What a task waits for. */
+export type Call = Promise<unknown>;
 
-/** Work that waits for etcd now and then. */
+/** Work of the election that waits for etcd now and then. */
 export type Task<T = void> = Generator<Call, T, unknown>;
 
-/** Has `effect` run in etcd, and returns its result. Throws RingkeepError UNAVAILABLE if that is not here in time. */
-export function* call<T>(timeoutMs: number, effect: () => T, isLocal = false): Task<T> {
-  return (yield { timeoutMs, effect, isLocal }) as T;
+/** Waits for a promise in a task. */
+export function* waitFor<T>(call: Promise<T>): Task<T> {
+  return (yield call) as T;
+}
+
+/** Has `effect` run in etcd, and resolves with its result. Rejects with UNAVAILABLE if that is not here in time. */
+export function callEtcd<T>(
+  { etcd, process }: { readonly etcd: SimEtcd; readonly process: SimProcess },
+  timeoutMs: number,
+  effect: () => T,
+  isLocal = false,
+): Promise<T> {
+  return new Promise((resolve, reject) =>
+    process.enter(() => {
+      const cancel = process.after(timeoutMs, () =>
+        reject(new RingkeepError('UNAVAILABLE', 'etcd does not answer', 'unknown')),
+      );
+      const onResult = (result: T): void => {
+        cancel();
+        resolve(result);
+      };
+      etcd.deliverCall(process.id, effect, (result) => process.enter(() => onResult(result)), isLocal);
+    }),
+  );
 }
 
 /** Begins a task. */
-export function launch(etcd: SimEtcd, process: SimProcess, task: Task): void {
+export function launch(process: SimProcess, task: Task): void {
   const advance = (step: IteratorResult<Call, void>): void => {
     if (step.done) return;
-    const { timeoutMs, effect, isLocal } = step.value;
-    let isOpen = true;
-    const cancel = process.after(timeoutMs, () => {
-      isOpen = false;
-      advance(task.throw(new RingkeepError('UNAVAILABLE', 'etcd does not answer', 'unknown')));
-    });
-    const onResult = (result: unknown): void => {
-      cancel();
-      if (isOpen) advance(task.next(result));
-    };
-    etcd.deliverCall(process.id, effect, (result) => process.enter(() => onResult(result)), isLocal);
+    step.value.then(
+      (result) => process.enter(() => advance(task.next(result))),
+      (error) => process.enter(() => advance(task.throw(error))),
+    );
   };
   advance(task.next());
-}
-
-/** Returns a caught error if it is an expected failure, and throws it otherwise. */
-export function requireExpected(error: unknown): RingkeepError {
-  if (error instanceof RingkeepError) return error;
-  throw error;
 }

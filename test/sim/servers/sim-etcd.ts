@@ -1,18 +1,31 @@
 /**
  * Simulates etcd as routers use it: leases, the controller's key, the routers' keys, and the head that guards
- * the entries of the topology store. It is one place in the network, with or without a quorum. Its callers
- * are `sim-election.ts` and `term-store.ts`.
+ * the entries of the topology store. It is one place in the network, with or without a quorum. It serves
+ * `sim-election.ts`, and evaluates the transactions of the production `EtcdTopologyStore`.
  * INVARIANT: no lease ends early, except by `revoke` and `restore`; none ends without a quorum, and all
  * restart when the quorum is back.
  * INVARIANT: a call takes effect at most once, perhaps long after its caller has given up.
  */
+import { EtcdKeys as KeyNames, type StoreHead } from '../../../src/router/store/etcd-keys.ts';
 import type { StoreState } from '../../../src/router/store/topology-store.ts';
+import type {
+  Condition,
+  KeyValue,
+  Operation,
+  Range,
+  Transaction,
+  TransactionResult,
+} from '../../../src/wire/etcd/transactions.ts';
 import type { Network } from '../network.ts';
 import type { World } from '../world.ts';
 import type { SimTopologyStore } from './sim-topology-store.ts';
 
 /** Its place in the network. */
 export const ETCD = 'etcd';
+
+/** The prefix of the cluster's keys. */
+export const ETCD_PREFIX = '/ringkeep';
+const NAMES = new KeyNames(ETCD_PREFIX);
 
 /** Time between two looks for leases that have run out, ms. */
 const SWEEP_MS = 25;
@@ -32,8 +45,8 @@ export interface EtcdKeys {
   readonly electionKey: ElectionKey | null;
   /** The number of nodes that each router reaches, by lease. */
   readonly routerKeys: ReadonlyMap<number, number>;
-  /** `text` is another one after every write of entries, and never comes again. */
-  readonly head: Pick<StoreState, 'storeId' | 'revision'> & { readonly text: string };
+  /** Null until the first controller has created the store. */
+  readonly head: StoreHead | null;
 }
 
 /** All of it at one moment. */
@@ -43,10 +56,22 @@ export interface EtcdBackup {
   readonly topology: StoreState;
 }
 
+/** The state of an etcd that has never been written to. */
+export const EMPTY_ETCD: EtcdBackup = {
+  keys: { revision: 1, electionKey: null, routerKeys: new Map(), head: null },
+  leases: [],
+  topology: { storeId: '', revision: 0, entries: new Map() },
+};
+
+/** Returns the rows that operations write. Of a key of the store, routers only ask whether its create revision is 0. */
+function rowsPutBy(operations: readonly Operation[]): KeyValue[] {
+  return operations.flatMap((each) => ('put' in each ? { ...each.put, createRevision: 1 } : []));
+}
+
 export class SimEtcd {
   readonly leaseMs: number;
   readonly topology: SimTopologyStore;
-  keys: EtcdKeys;
+  keys: EtcdKeys = EMPTY_ETCD.keys;
   /** Its state after every write, oldest first. */
   readonly backups: EtcdBackup[] = [];
   /**
@@ -74,7 +99,6 @@ export class SimEtcd {
     this.topology = topology;
     this.leaseMs = leaseMs;
     this.isFlaky = isFlaky;
-    this.keys = this.emptyBackup(topology.state().storeId).keys;
     const sweep = (): void => {
       this.sweep();
       this.world.schedule(SWEEP_MS, sweep);
@@ -154,17 +178,46 @@ export class SimEtcd {
     this.write({ electionKey: { router, lease, term } });
   }
 
-  /** Ends a transaction that has written entries of the topology store. */
-  moveHead(): void {
-    const { storeId, revision } = this.topology.state();
-    this.write({ head: { storeId, revision, text: String(this.newId()) } });
+  /** Runs a transaction of a topology store. `onWrite` is called before it changes entries. */
+  transact({ compare = [], success, failure = [] }: Transaction, onWrite: () => void): TransactionResult {
+    const unmet = compare.filter((condition) => !this.holds(condition));
+    if (unmet.some(({ key }) => key === NAMES.controller))
+      this.world.count('call of a term that is over refused');
+    const succeeded = unmet.length === 0;
+    const operations = succeeded ? success : failure;
+    const written = rowsPutBy(operations);
+    if (written.length > 0) {
+      const head = NAMES.parseHead(written);
+      if (head === null) throw this.world.failure('entries are written to etcd without a new head');
+      if (written.length > 1) onWrite();
+      this.topology.write(NAMES.parseState(head, written));
+      this.write({ head });
+    }
+    const found = operations.flatMap((each) => ('range' in each ? this.read(each.range) : []));
+    return { succeeded, revision: this.keys.revision, found };
   }
 
-  /** The state of an etcd that has never been written to. */
-  emptyBackup(storeId: string): EtcdBackup {
-    const head = { storeId, revision: 0, text: String(this.newId()) };
-    const keys = { revision: 1, electionKey: null, routerKeys: new Map(), head };
-    return { keys, leases: [], topology: { storeId, revision: 0, entries: new Map() } };
+  /** Evaluates one condition of a transaction. */
+  holds(condition: Condition): boolean {
+    const [row] = this.read(condition);
+    if ('value' in condition) return row?.value === condition.value;
+    if ('lease' in condition) return (row?.lease ?? 0) === condition.lease;
+    return (row?.createRevision ?? 0) === condition.createRevision;
+  }
+
+  private read({ key, rangeEnd }: Range): KeyValue[] {
+    const { head, electionKey } = this.keys;
+    const rows: KeyValue[] = [];
+    if (head !== null) rows.push({ key: NAMES.head, value: head.text, createRevision: 1, lease: 0 });
+    if (electionKey !== null) {
+      const { router, term, lease } = electionKey;
+      rows.push({ key: NAMES.controller, value: router, createRevision: term, lease });
+    }
+    if (rangeEnd === undefined) return rows.filter((row) => row.key === key);
+    const entries = [...this.topology.state().entries.values()].map((entry) => NAMES.putEntry(entry));
+    return [...rows, ...rowsPutBy(entries)]
+      .filter((row) => key <= row.key && row.key < rangeEnd)
+      .sort((a, b) => (a.key < b.key ? -1 : 1));
   }
 
   /** Restores keys and leases from a backup. No call in flight arrives. The caller restores the entries. */

@@ -89,10 +89,10 @@ export class SimTopologyStore implements TopologyStore {
       } else if (this.unavailable || injected === 'lost') {
         answer(unknown('UNAVAILABLE', UNAVAILABLE));
       } else if (injected === 'applied-late') {
-        this.#later(LATE_FACTOR * this.#delay(), () => this.apply(own));
+        this.#later(LATE_FACTOR * this.#delay(), () => this.#apply(own));
         answer(unknown('DEADLINE_EXCEEDED', 'no answer in time'));
       } else {
-        const outcome = this.apply(own);
+        const outcome = this.#apply(own);
         answer(injected === 'normal' ? outcome : unknown('DEADLINE_EXCEEDED', 'no answer in time'));
       }
     });
@@ -155,8 +155,17 @@ export class SimTopologyStore implements TopologyStore {
     });
   }
 
-  /** Decides a compare-and-swap at once, for callers that simulate the transport themselves. */
-  apply(changes: readonly StoreChange[]): CasResult {
+  /** Stores the entries of a transaction that the simulated etcd has accepted. */
+  write({ storeId, revision, entries }: StoreState): void {
+    this.#table = new TopologyTable({
+      storeId,
+      revision,
+      entries: new Map([...this.state().entries, ...entries]),
+    });
+    if (entries.size > 0) this.#options.committed?.({ revision, entries: [...entries.values()] });
+  }
+
+  #apply(changes: readonly StoreChange[]): CasResult {
     const { answer, commit } = this.#table.compareAndSwap(changes);
     if (commit !== null) {
       this.#options.committed?.(commit);

@@ -1,9 +1,8 @@
 /**
- * Decides which controllers with terms a simulated node process obeys, as src/node/shell/controller-links.ts
- * does with the production `FollowedStore` and `isSuperseded`.
+ * Asks the production `FollowedStore` which controllers a simulated node process obeys, and checks its answers.
  * INVARIANT: every message that it lets through has been shown to the checks.
  */
-import { FollowedStore, isSuperseded } from '../../../src/node/shell/followed-store.ts';
+import { FollowedStore } from '../../../src/node/shell/followed-store.ts';
 import { checkAcceptedTerm } from '../checks/election-checks.ts';
 import type { World } from '../world.ts';
 
@@ -39,22 +38,20 @@ export class TermFilter {
   /** Whether a message of a stream counts; if not, the stream is to be closed. */
   accepts(welcome: ControllerWelcome, hasTopology: boolean): boolean {
     const { world, followed, following } = this;
-    if (!followed.allows(welcome.storeId, world.now)) return false;
-    if (isSuperseded(welcome, [...this.connected])) {
+    const verdict = followed.admit(welcome, [...this.connected], hasTopology, world.now);
+    if (verdict === 'superseded') {
       world.count('superseded controller refused');
       world.trace(`${this.node}: refuses term ${welcome.term}`);
-      return false;
     }
+    if (verdict !== 'accepted') return false;
     checkAcceptedTerm(world, this.node, welcome, following);
-    if (hasTopology && !following.has(welcome)) {
-      following.add(welcome);
-      followed.onStreamStarted(welcome.storeId);
-    }
+    if (hasTopology) following.add(welcome);
     return true;
   }
 
   onEnd(welcome: ControllerWelcome): void {
     this.connected.delete(welcome);
-    if (this.following.delete(welcome)) this.followed.onStreamEnded(welcome.storeId, this.world.now);
+    this.following.delete(welcome);
+    this.followed.release(welcome, this.world.now);
   }
 }

@@ -28,11 +28,11 @@ it('the only router gets all leaders on the one node that it reaches', () => {
   trial.finish();
 });
 
-it('the controller and a standby router that each miss another node both serve', () => {
-  const trial = new Trial({ shape: { controllers: 2, leaseMs: 2_000 } });
-  trial.begin(cutLinks([...bothWays('r1', 'n1'), ...bothWays('r2', 'n2')]));
-  trial.requireWrites(5_000);
-  expect(trial.avoided).toEqual({ n1: UNREACHABLE, n2: UNREACHABLE });
-  expect(trial.leaders).toEqual(['n3', 'n3', 'n3']);
-  trial.finish();
-});
+it('the controller and a standby router that each miss another node both serve', () =>
+  Trial.withStandby(1, (trial) => {
+    trial.begin(cutLinks([...bothWays('r1', 'n1'), ...bothWays('r2', 'n2')]));
+    trial.requireWrites(5_000);
+    expect(trial.avoided).toEqual({ n1: UNREACHABLE, n2: UNREACHABLE });
+    expect(trial.leaders).toEqual(['n3', 'n3', 'n3']);
+    trial.finish();
+  }));

@@ -122,8 +122,6 @@ describe.each(SEEDS)('seed %i', (seed) => {
   });
 
   describe.each(kindsOr(SLOW_DISK))('a node with $name', (kind) => {
-    const withStandby = { seed, shape: { controllers: 2, leaseMs: 2_000 } };
-
     /** Kills the controller, and waits for its successor. */
     function replaceController(trial: Trial): void {
       trial.cluster.controller!.crash();
@@ -131,29 +129,29 @@ describe.each(SEEDS)('seed %i', (seed) => {
       trial.restartDeadlines();
     }
 
-    it('is found by a controller that takes over before the last one has acted', () => {
-      const trial = new Trial(withStandby);
-      trial.begin(kind.of('n1', THREE));
-      trial.run(500);
-      replaceController(trial);
-      expect(trial.requireGuarantee()).toHaveLength(3);
-      trial.finish();
-    });
+    it('is found by a controller that takes over before the last one has acted', () =>
+      Trial.withStandby(seed, (trial) => {
+        trial.begin(kind.of('n1', THREE));
+        trial.run(500);
+        replaceController(trial);
+        expect(trial.requireGuarantee()).toHaveLength(3);
+        trial.finish();
+      }));
 
-    it('stays avoided under a new controller, which trusts it once it is well', () => {
-      const trial = new Trial(withStandby);
-      trial.begin(kind.of('n1', THREE));
-      trial.requireGuarantee(0);
-      const { epochs } = trial;
-      replaceController(trial);
-      trial.requireGuarantee();
-      expect([trial.epochs, Object.keys(trial.avoided)]).toEqual([epochs, ['n1']]);
-      expect(trial.countEvents('node_avoided'), 'the new controller need not find it again').toBe(1);
-      trial.cure();
-      trial.until('n1 leads again', 40_000, () => trial.leaders.includes('n1'));
-      expect(trial.avoided).toEqual({});
-      trial.finish();
-    });
+    it('stays avoided under a new controller, which trusts it once it is well', () =>
+      Trial.withStandby(seed, (trial) => {
+        trial.begin(kind.of('n1', THREE));
+        trial.requireGuarantee(0);
+        const { epochs } = trial;
+        replaceController(trial);
+        trial.requireGuarantee();
+        expect([trial.epochs, Object.keys(trial.avoided)]).toEqual([epochs, ['n1']]);
+        expect(trial.countEvents('node_avoided'), 'the new controller need not find it again').toBe(1);
+        trial.cure();
+        trial.until('n1 leads again', 40_000, () => trial.leaders.includes('n1'));
+        expect(trial.avoided).toEqual({});
+        trial.finish();
+      }));
 
     it('gets no leadership from a node that shuts down', () => {
       const trial = new Trial({ seed });

@@ -10,6 +10,7 @@ import { SEED, sized } from '../../support/scale.ts';
 import { checkHistory, describeKey } from '../checks/history.ts';
 import { Cluster, type ClusterShape, drawShape } from '../cluster.ts';
 import { isEstablished, runUntil } from '../run.ts';
+import { runVirtually } from '../virtual-process.ts';
 import { World } from '../world.ts';
 import type { Ailment } from './ailments.ts';
 import { coveredPartitions } from './oracle.ts';
@@ -85,6 +86,12 @@ export class Trial {
   /** When the ailments last changed, or the first write after that if the cluster was idle. */
   private changedAt = 0;
 
+  /** Runs a trial in which two routers compete for the lease of production. */
+  static withStandby(seed: number, body: (trial: Trial) => void): Promise<void> {
+    const world = new World(seed + SEED - 1);
+    return runVirtually(world, () => body(new Trial({ world, shape: { controllers: 2, leaseMs: 2_000 } })));
+  }
+
   constructor({
     seed = 1,
     shape,
@@ -94,8 +101,8 @@ export class Trial {
     always = [],
     hasProductionWindows = false,
     print,
-  }: TrialOptions = {}) {
-    const world = new World(seed + SEED - 1, print);
+    world = new World(seed + SEED - 1, print),
+  }: TrialOptions & { readonly world?: World } = {}) {
     const cluster = new Cluster(world, drawShape(world, { ...SHAPE, ...shape }), {
       hasProductionTimeouts: true,
       hasProductionWindows,
