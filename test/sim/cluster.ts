@@ -32,8 +32,7 @@ import { Invariants } from './checks/invariants.ts';
 import { RangeChecks } from './checks/range-checks.ts';
 import { RowChecks } from './checks/row-checks.ts';
 import { EQUAL_PREFIX, MIXED_PREFIX } from './checks/salted-counter-checks.ts';
-import { TransactionHistory } from './checks/transaction-history.ts';
-import { CacheClient } from './clients/cache-client.ts';
+import { CacheWorkload } from './clients/cache-workload.ts';
 import { RangeReaders } from './clients/range-readers.ts';
 import { Salter } from './clients/salter.ts';
 import { SdkClients } from './clients/sdk-clients.ts';
@@ -195,7 +194,7 @@ export class Cluster {
   hasShortNodeQueues = false;
   readonly readers = new RangeReaders();
   /** Null in most seeds. */
-  cacheClient: CacheClient | null = null;
+  cacheClient: CacheWorkload | null = null;
   /** Null unless the shape has transactions. */
   transactionClients: TransactionWorkload | null = null;
   private readonly overrides: ClusterOverrides;
@@ -322,37 +321,12 @@ export class Cluster {
 
   /** Starts a client with a near cache, if the shape has one. */
   startCacheClient(): void {
-    const { world, sessions, nodes, workload, ghosts, checks } = this;
-    if (!this.shape.nearCache) return;
-    const writer = this.addClient('cache-writer', 0, false, true);
-    const routers = this.routers.map(({ id }) => id);
-    this.cacheClient = new CacheClient({
-      world,
-      sessions,
-      nodes,
-      routers,
-      workload,
-      ghosts,
-      checks,
-      writer,
-      inflatesSeenIndex: this.shape.oldSeenIndex === true,
-    });
+    if (this.shape.nearCache) this.cacheClient = new CacheWorkload(this);
   }
 
   /** Starts the clients that run transactions, if the shape has them. */
   startTransactionClients(): void {
-    const { world, sessions, nodes, workload, ghosts, checks } = this;
-    if (!this.shape.transactions) return;
-    this.transactionClients = new TransactionWorkload({
-      world,
-      sessions,
-      nodes,
-      workload,
-      checks,
-      routers: this.routers.map(({ id }) => id),
-      ranges: new RangeChecks(world, ghosts, checks),
-      history: new TransactionHistory(world, ghosts, checks.transactions),
-    });
+    if (this.shape.transactions) this.transactionClients = new TransactionWorkload(this);
   }
 
   /** Crashes a node together with its clients' connections. */

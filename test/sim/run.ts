@@ -125,7 +125,14 @@ export async function simulate(seed: number, options: SimulationOptions = {}): P
     options.faultEveryMs ?? (applications ? world.between(100, 400) : world.between(30, 200)) * stretch,
   );
   try {
-    await runVirtually(world, () => run(cluster, weights, plan, durationMs, options));
+    await runVirtually(world, () => {
+      try {
+        run(cluster, weights, plan, durationMs, options);
+      } finally {
+        // A transaction's function that never ended would keep the SDK's async hooks enabled for later runs.
+        for (const host of cluster.sdk.hosts) cluster.sdk.kill(host);
+      }
+    });
   } catch (error) {
     if (error instanceof SimulationFailure) {
       error.faults = plan.length;

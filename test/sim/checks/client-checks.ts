@@ -229,8 +229,8 @@ export class ClientChecks {
     }
   }
 
-  /** Ends one write of a transaction. `version` is the index at which it was applied, if the outcome is `applied`. */
-  onTransactionWrite(operation: Operation, outcome: Outcome, version: number): void {
+  /** Ends one write of an SDK call. `version` is the index at which it was applied, if the outcome is `applied`. */
+  onSdkWrite(operation: Operation, outcome: Outcome, version: number): void {
     this.end(operation, { result: outcome });
     if (isSaltedCounter(operation.key)) return this.counterChecks.onEnd(operation, outcome);
     if (outcome !== 'applied') return;
@@ -319,7 +319,10 @@ export class ClientChecks {
    * Ends a read regardless of its `seenIndex`. It must include every operation that had finished at its start
    * or, for a session read, everything that its session had seen.
    */
-  onReadResult(operation: Operation, value: Value): void {
+  onReadResult(
+    operation: Operation,
+    value: Pick<Value, 'found' | 'version' | 'value' | 'codec' | 'stalenessMs'>,
+  ): void {
     const content = value.found ? contentOf(value) : null;
     const observed = content === null ? {} : { version: value.version, value: content };
     this.end(operation, { result: 'ok', found: value.found, ...observed });
@@ -341,6 +344,15 @@ export class ClientChecks {
         () => `${describe(operation)} does not tell that ${index} is lost`,
       );
     }
+  }
+
+  /** Checks that a client's read of `version`, which is 0 for an absent key, reflects its own write at the index `written`. */
+  checkOwnWrite(client: string, key: string, written: number, version: number): void {
+    const states = (): KeyState[] => [INITIAL, ...this.ownerOf(key).history(userName(key))];
+    this.world.check(
+      version > 0 ? version >= written : findAbsentPosition(states(), written) !== null,
+      () => `invariant 12: ${client} gets version ${version} of ${key} after its own write ${written}`,
+    );
   }
 
   /** The last version of a key that any client has seen, or 0 if there is none. */
@@ -569,7 +581,7 @@ function valuesPutBy({ entry: { command }, effect, changes }: GhostEntry): strin
 }
 
 /** The value as a client reads it. A counter arrives as digits. */
-function contentOf({ codec, value }: Value): string | number {
+function contentOf({ codec, value }: Pick<Value, 'codec' | 'value'>): string | number {
   return codec === CODEC_BYTES ? toLatin1(value) : Number(toLatin1(value));
 }
 

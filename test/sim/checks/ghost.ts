@@ -46,6 +46,8 @@ export interface KeyState {
   readonly kind: 'absent' | 'value' | 'counter';
   /** latin1 of a value's bytes, decimal digits of a counter, empty when absent. */
   readonly content: string;
+  /** The codec tag of a value. */
+  readonly codec?: number;
   /** Log time at which it goes; 0: it stays. */
   readonly expiresAt: number;
 }
@@ -665,6 +667,7 @@ export class GhostPartition {
       return {
         index,
         kind,
+        codec: command.codec,
         content: toLatin1(command.value),
         expiresAt: isKept ? last.expiresAt : expiresAt,
       };

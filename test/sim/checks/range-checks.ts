@@ -18,7 +18,7 @@ import type {
   WatchOperation,
 } from '../../../src/wire/protocol/messages.ts';
 import type { World } from '../world.ts';
-import { type ClientChecks, CODEC_BYTES, type Operation } from './client-checks.ts';
+import type { ClientChecks, Operation } from './client-checks.ts';
 import type { GhostEntry, GhostPartition, KeyState } from './ghost.ts';
 import { isSaltedCounter } from './salted-counter-checks.ts';
 
@@ -271,11 +271,11 @@ function nameOf({ keyspace, key }: { readonly keyspace: string; readonly key: Ui
 /** Whether this matches the content of a key. Without `withValue`, only the key was returned. */
 function matchesContent(
   { value, codec }: { readonly value: Uint8Array; readonly codec: number },
-  { kind, content }: KeyState,
+  { kind, content, codec: written }: KeyState,
   withValue: boolean,
 ): boolean {
   if (!withValue || kind === 'absent') return value.length === 0 && codec === 0;
-  return toLatin1(value) === content && codec === (kind === 'counter' ? CODEC_COUNTER : CODEC_BYTES);
+  return toLatin1(value) === content && codec === (kind === 'counter' ? CODEC_COUNTER : written);
 }
 
 function matchesChange(

@@ -29,7 +29,7 @@ export class SeenIndexChecks {
 
   /** Checks the values in a node's reply, if it has any. */
   onReply(node: string, { keyspace, key, get, gets, snapshot }: Request, reply: Reply): void {
-    // The value in a snapshot's reply is a sub-counter, which snapshot-reader.ts checks.
+    // The value in a snapshot's reply is a sub-counter, which snapshot-checks.ts checks.
     if (snapshot) return;
     const sessionIndex = get?.level === 'READ_SESSION' ? get.sessionIndex : 0;
     if (reply.value != null) this.check(node, { keyspace, key, sessionIndex }, reply.value);

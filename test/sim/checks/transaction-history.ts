@@ -15,12 +15,21 @@ import { ownerGhost } from './lineage.ts';
 import type { Commit, Moment, TransactionChecks } from './transaction-checks.ts';
 
 /** A `transact` request. `name` is that of its request id. */
-interface CommitRequest {
+export interface CommitRequest {
   readonly label: string;
   /** The key that selects the home. */
   readonly key: Uint8Array;
-  readonly name: string;
+  name: string;
   readonly reads: readonly TransactionRead[];
+}
+
+/** A call with an idempotency key. */
+interface KeyedCall {
+  readonly requests: readonly CommitRequest[];
+  /** The result of the last run of its function, if that ran. */
+  readonly computed: string | undefined;
+  /** The result of the call, unless it failed. */
+  readonly returned: string | undefined;
 }
 
 /** The history of the transactions of one simulation. */
@@ -30,6 +39,8 @@ export class TransactionHistory {
   readonly #checks: TransactionChecks;
   readonly #events: TransactionEvent[] = [];
   readonly #requests: CommitRequest[] = [];
+  readonly #calls: { readonly label: string; readonly requests: readonly CommitRequest[] }[] = [];
+  readonly #keyedCalls = new Map<string, KeyedCall[]>();
   readonly #validations: Parameters<TransactionChecks['checkCurrent']>[] = [];
 
   constructor(world: World, ghosts: readonly GhostPartition[], checks: TransactionChecks) {
@@ -57,22 +68,56 @@ export class TransactionHistory {
     this.#validations.push([label, reads, moment]);
   }
 
-  /** Records how a `transact` request has ended. Returns its commit if the outcome is `applied`. */
-  addCommitRequest(request: CommitRequest, outcome: Outcome): Commit | undefined {
-    const { label, key, name } = request;
+  /** Records a `transact` request when it is first sent. */
+  addCommitRequest(request: CommitRequest): void {
     this.#requests.push(request);
-    if (outcome === 'not_applied') ownerGhost(this.#ghosts, key).markNotApplied(name);
-    if (outcome !== 'applied') return undefined;
-    const commit = this.#checks.commitOf(key, name);
+  }
+
+  /** Records how a call with these requests has ended. Returns its commit if the outcome is `applied`. */
+  addOutcome(label: string, requests: readonly CommitRequest[], outcome: Outcome): Commit | undefined {
+    this.#world.trace(`${label} ends: ${outcome}`);
+    this.#calls.push({ label, requests });
+    if (outcome === 'unknown') return undefined;
+    const commits = this.#commitsOf(requests);
     this.#world.check(
-      commit !== undefined,
-      () => `invariant 11: ${label} was told applied and is not committed`,
+      commits.length === (outcome === 'applied' ? 1 : 0),
+      () => `invariant 11: ${label} was told ${outcome}, and has committed ${commits.length} times`,
     );
-    return commit;
+    if (outcome === 'not_applied')
+      for (const { key, name } of requests) ownerGhost(this.#ghosts, key).markNotApplied(name);
+    return commits[0];
+  }
+
+  /** Records a call with an idempotency key. Of all calls with that key, at most one may commit, and all return its result. */
+  addKeyedCall(key: string, call: KeyedCall): void {
+    this.#keyedCalls.set(key, [...(this.#keyedCalls.get(key) ?? []), call]);
+  }
+
+  #commitsOf(requests: readonly CommitRequest[]): Commit[] {
+    return requests.flatMap(({ key, name }) => this.#checks.commitOf(key, name) ?? []);
+  }
+
+  #checkAtMostOnce(): void {
+    for (const { label, requests } of this.#calls) {
+      const { length } = this.#commitsOf(requests);
+      this.#world.check(length <= 1, () => `invariant 11: ${label} has committed ${length} times`);
+    }
+    for (const [key, calls] of this.#keyedCalls) {
+      const committed = calls
+        .filter(({ requests }) => this.#commitsOf(requests).length > 0)
+        .map(({ computed }) => computed);
+      const results = calls.flatMap(({ returned }) => (returned === undefined ? [] : [returned]));
+      this.#world.check(
+        committed.length <= 1 && results.every((result) => result === committed[0]),
+        () =>
+          `invariant 11: the calls with the idempotency key ${key} have committed [${committed}] and returned [${results}]`,
+      );
+    }
   }
 
   /** Fails the simulation unless the transactions were strictly serializable. Call it once all have ended. */
   check(): void {
+    this.#checkAtMostOnce();
     const report = checkTransactions(this.#events);
     this.#world.check(report.result === 'ok', () => {
       const lines = formatTransactionReport(report);

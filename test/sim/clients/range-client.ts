@@ -1,22 +1,20 @@
 /**
  * A simulated client that scans and watches ranges of keys. It runs the production engine on virtual time,
- * through routers or directly at the nodes. scanner.ts, watcher.ts, cache-client.ts and transaction-client.ts
- * choose the requests and interpret the answers.
+ * through routers or directly at the nodes. scanner.ts and watcher.ts choose the requests and interpret the answers.
  */
 
 import type { ScanPage } from '../../../src/client/calls/results.ts';
-import { asStored, createSpec } from '../../../src/client/calls/specs.ts';
+import { createSpec } from '../../../src/client/calls/specs.ts';
 import { ClientReporter } from '../../../src/client/engine/events.ts';
 import { Operation } from '../../../src/client/engine/operation.ts';
 import { RETRY_DEFAULTS } from '../../../src/client/engine/retry-policy.ts';
 import { OperationRunner } from '../../../src/client/engine/runner.ts';
 import { asPage } from '../../../src/client/features/scan.ts';
 import { asChanges } from '../../../src/client/features/watch-feed.ts';
-import { NO_BYTES, toLatin1 } from '../../../src/common/bytes.ts';
+import { NO_BYTES } from '../../../src/common/bytes.ts';
 import type { RingkeepError } from '../../../src/common/errors.ts';
 import { type PartitionMap, partitionMapOf, type Slice } from '../../../src/common/partition-map.ts';
-import type { Changes, ScanOperation, Value, WatchOperation } from '../../../src/wire/protocol/messages.ts';
-import { requestName } from '../checks/ghost.ts';
+import type { Changes, ScanOperation, WatchOperation } from '../../../src/wire/protocol/messages.ts';
 import { runGuarded, simClock } from '../sim-clock.ts';
 import type { World } from '../world.ts';
 import { type DirectDeps, directTransport } from './direct-transport.ts';
@@ -31,7 +29,7 @@ export interface RangeClientDeps extends DirectDeps {
 }
 
 /** The fields of an operation that differ from the defaults. */
-export type CallSpec = Pick<Operation['spec'], 'kind' | 'resultOf'> & Partial<Operation['spec']>;
+type CallSpec = Pick<Operation['spec'], 'kind' | 'resultOf'> & Partial<Operation['spec']>;
 
 const CONNECT_MS = 500;
 
@@ -43,21 +41,19 @@ export class RangeClient {
   private readonly world: World;
   private readonly runner: OperationRunner;
   private readonly deps: RangeClientDeps;
-  private readonly clientId: Uint8Array;
 
   constructor(id: string, deps: RangeClientDeps) {
     const { world, sessions, routers, nodes } = deps;
     this.id = id;
     this.world = world;
     this.deps = deps;
-    this.clientId = Buffer.from(`${id}-range-client`.slice(0, 16).padEnd(16));
     const isRouted = routers.length > 0;
     const options = {
       transport: isRouted ? sessions.connector(id) : directTransport(id, deps),
       reporter: new ClientReporter(undefined),
       recorder: null,
       retry: RETRY_DEFAULTS,
-      clientId: this.clientId,
+      clientId: Buffer.from(`${id}-range-client`.slice(0, 16).padEnd(16)),
       ackAllClientId: Buffer.from(`${id}-ack-all-client`.slice(0, 16).padEnd(16)),
       connectTimeoutMs: CONNECT_MS,
       operationsMax: 1_000,
@@ -72,11 +68,6 @@ export class RangeClient {
   get map(): PartitionMap {
     const { cluster } = this.runner;
     return partitionMapOf(cluster.partitions > 0 ? cluster : this.deps.workload);
-  }
-
-  /** Raises the count of partitions to one that has a slice which a reply has named. */
-  learn(slice: Slice): void {
-    this.runner.cluster.learn(slice);
   }
 
   /** Asks for a page; `done` is called once, with null for the page if there was an error. */
@@ -97,32 +88,11 @@ export class RangeClient {
     this.send({ kind: 'watch', resultOf: asChanges, modulus, scan: null, watch }, timeoutMs, done);
   }
 
-  /** Sends a linearizable get, likewise. */
-  get(
-    key: Uint8Array,
-    timeoutMs: number,
-    done: (value: Value | null, error: RingkeepError | null) => void,
-  ): void {
-    this.send({ kind: 'get', resultOf: asStored, key }, timeoutMs, done);
-  }
-
-  /** Ends the client's process: its connections break, and all its calls fail with CLOSED from now on. */
-  kill(): void {
-    this.deps.sessions.stopped(this.id);
-    runGuarded(this.world, this.id, () => this.runner.destroy());
-  }
-
-  /** Returns the name of the request id that a write has been sent with. */
-  requestNameOf({ sequences, sequence }: Operation): string {
-    return requestName(toLatin1(sequences?.clientId.length ? sequences.clientId : this.clientId), sequence);
-  }
-
-  /** Sends any operation, likewise, and returns it. */
-  send<T>(
+  private send<T>(
     spec: CallSpec,
     timeoutMs: number,
     done: (result: T | null, error: RingkeepError | null) => void,
-  ): Operation {
+  ): void {
     const { world, id, runner } = this;
     const deadline = world.now + timeoutMs;
     const operation = new Operation({
@@ -137,6 +107,5 @@ export class RangeClient {
     operation.reject = (error) => end(null, error);
     this.open += 1;
     runGuarded(world, id, () => runner.start(operation));
-    return operation;
   }
 }

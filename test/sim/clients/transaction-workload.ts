@@ -1,107 +1,86 @@
 /**
- * Chooses the transactions of the simulation's clients, and kills them at random times. They use three sets of keys:
- * - lists, to which transactions and conditional puts append, for the history checker;
+ * Runs transactions and takes snapshots through the SDK, on clients that are cut off and killed at random times. They use
+ * three sets of keys:
+ * - lists, for the history checker (list-calls.ts);
  * - accounts, between which transactions move amounts, so that their sum stays 0;
- * - the keys and counters of the plain clients, which those write blindly, let expire, salt and watch meanwhile.
+ * - the keys and counters of the plain clients (shared-key-calls.ts).
  */
-
-import type { ScanPage, ScanRow } from '../../../src/client/calls/results.ts';
-import { asReceipt } from '../../../src/client/calls/specs.ts';
-import { retryClass } from '../../../src/client/engine/retry-policy.ts';
-import { spanOfPage } from '../../../src/client/transactions/patches.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { ScannedEntry, Transaction } from '../../../src/client/index.ts';
 import { toLatin1 } from '../../../src/common/bytes.ts';
-import { type ErrorCode, RingkeepError } from '../../../src/common/errors.ts';
-import { partitionOf } from '../../../src/common/hash.ts';
-import type { ScanStep, TransactionStep } from '../../../src/common/history.ts';
-import type { Slice } from '../../../src/common/partition-map.ts';
-import { CODEC_COUNTER } from '../../../src/common/text.ts';
-import type { ScanOperation, TransactionItem } from '../../../src/wire/protocol/messages.ts';
-import { CODEC_BYTES } from '../checks/client-checks.ts';
+import { RingkeepError } from '../../../src/common/errors.ts';
+import { SNAPSHOT_FROM } from '../checks/snapshot-checks.ts';
 import { userName } from '../checks/transaction-checks.ts';
+import { TransactionHistory } from '../checks/transaction-history.ts';
+import type { Cluster } from '../cluster.ts';
 import type { World } from '../world.ts';
-import { nextTtl } from './sim-batch.ts';
-import { SnapshotReader } from './snapshot-reader.ts';
-import { all, settled, sleep, spawn, type Task } from './tasks.ts';
-import {
-  type Attempt,
-  type KeyRange,
-  TransactionClient,
-  type TransactionClientDeps,
-} from './transaction-client.ts';
-import { nextCondition } from './workload.ts';
+import { settled } from './expected-errors.ts';
+import { ALL_LISTS, ListCalls, scanStep } from './list-calls.ts';
+import { ObservedClient } from './observed-client.ts';
+import { writeSharedKeys } from './shared-key-calls.ts';
+import { pickKeys, stallSometimes } from './transaction-draws.ts';
 
 const ACCOUNTS = ['a0', 'a1', 'a2', 'a3', 'a4'];
-const ALL_ACCOUNTS: KeyRange = { from: 'a', to: 'b' };
-/** The number of lists in use. After every `APPENDS_PER_LIST` appends, the oldest is replaced by a new, absent key. */
-const ACTIVE_LISTS = 5;
-const APPENDS_PER_LIST = 5;
 const CLIENTS = 2;
-const WORKERS_PER_CLIENT = 2;
+const WORKERS_PER_CLIENT = 3;
 /** The mean lifetime of a client, in ms. */
 const LIFETIME_MS = 1_200;
-/**
- * The errors that faults, old versions and salted counters may cause, besides those that the engine retries. Any other
- * error means a malformed request or a bug.
- */
-const EXPECTED_ERRORS: ReadonlySet<ErrorCode> = new Set([
-  'ACK_NOT_REACHED',
-  'CLOSED',
-  'CONFLICT',
-  'COUNTER_SALTED',
-  'DEADLINE_EXCEEDED',
-  'DISK_FULL',
-  'SESSION_EXPIRED',
-  'VERSION_MISMATCH',
-  'VIEW_GONE',
-]);
+/** The pause after an error. One that comes at once would otherwise make the client spin. */
+const RETRY_MS = 50;
 
-type Stored = Pick<ScanRow, 'value'>;
+type Call = (client: ObservedClient) => Promise<unknown>;
 
-function listKey(number: number): string {
-  return `l${String(number).padStart(3, '0')}`;
+interface CallKind {
+  readonly weight: number;
+  readonly call: Call;
+  /** True if a client makes one such call at a time, because the checks could not tell their requests apart. */
+  readonly isExclusive?: boolean;
 }
 
-function listOf(stored: Stored | undefined): string[] {
-  return stored?.value.length ? toLatin1(stored.value).split(',') : [];
-}
-
-function scanStep({ from: gte, to: lt }: KeyRange, rows: readonly ScanRow[]): ScanStep {
-  return { op: 'scan', gte, lt, rows: rows.map((row) => ({ key: toLatin1(row.key), list: listOf(row) })) };
-}
-
-function amountOf({ value }: Stored): number {
-  return Number(toLatin1(value));
-}
-
-function putItem(key: string, text: string, codec = CODEC_BYTES, ttlMs = 0): TransactionItem {
-  return {
-    keyspace: '',
-    key: Buffer.from(key),
-    operation: 'put',
-    put: { value: Buffer.from(text), codec, ttlMs },
-  };
-}
-
-function incrementItem(key: string, delta: number, ttlMs = 0): TransactionItem {
-  return { keyspace: '', key: Buffer.from(key), operation: 'increment', increment: { delta, ttlMs } };
+/** Reads an account and replaces it. The SDK combines the two writes into the put of a counter. */
+async function rewriteAccount(tx: Transaction, key: string, delta: number): Promise<void> {
+  const balance = (await tx.get<number>(key)) ?? 0;
+  tx.delete(key);
+  tx.increment(key, balance + delta);
 }
 
 /** The transaction clients of one simulation. */
 export class TransactionWorkload {
-  /** The number of tasks that have not ended. */
+  /** The number of clients whose calls have not ended. */
   open = 0;
-  readonly #deps: TransactionClientDeps;
+  readonly #cluster: Cluster;
   readonly #world: World;
+  readonly #history: TransactionHistory;
+  readonly #lists: ListCalls;
   readonly #thinkMs: number;
-  #appends = 0;
+  /** Each kind of call, as often as its weight. */
+  readonly #kinds: readonly CallKind[];
   #clients = 0;
   #isStopped = false;
 
   /** Starts the clients. */
-  constructor(deps: TransactionClientDeps) {
-    this.#deps = deps;
-    this.#world = deps.world;
-    this.#thinkMs = deps.world.pick([3, 10, 30]);
+  constructor(cluster: Cluster) {
+    const { world, ghosts, checks } = cluster;
+    this.#cluster = cluster;
+    this.#world = world;
+    this.#history = new TransactionHistory(world, ghosts, checks.transactions);
+    const lists = new ListCalls(world, this.#history);
+    this.#lists = lists;
+    this.#thinkMs = world.pick([3, 10, 30]);
+    const kinds: CallKind[] = [
+      { weight: 10, call: (client) => lists.append(client, client.drawOptions()) },
+      { weight: 6, call: (client) => lists.appendOnce(client) },
+      { weight: 4, call: (client) => lists.appendTogether(client) },
+      { weight: 6, call: (client) => lists.read(client) },
+      { weight: 9, call: (client) => lists.get(client) },
+      { weight: 5, call: (client) => lists.swap(client) },
+      { weight: 4, call: (client) => lists.scan(client) },
+      { weight: 6, call: (client) => this.#audit(client) },
+      { weight: 18, call: (client) => this.#transfer(client), isExclusive: true },
+      { weight: 24, call: (client) => writeSharedKeys(cluster, this.#history, client), isExclusive: true },
+      { weight: 8, call: (client) => this.#snapshot(client), isExclusive: true },
+    ];
+    this.#kinds = kinds.flatMap((kind) => new Array<CallKind>(kind.weight).fill(kind));
     for (let count = 0; count < CLIENTS; count += 1) this.#startClient();
   }
 
@@ -112,277 +91,172 @@ export class TransactionWorkload {
 
   /** Starts a transaction on all accounts and then a snapshot, and repeats each until it succeeds or `isWanted` fails. */
   probe(isWanted: () => boolean, done: () => void): void {
-    const client = this.#newClient();
-    const touchAll = (): Task => client.transaction('probe', (attempt) => this.#rewriteAccounts(attempt));
-    const calls = [touchAll, () => this.#snapshot(client)];
-    this.#spawn(this.#repeatUntilDone(calls, isWanted), done);
+    const touchAll: Call = ({ db }) =>
+      db.transaction((tx) => Promise.all(ACCOUNTS.map((key) => rewriteAccount(tx, key, 0))));
+    void this.#repeatUntilDone([touchAll, (client) => this.#snapshot(client)], isWanted).then(done);
   }
 
   /** Starts reading all lists, so that the history shows which appends have taken effect. */
   readAllLists(): void {
-    const client = this.#newClient();
-    const keys = Array.from({ length: this.#firstList + ACTIVE_LISTS }, (_, number) => listKey(number));
-    const calls = client.slices.map((slice) => () => this.#readPages(client, slice, keys));
-    this.#spawn(this.#repeatUntilDone(calls, () => true));
+    void this.#repeatUntilDone([(client) => client.scan(client.db, ALL_LISTS, 1_000)], () => true);
   }
 
   /** Checks the history and the sum of the accounts. Call it once everything has ended. */
   check(): void {
-    this.#deps.history.check();
-    const states = this.#deps.checks.transactions.currentStates();
+    this.#history.check();
+    const states = this.#cluster.checks.transactions.currentStates();
     this.#checkSum(
       'the committed logs',
-      ACCOUNTS.map((key) => Number(states.get(userName(key))?.content ?? 0)),
+      ACCOUNTS.map((key) => states.get(userName(key))?.content),
     );
   }
 
   // ---------------------------------------------------------------- clients
 
-  #spawn(task: Task, done = (): void => {}): void {
+  async #withClient(use: Call): Promise<void> {
+    const client = new ObservedClient(
+      `t${++this.#clients}`,
+      this.#cluster,
+      this.#history,
+      this.#lists.onPage,
+    );
     this.open += 1;
-    spawn(this.#world, task, () => {
-      this.open -= 1;
-      done();
-    });
-  }
-
-  #newClient(): TransactionClient {
-    const routers = this.#world.chance(0.5) ? this.#deps.routers : [];
-    return new TransactionClient(`t${++this.#clients}`, { ...this.#deps, routers });
+    await use(client);
+    if (client.isAlive) this.#cluster.sdk.kill(client.id);
+    this.open -= 1;
   }
 
   #startClient(): void {
-    const client = this.#newClient();
     this.#world.count('transaction client started');
-    for (let count = 0; count < WORKERS_PER_CLIENT; count += 1) this.#spawn(this.#work(client));
-    this.#world.schedule(this.#world.between(0, 2 * LIFETIME_MS), () => {
+    void this.#withClient((client) => {
+      this.#scheduleFaults(client);
+      const busy = new Set<CallKind>();
+      return Promise.all(Array.from({ length: WORKERS_PER_CLIENT }, () => this.#work(client, busy)));
+    });
+  }
+
+  #scheduleFaults({ id }: ObservedClient): void {
+    const { world, sdk } = this.#cluster;
+    const lifetimeMs = world.between(0, 2 * LIFETIME_MS);
+    world.schedule(world.between(0, lifetimeMs), () => {
+      if (this.#isStopped || world.chance(0.5)) return;
+      const lost = world.pick(['requests', 'replies', 'replies', 'both'] as const);
+      world.trace(`${id} is cut off: ${lost}`);
+      world.count(`transaction client cut off: ${lost}`);
+      world.schedule(world.between(0, world.pick([200, 1_000])), sdk.cutOff(id, lost));
+    });
+    world.schedule(lifetimeMs, () => {
       if (this.#isStopped) return;
-      client.kill();
+      sdk.kill(id);
       this.#startClient();
     });
   }
 
-  *#work(client: TransactionClient): Task {
-    for (;;) {
-      yield* sleep(this.#world.between(0, 2 * this.#thinkMs));
-      if (this.#isStopped || client.isDead) return;
-      // An error that comes at once would otherwise make the client spin.
-      if (!(yield* this.#succeeds(this.#nextCall(client)))) yield* sleep(50);
+  async #work(client: ObservedClient, busy: Set<CallKind>): Promise<void> {
+    while (!this.#isStopped && client.isAlive) {
+      const kind = this.#world.pick(this.#kinds);
+      if (busy.has(kind)) continue;
+      if (kind.isExclusive) busy.add(kind);
+      const hasSucceeded = await this.#succeeds(client, kind.call);
+      busy.delete(kind);
+      await sleep(this.#world.between(0, 2 * this.#thinkMs) + (hasSucceeded ? 0 : RETRY_MS));
     }
   }
 
-  *#repeatUntilDone(calls: readonly (() => Task)[], isWanted: () => boolean): Task {
-    for (const call of calls) while (isWanted() && !(yield* this.#succeeds(call()))) yield* sleep(50);
+  #repeatUntilDone(calls: readonly Call[], isWanted: () => boolean): Promise<void> {
+    return this.#withClient(async (client) => {
+      for (const call of calls)
+        while (isWanted() && !(await this.#succeeds(client, call))) await sleep(RETRY_MS);
+    });
   }
 
-  *#succeeds(task: Task): Task<boolean> {
-    const error = yield* settled(task);
+  async #succeeds(client: ObservedClient, call: Call): Promise<boolean> {
+    const error = await settled(call(client));
     if (!(error instanceof RingkeepError)) return true;
-    this.#world.check(
-      EXPECTED_ERRORS.has(error.code) || retryClass(error.code) !== 'never',
-      () => `a transaction client gets ${error.code}: ${error.message}`,
-    );
-    this.#world.trace(`a transaction client gets ${error.code}: ${error.message}`);
+    this.#world.trace(`${client.id} gets ${error.message}`);
     this.#world.count(`transaction client got ${error.code}`);
     return false;
   }
 
-  #nextCall(client: TransactionClient): Task {
-    const world = this.#world;
-    const roll = world.random.next();
-    if (roll < 0.24) return client.transaction('append', (attempt) => this.#appendToLists(client, attempt));
-    if (roll < 0.32) return client.transaction('read', (attempt) => this.#readLists(attempt));
-    if (roll < 0.48) return client.transaction('transfer', (attempt) => this.#transfer(attempt));
-    if (roll < 0.53) return this.#audit(client);
-    if (roll < 0.75) return client.transaction('write', (attempt) => this.#writeSharedKeys(client, attempt));
-    if (roll < 0.84) return this.#getList(client);
-    if (roll < 0.89) return this.#swapList(client);
-    if (roll < 0.94) return this.#readPages(client, world.pick(client.slices), this.#activeLists());
-    return this.#snapshot(client);
-  }
-
-  /** Returns between 1 and `max` different keys, in random order. */
-  #pickKeys(keys: readonly string[], max: number): string[] {
-    const count = 1 + this.#world.random.integer(max);
-    return [...new Set(Array.from({ length: count }, () => this.#world.pick(keys)))];
-  }
-
-  // ---------------------------------------------------------------- lists
-
-  get #firstList(): number {
-    return Math.floor(this.#appends / APPENDS_PER_LIST);
-  }
-
-  #activeLists(): string[] {
-    return Array.from({ length: ACTIVE_LISTS }, (_, at) => listKey(this.#firstList + at));
-  }
-
-  /** Reads some lists by gets or by a scan, and returns them by key. */
-  *#observeLists(attempt: Attempt): Task<Map<string, string[]>> {
-    const active = this.#activeLists();
-    if (this.#world.chance(0.25)) {
-      const keys = active.slice(this.#world.random.integer(ACTIVE_LISTS - 1));
-      const range = { from: keys[0]!, to: `${keys.at(-1)}~` };
-      const rows = yield* attempt.scan(range);
-      attempt.steps.push(scanStep(range, rows));
-      return new Map(keys.map((key) => [key, listOf(rows.find((row) => toLatin1(row.key) === key))]));
-    }
-    const keys = this.#pickKeys(active, 4);
-    const values = yield* all(keys.map((key) => attempt.get(key)));
-    const lists = new Map(keys.map((key, at) => [key, listOf(values[at])]));
-    for (const [key, list] of lists) attempt.steps.push({ op: 'read', key, list });
-    return lists;
-  }
-
-  /** Reads twice in sequence, so that other transactions can commit in between. */
-  *#readLists(attempt: Attempt): Task {
-    yield* this.#observeLists(attempt);
-    yield* this.#observeLists(attempt);
-  }
-
-  *#appendToLists(client: TransactionClient, attempt: Attempt): Task {
-    const lists = yield* this.#observeLists(attempt);
-    for (const key of this.#pickKeys([...lists.keys()], 3)) {
-      const element = client.uniqueText();
-      attempt.steps.push({ op: 'append', key, element });
-      attempt.items.push(putItem(key, [...lists.get(key)!, element].join()));
-      this.#appends += 1;
-    }
-  }
-
-  *#getList(client: TransactionClient): Task {
-    const world = this.#world;
-    const [key, calledAt] = [world.pick(this.#activeLists()), world.now];
-    const value = yield* client.get(key, {
-      level: world.pick(['READ_LINEARIZABLE', 'READ_QUORUM'] as const),
-    });
-    this.#deps.history.add(client.id, 'get', [{ op: 'read', key, list: listOf(value) }], calledAt, 'ok');
-  }
-
-  /** Appends to a list with a plain conditional put. */
-  *#swapList(client: TransactionClient): Task {
-    const [key, element] = [this.#world.pick(this.#activeLists()), client.uniqueText()];
-    const stored = yield* client.get(key);
-    const list = listOf(stored);
-    const condition = {
-      kind: stored.found ? 'CONDITION_VERSION' : 'CONDITION_ABSENT',
-      version: stored.version,
-    } as const;
-    const { put } = putItem(key, [...list, element].join());
-    const calledAt = this.#world.now;
-    const receipt = yield* settled(
-      client.call<{ applied: boolean }>({
-        kind: 'put',
-        resultOf: asReceipt,
-        key: Buffer.from(key),
-        put: put!,
-        condition,
-      }),
-    );
-    const result =
-      receipt instanceof RingkeepError ? receipt.outcome : receipt.applied ? 'ok' : 'not_applied';
-    const steps: TransactionStep[] = [
-      { op: 'read', key, list },
-      { op: 'append', key, element },
-    ];
-    this.#deps.history.add(client.id, 'compare-and-swap', steps, calledAt, result);
-  }
-
-  /** Reads the lists of one partition with a plain scan. Each page is one atomic read of the keys that it covers. */
-  #readPages(client: TransactionClient, slice: Slice, keys: readonly string[]): Task {
-    const onPage = (scan: ScanOperation & Slice, page: ScanPage, calledAt: number): void => {
-      const { from, to } = spanOfPage('', scan, page);
-      const steps = keys
-        .filter((key) => partitionOf(Buffer.from(key), scan.modulus) === scan.partition)
-        .filter((key) => from <= userName(key) && userName(key) < to)
-        .map((key): TransactionStep => {
-          return { op: 'read', key, list: listOf(page.rows.find((row) => toLatin1(row.key) === key)) };
-        });
-      this.#deps.history.add(client.id, 'page', steps, calledAt, 'ok');
-    };
-    return client.scan(slice, { from: keys[0]!, to: `${keys.at(-1)}~` }, onPage);
-  }
-
-  // ---------------------------------------------------------------- accounts
+  // ---------------------------------------------------------------- accounts and snapshots
 
   /** Moves an amount between accounts. It either increments an account, or reads it and puts the new balance. */
-  *#transfer(attempt: Attempt): Task {
+  async #transfer(client: ObservedClient): Promise<void> {
     const world = this.#world;
     const from = world.pick(ACCOUNTS);
-    const receivers = this.#pickKeys(
+    const receivers = pickKeys(
+      world,
       ACCOUNTS.filter((key) => key !== from),
       2,
     );
     const amount = 1 + world.random.integer(1_000);
-    for (const key of [from, ...receivers]) {
-      const delta = key === from ? -amount * receivers.length : amount;
-      if (world.chance(0.7)) attempt.items.push(incrementItem(key, delta));
-      else attempt.items.push(putItem(key, String(amountOf(yield* attempt.get(key)) + delta), CODEC_COUNTER));
-    }
+    const body = async (tx: Transaction): Promise<void> => {
+      for (const key of [from, ...receivers]) {
+        const delta = key === from ? -amount * receivers.length : amount;
+        if (world.chance(0.7)) tx.increment(key, delta);
+        else await rewriteAccount(tx, key, delta).then(() => stallSometimes(world));
+      }
+    };
+    const { result, requests } = await client.track(
+      ({ key }) => toLatin1(key) === from,
+      () => client.db.transaction(body, client.drawOptions()),
+    );
+    const isError = result instanceof RingkeepError;
+    this.#history.addOutcome(`${client.id}'s transfer`, requests, isError ? result.outcome : 'applied');
+    if (isError) throw result;
   }
 
-  *#rewriteAccounts(attempt: Attempt): Task {
-    const values = yield* all(ACCOUNTS.map((key) => attempt.get(key)));
-    attempt.items.push(
-      ...ACCOUNTS.map((key, at) => putItem(key, String(amountOf(values[at]!)), CODEC_COUNTER)),
+  /** Sums the accounts. Half of the functions throw on a wrong sum, which the SDK must answer with another run. */
+  async #audit(client: ObservedClient): Promise<void> {
+    const world = this.#world;
+    const [scans, throws] = [world.chance(0.5), world.chance(0.5)];
+    const readAll = async (tx: Transaction): Promise<unknown[]> => {
+      if (scans) return (await client.scan(tx, { gte: 'a', lt: 'b' })).map(({ value }) => value);
+      const first = await tx.getMany(ACCOUNTS.slice(0, 2));
+      await stallSometimes(world);
+      return [...first, ...(await tx.getMany(ACCOUNTS.slice(2)))];
+    };
+    const balances = await client.db.transaction(async (tx) => {
+      const found = await readAll(tx);
+      if (throws && sumOf(found) !== 0)
+        throw new Error(`the function of an audit has seen the sum ${sumOf(found)}`);
+      return found;
+    });
+    this.#checkSum(`${client.id}'s audit`, balances);
+    world.count('transaction summed the accounts');
+  }
+
+  async #snapshot(client: ObservedClient): Promise<void> {
+    const calledAt = this.#world.now;
+    const snapshot = await client.db.snapshot();
+    const takenAt = this.#world.now;
+    const entries = await client.scan(snapshot, { gte: SNAPSHOT_FROM }, 300).finally(() => snapshot.close());
+    client.snapshots.checkEntries(client.id, entries);
+    const startingWith = (letter: string): ScannedEntry[] =>
+      entries.filter(({ key }) => key.startsWith(letter));
+    this.#history.add(
+      client.id,
+      'snapshot',
+      [scanStep(ALL_LISTS, startingWith('l'))],
+      calledAt,
+      'ok',
+      takenAt,
+    );
+    this.#checkSum(
+      `${client.id}'s snapshot`,
+      startingWith('a').map(({ value }) => value),
     );
   }
 
-  *#audit(client: TransactionClient): Task {
-    const balances = yield* client.transaction<Stored[]>('audit', (attempt) =>
-      this.#world.chance(0.5) ? attempt.scan(ALL_ACCOUNTS) : all(ACCOUNTS.map((key) => attempt.get(key))),
-    );
-    this.#checkSum(`${client.id}'s audit`, balances.map(amountOf));
-    this.#world.count('transaction summed the accounts');
-  }
-
-  #checkSum(reader: string, balances: readonly number[]): void {
-    const sum = balances.reduce((total, balance) => total + balance, 0);
+  #checkSum(reader: string, balances: readonly unknown[]): void {
+    const sum = sumOf(balances);
     this.#world.check(
       sum === 0,
       () => `the accounts in ${reader} sum to ${sum}, not 0: ${balances.join(' ')}`,
     );
   }
+}
 
-  // ---------------------------------------------------------------- the keys of the plain clients
-
-  *#writeSharedKeys(client: TransactionClient, attempt: Attempt): Task {
-    const { world, workload } = this.#deps;
-    const { keys, counters, saltedCounters } = workload;
-    const shared = [...keys, keys[0]!, ...counters];
-    if (world.chance(0.1)) yield* attempt.scan({ from: 'k', to: 'l' });
-    else if (world.chance(0.5))
-      yield* all(
-        this.#pickKeys([...shared, ...saltedCounters.slice(0, 1)], 2).map((key) => attempt.get(key)),
-      );
-    for (const key of this.#pickKeys(shared, 4)) attempt.items.push(this.#nextItem(client, key));
-    if (saltedCounters.length > 0 && world.chance(0.3))
-      attempt.items.push(incrementItem(world.pick(saltedCounters), 1));
-  }
-
-  #nextItem(client: TransactionClient, key: string): TransactionItem {
-    const { world, workload, checks } = this.#deps;
-    const ttlMs = world.chance(0.3) ? nextTtl(world) : 0;
-    if (workload.counters.includes(key)) return incrementItem(key, 1, ttlMs);
-    const roll = world.random.next();
-    const condition =
-      roll < 0.1 || world.chance(0.15) ? nextCondition(world, checks.versionOf(key), 'put') : null;
-    const base = { keyspace: '', key: Buffer.from(key), condition };
-    if (roll < 0.1) return { ...base, operation: 'check', check: {} };
-    if (roll < 0.25) return { ...base, operation: 'delete', delete: {} };
-    return { ...putItem(key, client.uniqueText(), CODEC_BYTES, ttlMs), condition };
-  }
-
-  // ---------------------------------------------------------------- snapshots
-
-  *#snapshot(client: TransactionClient): Task {
-    const calledAt = this.#world.now;
-    const reader = new SnapshotReader(client);
-    const rows = yield* reader.read();
-    const startingWith = (letter: string): ScanRow[] =>
-      rows.filter(({ key }) => toLatin1(key).startsWith(letter));
-    const steps = [scanStep({ from: 'l', to: 'm' }, startingWith('l'))];
-    this.#deps.history.add(client.id, 'snapshot', steps, calledAt, 'ok', reader.takenAt);
-    this.#checkSum(`${client.id}'s snapshot`, startingWith('a').map(amountOf));
-  }
+function sumOf(balances: readonly unknown[]): number {
+  return balances.reduce<number>((sum, balance) => sum + Number(balance ?? 0), 0);
 }
