@@ -1,6 +1,6 @@
 /**
  * The logic of the near cache: which results are stored, when they are invalidated, and whether one is fresh
- * enough to return. This file is pure, so the simulation runs it; near-cache.ts sends the gets and watches.
+ * enough to return. This file is pure; near-cache.ts sends the gets and watches.
  * Times are ms on one monotonic clock.
  *
  * A cache entry is known to be up to date as of the later of two times: when its get was sent, and when the
@@ -17,6 +17,7 @@
  */
 
 import { toLatin1 } from '../../common/bytes.ts';
+import { assert } from '../../common/errors.ts';
 import type { Change, Value } from '../../wire/protocol/index.ts';
 
 /** The memory that an entry needs besides its key and value, estimated, in bytes. */
@@ -121,7 +122,7 @@ export class CacheState {
     const entry = this.#entries.get(name);
     if (entry === undefined) return undefined;
     const subscription = this.#subscriptions.get(entry.result.partition);
-    if (subscription?.isActive !== true) return undefined;
+    assert(subscription?.isActive === true, 'the partition of a cached entry is watched');
     const ageMs = now - Math.max(subscription.currentAt, entry.sentAt);
     if (ageMs > this.#limits.maxStalenessMs) return undefined;
     subscription.usedAt = now;
@@ -191,6 +192,7 @@ export class CacheState {
       if (this.#entries.size <= entriesMax && this.#bytes <= bytesMax) break;
       this.#remove(oldest);
     }
+    assert(this.#entries.size <= entriesMax && this.#bytes <= bytesMax, 'the cache is within its limits');
   }
 
   #remove(name: string): void {
@@ -198,6 +200,7 @@ export class CacheState {
     if (entry === undefined) return;
     this.#entries.delete(name);
     this.#bytes -= entry.bytes;
+    assert(this.#entries.size > 0 || this.#bytes === 0, 'an empty cache has no bytes');
   }
 
   /** Discards results of a key that are older than `version`, including those of gets in flight. */

@@ -6,6 +6,7 @@
 
 import { isGeneratorFunction } from 'node:util/types';
 import { NO_BYTES } from '../../common/bytes.ts';
+import { assert } from '../../common/errors.ts';
 import { modulusOf, ownerOf } from '../../common/partition-map.ts';
 import {
   batchBytes,
@@ -203,6 +204,10 @@ export class Attempt {
 
   /** Refuses all further reads and writes, and ignores the reads that are still pending. */
   end(): void {
+    assert(
+      this.#hasEnded || this.reads.length >= this.#versions.size,
+      'every answered get is among the reads',
+    );
     this.#hasEnded = true;
   }
 

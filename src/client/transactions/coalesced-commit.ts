@@ -6,6 +6,7 @@
  */
 
 import { pushAll } from '../../common/arrays.ts';
+import { assert } from '../../common/errors.ts';
 import { COALESCED_BYTES_TARGET, COALESCED_OPERATIONS_MAX } from '../../common/limits.ts';
 import { ownerOf, type PartitionMap } from '../../common/partition-map.ts';
 import {
@@ -98,6 +99,7 @@ export class CoalescedCommit<M extends Member = Member> {
   }
 
   #add(member: M): void {
+    assert(!member.written.some((name) => this.#written.has(name)), 'no two members write the same key');
     this.members.push(member);
     pushAll(this.items, member.items);
     pushAll(this.reads, member.reads);

@@ -10,7 +10,7 @@
  */
 
 import { createHash } from 'node:crypto';
-import { RingkeepError } from '../../common/errors.ts';
+import { assert, RingkeepError } from '../../common/errors.ts';
 import { IDEMPOTENCY_MS } from '../../common/limits.ts';
 import { TRANSACTION_MARKER_PREFIX } from '../../wire/protocol/index.ts';
 import { CODEC_TAGS, checkIdempotencyKey, decodeValue, encodeItem } from '../calls/index.ts';
@@ -125,8 +125,13 @@ export class Marker {
 
   /** Buffers the write of the marker, after `read` has found none. */
   write(attempt: Attempt, result: unknown): void {
+    const key = this.#freeKey;
+    assert(
+      key !== undefined && attempt.mayHaveRead({ keyspace: this.#context.name, key }, 0),
+      'an attempt writes only a marker that it has found absent',
+    );
     const value: Content = [result, this.#scope, this.#identity.fingerprint, this.#bodyHash];
-    const put = { type: 'put', key: this.#freeKey!, value, ttlMs: IDEMPOTENCY_MS } as const;
+    const put = { type: 'put', key, value, ttlMs: IDEMPOTENCY_MS } as const;
     const item = encodeItem({ ...this.#context, codec: 'msgpack' }, put, 'the result of the transaction');
     attempt.write({ ...item, keyspace: this.#context.name });
   }

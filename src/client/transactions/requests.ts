@@ -5,6 +5,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { NO_BYTES } from '../../common/bytes.ts';
+import { assert } from '../../common/errors.ts';
 import { RESERVATION_MS_MAX } from '../../common/limits.ts';
 import { modulusOf } from '../../common/partition-map.ts';
 import {
@@ -92,6 +93,8 @@ export class TransactionRequests {
   #reservation = '';
   /** The partitions in which the transaction may hold a reservation. */
   readonly #reserved = new Set<number>();
+  /** True from the start of a commit until it is known to have been refused. */
+  #mayHaveCommitted = false;
 
   constructor(context: KeyspaceContext, deadline: CallDeadline) {
     this.#context = context;
@@ -108,12 +111,19 @@ export class TransactionRequests {
     return groups;
   }
 
+  #beginCommit(): void {
+    assert(!this.#mayHaveCommitted, 'a transaction commits again only after a refusal');
+    this.#mayHaveCommitted = true;
+  }
+
   /** Commits, and invalidates the written keys in the client's near caches, whatever the outcome. */
   async commit(items: TransactionItem[], reads: TransactionRead[], ack: AckName): Promise<Receipt> {
     const transact = { items, reads, reservation: this.#reservation };
     const spec = commitSpec(this.#context, transact, ack, this.#deadline.nextOptions);
+    this.#beginCommit();
     try {
       const receipt = await this.#context.runner.submit(spec);
+      this.#mayHaveCommitted = !receipt.transaction!.conflict;
       // A commit ends the reservation in every partition that takes part in it.
       if (receipt.transaction!.id !== '' && this.#reserved.size > 0)
         for (const partition of this.#byPartition([...reads, ...items.map(toRead)]).keys())
@@ -131,8 +141,15 @@ export class TransactionRequests {
     ack: AckName,
   ): Promise<Receipt | null> {
     const commit = { items, reads, ack, deadline: this.#deadline };
+    this.#beginCommit();
     try {
-      return await coalescerOf(this.#context).commit(commit, this.#context.cluster);
+      const receipt = await coalescerOf(this.#context).commit(commit, this.#context.cluster);
+      assert(
+        !receipt?.conditionFailed && !receipt?.transaction?.conflict,
+        'the refusal of a group reaches no member',
+      );
+      this.#mayHaveCommitted = receipt !== null;
+      return receipt;
     } finally {
       for (const item of items) this.#context.invalidate(item.keyspace, item.key);
     }

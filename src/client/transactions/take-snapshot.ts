@@ -9,7 +9,7 @@
 import { maxOf } from '../../common/arrays.ts';
 import { backoff } from '../../common/backoff.ts';
 import { NO_BYTES } from '../../common/bytes.ts';
-import { RingkeepError } from '../../common/errors.ts';
+import { assert, RingkeepError } from '../../common/errors.ts';
 import { CLUSTER_SNAPSHOT_HOLD_MS, CLUSTER_SNAPSHOT_HOLD_MS_MAX } from '../../common/limits.ts';
 import { impliedCount, type PartitionMap, slicesOf } from '../../common/partition-map.ts';
 import { parseCounter } from '../../common/text.ts';
@@ -191,6 +191,7 @@ class SnapshotTaker {
       const text = `partition ${partition} had no steady leader while the snapshot was taken, or its node answered too slowly`;
       throw new RingkeepError('UNAVAILABLE', text, 'not_applied', { partition });
     }
+    assert(captured.size === map.partitions, 'a snapshot has one view of each partition');
     return map;
   }
 
