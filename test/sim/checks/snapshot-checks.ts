@@ -2,15 +2,17 @@
  * Checks the cluster snapshots of one SDK client, which takes one at a time. A snapshot must equal the ghost logs at the moment
  * between its holds and its releases, which the client's requests show.
  */
+import { inspect } from 'node:util';
+import { decodeValue } from '../../../src/client/calls/codec.ts';
 import type { ScannedEntry } from '../../../src/client/index.ts';
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import type { SnapshotOperation, SnapshotReply } from '../../../src/wire/protocol/messages.ts';
 import type { World } from '../world.ts';
 import type { ClientChecks } from './client-checks.ts';
-import { isSaltedCounter } from './salted-counter-checks.ts';
 
-/** The first key that is compared. The markers of idempotency keys sort before it. */
-export const SNAPSHOT_FROM = 'A';
+function describeRow(key: string, value: unknown, expiresAt: number): string {
+  return `${key}=${value instanceof Uint8Array ? toLatin1(value) : inspect(value)} until ${expiresAt}`;
+}
 
 /** The ghost logs at the first release of one try. */
 interface Capture {
@@ -65,13 +67,10 @@ export class SnapshotChecks {
     return this.#views.get(view)!.lengths[partition]!;
   }
 
-  /** Checks all entries of the client's last snapshot, from `SNAPSHOT_FROM` on. */
+  /** Checks all entries of the client's last snapshot in the default keyspace. */
   checkEntries(client: string, entries: readonly ScannedEntry[]): void {
     const { rows } = this.#capture!;
-    const found = entries.map(
-      ({ key, value, expiresAt }) =>
-        `${key}=${value instanceof Uint8Array ? toLatin1(value) : value} until ${expiresAt ?? 0}`,
-    );
+    const found = entries.map(({ key, value, expiresAt }) => describeRow(key, value, expiresAt ?? 0));
     const missing = rows.filter((row) => !found.includes(row));
     const extra = found.filter((row) => !rows.includes(row));
     this.#world.check(
@@ -83,11 +82,14 @@ export class SnapshotChecks {
 
   #describeGhosts(): string[] {
     const { transactions, counterChecks } = this.#checks;
-    return [...transactions.currentStates()].flatMap(([name, { kind, content, expiresAt }]) => {
-      const key = name.slice(1);
-      if (kind === 'absent' || !name.startsWith('\0') || key < SNAPSHOT_FROM) return [];
-      const value = isSaltedCounter(key) ? Number(content) + counterChecks.subCounterSum(key) : content;
-      return `${key}=${value} until ${expiresAt}`;
+    return [...transactions.currentStates()].flatMap(([name, { kind, codec, content, expiresAt }]) => {
+      if (kind === 'absent' || !name.startsWith('\0')) return [];
+      const key = Buffer.from(name.slice(1), 'latin1').toString();
+      const value =
+        kind === 'counter'
+          ? Number(content) + counterChecks.subCounterSum(key)
+          : decodeValue(codec!, Buffer.from(content, 'latin1'));
+      return describeRow(key, value, expiresAt);
     });
   }
 }

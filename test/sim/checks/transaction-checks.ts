@@ -87,7 +87,7 @@ export class TransactionChecks {
     const states = new Map<string, KeyState>();
     for (const ghost of this.#ghosts)
       for (const name of ghost.presentKeys(ghost.length))
-        if (ownerGhost(this.#ghosts, name.slice(1)) === ghost) states.set(name, ghost.lastOf(name));
+        if (ghost.owns(name, ghost.length)) states.set(name, ghost.lastOf(name));
     for (const { parts } of this.decisions.values())
       for (const [name, state] of parts.filter(isLocked).flatMap(({ future }) => [...future]))
         states.set(name, state);

@@ -13,7 +13,7 @@ import type { ObservedClient, PageListener } from './observed-client.ts';
 import { pickKeys, stallSometimes } from './transaction-draws.ts';
 
 /** The range of all lists. */
-export const ALL_LISTS = { gte: 'l', lt: 'm' };
+export const ALL_LISTS = { gte: 'l0', lt: 'l:' };
 /** The number of lists in use. After every `APPENDS_PER_LIST` appends, the oldest is replaced by a new, absent key. */
 const ACTIVE_LISTS = 5;
 const APPENDS_PER_LIST = 8;

@@ -63,7 +63,7 @@ function readAndWrite(
 ): Promise<boolean> {
   const { keys, counters, saltedCounters } = workload;
   const body = async (tx: Transaction): Promise<boolean> => {
-    if (world.chance(0.15)) await client.scan(tx, { gte: 'k', lt: 'l' });
+    if (world.chance(0.15)) await client.scan(tx, { gte: 'k0', lt: 'k:' });
     else if (world.chance(0.7))
       await tx.getMany(pickKeys(world, [...keys, ...counters, ...saltedCounters.slice(0, 1)], 2));
     await stallSometimes(world);

@@ -9,7 +9,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ScannedEntry, Transaction } from '../../../src/client/index.ts';
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import { RingkeepError } from '../../../src/common/errors.ts';
-import { SNAPSHOT_FROM } from '../checks/snapshot-checks.ts';
 import { userName } from '../checks/transaction-checks.ts';
 import { TransactionHistory } from '../checks/transaction-history.ts';
 import type { Cluster } from '../cluster.ts';
@@ -21,6 +20,7 @@ import { writeSharedKeys } from './shared-key-calls.ts';
 import { pickKeys, stallSometimes } from './transaction-draws.ts';
 
 const ACCOUNTS = ['a0', 'a1', 'a2', 'a3', 'a4'];
+const ALL_ACCOUNTS = { gte: 'a0', lt: 'a5' };
 const CLIENTS = 2;
 const WORKERS_PER_CLIENT = 3;
 /** The mean lifetime of a client, in ms. */
@@ -211,7 +211,7 @@ export class TransactionWorkload {
     const world = this.#world;
     const [scans, throws] = [world.chance(0.5), world.chance(0.5)];
     const readAll = async (tx: Transaction): Promise<unknown[]> => {
-      if (scans) return (await client.scan(tx, { gte: 'a', lt: 'b' })).map(({ value }) => value);
+      if (scans) return (await client.scan(tx, ALL_ACCOUNTS)).map(({ value }) => value);
       const first = await tx.getMany(ACCOUNTS.slice(0, 2));
       await stallSometimes(world);
       return [...first, ...(await tx.getMany(ACCOUNTS.slice(2)))];
@@ -230,21 +230,21 @@ export class TransactionWorkload {
     const calledAt = this.#world.now;
     const snapshot = await client.db.snapshot();
     const takenAt = this.#world.now;
-    const entries = await client.scan(snapshot, { gte: SNAPSHOT_FROM }, 300).finally(() => snapshot.close());
+    const entries = await client.scan(snapshot, {}, 1_000).finally(() => snapshot.close());
     client.snapshots.checkEntries(client.id, entries);
-    const startingWith = (letter: string): ScannedEntry[] =>
-      entries.filter(({ key }) => key.startsWith(letter));
+    const within = ({ gte, lt }: typeof ALL_LISTS): ScannedEntry[] =>
+      entries.filter(({ key }) => gte <= key && key < lt);
     this.#history.add(
       client.id,
       'snapshot',
-      [scanStep(ALL_LISTS, startingWith('l'))],
+      [scanStep(ALL_LISTS, within(ALL_LISTS))],
       calledAt,
       'ok',
       takenAt,
     );
     this.#checkSum(
       `${client.id}'s snapshot`,
-      startingWith('a').map(({ value }) => value),
+      within(ALL_ACCOUNTS).map(({ value }) => value),
     );
   }
 
