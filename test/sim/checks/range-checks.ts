@@ -251,10 +251,11 @@ export class RangeChecks {
   }
 }
 
-/** Whether a user key (latin1) is of a range. All simulated clients use one keyspace. */
+/** Whether a user key (latin1) is of a range. The checked clients read the default keyspace, or all. */
 function isInRange(name: string, { from, to, allKeyspaces }: ScanOperation | WatchOperation): boolean {
   if (name.startsWith(RECORD_PREFIX)) return false;
   if (allKeyspaces) return true;
+  if (!name.startsWith('\0')) return false;
   const key = name.slice(1);
   return key >= toLatin1(from ?? new Uint8Array(0)) && (!to?.length || key < toLatin1(to));
 }

@@ -151,14 +151,15 @@ export class ListCalls {
     if (world.chance(0.7)) this.#openKeys.delete(idempotencyKey);
   }
 
-  /** Starts small transactions together, so that their commits are coalesced. Some read a list that another writes. */
+  /** Starts small transactions together, so that their commits are coalesced. Pairs may read each other's lists. */
   appendTogether(client: ObservedClient): Promise<void> {
     const world = this.#world;
     const active = this.#activeLists;
     const options: TransactionOptions = { coalesce: true, ack: world.chance(0.1) ? 'all' : 'quorum' };
+    const isPaired = world.chance(0.5);
     const calls = active
-      .filter(() => world.chance(0.8))
-      .map((key) => this.append(client, options, world.chance(0.5) ? [key] : [key, world.pick(active)]));
+      .slice(0, 4)
+      .map((key, at) => this.append(client, options, isPaired ? [key, active[at ^ 1]!] : [key]));
     return allEnded(calls);
   }
 

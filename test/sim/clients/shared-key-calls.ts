@@ -10,7 +10,7 @@ import type { TransactionHistory } from '../checks/transaction-history.ts';
 import type { Cluster } from '../cluster.ts';
 import type { World } from '../world.ts';
 import type { ObservedClient } from './observed-client.ts';
-import { nextTtl } from './sim-batch.ts';
+import { KEEP_TTL_CHANCE, nextTtl } from './sim-batch.ts';
 import { pickKeys, stallSometimes } from './transaction-draws.ts';
 import { DEFAULT_READ, nextCondition, SINGLE_KEY } from './workload.ts';
 
@@ -26,18 +26,25 @@ function drawItems({ world, workload, checks }: Cluster, client: ObservedClient)
     const condition =
       roll < 0.1 || world.chance(0.15) ? nextCondition(world, checks.versionOf(key), 'put') : null;
     if (roll < 0.25) return { kind: roll < 0.1 ? 'check' : 'delete', key, input: '', condition, ttlMs: 0 };
-    return { kind: 'put', key, input: client.uniqueText(), condition, ttlMs };
+    return {
+      kind: 'put',
+      key,
+      input: client.uniqueText(),
+      condition,
+      ttlMs,
+      keepTtl: world.chance(KEEP_TTL_CHANCE),
+    };
   });
   if (saltedCounters.length > 0 && world.chance(0.3))
     items.push({ kind: 'increment', key: world.pick(saltedCounters), input: '1', condition: null, ttlMs: 0 });
   return items;
 }
 
-function toOperation({ kind, key, input, condition, ttlMs }: Item): TransactOperation {
+function toOperation({ kind, key, input, condition, ttlMs, keepTtl }: Item): TransactOperation {
   return {
     type: kind,
     key,
-    ...(kind === 'put' && { value: Buffer.from(input) }),
+    ...(kind === 'put' && { value: Buffer.from(input), keepTtl }),
     ...(ttlMs > 0 && { ttlMs }),
     ...(condition?.kind === 'CONDITION_ABSENT' && { ifAbsent: true }),
     ...(condition?.kind === 'CONDITION_EXISTS' && { ifExists: true }),
@@ -67,9 +74,9 @@ function readAndWrite(
     else if (world.chance(0.7))
       await tx.getMany(pickKeys(world, [...keys, ...counters, ...saltedCounters.slice(0, 1)], 2));
     await stallSometimes(world);
-    for (const { kind, key, input, ttlMs } of items) {
+    for (const { kind, key, input, ttlMs, keepTtl } of items) {
       const expiry = { ttlMs: ttlMs || undefined };
-      if (kind === 'put') tx.put(key, Buffer.from(input), expiry);
+      if (kind === 'put') tx.put(key, Buffer.from(input), { ...expiry, keepTtl });
       else if (kind === 'increment') tx.increment(key, 1, expiry);
       else tx.delete(key);
     }
