@@ -53,11 +53,20 @@ const SMOKE = [
 /** This simulation takes ten minutes, and its checks keep several GiB of history. */
 const SHORT_LIVED_CLIENTS = 'test/sim/short-lived-clients.test.ts';
 /**
- * Files that use fake timers. Each gets a process of its own: in a shared one, its fake clock would catch the timers that earlier
- * files left behind. scripts/check-source.mjs checks that they have this suffix.
+ * Files that use fake timers. They share processes only with each other, because a fake clock would catch the timers that the
+ * servers of other tests leave behind. scripts/check-source.mjs checks that they have this suffix.
  */
 const WITH_FAKE_TIMERS = ['{src,lab,bench,test}/**/*.timers.test.ts'];
+/**
+ * Node imports the files itself. Vite would transform all sources again for each project, and turn each use of an imported name
+ * into the call of a getter. `vi.mock` and `vi.resetModules` need Vite.
+ */
+const NATIVE_IMPORTS = {
+  experimental: { viteModuleRunner: false, nodeLoader: false },
+  setupFiles: ['test/support/native-imports.mjs'],
+};
 const SIDE_BY_SIDE = {
+  ...NATIVE_IMPORTS,
   // These limits only detect hangs. The slowest tests take 20 s, and must pass on a busy machine that is four times slower.
   testTimeout: 180_000,
   hookTimeout: 180_000,
@@ -103,14 +112,7 @@ export default defineConfig({
           exclude: [...EXHAUSTIVE, ...SLOW, SHORT_LIVED_CLIENTS, ...WITH_FAKE_TIMERS],
         },
       },
-      {
-        test: {
-          ...SIDE_BY_SIDE,
-          name: 'timers',
-          include: WITH_FAKE_TIMERS,
-          isolate: true,
-        },
-      },
+      { test: { ...SIDE_BY_SIDE, name: 'timers', include: WITH_FAKE_TIMERS } },
       { test: { ...SIDE_BY_SIDE, name: 'smoke', include: SMOKE } },
       { test: { ...SIDE_BY_SIDE, ...OVERLAPPING, name: 'slow', include: SLOW } },
       { test: { ...SIDE_BY_SIDE, ...OVERLAPPING, name: 'cluster', include: WITH_CLUSTER, exclude: SMOKE } },
@@ -175,7 +177,12 @@ export default defineConfig({
     ].map(({ test }) => ({
       test: {
         ...test,
-        setupFiles: ['test/support/seed.ts', 'test/support/own-config.ts', 'test/support/thread-pool.ts'],
+        setupFiles: [
+          ...('setupFiles' in test ? test.setupFiles : []),
+          'test/support/seed.ts',
+          'test/support/own-config.ts',
+          'test/support/thread-pool.ts',
+        ],
       },
       resolve: FROM_SOURCE,
     })),

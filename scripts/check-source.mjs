@@ -62,7 +62,7 @@ function checkPurity(file, source) {
   visit(source);
 }
 
-/** vitest.config.ts isolates a test file by this suffix. */
+/** vitest.config.ts separates these test files from the others by this suffix. */
 function checkFakeTimers(file) {
   const text = readFileSync(file, 'utf8');
   if (file.endsWith('.timers.test.ts') || !/useFakeTimers|virtual-time/.test(text)) return;

@@ -1,17 +1,25 @@
 /** Runs the check of G13 on virtual time against scripted write latencies, and reads its verdict. */
+import { syncBuiltinESMExports } from 'node:module';
+import timers from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { RingkeepError } from '#src/common/errors.ts';
 import { type CheckedFault, SickNodeCheck, type SickNodeResult } from './sick-node-check.ts';
 import { judgeSickNodes } from './sick-node-verdict.ts';
 import { nowUs } from './workload/index.ts';
 
-const { sleep } = vi.hoisted(() => ({
-  sleep: (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms)),
-}));
-// Fake timers do not replace this module.
-vi.mock('node:timers/promises', () => ({ setTimeout: sleep }));
-beforeEach(() => void vi.useFakeTimers());
-afterEach(() => void vi.useRealTimers());
+const sleep = (ms = 0): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
+
+beforeEach(() => {
+  vi.useFakeTimers();
+  // Fake timers do not replace this module.
+  vi.spyOn(timers, 'setTimeout').mockImplementation(sleep);
+  syncBuiltinESMExports();
+});
+afterEach(() => {
+  vi.useRealTimers();
+  vi.restoreAllMocks();
+  syncBuiltinESMExports();
+});
 
 const FAST_MS = 5;
 const TIMEOUT_MS = 10_000;

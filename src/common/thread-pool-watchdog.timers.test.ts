@@ -3,8 +3,8 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 
 it('submits one job to the thread pool every 5 s, however often it is started', async () => {
   // The setup file has already started the watchdog of the cached module.
-  vi.resetModules();
-  const { startThreadPoolWatchdog } = await import('./thread-pool-watchdog.ts');
+  const fresh = './thread-pool-watchdog.ts?fresh';
+  const { startThreadPoolWatchdog } = await import(fresh);
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const resources: string[] = [];

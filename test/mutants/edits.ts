@@ -53,9 +53,13 @@ export function expectOne<T>(found: readonly T[], description: string): T {
   return found[0]!;
 }
 
-/** Parses a file. */
+const parsed = new Map<string, ts.SourceFile>();
+
+/** Parses a file. Many mutants share one, so the latest tree of each path is kept. */
 export function parse(file: string, text: string): ts.SourceFile {
-  return ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true);
+  if (parsed.get(file)?.text !== text)
+    parsed.set(file, ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true));
+  return parsed.get(file)!;
 }
 
 function findBodies(name: string, sources: Sources): ts.Block[] {

@@ -45,12 +45,17 @@ describe('every mutant', () => {
   });
 
   it('finds its places in the tested code, and the same ones after a file is moved and reformatted', () => {
+    const reformatted = new Map<string, string>();
     for (const { name, edits } of BUGS) {
       for (const edit of edits) {
-        const { file } = computeSplices([edit], SOURCES)[0]!;
+        const splices = computeSplices([edit], SOURCES);
+        const { file } = splices[0]!;
         expect(file, name).not.toMatch(/\/(chaos|check)\//);
         const text = SOURCES.get(file)!;
-        expect(reprint(edited(reprint(text), edit)), name).toBe(reprint(edited(text, edit)));
+        if (!reformatted.has(file)) reformatted.set(file, reprint(text));
+        expect(reprint(edited(reformatted.get(file)!, edit)), name).toBe(
+          reprint(mutate(text, join(ROOT, file), splices)),
+        );
       }
     }
   });

@@ -11,7 +11,7 @@ import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { createVitest, type Vitest } from 'vitest/node';
 import { FROM_SOURCE } from '../support/from-source.ts';
-import { mutate, type Splice, transpile } from '../support/typescript-source.mjs';
+import { mutate, type Splice } from '../support/typescript-source.mjs';
 import type { FailedRun, Run } from './child.ts';
 import { computeSplices, type Edit, expectOne, ROOT, readSources } from './edits.ts';
 
@@ -46,8 +46,6 @@ export async function runSimulations(
   edits: readonly Edit[],
 ): Promise<FailedRun[]> {
   const splices = computeSplices(edits, SOURCES);
-  // Made here, where the compiler is loaded once for all children.
-  for (const { file } of splices) await transpile(mutate(SOURCES.get(file)!, join(ROOT, file), splices));
   const args = ['--import', LOADER, CHILD, JSON.stringify({ runs, until: until.source })];
   const env = { ...process.env, RINGKEEP_MUTANT: JSON.stringify(splices) };
   const { stdout } = await promisify(execFile)(process.execPath, args, { env, timeout: TRIAL_TIMEOUT_MS });

@@ -28,6 +28,8 @@ beforeEach(({ task, onTestFailed }) => {
     const hint = `\nRepeat with: ${sized('', 'RINGKEEP_SCALE=full ')}RINGKEEP_SEED=${SEED} npx vitest run ${file}`;
     // The terminal reporter prints the message, and the JSON reporter the stack.
     for (const error of task.result?.errors ?? []) {
+      // A test file that imports SEED may evaluate this module a second time.
+      if (error.message.endsWith(hint)) continue;
       error.message += hint;
       if (error.stack !== undefined) error.stack += hint;
     }

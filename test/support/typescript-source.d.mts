@@ -10,4 +10,3 @@ export interface Splice {
 
 export declare const mutated: readonly string[];
 export declare function mutate(source: string, path: string, splices?: readonly Splice[]): string;
-export declare function transpile(source: string): Promise<string>;

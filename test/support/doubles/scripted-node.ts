@@ -185,13 +185,22 @@ export class ScriptedNode {
 
   reports(): ReplicaReport[] {
     return [...this.removed, ...this.replicas.values()].map((replica) => {
-      const { log, damaged, ...rest } = replica;
+      const { log, damaged, levelTarget, split } = replica;
       const held: ReplicaState = damaged ? 'damaged' : replica.ledEpoch > 0 ? 'leader' : 'follower';
       const state = this.removed.includes(replica) ? 'removed' : held;
-      const { id, levelTarget, ...durable } = rest;
-      return {
-        ...durable,
-        replica: id,
+      // This runs at every step. With rest and spread, it takes half the time of the controller's tests.
+      const report: ReplicaReport = {
+        partition: replica.partition,
+        promiseEpoch: replica.promiseEpoch,
+        reservationId: replica.reservationId,
+        configuration: replica.configuration,
+        voters: replica.voters,
+        previousVoters: replica.previousVoters,
+        commitIndex: replica.commitIndex,
+        ledEpoch: replica.ledEpoch,
+        established: replica.established,
+        paused: replica.paused,
+        replica: replica.id,
         state,
         lastEpoch: log.at(-1)?.epoch ?? 0,
         lastIndex: log.length,
@@ -200,6 +209,8 @@ export class ScriptedNode {
         levelTarget: levelTarget.startsWith('?') ? '' : levelTarget,
         levelLearners: [...replica.levelLearners],
       };
+      if (split !== undefined) report.split = split;
+      return report;
     });
   }
 }
