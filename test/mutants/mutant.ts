@@ -38,6 +38,15 @@ const SPLITS: SimulationOptions = {
   faults: { split: 20, crash: 4, pause: 4, wipe: 0, damage: 0, store: 0, drain: 0, move: 0 },
 };
 
+/** The first cluster has few faults, so that the links are at work when their own faults come. */
+const LINKS: SimulationOptions = {
+  ...drawOnly(),
+  applications: true,
+  faultMs: 4_000,
+  faultEveryMs: 2_000,
+  shape: { nodes: 3, spares: 0, partitions: 3, controllers: 1 },
+};
+
 /** Simulations that quickly expose bugs which the default faults expose only rarely. */
 export const SCENARIOS = {
   plain: BASE,
@@ -69,6 +78,9 @@ export const SCENARIOS = {
     shape: { leaseMs: 300, clients: 1 },
     faults: onlyFaults(['pauseController', 'slowClock', 'slowEtcd', 'crash']),
   },
+  standby: { ...LINKS, standby: true },
+  roleChanges: { ...LINKS, standby: true, roleChanges: true, faultMs: 300 },
+  regions: { ...LINKS, regions: true },
 } satisfies Record<string, SimulationOptions>;
 
 /** The name of one of them. */

@@ -1,6 +1,6 @@
 /** Compares snapshots and files of lost writes with what the workload has recorded. All checks throw assertion errors. */
+import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
-import { expect } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { type LinkPosition, POSITION_KEY, STANDBY_KEYSPACE } from '../../src/common/link-position.ts';
 import type { Promotion } from '../../src/link/index.ts';
@@ -24,14 +24,18 @@ export type Rows = ReadonlyMap<string, Row>;
 /** The lost writes of the default keyspace, in their order. */
 export type LostRows = readonly (readonly [key: string, row: Row])[];
 
+function expectNone(found: readonly unknown[], description: string): void {
+  assert(found.length === 0, `${description}: ${JSON.stringify(found)}`);
+}
+
 /** Resolves with the rows of one moment, or with null if the cluster says that it is inconsistent at that moment. */
-export async function takeSnapshot(db: RingkeepClient): Promise<Rows | null> {
+export async function takeSnapshot(db: RingkeepClient, { allowsGap = false } = {}): Promise<Rows | null> {
   const snapshot = await db.snapshot();
   try {
     const position = (await snapshot.keyspace(STANDBY_KEYSPACE).get(POSITION_KEY)) as
       | LinkPosition
       | undefined;
-    expect(position?.gap, 'a gap').toBeUndefined();
+    assert(allowsGap || position?.gap === undefined, `a gap: ${position?.gap}`);
     if (position?.copy || position?.rejoin) return null;
     const rows = new Map<string, Row>();
     for await (const row of snapshot.scan()) rows.set(String(row.key), row);
@@ -59,32 +63,30 @@ export function checkMoment(rows: Rows): void {
   const balances = ACCOUNTS.map(
     (key) => (rows.get(key)?.value as Account | undefined)?.balance ?? Number.NaN,
   );
-  expect(
-    balances.reduce((sum, balance) => sum + balance),
-    'the sum',
-  ).toBe(ACCOUNTS.length * OPENING_BALANCE);
+  const sum = balances.reduce((total, balance) => total + balance);
+  assert.equal(sum, ACCOUNTS.length * OPENING_BALANCE, `the sum is ${sum}`);
   const replayed = ACCOUNTS.map(() => OPENING_BALANCE);
   for (const { from, to, amount } of valuesOf<Transfer>(rows, 'transfer:')) {
     replayed[ACCOUNTS.indexOf(from)]! -= amount;
     replayed[ACCOUNTS.indexOf(to)]! += amount;
   }
-  expect(balances, 'the balances after all transfers').toEqual(replayed);
+  assert.deepEqual(balances, replayed, `the balances are ${balances}, but the transfers give ${replayed}`);
   const handled = valuesOf<string>(rows, 'handled:').sort();
-  expect(
+  expectNone(
     handled.filter((key) => !rows.has(key)),
     'messages that were never sent',
-  ).toEqual([]);
-  expect(
+  );
+  expectNone(
     handled.filter((key, at) => key === handled[at + 1]),
     'messages that were handled twice',
-  ).toEqual([]);
+  );
 }
 
 /** Checks that the message of every transfer was handled. */
 export function checkAllHandled(rows: Rows): void {
   const handled = new Set(valuesOf<string>(rows, 'handled:'));
   const open = [...rows.keys()].filter((key) => key.startsWith('transfer:') && !handled.has(key));
-  expect(open, 'messages that were never handled').toEqual([]);
+  expectNone(open, 'messages that were never handled');
 }
 
 /** Returns whether a key has the state that its recorded write gave it. */
@@ -119,14 +121,13 @@ export class Ledger {
         ({ key }) => key.startsWith('transfer:') && accounts.filter(({ by }) => by === key).length !== 2,
       ),
     };
-    for (const [rule, found] of Object.entries(violations))
-      expect(found, `writes that are ${rule}`).toEqual([]);
+    for (const [rule, found] of Object.entries(violations)) expectNone(found, `writes that are ${rule}`);
   }
 
   /** Checks that the fencing tokens of a term continue the earlier ones. `promotion` has ended that term. */
   checkTokens(tokens: readonly number[], promotion?: Promotion): void {
     for (const token of tokens) {
-      expect(token, 'the next fencing token').toBeGreaterThan(this.#lastToken);
+      assert(token > this.#lastToken, `the fencing token ${token} follows ${this.#lastToken}`);
       this.#lastToken = token;
     }
     if (promotion?.areVersionsHigher === false) this.#lastToken = 0;

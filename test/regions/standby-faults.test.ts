@@ -64,7 +64,12 @@ class Run {
 
   #startWorkload(): Workload {
     const { primary, standby } = this.#deployment;
-    const workload = new Workload(primary, standby, this.#random.integer(2 ** 32), this.#fail);
+    const workload = new Workload(
+      primary.cluster,
+      standby.cluster,
+      this.#random.integer(2 ** 32),
+      this.#fail,
+    );
     onTestFinished(() => workload.kill());
     return workload;
   }

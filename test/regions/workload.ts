@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Message, RingkeepClient } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 import { createRandom, type Random } from '../../src/common/random.ts';
-import type { Region } from './deployment.ts';
+import type { TestCluster } from '../../src/testing/index.ts';
 
 /** The keys of the accounts. */
 export const ACCOUNTS: readonly string[] = Array.from({ length: 16 }, (_, at) => `account:${at}`);
@@ -23,7 +23,10 @@ const PAUSE_MS_MAX = 80;
 const BACKOFF_FACTOR = 20;
 const BACKOFF_MS_MAX = 5_000;
 const OUTAGE_CODES =
-  /^(UNAVAILABLE|NO_QUORUM|ACK_NOT_REACHED|NOT_LEADER|NOT_READY|OVERLOADED|DEADLINE_EXCEEDED|CONFLICT|READ_ONLY|WRITE_LOST|FENCED|VIEW_GONE)$/;
+  /^(UNAVAILABLE|NO_QUORUM|ACK_NOT_REACHED|NOT_LEADER|NOT_READY|OVERLOADED|DEADLINE_EXCEEDED|CONFLICT|READ_ONLY|WRITE_LOST|FENCED|VIEW_GONE|DISK_FULL|SHUTTING_DOWN|SESSION_EXPIRED)$/;
+
+/** A cluster, which may also be a simulated one. */
+type Reachable = Pick<TestCluster, 'connect' | 'now'>;
 
 /** The value of an account. `by` is the key of its last transfer. */
 export interface Account {
@@ -69,7 +72,8 @@ export class Workload {
   readonly writes: Write[] = [];
   /** The fencing tokens of one lock, in the order of its grants. */
   readonly tokens: number[] = [];
-  readonly #primary: Region;
+  readonly #primary: Reachable;
+  readonly #pauseMsMax: number;
   readonly #db: RingkeepClient;
   readonly #standby: RingkeepClient;
   readonly #fail: (error: unknown) => void;
@@ -77,11 +81,18 @@ export class Workload {
   #state: 'running' | 'draining' | 'killed' = 'running';
 
   /** `fail` receives the errors that no fault explains. */
-  constructor(primary: Region, standby: Region, seed: number, fail: (error: unknown) => void) {
+  constructor(
+    primary: Reachable,
+    standby: Reachable,
+    seed: number,
+    fail: (error: unknown) => void,
+    pauseMsMax = PAUSE_MS_MAX,
+  ) {
     const random = createRandom(seed);
     this.#primary = primary;
-    this.#db = primary.cluster.connect({ codec: 'json' });
-    this.#standby = standby.cluster.connect();
+    this.#pauseMsMax = pauseMsMax;
+    this.#db = primary.connect({ codec: 'json' });
+    this.#standby = standby.connect();
     this.#fail = (error) => {
       if (this.#state !== 'killed' && !isOutage(error)) fail(error);
     };
@@ -125,12 +136,12 @@ export class Workload {
   }
 
   async #repeat(action: (random: Random) => Promise<void>, random: Random): Promise<void> {
-    for (; this.#state === 'running'; await rest(random.integer(PAUSE_MS_MAX)))
+    for (; this.#state === 'running'; await rest(random.integer(this.#pauseMsMax)))
       await action.call(this, random).catch(this.#fail);
   }
 
   #record(key: string): Write {
-    const write = { key, acknowledgedAt: this.#primary.cluster.now(), isAwaited: false };
+    const write = { key, acknowledgedAt: this.#primary.now(), isAwaited: false };
     this.writes.push(write);
     return write;
   }

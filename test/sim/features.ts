@@ -60,6 +60,12 @@ const ROWS = {
   schedules: { share: 0.4, requires: ['applications'] },
   /** It has consumer groups. */
   groups: { share: 0.5, requires: ['applications'] },
+  /** The cluster gets a standby, which is promoted at the end. */
+  standby: { share: 0.25, requires: ['applications'] },
+  /** The former primary then rejoins, and the roles change again under load and further faults. */
+  roleChanges: { share: 0.6, requires: ['standby'] },
+  /** The cluster is one of three regions that share keyspaces. A region cannot have a standby. */
+  regions: { share: 0.25, requires: ['applications'], excludes: ['standby'] },
 } as const;
 
 /** The name of a row. */

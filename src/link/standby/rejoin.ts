@@ -5,6 +5,7 @@
  */
 import { HistoryLostError } from '../../backup/index.ts';
 import { invalid } from '../../client/calls/index.ts';
+import { assert } from '../../common/errors.ts';
 import { hasPassed, type LinkPosition } from '../../common/link-position.ts';
 import {
   beginCopy,
@@ -65,10 +66,12 @@ async function undoLostWrites(
   signal: AbortSignal,
 ): Promise<void> {
   const start = promoted.promotion!.start!;
+  const saved = target.position?.rejoin;
+  assert(saved?.term === promoted.promotion!.term, 'lost writes are saved before they are undone');
   await checkMarks(primary, start.marks, signal);
   const steps = new Steps(target, signal);
   let hasUndone = false;
-  for await (const rows of lostRows(target.member, promoted, target.position!.rejoin!.ends, signal)) {
+  for await (const rows of lostRows(target.member, promoted, saved.ends, signal)) {
     const names = [...new Set(rows.map(({ name }) => name))];
     await steps.addRows(await Promise.all(names.map((name) => readRow(primary.context, name, signal))));
     hasUndone = true;

@@ -5,7 +5,7 @@
  */
 import { checkSignal, pause } from '../../backup/index.ts';
 import { invalid } from '../../client/calls/index.ts';
-import { RingkeepError } from '../../common/errors.ts';
+import { assert, RingkeepError } from '../../common/errors.ts';
 import { SWITCH_OVER_WAIT_MS } from '../../common/limits.ts';
 import { hasPassed } from '../../common/link-position.ts';
 import { describeError, indexesOf, type Member, stateOf, Target } from '../stream/index.ts';
@@ -130,6 +130,10 @@ export async function switchOver(
     await standby.changeRole({ term: primary.role.term });
   const pausedAt = performance.now();
   if (!isDecided) await handOver(primary, standby, waitMs, signal);
+  assert(
+    primary.role.kind === 'deposed',
+    'a switch-over promotes the standby only after the primary is deposed',
+  );
 
   // An interruption from here on would leave both clusters read-only.
   const uninterrupted = new AbortController().signal;

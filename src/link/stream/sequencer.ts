@@ -7,6 +7,7 @@
  */
 
 import { pushAll } from '../../common/arrays.ts';
+import { assert } from '../../common/errors.ts';
 import { Fifo } from '../../common/fifo.ts';
 import { LINK_ORDER_WAIT_MS } from '../../common/limits.ts';
 import {
@@ -254,6 +255,7 @@ export class Sequencer {
     const rows = [...entry.rows];
     for (const vote of entry.links) {
       const { finishes } = this.#queues[vote.partition]!;
+      assert(!this.#lacksFinish(vote), 'a unit has all parts of its transaction');
       pushAll(rows, finishes.get(vote.index) ?? NO_ROWS);
       finishes.delete(vote.index);
     }

@@ -4,6 +4,7 @@
  */
 
 import { minOf } from '../../common/arrays.ts';
+import { assert } from '../../common/errors.ts';
 import { LINK_STEP_ROWS_MAX, TRANSACTION_KEY_BYTES_MAX } from '../../common/limits.ts';
 import type { Copy, LinkPosition } from '../../common/link-position.ts';
 import { isCopied, type Row, readRow } from './rows.ts';
@@ -61,6 +62,14 @@ export class Steps {
   /** Adds units in their order, and writes the steps that they fill. */
   async addUnits(units: readonly Unit[]): Promise<void> {
     for (const [at, unit] of units.entries()) {
+      assert(
+        unit.partition <= this.#indexes.length,
+        'the partitions of a link begin in the order of their numbers',
+      );
+      assert(
+        unit.index >= (this.#indexes[unit.partition] ?? 0),
+        'the units of a partition keep the order of its log',
+      );
       // Only a write of a single key can be a touch.
       const rows = unit.rows[0]?.kind === 'touch' ? await this.#renew(units, at) : unit.rows;
       if (!this.#fits(rows)) await this.flush();
@@ -80,7 +89,9 @@ export class Steps {
 
   /** Writes a step, even if it has no rows. */
   async flush(): Promise<void> {
+    const keyBytes = this.#keyBytes;
     await this.#target.write(this.position, this.#rows.values(), this.#signal);
+    assert(this.#keyBytes === keyBytes, 'no row is added while a step is written');
     this.writtenAt = performance.now();
     this.#rows.clear();
     this.#bytes = 0;
@@ -100,6 +111,7 @@ export class Steps {
 
   #add(row: Row): void {
     if (!isCopied(row)) return;
+    assert(row.kind !== 'touch', 'a step has only puts and deletions');
     this.#rows.set(row.name, row);
     this.#keyBytes += row.name.length;
     this.#bytes += row.value.length;

@@ -66,7 +66,7 @@ export class Applications {
       seed: cluster.world.seed,
       build: { sdk, isOldRelease: false, hasKeepTtl: false },
       journal: followGhosts(cluster.ghosts),
-      hasStandby: false,
+      hasStandby: cluster.shape.standby === true,
       faults,
       connect: (options) =>
         this.#connect('app0', { requestTimeoutMs: PATIENT_MS, connectTimeoutMs: PATIENT_MS, ...options }),

@@ -20,6 +20,8 @@ import { workers } from '../../model/features/workers.ts';
 import { writes } from '../../model/features/writes.ts';
 import type { Feature } from '../../model/world.ts';
 import type { FeatureChoices } from '../features.ts';
+import { regions } from './regions.ts';
+import { standby } from './standby.ts';
 import type { SimulatedWorld } from './world.ts';
 
 /** Returns the features in the order of test/model/features/index.ts, which explains that order. */
@@ -35,11 +37,14 @@ export function selectFeatures(has: FeatureChoices): Record<string, (world: Simu
     locks,
     loads,
     ...(has.salting && { salts }),
+    ...(has.regions && { regions }),
     closing,
     reads,
     views,
     watches,
     ...(has.groups && { groups, lastingGroup }),
     ...(has.plainLoad && { bytePath }),
+    // Its audit comes last, because it makes the cluster read-only.
+    ...(has.standby && { standby }),
   };
 }

@@ -50,7 +50,8 @@ function isLocked({ endIndex }: GhostPart): boolean {
 export class TransactionChecks {
   readonly #world: World;
   readonly #ghosts: readonly GhostPartition[];
-  readonly #commits = new Map<string, Commit>();
+  /** All transactions that have taken effect, by id. */
+  readonly commits = new Map<string, Commit>();
   /** The ids of all `commit` entries, including those that record a refusal. */
   readonly #decidedIds = new Set<string>();
   /** The committed transactions whose decision the home still stores, by id. */
@@ -73,7 +74,7 @@ export class TransactionChecks {
   commitOf(key: Uint8Array, request: string): Commit | undefined {
     const ghost = ownerGhost(this.#ghosts, key);
     const command = ghost.at(ghost.effectOf(request) ?? 0)?.entry.command;
-    return command?.kind === 'commit' ? this.#commits.get(command.id) : undefined;
+    return command?.kind === 'commit' ? this.commits.get(command.id) : undefined;
   }
 
   /** Returns the index of the entry that has applied a transaction's write of a key. */
@@ -127,7 +128,7 @@ export class TransactionChecks {
     const { at, lengths } = this.now();
     const before = { at, lengths: lengths.map((length, each) => (each === home ? index - 1 : length)) };
     const commit = { id, home, index, before, parts };
-    this.#commits.set(id, commit);
+    this.commits.set(id, commit);
     if (parts.length > 0) this.decisions.set(id, commit);
     for (const part of parts) {
       this.#committedParts[part.partition] ??= [];
@@ -140,7 +141,7 @@ export class TransactionChecks {
   #onFinish(ghost: GhostPartition, { index }: Entry, { id, vote, commitIndex }: Step<'finish'>): void {
     const part = ghost.parts.findLast(({ endIndex }) => endIndex === index);
     if (part === undefined) return;
-    const commit = this.#commits.get(id);
+    const commit = this.commits.get(id);
     const isCommitted = commit?.parts.includes(part) === true;
     this.#world.check(
       vote > 0 ? isCommitted && commitIndex === commit!.index : !isCommitted,

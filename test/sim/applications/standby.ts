@@ -1,0 +1,95 @@
+/**
+ * Adds a standby before or amid the faults, which also hit it and its service. Its snapshots are compared with the model. At the
+ * end it is promoted, and every feature inspects it. With `roleChanges`, the first cluster then rejoins, and takes over again.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import type { RingkeepClient } from '../../../src/client/index.ts';
+import { type LinkPosition, POSITION_KEY, STANDBY_KEYSPACE } from '../../../src/common/link-position.ts';
+import type { Actor } from '../../model/actor.ts';
+import { readLaggingMoment } from '../../model/lagging-moment.ts';
+import type { Feature } from '../../model/world.ts';
+import { isConsistent } from '../checks/link-checks.ts';
+import { changeRoles, ROLE_CHANGES } from '../links/role-changes.ts';
+import { disturbSite, startSite } from '../links/sites.ts';
+import { StandbyPair } from '../links/standby-pair.ts';
+import type { SimulatedWorld } from './world.ts';
+
+const SNAPSHOT_PAUSE_MS_MAX = 1_500;
+/** An operator's command follows the last one within this time. */
+const COMMAND_PAUSE_MS_MAX = 3_000;
+
+export function standby(world: SimulatedWorld): Feature {
+  const { sim, history, healed } = world;
+  let pair: StandbyPair;
+  let db: RingkeepClient;
+
+  async function checkSnapshot(): Promise<void> {
+    const snapshot = await db.snapshot();
+    try {
+      const position = await snapshot.keyspace(STANDBY_KEYSPACE).get(POSITION_KEY);
+      if (!isConsistent(position as LinkPosition | undefined)) return;
+      await readLaggingMoment(history, 'a snapshot of the standby', snapshot);
+      sim.world.count('link snapshot checked');
+    } finally {
+      await snapshot.close();
+    }
+  }
+
+  async function checkSnapshots(actor: Actor): Promise<void> {
+    while (world.isFaulty) {
+      await delay(actor.between(1, SNAPSHOT_PAUSE_MS_MAX));
+      await checkSnapshot().catch(actor.tolerating());
+    }
+  }
+
+  /** Begins the first copy, or sometimes a second one, while the applications write. */
+  async function copy(actor: Actor): Promise<void> {
+    await delay(actor.between(1, COMMAND_PAUSE_MS_MAX));
+    if (pair.standby.steps.position === null) await pair.add();
+    else if (actor.chance(0.5)) await pair.copyAgain();
+  }
+
+  return {
+    async start(actor) {
+      pair = new StandbyPair({ name: 'eu', cluster: sim }, await startSite(sim.world, 'us'));
+      db = pair.standby.cluster.sdk.connect('app');
+      if (actor.chance(0.6)) await pair.add();
+      pair.services.start();
+    },
+    async script(actor) {
+      await Promise.all([
+        copy(actor.fork()),
+        checkSnapshots(actor),
+        disturbSite(pair.standby, healed),
+        pair.services.disturb(healed),
+      ]);
+    },
+    async finish() {
+      const [began, { nodes }] = [performance.now(), pair.standby.cluster];
+      await pair.catchUp();
+      // After the promotion, a service would make the first cluster read-only.
+      pair.services.kill();
+      await pair.promote();
+      const advance = async (ms: number): Promise<void> => {
+        for (const node of nodes) node.wallOffsetMs += ms;
+      };
+      const promoted = {
+        label: 'standby',
+        isMoment: true,
+        began,
+        ended: performance.now(),
+        cluster: { advance },
+        db,
+      };
+      for (const feature of world.features) await feature.inspect?.(promoted);
+      await db.close();
+    },
+    async audit() {
+      if (!sim.shape.roleChanges) return;
+      pair.services.start();
+      await pair.rejoin();
+      await changeRoles(pair, [sim.world.pick(ROLE_CHANGES)]);
+      pair.services.kill();
+    },
+  };
+}
