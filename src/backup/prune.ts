@@ -4,7 +4,7 @@
  * INVARIANT: a kept moment that could be restored before can be restored afterwards (./retention.ts).
  * INVARIANT: manifests are removed before their files, so an interrupted run leaves only garbage for the next one.
  */
-import { RingkeepError } from '../common/errors.ts';
+import { assert, RingkeepError } from '../common/errors.ts';
 import { BACKUP_RESUME_MS } from '../common/limits.ts';
 import {
   backupIdOf,
@@ -90,6 +90,7 @@ export async function prune(
   const inspection = new Inspection(repository, catalog);
   const { backups: kept, standIns, archiveFrom, archive } = await chooseRetention(inspection, keep, now);
   const removed = catalog.backups.filter((backup) => !kept.includes(backup));
+  assert(!removed.includes(catalog.backups.at(-1)!), 'pruning keeps the newest backup');
   checkCanPrune(inspection, removed);
   const attempts = [...catalog.unfinished, ...catalog.superseded];
   const live = attempts.filter(({ updatedAt }) => updatedAt > now - 2 * BACKUP_RESUME_MS);

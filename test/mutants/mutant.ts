@@ -47,6 +47,15 @@ const LINKS: SimulationOptions = {
   shape: { nodes: 3, spares: 0, partitions: 3, controllers: 1 },
 };
 
+/** The service and its target have faults of their own. */
+const BACKUPS: SimulationOptions = {
+  ...BASE,
+  backups: true,
+  faultMs: 4_000,
+  faultEveryMs: 2_000,
+  faults: onlyFaults(['crash', 'pause']),
+};
+
 /** Simulations that quickly expose bugs which the default faults expose only rarely. */
 export const SCENARIOS = {
   plain: BASE,
@@ -71,6 +80,21 @@ export const SCENARIOS = {
   },
   transactions: { ...BASE, transactions: true },
   resharding: { ...BASE, splits: true, shape: { partitions: 1 }, faults: onlyFaults(['reshard']) },
+  backupService: { ...BACKUPS, faultMs: 8_000, shape: { nodes: 3, partitions: 2, clients: 1 } },
+  backupsOfTransactions: { ...BACKUPS, transactions: true, shape: { nodes: 3, clients: 1 } },
+  backupsOfSplits: {
+    ...BACKUPS,
+    splits: true,
+    faults: onlyFaults(['pause']),
+    shape: { nodes: 3, partitions: 1, clients: 1 },
+  },
+  backupsOfSplitTransactions: {
+    ...BACKUPS,
+    splits: true,
+    transactions: true,
+    faults: onlyFaults(['pause']),
+    shape: { nodes: 3, partitions: 1, clients: 1 },
+  },
   seats: {
     ...BASE,
     leased: true,

@@ -83,6 +83,8 @@ export interface ClusterOverrides {
   readonly segmentBytes?: number;
   /** The speed of every node's clock. Absent: each differs by up to 5 %. */
   readonly clockRate?: number;
+  /** How far a node's clock may be from the true time at the start. The default is 2 s. */
+  readonly clockOffsetMsMax?: number;
   /** Gives the controllers the timeouts of production, for tests of deadlines. */
   readonly hasProductionTimeouts?: boolean;
   /** Streams and routers take as many requests as in production, instead of sometimes only a few. */
@@ -250,10 +252,10 @@ export class Cluster {
             ...keysFor(MIXED_PREFIX, 1, shape.partitions).slice(0, 1),
           ]
         : [],
-      concurrency: shape.transactions || shape.splits || shape.applications ? 2 : 8,
+      concurrency: shape.transactions || shape.splits || shape.applications || shape.backups ? 2 : 8,
       thinkMs:
         world.pick(shape.salting ? [1, 2, 4] : [2, 4, 8]) *
-        (shape.splits || shape.applications ? 20 : shape.transactions ? 8 : 1),
+        (shape.splits || shape.applications || shape.backups ? 20 : shape.transactions ? 8 : 1),
       // A key that is written all the time has no copies.
       reads: shape.salting ? 0.93 : 0.35,
       hot: shape.salting ? 0.6 : 0,
@@ -428,6 +430,7 @@ export class Cluster {
       // As in the product, well below the silence that counts as death.
       slowTickMs: Math.max(HEARTBEAT_MS, (SLOW_TICK_MS * this.floorMs) / SUSPECT_FLOOR_MS),
       clockRate: this.overrides.clockRate,
+      clockOffsetMsMax: this.overrides.clockOffsetMsMax ?? 2_000,
       hasPlainLoad: shape.plainLoad === true,
       stopNode: (node: SimNode) => this.stopNode(node, 'process'),
       // Slow reads outlast a round among the voters, so that a read is confirmed before the data for a

@@ -50,6 +50,8 @@ const ROWS = {
   cleanStops: { share: 0.6 },
   /** Stores close the views that clients, scrubs and outgoing snapshots are reading. */
   revokedViews: { share: 0.15 },
+  /** The backup service runs amid faults of its own, and its target is restored. It needs the current protocol. */
+  backups: { share: 0.15, excludes: ['mixedVersions', 'oldSessions'] },
   /** The model of all features runs on the published SDK. It needs the current protocol. */
   applications: { share: 0.3, excludes: ['mixedVersions', 'oldSessions'] },
   /** Its processes stall, are cut off and are killed. */

@@ -12,6 +12,7 @@ import type { PartitionRecord } from '../../src/common/topology.ts';
 import type { Leadership } from '../../src/node/core/leadership.ts';
 import { isMember } from '../../src/router/controller/state/index.ts';
 import { APPLICATION_SHAPE, Applications, drawApplicationOverrides } from './applications/applications.ts';
+import { BackupRun, drawBackupOverrides } from './backups/backup-run.ts';
 import { checkHistory, describeKey } from './checks/history.ts';
 import type { WorkloadClient } from './clients/workload.ts';
 import { DEFAULT_READ, SINGLE_KEY } from './clients/workload.ts';
@@ -97,7 +98,7 @@ export async function simulate(seed: number, options: SimulationOptions = {}): P
   const world = new World(seed, options.print ?? null, formatChoices(options) + (options.flags ?? ''));
   const features = drawFeatures(seed, options);
   const chosen = choose(features, true);
-  const { leased, transactions, splits, applications } = chosen;
+  const { leased, transactions, splits, applications, backups } = chosen;
   const shape = {
     ...chosen,
     ...(leased && drawLease(world)),
@@ -106,23 +107,21 @@ export async function simulate(seed: number, options: SimulationOptions = {}): P
     ...(applications && APPLICATION_SHAPE),
     ...options.shape,
   };
-  const cluster = new Cluster(
-    world,
-    drawShape(world, shape),
-    applications ? drawApplicationOverrides(world) : {},
-  );
+  const cluster = new Cluster(world, drawShape(world, shape), {
+    ...(backups && drawBackupOverrides(world)),
+    ...(applications && drawApplicationOverrides(world)),
+  });
   const weights = { ...weightsOf(chosen), ...options.faults };
-  const stretch = applications
-    ? APPLICATION_STRETCH
-    : (leased ? LEASED_STRETCH : 1) * (splits ? SPLIT_STRETCH : 1);
+  const isLong = applications || backups;
+  const stretch = isLong ? APPLICATION_STRETCH : (leased ? LEASED_STRETCH : 1) * (splits ? SPLIT_STRETCH : 1);
   const durationMs =
     options.faultMs ??
-    world.between(1_500, 3_500) * stretch * (transactions && !applications ? TRANSACTION_SHARE : 1);
+    world.between(1_500, 3_500) * stretch * (transactions && !isLong ? TRANSACTION_SHARE : 1);
   const plan = planFaults(
     seed,
     weights,
     durationMs,
-    options.faultEveryMs ?? (applications ? world.between(100, 400) : world.between(30, 200)) * stretch,
+    options.faultEveryMs ?? (isLong ? world.between(100, 400) : world.between(30, 200)) * stretch,
   );
   try {
     await runVirtually(world, () => {
@@ -166,6 +165,9 @@ function run(
   for (const controller of cluster.controllers) controller.start();
   runUntil(cluster, FORMATION_MS, 'the cluster is formed', () => isEstablished(cluster));
   const applications = cluster.shape.applications ? new Applications(cluster) : null;
+  // Applications run the backup service as a feature of their model.
+  const backups = cluster.shape.backups && applications === null ? new BackupRun(cluster) : null;
+  backups?.complete('start');
   const { clients, routedClients } = cluster.shape;
   // Without a routed client, the first one is the production engine in direct mode: every seed has runs.
   for (let at = 1; at <= clients; at += 1)
@@ -187,17 +189,20 @@ function run(
   const nemesis = new Nemesis(cluster, weights);
   nemesis.start(plan.filter(({ index }) => options.keepFaults?.has(index) ?? true));
   applications?.play();
+  backups?.injectFaults();
   const endMs = world.now + durationMs;
   if (cluster.shape.splits) world.run(endMs, () => isSplit(cluster));
   world.run(cluster.shape.splits ? Math.min(endMs, world.now + AFTER_SPLITS_MS) : endMs);
   nemesis.heal();
   if (cluster.shape.splits && weights.reshard > 0) hitRemainingSplits(cluster, new Nemesis(cluster, weights));
   applications?.heal();
+  backups?.heal();
   requireController(cluster);
   requireSplits(cluster);
   requireProgress(cluster);
   requireTransactionProgress(cluster);
   applications?.finish();
+  backups?.complete('finish');
   settle(cluster);
   if (cluster.shape.sickness) runCalmPhase(cluster);
   cluster.transactionClients?.check();

@@ -163,6 +163,10 @@ export const COMMON_PATHS: readonly string[] = [
 /** The further paths that a large set of seeds must exercise together. */
 const RARE_PATHS: readonly string[] = [
   ...ELECTION_PATHS,
+  'backup pruned',
+  'backup service archive_recovered',
+  'restore of a time checked',
+  'restore inspected by the model',
   'sub-counter was closed',
   'node key_unsalted',
   'controller cluster_record_rebuilt',

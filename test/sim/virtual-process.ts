@@ -8,6 +8,8 @@ import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';
 import timers from 'node:timers/promises';
+import { callbackify } from 'node:util';
+import zlib from 'node:zlib';
 import { resetIds } from '../../src/client/messages/ids.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { runGuarded } from './sim-clock.ts';
@@ -51,6 +53,27 @@ function identityOf({ seed }: World): Replacement[] {
     [crypto, { randomBytes }],
     [os, { hostname: () => 'host' }],
     [process, { pid: 1 }],
+  ];
+}
+
+/** Replaces the calls that would wait for the thread pool. Keys are derived at the lowest cost. */
+function threadPoolCalls(): Replacement[] {
+  const inline = (run: typeof zlib.brotliCompressSync) =>
+    callbackify(async (bytes: Buffer, options: zlib.BrotliOptions) =>
+      run(bytes, { ...options, chunkSize: 4_096 }),
+    );
+  const scrypt = callbackify(async (key: string, salt: Buffer, length: number, _cost: object) =>
+    crypto.scryptSync(key, salt, length, { N: 2 }),
+  );
+  return [
+    [
+      zlib,
+      {
+        brotliCompress: inline(zlib.brotliCompressSync),
+        brotliDecompress: inline(zlib.brotliDecompressSync),
+      },
+    ],
+    [crypto, { scrypt }],
   ];
 }
 
@@ -101,6 +124,7 @@ function runReplaced<R>(world: World, body: () => R): R {
   const undo = replace([
     ...clocksOf(world),
     ...identityOf(world),
+    ...threadPoolCalls(),
     ...errorTrapsOf((error) => errors.push(error)),
   ]);
   let isInMicrotask = false;

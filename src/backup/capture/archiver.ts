@@ -7,7 +7,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { minOf } from '../../common/arrays.ts';
-import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { assert, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import {
   DESCRIPTOR_FILE,
   decodeSegment,
@@ -189,6 +189,7 @@ export class Archiver {
     this.#follower ??= await this.#open(signal);
     const follower = this.#follower;
     await this.#storePending();
+    assert(this.last !== null, 'a chain has a stored segment before a poll releases entries');
     try {
       await follower.poll(signal, spreadMs);
       return follower;
@@ -247,6 +248,7 @@ export class Archiver {
 
   /** Stores a segment. `settings` are given if they have changed. */
   async #store(follower: LogFollower, settings?: unknown): Promise<void> {
+    assert(this.#pending === null, 'a segment is stored before the next one is taken');
     const { name: previous, until: namedUntil, sequence, chain } = this.last!;
     const { clockChange } = follower;
     const segment = follower.take();

@@ -6,7 +6,7 @@
  * on this.
  */
 
-import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { assert, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { BACKUP_LAYERS_MAX, BACKUP_RESUME_MS, CLOCK_DIFFERENCE_ERROR_MS } from '../../common/limits.ts';
 import { type PartitionMap, sliceOf, slicesOf } from '../../common/partition-map.ts';
 import {
@@ -139,6 +139,7 @@ class Attempt {
   readonly #earlier: readonly Manifest[];
   /** The cluster's time minus `performance.now()`. All times of a backup are the cluster's. */
   readonly #clockOffsetMs: number;
+  #hasSavedProgress = false;
 
   constructor(
     reader: ClusterReader,
@@ -158,7 +159,10 @@ class Attempt {
       reader,
       repository,
       throttle: new Throttle(options.bytesPerSecond),
-      newFileName: () => `data/${id}/${++files}`,
+      newFileName: () => {
+        assert(this.#hasSavedProgress, 'a backup records its progress before it writes a data file');
+        return `data/${id}/${++files}`;
+      },
     };
     this.#options = options;
     this.#base = base;
@@ -207,6 +211,7 @@ class Attempt {
     const updatedAt = Math.ceil(performance.now() + this.#clockOffsetMs);
     const progress: Unfinished = { ...this.#header, images, copied, updatedAt };
     await this.#context.repository.writeJson(unfinishedName(progress.id), progress, formatOf(progress));
+    this.#hasSavedProgress = true;
   }
 
   async run(): Promise<Manifest> {
@@ -320,6 +325,10 @@ class Attempt {
       else await pause(RETRY_MS, signal);
     }
     await this.#storeLog();
+    assert(
+      this.#copies.every(({ isDone }) => isDone),
+      'a manifest has only complete images',
+    );
     const copy = { ...this.#header, images: this.#copies.map(({ image }) => image), log: this.#log };
     const files = filesOf(copy);
     const listed = await repository.target.list('data/');

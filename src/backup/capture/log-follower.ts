@@ -10,7 +10,7 @@
 
 import { isSplit, mapBounded } from '../../client/features/index.ts';
 import { maxOf, minOf } from '../../common/arrays.ts';
-import { RingkeepError } from '../../common/errors.ts';
+import { assert, RingkeepError } from '../../common/errors.ts';
 import { BACKUP_FILE_BYTES, LOG_AHEAD_MS_MIN, SCAN_BYTES_MAX } from '../../common/limits.ts';
 import { type PartitionMap, parentOf, type Slice, sliceOf, slicesOf } from '../../common/partition-map.ts';
 import type { LeaderClock } from '../../wire/protocol/index.ts';
@@ -69,6 +69,8 @@ export interface LogConsumer {
 /** A page with the times of its request and its arrival, by `performance.now()`. */
 interface Read {
   readonly partition: number;
+  /** The index after which the page begins. */
+  readonly after: number;
   readonly page: LogPage;
   readonly requestedAt: number;
   readonly arrivedAt: number;
@@ -301,7 +303,7 @@ export class LogFollower {
       { signal, timeoutMs: READ_TIMEOUT_MS },
     );
     round.hasAnswer = true;
-    const read = { partition, page, requestedAt, arrivedAt: performance.now() };
+    const read = { partition, after: position.index, page, requestedAt, arrivedAt: performance.now() };
     const isSameLeader =
       page.stamp === null
         ? read.arrivedAt - readAt < this.#intervalMs + RESTART_MS_MIN
@@ -336,8 +338,9 @@ export class LogFollower {
     );
   }
 
-  #collect({ partition, page, requestedAt, arrivedAt }: Read): void {
+  #collect({ partition, after, page, requestedAt, arrivedAt }: Read): void {
     const progress = this.#progress[partition]!;
+    assert(after === progress.position.index, 'a page begins where the collected entries end');
     const { entries, time, more, clock, stamp } = page;
     // The copy lets go of the message, which may have carried the replies of other requests.
     if (entries.length > 0) progress.entries.push(Buffer.from(entries));

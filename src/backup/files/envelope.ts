@@ -31,9 +31,6 @@ const CONTENT_BYTES_MAX = 1024 ** 3;
 /** zlib's default of 16 KiB would cost a trip to the thread pool for each such piece. */
 const OUTPUT_PIECE_BYTES = 256 * 1024;
 
-const compress = promisify(brotliCompress);
-const decompress = promisify(brotliDecompress);
-
 /** The error for a file of a backup that is missing or fails its checksum. */
 export class DamagedFileError extends RingkeepError {
   readonly file: string;
@@ -90,7 +87,7 @@ export class Envelope {
   /** Returns the bytes of the file `name` with this content. */
   async wrap(name: string, content: Uint8Array, format = FIRST_FORMAT): Promise<Buffer> {
     const params = { [constants.BROTLI_PARAM_QUALITY]: 1, [constants.BROTLI_PARAM_LGWIN]: 18 };
-    const compressed = await compress(content, { params, chunkSize: OUTPUT_PIECE_BYTES });
+    const compressed = await promisify(brotliCompress)(content, { params, chunkSize: OUTPUT_PIECE_BYTES });
     const salts = this.isEncrypted ? [this.#keySalt ?? randomBytes(SALT_BYTES), randomBytes(SALT_BYTES)] : [];
     const header = Buffer.concat([MAGIC, Buffer.of(format, Number(this.isEncrypted)), ...salts]);
     let parts: Buffer[] = [header, compressed];
@@ -123,7 +120,7 @@ export class Envelope {
     const compressed = this.isEncrypted
       ? await this.#decrypt(name, checked)
       : checked.subarray(PLAIN_HEADER_BYTES);
-    return decompress(compressed, {
+    return promisify(brotliDecompress)(compressed, {
       maxOutputLength: CONTENT_BYTES_MAX,
       chunkSize: OUTPUT_PIECE_BYTES,
     }).catch(() => {

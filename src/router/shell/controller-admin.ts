@@ -1,3 +1,7 @@
+/**
+ * Answers the admin calls that only the controller can answer. It does no I/O, so the simulation runs it too.
+ * INVARIANT: a command that changes a setting is answered only once the topology store has confirmed the change.
+ */
 import type { BackupStatus, LinksStatus } from '../../admin/health/index.ts';
 import type { SplitStatus } from '../../admin/model/index.ts';
 import { RingkeepError } from '../../common/errors.ts';

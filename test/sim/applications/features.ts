@@ -20,6 +20,7 @@ import { workers } from '../../model/features/workers.ts';
 import { writes } from '../../model/features/writes.ts';
 import type { Feature } from '../../model/world.ts';
 import type { FeatureChoices } from '../features.ts';
+import { backups } from './backups.ts';
 import { regions } from './regions.ts';
 import { standby } from './standby.ts';
 import type { SimulatedWorld } from './world.ts';
@@ -44,6 +45,7 @@ export function selectFeatures(has: FeatureChoices): Record<string, (world: Simu
     watches,
     ...(has.groups && { groups, lastingGroup }),
     ...(has.plainLoad && { bytePath }),
+    ...(has.backups && { backups }),
     // Its audit comes last, because it makes the cluster read-only.
     ...(has.standby && { standby }),
   };

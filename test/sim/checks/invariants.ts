@@ -28,7 +28,7 @@ import { SplitChecks } from './split-checks.ts';
 /** All checks of one simulation. Every method throws a `SimulationFailure` when an invariant is broken. */
 export class Invariants {
   private readonly world: World;
-  private readonly facts: Facts;
+  readonly facts: Facts;
   readonly recoveries: RecoveryChecks;
   readonly splits: SplitChecks;
 

@@ -21,6 +21,8 @@ export class ShadowLog {
   meta: ReplicaMeta | null = null;
   base = 0;
   baseEpoch = 0;
+  /** The base at which the log last began anew, as it does after a snapshot. */
+  resetIndex = 0;
   entries: ShadowEntry[] = [];
 
   get lastIndex(): number {
@@ -44,6 +46,7 @@ export class ShadowLog {
     const copy = new ShadowLog();
     copy.meta = this.meta;
     copy.base = this.base;
+    copy.resetIndex = this.resetIndex;
     copy.baseEpoch = this.baseEpoch;
     copy.entries = [...this.entries];
     return copy;
@@ -76,6 +79,7 @@ export class ShadowLog {
 
   private reset(base: number, baseEpoch: number): void {
     this.base = base;
+    this.resetIndex = base;
     this.baseEpoch = baseEpoch;
     this.entries = [];
   }

@@ -59,6 +59,7 @@ export interface NodeDeps extends DirectoryDeps {
   readonly slowTickMs: number;
   /** Undefined: the node draws one. */
   readonly clockRate: number | undefined;
+  readonly clockOffsetMsMax: number;
   readonly hasPlainLoad: boolean;
   /** Ends a process together with all connections to it. */
   stopNode(node: SimNode): void;
@@ -115,7 +116,7 @@ export class SimNode {
     this.place = place;
     this.deps = deps;
     this.clockRate = deps.clockRate ?? world.between(0.95, 1.05);
-    this.wallOffsetMs = Math.floor(world.between(-2_000, 2_000));
+    this.wallOffsetMs = Math.floor(world.between(-deps.clockOffsetMsMax, deps.clockOffsetMsMax));
     this.tickMs = TICK_MS * world.between(0.7, 2);
     this.lateness = createRandom(world.seed * 1_000 + Buffer.from(id).reduce((sum, byte) => sum + byte));
     this.forms = createRandom(world.seed);
