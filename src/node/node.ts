@@ -27,7 +27,7 @@ import {
 } from '../wire/dial/index.ts';
 import type { Connector, ControllerMessage } from '../wire/protocol/index.ts';
 import { createHttpServer, createServer, type HttpServer, type WireServer } from '../wire/server/index.ts';
-import { NodeCore } from './core/index.ts';
+import { NodeCore, SPACE_CHECK_MS } from './core/index.ts';
 import { Findings } from './damage/index.ts';
 import { type Format, TopologyFile } from './meta/index.ts';
 import {
@@ -60,9 +60,6 @@ import {
 
 export type { RunningNode };
 
-const SPACE_CHECK_MS = 500;
-/** Deletes and expiry never have to leave more than this share of the disk reserve free. */
-const FLOOR_SHARE_MAX = 2 / 3;
 /** The interval between samples of the replicas' sizes. */
 const STATS_SAMPLE_MS = 5_000;
 /**
@@ -233,7 +230,7 @@ class NodeShell {
     this.#damage = new DamageService(this.#runner, this.#directory, this.#findings);
     this.#vitals = new VitalsSampler({
       core,
-      reserveBytes: options.diskReserveBytes ?? limits.DISK_RESERVE_BYTES,
+      reserveBytes: core.options.diskReserveBytes,
       totalBytes: () => this.#directory.disk.totalBytesSync(),
       walBytes: () => this.#directory.openedWal.wal.bytes(),
       damage: () => this.#damage.reportFromMemory(),
@@ -284,7 +281,7 @@ class NodeShell {
    */
   #shouldDeferRemovals(): boolean {
     const { core } = this.#runner;
-    if (core.diskFull || core.diskHeadroom.isExhausted) return false;
+    if (core.disk.isShortOfSpace) return false;
     return areOnlyOthersCopying(core.topology(), this.options.id);
   }
 
@@ -494,21 +491,16 @@ class NodeShell {
 
   /** Reports the free disk space to the core, and returns it. */
   #measureSpace(): number {
-    const reserve = this.options.diskReserveBytes ?? limits.DISK_RESERVE_BYTES;
     const { disk, store } = this.#directory;
-    const free = this.options.hooks?.fakeFreeBytes(reserve) ?? disk.freeBytesSync();
-    const floor = Math.min(
-      Math.max(store.workingBytes, limits.DISK_FLOOR_BYTES_MIN),
-      reserve * FLOOR_SHARE_MAX,
+    const { core, isWalFull } = this.#runner;
+    const freeBytes =
+      this.options.hooks?.fakeFreeBytes(core.options.diskReserveBytes) ?? disk.freeBytesSync();
+    const { heldBytes, borrowedBytes, workingBytes } = store;
+    this.#runner.run(() =>
+      core.disk.onMeasured({ freeBytes, heldBytes, borrowedBytes, workingBytes, isWalFull }),
     );
-    if (free < reserve) store.onDiskFull();
-    // Space that a compaction is about to give back delays writes, but does not make them fail.
-    this.#runner.setSpaceLow(free + store.borrowedBytes < reserve, free < floor);
-    this.#runner.run((core) => {
-      core.disk.onFreeSpace(free);
-      core.disk.onRoom(free - reserve - store.heldBytes, reserve - floor);
-    });
-    return free;
+    if (core.disk.needsReclaiming) store.onDiskFull();
+    return freeBytes;
   }
 
   #checkSpace(): void {

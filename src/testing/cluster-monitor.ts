@@ -101,7 +101,9 @@ export class ClusterMonitor {
   }
 
   #canWriteTo(from: string, id: string): boolean {
-    return this.#reaches(from, id) && !this.#runnerOf(id)!.core.diskFull && !this.#nodes.get(id)!.isDiskHung;
+    return (
+      this.#reaches(from, id) && !this.#runnerOf(id)!.core.disk.isFull && !this.#nodes.get(id)!.isDiskHung
+    );
   }
 
   #hasQuorum(from: string, { voters }: PartitionRecord): boolean {
@@ -121,7 +123,7 @@ export class ClusterMonitor {
     if (!this.#hasQuorum(ROUTER, record)) return false;
     if (!this.#reaches(ROUTER, id) || this.#canCommit(id, record)) return true;
     // A full disk is always noticed, whereas a hung one is not until the node has something to write.
-    const isSick = this.#runnerOf(id)!.core.diskFull || Boolean(this.#nodeRecords.get(id)?.avoided);
+    const isSick = this.#runnerOf(id)!.core.disk.isFull || Boolean(this.#nodeRecords.get(id)?.avoided);
     const hasSuccessor = record.voters.some(
       ({ node }) => this.#reaches(ROUTER, node) && this.#canCommit(node, record),
     );

@@ -95,6 +95,7 @@ export const SCENARIOS = {
     faults: onlyFaults(['pause']),
     shape: { nodes: 3, partitions: 1, clients: 1 },
   },
+  fullDisks: { ...BASE, faultEveryMs: 500, shape: { nodes: 3 }, faults: onlyFaults(['diskFull']) },
   seats: {
     ...BASE,
     leased: true,

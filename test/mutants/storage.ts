@@ -153,4 +153,25 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     edits: [{ in: 'verifyBlockChecksum', call: 'maskCrc', to: 'checksum' }],
     test: 'does not adopt the output of a compaction for a damaged key, even after a crash',
   },
+  {
+    name: 'removals use the disk below its floor',
+    breaks: ['G9', 20],
+    edits: [{ in: 'DiskStatus.onMeasured', variable: 'floorBytes', to: '0' }],
+    simulation: 'fullDisks',
+    reason: /invariant 20: .*below the floor/,
+  },
+  {
+    name: 'a leader appends values within its disk reserve',
+    breaks: ['G9', 20],
+    edits: [{ in: 'storesNoValue', returns: 'true' }],
+    simulation: 'fullDisks',
+    reason: /invariant 20: .*within the reserve/,
+  },
+  {
+    name: 'the disk ledger forgets the entries that the store lacks',
+    breaks: ['G9', 20],
+    edits: [{ in: 'DiskLedger.measure', first: 'replicas = new Map()' }],
+    simulation: 'fullDisks',
+    reason: /invariant 20: .*earlier entries still need/,
+  },
 ];

@@ -32,6 +32,7 @@ import { Invariants } from './checks/invariants.ts';
 import { RangeChecks } from './checks/range-checks.ts';
 import { RowChecks } from './checks/row-checks.ts';
 import { EQUAL_PREFIX, MIXED_PREFIX } from './checks/salted-counter-checks.ts';
+import { RESERVE_BYTES } from './checks/space-checks.ts';
 import { CacheWorkload } from './clients/cache-workload.ts';
 import { RangeReaders } from './clients/range-readers.ts';
 import { Salter } from './clients/salter.ts';
@@ -392,8 +393,7 @@ export class Cluster {
       walRetentionBytes: world.pick([1_000, 20_000]),
       walHeldBytes: 100_000,
       walArchiveBytes: 1_000_000,
-      // As much as a full disk has left at most.
-      copyReserveBytes: 4_000,
+      diskReserveBytes: RESERVE_BYTES,
       sessionWindowMs: shape.sessionWindowMs,
       residentSessionsMax: shape.archivedSessions
         ? world.pick([0, 1, 2])

@@ -17,7 +17,6 @@ import {
   type Request,
   toFailure,
 } from '../../wire/protocol/index.ts';
-import type { DiskStatus } from './disk-status.ts';
 import { announceHandover } from './full-leaders.ts';
 import {
   type Host,
@@ -41,7 +40,6 @@ export interface RequestsNode extends Host {
   readonly replicas: ReplicaSet;
   readonly views: ReadViews;
   readonly hotKeys: HotKeyFinder;
-  readonly disk: DiskStatus;
   readonly isDraining: boolean;
   wake(partition: number): void;
   sendReply(reply: ReplyEffect): void;

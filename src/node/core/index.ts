@@ -9,6 +9,7 @@ export {
   type Effects,
   type NodeCoreOptions,
   type RequestHandle,
+  SPACE_CHECK_MS,
   type WriteSlots,
 } from './host/index.ts';
 export { Salting } from './hot-keys/index.ts';

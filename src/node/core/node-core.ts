@@ -34,10 +34,10 @@ import {
 import type { WalAppend } from '../wal/index.ts';
 import { ClientRequests } from './client-requests.ts';
 import { ConditionMeter, payloadBytes } from './condition/index.ts';
-import { DiskStatus } from './disk-status.ts';
 import {
   ClusterClock,
   type CoreEvent,
+  DiskStatus,
   EffectLists,
   type Effects,
   type Host,
@@ -57,18 +57,10 @@ import type { ReplicaDriver } from './replica-driver.ts';
 import { ReplicaSet } from './replica-set.ts';
 import { ArchiveRetention, Checkpoints, relayTargetOfReply, WalRelease } from './replication/index.ts';
 import { ScrubScheduler } from './scrub/index.ts';
-import {
-  DiskLedger,
-  DiskReserve,
-  ExpiryCache,
-  type StoreEffect,
-  type StoreRead,
-  StoreReadQueue,
-  ValueBudget,
-} from './state/index.ts';
+import { ExpiryCache, type StoreEffect, type StoreRead, StoreReadQueue, ValueBudget } from './state/index.ts';
 import { type CoreStats, collectLeaderStats } from './stats.ts';
 import { ClusterSnapshots, TransactionInspector, TransactionUsage } from './transactions/index.ts';
-import { DiskHeadroom, TransferBudget, WalHolds } from './transfers/index.ts';
+import { TransferBudget, WalHolds } from './transfers/index.ts';
 
 /**
  * The number of generation numbers available to one process start (boot) of a node. A generation is one
@@ -102,8 +94,7 @@ export class NodeCore implements Host {
   appendedBytes = 0;
   /** The total key and value bytes of client writes that took effect on this node since process start. */
   clientBytes = 0;
-  readonly disk: DiskStatus = new DiskStatus(this);
-  readonly diskReserve = new DiskReserve();
+  readonly disk: DiskStatus;
   overloaded = false;
   applyBehind = false;
   dedupFull = false;
@@ -123,8 +114,6 @@ export class NodeCore implements Host {
   readonly #clusterSnapshots = new ClusterSnapshots(this, this.views, () => this.leaderships());
   readonly #shared: NodeResources;
   readonly #saltPolicy: SaltPolicy;
-  readonly diskHeadroom: DiskHeadroom;
-  readonly diskLedger: DiskLedger;
   readonly walHolds: WalHolds;
   readonly archiveRetention: ArchiveRetention;
   /** True once a graceful stop has begun. */
@@ -194,8 +183,7 @@ export class NodeCore implements Host {
       homeCopiesOf: (partition) => this.leadershipOf(partition)?.salting.keyCopies,
       allHomeCopies: () => this.leaderships().map(({ salting }) => salting.keyCopies),
     });
-    this.diskHeadroom = new DiskHeadroom(options.copyReserveBytes);
-    this.diskLedger = new DiskLedger(options.valueBytesMax);
+    this.disk = new DiskStatus(this);
     this.walHolds = new WalHolds(options.walHeldBytes);
   }
 
@@ -509,8 +497,8 @@ export class NodeCore implements Host {
       dedupSessions: this.replicas.dedupSessions,
       openRequests: this.requests.size,
       durableLsn: this.durableLsn,
-      diskFull: this.diskFull,
-      roomForCopies: !this.diskHeadroom.isExhausted,
+      diskFull: this.disk.isFull,
+      roomForCopies: this.disk.hasRoomForTransfers,
       sharedReads: this.#shared.sharedReads,
       scrubbedBytes: this.scrubs.bytesRead,
       clusterSnapshots: this.#clusterSnapshots.taken,
@@ -573,13 +561,19 @@ export class NodeCore implements Host {
     return this.#lastLsn;
   }
 
-  get diskFull(): boolean {
-    return this.disk.isFull;
+  /** Tells the leaders of this node's replicas at once, so that they append nothing for which no quorum has room. */
+  onDiskStateChanged(): void {
+    for (const { follower } of this.replicas.drivers.values()) follower.repeatReply();
   }
 
+  /** Writes one replica's metadata again, unchanged, so that the disk can be timed. Returns false if it cannot. */
   probeDisk(): boolean {
     // The WAL must not grow before the node is admitted, because its length shows whether the directory is an old copy.
-    return this.#admitted && this.disk.probe();
+    if (!this.#admitted) return false;
+    const replica = [...this.replicas.byPartition.values()].find(({ isDropped }) => !isDropped);
+    if (replica === undefined) return false;
+    this.appendWal({ type: 'meta', partition: replica.partition, meta: replica.meta });
+    return true;
   }
 
   pollStalledReads(): boolean {
@@ -611,7 +605,7 @@ export class NodeCore implements Host {
   }
 
   dropWalBelow(floors: Map<number, number>): void {
-    const heldBytes = this.diskFull || this.diskHeadroom.isBelowReserve ? 0 : this.walHolds.bytes;
+    const heldBytes = this.disk.mayKeepExtraLog ? this.walHolds.bytes : 0;
     const keepBytes = this.options.walRetentionBytes + heldBytes;
     const wanted = this.archiveRetention.onCheckpoint();
     this.#effects.walFloors = { floors, keepBytes, wanted, ...this.#walRelease.onCheckpoint(wanted) };

@@ -1,6 +1,6 @@
 /** Sends the same writes to two clusters, as objects and as plain records, and compares everything that they cause. */
 import { describe, expect, it } from 'vitest';
-import { CoreBench } from '../../../test/support/fixtures/core-bench.ts';
+import { CoreBench, DISK_RESERVE } from '../../../test/support/fixtures/core-bench.ts';
 import { toLatin1 } from '../../common/bytes.ts';
 import { partitionOf } from '../../common/hash.ts';
 import { QUORUM_LOST_MS, SESSION_SEQUENCES_MAX, TTL_MS_MAX } from '../../common/limits.ts';
@@ -128,8 +128,8 @@ describe('a plain write', () => {
 
   it.each<[string, (scene: Scene) => void, string]>([
     ['is paused', ({ a }) => a.core.pauseLeaderships(), 'NOT_LEADER'],
-    ['has a full disk', ({ a }) => a.core.disk.setFull(true, true), 'DISK_FULL'],
-    ['has promised its free space', ({ a }) => a.core.disk.onRoom(-1, 0), 'OVERLOADED'],
+    ['has a full disk', ({ a }) => a.measureDisk(DISK_RESERVE - 1), 'DISK_FULL'],
+    ['has promised its free space', ({ a }) => a.measureDisk(DISK_RESERVE, { heldBytes: 1 }), 'OVERLOADED'],
     ['is overloaded', ({ a }) => Object.assign(a.core, { overloaded: true }), 'OVERLOADED'],
     ['has lost its quorum', (scene) => scene.skipTime(QUORUM_LOST_MS + 100), 'NO_QUORUM'],
     ['has a reservation', (scene) => scene.lockOut(B, 'reserve'), 'quorum'],

@@ -38,7 +38,7 @@ const FAULTS: Readonly<Record<string, (bench: CoreBench, isOn: boolean) => void>
   'whose disk hangs': (bench, isOn) => {
     bench.node('c').disk = !isOn;
   },
-  'whose disk is full': (bench, isOn) => bench.node('c').core.disk.setFull(isOn),
+  'whose disk is full': (bench, isOn) => bench.node('c').setWalFull(isOn),
   'that is cut off': (bench, isOn) => void (isOn ? bench.cut.add('c') : bench.cut.delete('c')),
 };
 
@@ -85,11 +85,11 @@ it('opens one snapshot for a follower whose disk is full, and the next when it h
   const bench = behindTheWal();
   const [a, , c] = bench.trio;
   const openView = vi.spyOn(a.replica.machine, 'openView');
-  c.core.disk.setFull(true);
+  c.setWalFull(true);
   bench.cut.clear();
   bench.advance(30_000);
   expect(openView).toHaveBeenCalledOnce();
-  c.core.disk.setFull(false);
+  c.setWalFull(false);
   expectCaughtUp(bench);
   expect(openView).toHaveBeenCalledTimes(2);
 });

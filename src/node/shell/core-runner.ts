@@ -72,9 +72,8 @@ export class CoreRunner {
   readonly #timers = new Set<NodeJS.Timeout>();
   #wal: Wal | null = null;
   #nextStreamId = 1;
-  #isWalFull = false;
-  #isSpaceLow = false;
-  #isBelowFloor = false;
+  /** True while the WAL waits for disk space. */
+  isWalFull = false;
   /** The wall clock minus the monotonic clock. The wall clock is read only for the first event of a turn. */
   #wallOffsetMs = 0;
   #scheduled = false;
@@ -125,7 +124,7 @@ export class CoreRunner {
 
   #needsFlush(): boolean {
     const { core } = this;
-    return core.mayHaveEffects || core.diskLedger.isCheckDue || this.#ticker?.isQuiescent === true;
+    return core.mayHaveEffects || core.disk.isCheckDue || this.#ticker?.isQuiescent === true;
   }
 
   /**
@@ -227,22 +226,13 @@ export class CoreRunner {
       if (this.#wal !== null) this.run((core) => core.condition.onDurable(true));
     },
     full: (isFull) => {
-      this.#isWalFull = isFull;
-      this.setSpaceLow(this.#isSpaceLow, this.#isBelowFloor);
+      this.isWalFull = isFull;
+      // The first measurement follows `attachWal` in any case.
+      if (this.#wal !== null) this.run(() => this.#outputs.measureSpace());
     },
     failed: (error) => this.fail(new FailStop(`the WAL cannot be made durable: ${error.message}`, error)),
     damaged: (problem) => this.#outputs.walDamaged(problem),
   };
-
-  /**
-   * Records whether free disk space is below the reserve, and below the floor down to which deletes go on. The
-   * core treats both as true if the WAL has run out of space.
-   */
-  setSpaceLow(isLow: boolean, isBelowFloor: boolean): void {
-    this.#isBelowFloor = isBelowFloor;
-    this.#isSpaceLow = isLow;
-    this.run((core) => core.disk.setFull(this.#isWalFull || isLow, !this.#isWalFull && !isBelowFloor));
-  }
 
   /**
    * Schedules a timer for the WAL. These timers keep running after `stop`, because the WAL is closed later.
@@ -278,7 +268,7 @@ export class CoreRunner {
     try {
       this.#perform(this.core.takeEffects());
       this.#updateQuiescence();
-      if (this.core.diskLedger.isCheckDue) this.#outputs.measureSpace();
+      if (this.core.disk.isCheckDue) this.#outputs.measureSpace();
     } catch (error) {
       this.fail(error);
     }

@@ -122,7 +122,7 @@ export class DamageService {
    * kept while any replica is awaiting replacement or has lost keys.
    */
   reclaimSpace(): void {
-    if (!this.#runner.core.diskHeadroom.isExhausted) return;
+    if (this.#runner.core.disk.hasRoomForTransfers) return;
     const { mending: repairing, lost } = this.report();
     if (repairing.length + lost.length === 0) void this.#directory.removeQuarantined();
   }

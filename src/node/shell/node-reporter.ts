@@ -104,9 +104,8 @@ export class NodeReporter {
 
   /** Returns the next heartbeat. It carries the figures and vitals that have changed since the last one. */
   heartbeat(sequence: number, replicaStats: ReplicaStatsSampler): Heartbeat {
-    const { diskBytes, diskFull, draining, security } = this.status();
+    const { diskBytes, draining, security } = this.status();
     const durableLsn = this.#reportedLogEnd();
-    const { isExhausted } = this.#parts.runner.core.diskHeadroom;
     const figures = replicaStats.takeUpdates();
     const vitals = this.#parts.vitals.takeUpdate();
     // A node that is held to an older protocol gets no pings, so its links would seem to be silent.
@@ -116,7 +115,7 @@ export class NodeReporter {
       sequence,
       draining,
       diskBytes,
-      diskFull: diskFull || isExhausted,
+      diskFull: this.#parts.runner.core.disk.isShortOfSpace,
       durableLsn,
       figures,
       ...(vitals && { vitals }),
@@ -140,7 +139,7 @@ export class NodeReporter {
     return {
       id: options.id,
       diskBytes,
-      diskFull: runner.core.diskFull,
+      diskFull: runner.core.disk.isFull,
       draining: this.#parts.isDraining(),
       vitals: vitals.latest,
       ...(security && { security }),

@@ -123,8 +123,7 @@ export function coreOptions(options: NodeOptions, format: Format): NodeCoreOptio
     walRetentionBytes: options.walRetentionBytes ?? limits.WAL_RETENTION_BYTES,
     walHeldBytes: limits.WAL_TRANSFER_RETENTION_BYTES,
     walArchiveBytes: options.walArchiveBytes ?? limits.WAL_ARCHIVE_RETENTION_BYTES,
-    copyReserveBytes:
-      (options.diskReserveBytes ?? limits.DISK_RESERVE_BYTES) * limits.TRANSFER_RESERVE_FACTOR,
+    diskReserveBytes: options.diskReserveBytes ?? limits.DISK_RESERVE_BYTES,
     sessionWindowMs: options.sessionWindowMs ?? limits.SESSION_WINDOW_MS,
     residentSessionsMax:
       options.residentSessionsMax ?? limits.SESSIONS_MAX * limits.SESSION_ARCHIVE_THRESHOLD,

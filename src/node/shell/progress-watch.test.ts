@@ -4,7 +4,7 @@ import { ProgressWatch } from './progress-watch.ts';
 /** Returns a node with one entry that is neither fsynced nor committed. `run` samples it once a second. */
 function createNode() {
   const watch = new ProgressWatch();
-  const wal = { appendedLsn: 11, durableLsn: 10, diskFull: false };
+  const wal = { appendedLsn: 11, durableLsn: 10, disk: { isFull: false } };
   const log = { commitIndex: 4, lastIndex: 5 };
   const leader = { isPaused: false, replica: { partition: 7, log } };
   let now = 0;
@@ -42,9 +42,9 @@ it('does not report a busy node that always has entries in flight', () => {
 
 it('does not count the time with a full disk, in a planned change, or as a paused process', () => {
   const { wal, leader, run } = createNode();
-  wal.diskFull = true;
+  wal.disk.isFull = true;
   expect(run(20)).toEqual({ unsyncedMs: 0, stuck: [] });
-  wal.diskFull = false;
+  wal.disk.isFull = false;
   expect(run(1)).toEqual({ unsyncedMs: 0, stuck: [] });
   leader.isPaused = true;
   expect(run(20)?.stuck).toEqual([]);

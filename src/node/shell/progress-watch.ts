@@ -19,7 +19,7 @@ export interface WatchedLeader {
 export interface WatchedWal {
   readonly appendedLsn: number;
   readonly durableLsn: number;
-  readonly diskFull: boolean;
+  readonly disk: { readonly isFull: boolean };
 }
 
 /** A longer gap between samples means that the process was paused, which says nothing about its disk. */
@@ -43,14 +43,14 @@ export class ProgressWatch {
   ): Pick<NodeVitals, 'unsyncedMs' | 'stuck'> {
     this.#clock += Math.min(now - this.#sampledAt, GAP_MS_MAX);
     this.#sampledAt = now;
-    return { unsyncedMs: this.#unsyncedMs(wal), stuck: this.#stuck(wal.diskFull ? [] : leaders) };
+    return { unsyncedMs: this.#unsyncedMs(wal), stuck: this.#stuck(wal.disk.isFull ? [] : leaders) };
   }
 
-  #unsyncedMs({ appendedLsn, durableLsn, diskFull }: WatchedWal): number {
-    const marks = diskFull ? [] : this.#unsynced.filter(({ lsn }) => lsn > durableLsn);
+  #unsyncedMs({ appendedLsn, durableLsn, disk }: WatchedWal): number {
+    const marks = disk.isFull ? [] : this.#unsynced.filter(({ lsn }) => lsn > durableLsn);
     const ageMs = Math.round(this.#clock - (marks[0]?.at ?? this.#clock));
     // Once the stall is certain, more marks would only fill memory for as long as the disk hangs.
-    if (!diskFull && appendedLsn > (marks.at(-1)?.lsn ?? durableLsn) && ageMs <= WRITE_STALL_WARNING_MS)
+    if (!disk.isFull && appendedLsn > (marks.at(-1)?.lsn ?? durableLsn) && ageMs <= WRITE_STALL_WARNING_MS)
       marks.push({ lsn: appendedLsn, at: this.#clock });
     this.#unsynced = marks;
     return ageMs;

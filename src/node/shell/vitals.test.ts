@@ -6,7 +6,7 @@ const [MIB, GIB] = [1024 ** 2, 1024 ** 3];
 
 function createSampler(totalBytes = 100 * GIB) {
   const state = {
-    diskFull: false,
+    disk: { isFull: false },
     leaderships: () => [],
     transactions: { oldLocks: () => [] },
     clock: { errorMs: 0 },
@@ -41,7 +41,7 @@ it('gives heartbeats one sample a second, and another at once when the disk is f
     return sampler.takeUpdate()?.refusesWrites;
   };
   expect([0, 500, 1_000].map(updateAt)).toEqual([false, undefined, false]);
-  state.diskFull = true;
+  state.disk.isFull = true;
   expect(updateAt(1_500)).toBe(true);
 });
 

@@ -50,7 +50,7 @@ export class VitalsSampler {
   onSpaceChecked(now: number, freeBytes: number): void {
     const { core, totalBytes, damage } = this.#sources;
     const interval = Math.floor(now / SAMPLE_MS);
-    if (interval === this.#sampledInterval && core.diskFull === this.latest?.refusesWrites) return;
+    if (interval === this.#sampledInterval && core.disk.isFull === this.latest?.refusesWrites) return;
     this.#sampledInterval = interval;
     const total = totalBytes();
     const isKnown = Number.isFinite(total) && Number.isFinite(freeBytes);
@@ -66,7 +66,7 @@ export class VitalsSampler {
       diskTotalBytes: isKnown ? total : 0,
       diskFullInMs: this.#forecast?.fullInMs ?? 0,
       diskFillBytesPerSecond: this.#forecast?.bytesPerSecond ?? 0,
-      refusesWrites: core.diskFull,
+      refusesWrites: core.disk.isFull,
       followers: this.#lag.sample(now, led),
       ...this.#progress.sample(now, core, leaders),
       clockAheadMs: Math.max(0, core.clock.errorMs),

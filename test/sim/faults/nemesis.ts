@@ -194,7 +194,6 @@ export class Nemesis implements InjectionHost {
     cluster.recordListeners.clear();
     for (const node of nodes) {
       node.disk.limitFreeBytes(Number.POSITIVE_INFINITY);
-      node.isInReserve = false;
       node.disk.slowSyncs(0);
       node.store.slowDown(0);
       node.directory.endHang();

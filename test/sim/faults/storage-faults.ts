@@ -1,6 +1,7 @@
 /** Faults of node disks: flipped bits, bad blocks, a full disk, slow fsyncs and reads, and one that fails and takes its process with it. */
 import { relativeKey } from '../../../src/node/core/state/layout.ts';
 import type { StoreRow } from '../../../src/node/store/contract.ts';
+import { FLOOR_BYTES, RESERVE_BYTES } from '../checks/space-checks.ts';
 import type { DirectoryCopy } from '../servers/sim-directory.ts';
 import type { SimNode } from '../servers/sim-node.ts';
 import { overlaps, spanOf } from './bad-blocks.ts';
@@ -127,19 +128,32 @@ function restoreOldCopy(injection: Injection, node: SimNode, copy: DirectoryCopy
   injection.restart(node, 'process', 300);
 }
 
-/** Leaves a node little room on its disk for a while. Half of the time the node notices that before its WAL runs out of space. */
+/** Ranges of free bytes: so few that the WAL runs out, around the floor, within the reserve, and just above it. */
+const FREE_BYTES: readonly (readonly [from: number, to: number])[] = [
+  [0, 2_000],
+  [FLOOR_BYTES - 2_000, FLOOR_BYTES + 4_000],
+  [FLOOR_BYTES + 4_000, RESERVE_BYTES],
+  [RESERVE_BYTES, RESERVE_BYTES + 12_000],
+];
+
+/** Leaves little room for a while on the disk of one node, or half of the time on those of a majority or of all. */
 export function diskFull(injection: Injection): boolean {
-  const node = injection.pickVictim();
-  const bytes = Math.floor(injection.between(0, 4_000));
-  injection.trace(`${node.id} has ${bytes} bytes left on its disk`);
-  const { disk, diskFullCount } = node;
-  disk.limitFreeBytes(bytes);
-  node.isInReserve = bytes >= 2_000;
-  injection.later(injection.between(50, 1_500), () => {
-    disk.limitFreeBytes(Number.POSITIVE_INFINITY);
-    node.isInReserve = false;
-    if (node.diskFullCount > diskFullCount) injection.markEffective();
-  });
+  const { nodes } = injection.cluster;
+  const victim = injection.pickVictim();
+  const others = injection.shuffle(nodes.filter((node) => node !== victim));
+  const otherCount = injection.pick([0, 0, Math.floor(nodes.length / 2), others.length]);
+  const [from, to] = injection.pick(FREE_BYTES);
+  const durationMs = injection.between(200, 1_500);
+  for (const node of [victim, ...others.slice(0, otherCount)]) {
+    const bytes = Math.floor(injection.between(from, to));
+    injection.trace(`${node.id} has ${bytes} bytes left on its disk`);
+    const { disk, diskFullCount } = node;
+    disk.limitFreeBytes(bytes);
+    injection.later(durationMs + injection.between(0, 200), () => {
+      disk.limitFreeBytes(Number.POSITIVE_INFINITY);
+      if (node.diskFullCount > diskFullCount) injection.markEffective();
+    });
+  }
   return false;
 }
 

@@ -18,7 +18,7 @@ export function buildHeartbeat(
   return {
     ...fields,
     diskBytes: 0,
-    diskFull: core.diskFull || core.diskHeadroom.isExhausted,
+    diskFull: core.disk.isShortOfSpace,
     figures: stats,
     condition: core.condition.takeUpdate(),
   };

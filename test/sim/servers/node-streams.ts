@@ -8,6 +8,14 @@ import type { Reply, Request } from '../../../src/wire/protocol/messages.ts';
 import type { ClientChecks } from '../checks/client-checks.ts';
 import type { World } from '../world.ts';
 
+/** The rules for disk space that refuse writes, by the messages of their errors. */
+const SPACE_REFUSALS = Object.entries({
+  'disk ledger delayed a write': /disk is nearly full/,
+  'disk reserve refused a value': /no space on .* for new data/,
+  'disk floor refused a write': /not even for deletes/,
+  'disks of followers refused a write': /no space on the disks? of/,
+});
+
 /** A client's connection, seen from the node. */
 interface Session {
   readonly clientId: Uint8Array;
@@ -67,6 +75,9 @@ export class NodeSessions {
     this.checks.onReply(this.node, request, clientId, reply);
     if (reply.failure?.code === 'TOO_OLD') this.checkTooOld(request, wal);
     this.world.count(`reply ${reply.failure?.code ?? reply.receipt?.durability ?? reply.result}`);
+    if (reply.failure)
+      for (const [path, message] of SPACE_REFUSALS)
+        if (message.test(reply.failure.message)) this.world.count(path);
     if (request.gets || request.batch?.run) this.countCoalesced(request, reply);
     if (reply.receipt?.duplicate === true) this.world.count('reply duplicate');
     session.reply(reply);

@@ -11,6 +11,7 @@ import { createRandom, type Random } from '../../../src/common/random.ts';
 import { HEARTBEAT_MS, TICK_MS } from '../../../src/common/ticks.ts';
 import type { Topology } from '../../../src/common/topology.ts';
 import { DiskError } from '../../../src/disk/disk.ts';
+import { SPACE_CHECK_MS } from '../../../src/node/core/host/disk-status.ts';
 import type { Effects } from '../../../src/node/core/host/effects.ts';
 import type { NodeCoreOptions } from '../../../src/node/core/host/options.ts';
 import { NodeCore } from '../../../src/node/core/node-core.ts';
@@ -25,6 +26,7 @@ import { asPlainRequest, takePlainReceipt } from '../../support/plain-records.ts
 import { recordsOf } from '../../support/wal-records.ts';
 import type { ClientChecks } from '../checks/client-checks.ts';
 import type { RowChecks } from '../checks/row-checks.ts';
+import { SpaceChecks } from '../checks/space-checks.ts';
 import type { Versions } from '../versions.ts';
 import { SimulationFailure, WALL_START_MS, type World } from '../world.ts';
 import type { ControlLinks, ToNode } from './control-links.ts';
@@ -45,6 +47,8 @@ const PLAIN_FORMS = { plainShare: 0.98, decodesOneIn: 16 };
 const LATE_MS_MAX = 100;
 /** How long a graceful stop waits for its checkpoint. */
 const CHECKPOINT_MS = 200;
+/** The free space of a disk that no fault limits. It is finite, so that the core keeps its ledger. */
+const FREE_BYTES_MAX = 2 ** 40;
 
 /** The dependencies of a node. */
 export interface NodeDeps extends DirectoryDeps {
@@ -76,10 +80,10 @@ export class SimNode {
   /** The reason why the process has exited. Nothing runs in it any more. */
   failure: DiskError | null = null;
   core: NodeCore | null = null;
-  /** How often its disk was found full. */
+  /** How often its disk was found short of space. */
   diskFullCount = 0;
-  /** True while its free space counts as below the disk reserve, so that only deletes and expiry go on. */
-  isInReserve = false;
+  private spaceChecks: SpaceChecks | null = null;
+  private nextSpaceCheckAt = 0;
   private isWalFull = false;
   readonly directory: SimDirectory;
   private wal: Wal | null = null;
@@ -173,8 +177,7 @@ export class SimNode {
         const wal = this.wal!;
         core.onWalSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
         core.archiveRetention.check((floors) => wal.tailBytes(floors));
-        core.disk.onFreeSpace(this.disk.freeBytesSync());
-        this.reportDiskFull(core);
+        if (this.deps.world.now >= this.nextSpaceCheckAt) this.measureSpace(core);
         core.tick(this.lateness.next() < 0.1 ? this.lateness.next() * LATE_MS_MAX : 0);
       });
     });
@@ -418,16 +421,29 @@ export class SimNode {
       cachedExpiriesMax: 8,
       skipsBytePath: () => paths.integer(this.formShares.decodesOneIn) === 0,
     });
+    this.spaceChecks = new SpaceChecks(world, this.core);
     const { store, topology } = this.directory;
     this.dispatch((core) => {
       core.restore({ replicas, entries, store, lastLsn, topology });
       this.storage.onRestored(core);
+      this.measureSpace(core);
     });
   }
 
-  private reportDiskFull(core: NodeCore): void {
-    if (this.isInReserve && !core.diskFull) this.diskFullCount += 1;
-    core.disk.setFull(this.isWalFull || this.isInReserve, !this.isWalFull);
+  /** Reports the disk to the core. The simulated store takes no space on it, and neither holds batches nor compacts. */
+  private measureSpace(core: NodeCore): void {
+    const freeBytes = Math.min(this.disk.freeBytesSync(), FREE_BYTES_MAX);
+    const measurement = {
+      freeBytes,
+      heldBytes: 0,
+      borrowedBytes: 0,
+      workingBytes: 0,
+      isWalFull: this.isWalFull,
+    };
+    this.nextSpaceCheckAt = this.deps.world.now + SPACE_CHECK_MS;
+    this.spaceChecks!.onMeasured(measurement);
+    core.disk.onMeasured(measurement);
+    if (core.disk.isShortOfSpace) this.diskFullCount += 1;
   }
 
   private openWal(): OpenedWal {
@@ -460,9 +476,9 @@ export class SimNode {
         progressed: () => this.dispatch((core) => core.condition.onDurable(true)),
         full: (full) => {
           if (startId !== this.startId) return;
-          if (full) this.diskFullCount += 1;
+          if (full) world.count('disk had no space for the WAL');
           this.isWalFull = full;
-          this.dispatch((core) => this.reportDiskFull(core));
+          this.dispatch((core) => this.measureSpace(core));
         },
         failed: (error) => this.walFailed(startId, error),
         damaged: (problem) => {
@@ -527,7 +543,7 @@ export class SimNode {
       const { now } = this.deps.world;
       core.advanceClock((now - this.startedAt) * this.clockRate, this.wallMs);
       run(core);
-      if (core.mayHaveEffects || this.quiescentUntil > 0) this.scheduleEffects();
+      if (core.mayHaveEffects || core.disk.isCheckDue || this.quiescentUntil > 0) this.scheduleEffects();
     });
   }
 
@@ -539,6 +555,7 @@ export class SimNode {
     this.later(world.chance(0.5) ? 0 : world.between(0, 0.5), () => {
       this.scheduled = false;
       if (this.core !== null) this.executeEffects(this.core, this.core.takeEffects());
+      if (this.core?.disk.isCheckDue) this.dispatch((core) => this.measureSpace(core));
     });
   }
 
@@ -588,6 +605,7 @@ export class SimNode {
       for (const record of records) {
         world.count(`wal ${record.type}`);
         invariants.onAppended(this.id, ++lsn, record);
+        if (record.type === 'entry') this.spaceChecks!.onAppended(lsn, record);
       }
     }
     if (effects.wal.length > 0) wal.flush();

@@ -14,7 +14,7 @@ class Node {
   readonly protocols = new PeerProtocols('n1');
   isIdleHeartbeatTick = false;
   isQuiescent = false;
-  diskFull = false;
+  readonly disk = { isFull: false };
   appendedBytes = 0;
   hasReplica = true;
   probes = 0;
@@ -73,7 +73,7 @@ describe('the disk', () => {
     const node = new Node();
     node.meter.onDiskBusy();
     expect(node.run(1_920).stalledMs).toBe(1_920);
-    node.diskFull = true;
+    node.disk.isFull = true;
     expect(node.run(1_920)).toMatchObject({ stalledMs: 0, refusesWrites: true });
   });
 

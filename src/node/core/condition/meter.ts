@@ -23,7 +23,7 @@ export interface MeteredNode {
   readonly options: { readonly nodeId: string; readonly boot: number };
   readonly protocols: PeerProtocols;
   readonly isIdleHeartbeatTick: boolean;
-  readonly diskFull: boolean;
+  readonly disk: { readonly isFull: boolean };
   readonly appendedBytes: number;
   relay(node: string, message: PeerMessage): void;
   /** Appends a WAL record that changes nothing. Returns false if that is not possible, as on a node without replicas. */
@@ -107,10 +107,10 @@ export class ConditionMeter {
 
   /** Takes a sample and sends pings, if they are due. */
   tick(): void {
-    const { now, isIdleHeartbeatTick, diskFull } = this.#node;
+    const { now, isIdleHeartbeatTick, disk } = this.#node;
     this.#clock.tick(now);
     this.hasTicked = true;
-    if (diskFull) this.#disk.onFull(now);
+    if (disk.isFull) this.#disk.onFull(now);
     const isSampleDue = this.#sampledAt === null || now - this.#sampledAt >= SAMPLE_MS;
     if (isSampleDue) this.#sample();
     if (this.#isQuiescent ? isIdleHeartbeatTick : isSampleDue) this.#pingAll();
@@ -141,14 +141,14 @@ export class ConditionMeter {
   }
 
   #sample(): void {
-    const { now, appendedBytes, diskFull } = this.#node;
+    const { now, appendedBytes, disk } = this.#node;
     const elapsedMs = now - (this.#sampledAt ?? now);
     const time = this.#time;
     this.#sampledAt = now;
     this.#isReported = false;
     this.latest = {
       ...this.#disk.sample(now, elapsedMs, appendedBytes),
-      refusesWrites: diskFull,
+      refusesWrites: disk.isFull,
       pauseMs: Math.round(this.#clock.pauses.advance()),
       cpuPercent: Math.round(this.#cpu.advance(this.cpuMs, elapsedMs) / 10),
       links: [...this.#links.values()].map((link) => link.sample(time, elapsedMs)),
@@ -167,7 +167,7 @@ export class ConditionMeter {
   #probeIfWanted(): void {
     const isWanted = this.#node.pollStalledReads() || this.#isProbeAsked || this.#isDiskInQuestion;
     this.#isProbeAsked = false;
-    if (!isWanted || this.#node.diskFull || !this.#disk.takeProbe(this.#time)) return;
+    if (!isWanted || this.#node.disk.isFull || !this.#disk.takeProbe(this.#time)) return;
     if (!this.#node.probeDisk()) this.#disk.onProbeImpossible();
   }
 

@@ -12,16 +12,10 @@ import type {
 } from '../../../common/topology.ts';
 import type { PeerBody, PeerMessage, Receipt, Reply, SealReply } from '../../../wire/protocol/index.ts';
 import type { WalAppend } from '../../wal/index.ts';
-import type {
-  DiskLedger,
-  DiskReserve,
-  ExpiryCache,
-  StoreEffect,
-  StoreRead,
-  ValueBudget,
-} from '../state/index.ts';
-import type { DiskHeadroom, TransferBudget, WalHolds } from '../transfers/index.ts';
+import type { ExpiryCache, StoreEffect, StoreRead, ValueBudget } from '../state/index.ts';
+import type { TransferBudget, WalHolds } from '../transfers/index.ts';
 import type { ClusterClock } from './cluster-clock.ts';
+import type { DiskStatus } from './disk-status.ts';
 import type { CoreEvent, WalReadEffect } from './effects.ts';
 import type { NodeCoreOptions } from './options.ts';
 import type { PeerProtocols } from './peer-protocols.ts';
@@ -45,10 +39,8 @@ export interface Host {
   readonly durableLsn: number;
   /** The total size of the log entries that all replicas have appended to the WAL since process start. */
   readonly appendedBytes: number;
-  /** True if the disk is too full for further values. Epoch promises are still written to the WAL. */
-  readonly diskFull: boolean;
-  /** Tells whether a full disk still has room for deletes and expiry. */
-  readonly diskReserve: DiskReserve;
+  /** Tells what the disk has room for, and counts what accepted writes will still put on it. */
+  readonly disk: DiskStatus;
   /**
    * True if the unapplied entries of the partitions that this node leads exceed their memory limit. The node
    * then rejects client writes.
@@ -119,10 +111,6 @@ export interface Host {
   uniqueId(): string;
   /** The node's bandwidth budget for sending and receiving replica transfers. */
   readonly transfers: TransferBudget;
-  /** Tracks whether the disk has enough free space for incoming replica transfers. */
-  readonly diskHeadroom: DiskHeadroom;
-  /** Counts what accepted writes will still put on the disk. */
-  readonly diskLedger: DiskLedger;
   /** Tracks the WAL data that is retained for replicas to which this node sends a snapshot. */
   readonly walHolds: WalHolds;
   /**

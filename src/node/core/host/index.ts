@@ -1,5 +1,6 @@
 /** Defines the contracts between a node and its replicas: options, effects and the `Host` interface. */
 export { ClusterClock, NO_ADDRESS } from './cluster-clock.ts';
+export { type DiskMeasurement, DiskStatus, SPACE_CHECK_MS } from './disk-status.ts';
 export { EffectLists } from './effect-lists.ts';
 export {
   CORE_EVENTS,

@@ -31,8 +31,8 @@ export interface NodeCoreOptions {
   readonly walHeldBytes: number;
   /** The WAL bytes beyond `walRetentionBytes` that may be retained for backup services (archive-retention.ts). */
   readonly walArchiveBytes: number;
-  /** The node accepts no replica transfers while its free disk space is below this (disk-headroom.ts). */
-  readonly copyReserveBytes: number;
+  /** The node refuses values while its free disk space is below this (disk-status.ts). */
+  readonly diskReserveBytes: number;
   /** How long a partition's dedup table remembers a client after that client's last write, in ms. */
   readonly sessionWindowMs: number;
   /** A leader archives idle dedup sessions while its partition's dedup table has more than this many. */

@@ -418,7 +418,7 @@ export class HomeCopies {
     if (!this.#leader.owns(key)) return;
     const existing = this.#find(key);
     const isChanging = (existing !== undefined && existing.change !== null) || this.#home.isCounter(key);
-    const isBlocked = !this.#leader.mayAppend || this.#host.diskFull || isChanging;
+    const isBlocked = !this.#leader.mayAppend || this.#host.disk.isFull || isChanging;
     if (isBlocked || (copies > 0 && this.#blockingReason() !== '')) return;
     if (copies > 0 && existing === undefined && this.#home.isAtSaltLimit()) return;
     if (existing === undefined && (this.#suppressedUntil.get(toLatin1(key)) ?? 0) > this.#host.now) return;

@@ -94,10 +94,10 @@ export class Salting implements Gate {
 
   /** Handles a client's request to salt or unsalt a key, and replies once the change is decided. */
   request(handle: RequestHandle, key: Uint8Array, salt: SaltOperation): void {
-    const { diskReserve, diskFull } = this.#replica.host;
+    const { disk } = this.#replica.host;
     // A salted counter must be unsalted before it can be deleted.
-    if (diskReserve.isExhausted || (diskFull && salt.copies > 0))
-      this.#replica.refuse(handle, 'DISK_FULL', describeFullDisk(diskReserve.isExhausted), 1_000);
+    if (disk.isExhausted || (disk.isFull && salt.copies > 0))
+      this.#replica.refuse(handle, 'DISK_FULL', describeFullDisk(disk.isExhausted), 1_000);
     else if (salt.counter === true || this.counters.has(key)) this.counters.request(handle, key, salt);
     else this.keyCopies.request(handle, key, salt.copies);
   }

@@ -12,7 +12,7 @@ import type { Checkpoints } from './checkpoints.ts';
 import { RECENTLY_SEEN_MS } from './progress.ts';
 import type { Replica } from './replica.ts';
 
-type RetentionHost = Pick<Host, 'now' | 'options' | 'archiveTargets' | 'diskFull' | 'diskHeadroom' | 'event'>;
+type RetentionHost = Pick<Host, 'now' | 'options' | 'archiveTargets' | 'disk' | 'event'>;
 
 const CHECK_INTERVAL_MS = 900;
 
@@ -76,7 +76,7 @@ export class ArchiveRetention {
   }
 
   get #isDiskLow(): boolean {
-    return this.#host.diskFull || this.#host.diskHeadroom.isBelowReserve;
+    return !this.#host.disk.mayKeepExtraLog;
   }
 
   #wanted(): WantedEntries {

@@ -98,7 +98,7 @@ export class CatchUp {
    */
   #largestHold(): WalHold | null {
     const host = this.#host;
-    if (host.diskFull || host.diskHeadroom.isBelowReserve) return null;
+    if (!host.disk.mayKeepExtraLog) return null;
     let largest: WalHold | null = null;
     for (const { replica, lastProgressAt } of this.#leader.progress.values()) {
       const hold = host.walHolds.get(replica.id);

@@ -1,6 +1,6 @@
 /** Tests which entries leaders and followers accept on full disks, and what their checkpoints then keep. */
 import { describe, expect, it } from 'vitest';
-import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
+import { CoreBench, DISK_FLOOR, DISK_RESERVE } from '../../../../test/support/fixtures/core-bench.ts';
 import { diskStateOf } from './disk-admission.ts';
 
 const MIB = 1024 * 1024;
@@ -16,10 +16,7 @@ class Bench extends CoreBench {
 
   /** Fills disks down to the reserve, of which removals may use `usableBytes`. */
   fill(ids: string, usableBytes = MIB): void {
-    for (const id of ids) {
-      this.node(id).core.disk.setFull(true, usableBytes > 0);
-      this.node(id).core.disk.onRoom(-1, usableBytes);
-    }
+    for (const id of ids) this.node(id).measureDisk(DISK_FLOOR + usableBytes - 1);
   }
 
   send(operation: 'put' | 'delete', valueBytes = 1): number {
@@ -102,8 +99,7 @@ describe('a partition with full disks', () => {
     expect(bench.node('a').replies.at(-1)!.failure!.message).toContain(
       'the disks of b and c, not even for deletes',
     );
-    bench.node('b').core.disk.setFull(false);
-    bench.node('b').core.disk.onRoom(MIB, MIB);
+    bench.node('b').measureDisk(DISK_RESERVE + MIB);
     bench.pump();
     expect(bench.write('put')).toBe('quorum');
   });

@@ -49,8 +49,7 @@ export function findFullQuorum(leader: Leader, isValue: boolean): string[] | nul
 
 /** Returns the message with which a leader refuses a command as `DISK_FULL`, or null if the disks have room for it. */
 export function checkDiskSpace(leader: Leader, command: Command): string | null {
-  const { diskReserve, now } = leader.replica.host;
-  const state = diskReserve.stateAt(now);
+  const { state } = leader.replica.host.disk;
   const isValue = !storesNoValue(command);
   if (refuses(state, isValue)) return describeFullDisk(state === 'DISK_EXHAUSTED');
   const full = findFullQuorum(leader, isValue);
@@ -62,13 +61,7 @@ export function checkDiskSpace(leader: Leader, command: Command): string | null 
   );
 }
 
-/** Returns true if the leader's disk has room for a command besides the writes that are in progress. */
-export function hasRoomNow({ replica: { host } }: Leader, command: Command): boolean {
-  return !host.diskReserve.isExhausted && host.diskLedger.admitsWrite(command);
-}
-
-/** Returns true if `checkDiskSpace` and `hasRoomNow` would admit any command. */
+/** Returns true if `checkDiskSpace` and `DiskStatus.admitsWrite` would admit any command. */
 export function hasAmpleSpace(leader: Leader): boolean {
-  const { diskReserve, diskLedger } = leader.replica.host;
-  return !diskReserve.isInUse && diskLedger.admitsAnyWrite && findFullQuorum(leader, true) === null;
+  return leader.replica.host.disk.admitsAnyWrite && findFullQuorum(leader, true) === null;
 }

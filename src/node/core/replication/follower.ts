@@ -309,10 +309,10 @@ export class Follower {
       !this.#admitToReserve(general ?? entry.toEntry(), append);
     if (this.#hasRejected) return false;
     if (general === null) {
-      host.diskLedger.onPlainAppended(entry.end - entry.start);
+      host.disk.onPlainAppended(entry.end - entry.start);
       machine.prefetchPlain(entry);
     } else {
-      host.diskLedger.onAppended(partition, general, entry.end - entry.start);
+      host.disk.onAppended(partition, general, entry.end - entry.start);
       decoded.push(general);
     }
     return true;
@@ -321,13 +321,12 @@ export class Follower {
   /** True if the follower takes no client write of any kind. */
   #isBlocked(): boolean {
     const { host, hasTransferHeadroom } = this.#replica;
-    return host.diskReserve.isExhausted || host.applyBehind || !hasTransferHeadroom;
+    return host.disk.isExhausted || host.applyBehind || !hasTransferHeadroom;
   }
 
   /** True if the follower takes at most the writes that may use the disk reserve. */
   #rejectsWrites(): boolean {
-    const { host } = this.#replica;
-    return host.diskFull || this.#isBlocked() || !host.diskLedger.admitsEntry();
+    return this.#isBlocked() || !this.#replica.host.disk.admitsEntry();
   }
 
   /**
@@ -335,11 +334,11 @@ export class Follower {
    * because the log cannot skip an entry.
    */
   #admitToReserve({ command, index }: Entry, { reserveIndex = 0 }: Append): boolean {
-    const { diskReserve, diskLedger, now } = this.#replica.host;
+    const { disk } = this.#replica.host;
     const isValue = !storesNoValue(command);
     if (this.#isBlocked() || (isValue && index > reserveIndex)) return false;
-    if (isValue || isRemoval(command)) diskReserve.onRemoval(now);
-    return diskLedger.admitsEntryInReserve(isValue);
+    if (isValue || isRemoval(command)) disk.onRemoval();
+    return disk.admitsEntryInReserve(isValue);
   }
 
   /**
@@ -395,7 +394,7 @@ export class Follower {
     if (offer.index <= log.commitIndex) return this.#recordMismatch(leader, epoch, 0, log.lastIndex);
     // The store must never run out of disk space, so ignore the snapshot offer while space is low. The leader
     // will repeat it.
-    if (host.diskFull || !replica.hasTransferHeadroom) return;
+    if (host.disk.isFull || !replica.hasTransferHeadroom) return;
     replica.snapshotBytes = 0;
     this.#receiver = new SnapshotReceiver(replica, offer, {
       send: (body) => replica.send(leader, epoch, body),
@@ -473,7 +472,7 @@ export class Follower {
     reply.sentAt = sentAt;
     reply.appliedIndex = machine.appliedIndex;
     reply.diskFull = this.#isBlocked() || (this.#hasRejected && this.#rejectsWrites());
-    reply.diskState = host.diskReserve.stateAt(host.now);
+    reply.diskState = host.disk.state;
     reply.clock = Math.floor(host.now * 1_000);
     reply.boot = host.options.boot;
     reply.readsStale = freshness.hasRecentStaleRead(host.now);

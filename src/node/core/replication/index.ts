@@ -6,7 +6,7 @@ export { ArchiveRetention } from './archive-retention.ts';
 export { CatchUp } from './catch-up.ts';
 export { Checkpoints } from './checkpoints.ts';
 export { buildKeyCommand, type KeyOperation, resolveAck } from './commands.ts';
-export { checkDiskSpace, hasRoomNow } from './disk-admission.ts';
+export { checkDiskSpace } from './disk-admission.ts';
 export { ENTRY_TRACES_MAX } from './entry-traces.ts';
 export { Expiry } from './expiry.ts';
 export { Follower } from './follower.ts';

@@ -161,7 +161,7 @@ export class Leader {
    * for a planned change, and the disk reserve is not used up.
    */
   get mayAppend(): boolean {
-    return !this.isPaused && !this.#host.diskReserve.isExhausted;
+    return !this.isPaused && !this.#host.disk.isExhausted;
   }
 
   /** The timestamp for an entry appended now (log-time.ts). */
@@ -218,7 +218,7 @@ export class Leader {
       checksExpiry,
       removesExpiryRows,
     };
-    this.#host.diskLedger.onAppended(replica.partition, entry, replica.log.append(entry));
+    this.#host.disk.onAppended(replica.partition, entry, replica.log.append(entry));
     if (isRemoval(command)) this.#onRemovalAppended(index);
     this.gates.onAppended(command, index);
     const appended = replica.log.read(index);
@@ -240,7 +240,7 @@ export class Leader {
     const entry = replica.log.appendPlain(request, header);
     const index = replica.log.lastIndex;
     this.gates.onPlainAppended(items, index);
-    this.#host.diskLedger.onPlainAppended(entry.end - entry.start);
+    this.#host.disk.onPlainAppended(entry.end - entry.start);
     if (items.deletes === items.count) this.#onRemovalAppended(index);
     replica.machine.prefetchPlain(entry);
     replica.markDirty();
@@ -249,7 +249,7 @@ export class Leader {
 
   #onRemovalAppended(index: number): void {
     this.removalIndex = index;
-    this.#host.diskReserve.onRemoval(this.#host.now);
+    this.#host.disk.onRemoval();
   }
 
   /**
@@ -443,7 +443,7 @@ export class Leader {
     progress.appliedIndex = reply.appliedIndex;
     progress.clock.recordReply(this.#host.now, reply.clock, reply.boot);
     progress.rejectsWrites = reply.diskFull;
-    progress.diskState = diskStateOf(reply, this.#host.diskFull);
+    progress.diskState = diskStateOf(reply, this.#host.disk.isFull);
     if (progress.isSnapshotPostponed && !reply.diskFull && progress.diskState === 'DISK_WRITABLE') {
       progress.isSnapshotPostponed = false;
       progress.probe();

@@ -222,7 +222,7 @@ describe('a replica in a cluster', () => {
   it('is offered one entry per heartbeat while its disk is full, accepts the leader’s own entries, and then catches up', () => {
     const bench = threeNodes();
     const [a, b] = bench.trio;
-    b.core.disk.setFull(true);
+    b.setWalFull(true);
     for (let sequence = 1; sequence <= 200; sequence++) bench.put('a', { sequence }, Buffer.alloc(10_000));
     expect(bench.pump()).toBeLessThan(50);
     const before = bench.delivered.get('append')!;
@@ -230,11 +230,11 @@ describe('a replica in a cluster', () => {
     // Two followers, a heartbeat every 150 ms, a probe after it.
     expect(bench.delivered.get('append')! - before).toBeLessThan(100);
     expect(b.replica.log.lastIndex).toBeLessThan(5);
-    b.core.disk.setFull(false);
+    b.setWalFull(false);
     bench.advance(1_000);
     expect(b.replica.log.lastIndex).toBe(a.replica.log.lastIndex);
     // The next leader's first entry gets through although both followers are full.
-    for (const id of ['b', 'c']) bench.node(id).core.disk.setFull(true);
+    for (const id of ['b', 'c']) bench.node(id).setWalFull(true);
     bench.lead('a', 2);
     bench.advance(500);
     expect(a.driver.leadership?.leader.serving).toBe(true);
@@ -248,7 +248,7 @@ describe('a replica in a cluster', () => {
     a.fsyncs = false;
     const waiting = bench.put('a', { sequence: 2 });
     bench.pump();
-    a.core.disk.setFull(true);
+    a.setWalFull(true);
     bench.advance(500);
     expect(b.replica.log.durableIndex).toBe(a.replica.log.durableIndex + 1);
     const get: GetOperation = { level: 'READ_LINEARIZABLE', sessionIndex: 0, early: [], maxStalenessMs: 0 };
@@ -257,7 +257,7 @@ describe('a replica in a cluster', () => {
     expect(a.replies.find(({ id }) => id === read)?.result).toBe('value');
     expect(a.replies.find(({ id }) => id === waiting)).toBeUndefined();
     a.fsyncs = true;
-    a.core.disk.setFull(false);
+    a.setWalFull(false);
     bench.advance(500);
     expect(bench.outcome('a', waiting)).toBe('quorum');
   });

@@ -345,7 +345,7 @@ export class Replica {
    * accepts data until the disk is full.
    */
   get hasTransferHeadroom(): boolean {
-    return !this.isLearner || !this.host.diskHeadroom.isExhausted;
+    return !this.isLearner || this.host.disk.hasRoomForTransfers;
   }
 
   /** Adds received log bytes to the transfer statistics if this replica is a learner. */

@@ -128,7 +128,7 @@ export class SnapshotReceiver {
    * Aborts the install and deletes its rows, before low disk space forces the node to reject client writes.
    */
   #abortForDiskSpace(): void {
-    this.#host.diskHeadroom.onTransferAborted(this.#replica.snapshotBytes!);
+    this.#host.disk.onTransferAborted(this.#replica.snapshotBytes!);
     this.#hooks.abort('not enough disk space to receive a snapshot');
   }
 
@@ -145,7 +145,7 @@ export class SnapshotReceiver {
     if (this.#closed || this.#isWritingToStore || chunk.snapshot !== this.offer.snapshot) return;
     // The store must never run out of disk space, so ignore the chunk. It is requested again later, or the
     // install times out.
-    if (this.#host.diskFull && !chunk.gone) return;
+    if (this.#host.disk.isFull && !chunk.gone) return;
     if (!chunk.gone && !this.#replica.hasTransferHeadroom) return this.#abortForDiskSpace();
     if (chunk.gone) return this.#hooks.abort('the sender has dropped the snapshot');
     if (!bytesEqual(chunk.cursor, this.#cursor)) return;
@@ -162,7 +162,7 @@ export class SnapshotReceiver {
     const bytes = rowBytes(chunk.keys, chunk.values);
     this.#replica.snapshotBytes! += bytes;
     this.#host.transfers.receivedBytes += bytes;
-    this.#host.diskLedger.add(bytes);
+    this.#host.disk.onSnapshotChunk(bytes);
     this.#releaseReservation(bytes);
     const batch: StoreWrite[] = chunk.keys.map((key, i) => ({
       key: absoluteKey(this.#replica.partition, this.#generation, key),

@@ -10,7 +10,7 @@ import type { Checkpoints } from './checkpoints.ts';
 import type { Leader } from './leader.ts';
 import { RECENTLY_SEEN_MS } from './progress.ts';
 
-interface ReleaseHost extends Pick<Host, 'now' | 'options' | 'diskReserve'> {
+interface ReleaseHost extends Pick<Host, 'now' | 'options' | 'disk'> {
   leaderships(): readonly { readonly leader: Leader }[];
 }
 
@@ -36,8 +36,8 @@ export class WalRelease {
 
   /** Handles the periodic report of the WAL's size, and starts a checkpoint after removals. */
   onWalSize(bytes: number): void {
-    const { now, diskReserve } = this.#host;
-    const { removedAt } = diskReserve;
+    const { now, disk } = this.#host;
+    const { removedAt } = disk;
     this.#bytesBefore = Number.isFinite(removedAt) ? (this.#bytesBefore ?? bytes) : null;
     if (this.#bytesBefore === null || now - this.#requestedAt < CHECKPOINT_INTERVAL_MS) return;
     if (removedAt < this.#requestedAt && !this.#hasKeptForVoter) return;

@@ -45,7 +45,7 @@ import {
 } from '../state/index.ts';
 import type { WriteThrottle } from '../transfers/index.ts';
 import { buildCommand, resolveAck } from './commands.ts';
-import { checkDiskSpace, hasAmpleSpace, hasRoomNow } from './disk-admission.ts';
+import { checkDiskSpace, hasAmpleSpace } from './disk-admission.ts';
 import type { CommitGate, DecidedWrite, Proposal } from './gates.ts';
 import type { Leader } from './leader.ts';
 import { hashOfId, hashOfPlainId, PlainWaiters } from './plain-waiters.ts';
@@ -291,7 +291,7 @@ export class WritePath {
     else if (this.#host.overloaded) {
       const text = 'too many writes are waiting to be applied; retry later';
       this.#refuse(handle, 'OVERLOADED', text, OVERLOADED_RETRY_AFTER_MS);
-    } else if (!hasRoomNow(this.#leader, command)) {
+    } else if (!this.#host.disk.admitsWrite(command)) {
       const text = "the leader's disk is nearly full, and earlier writes may need the rest; retry later";
       this.#refuse(handle, 'OVERLOADED', text, OVERLOADED_RETRY_AFTER_MS);
     } else if (!this.#leader.hasQuorumContact())
@@ -426,8 +426,7 @@ export class WritePath {
     if (!this.#leader.hasQuorumContact()) {
       return this.#refuse(handle, 'NO_QUORUM', 'no quorum of voters is responding', 250);
     }
-    if (this.#host.diskReserve.isExhausted)
-      return this.#refuse(handle, 'DISK_FULL', describeFullDisk(true), 1_000);
+    if (this.#host.disk.isExhausted) return this.#refuse(handle, 'DISK_FULL', describeFullDisk(true), 1_000);
     this.#sessionTimeWaiters.push(handle);
     if (this.#leader.serving && !this.#tickPending) {
       this.#tickPending = true;

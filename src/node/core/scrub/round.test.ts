@@ -105,13 +105,13 @@ describe('a scrub on demand', () => {
     const cluster = bench(['a', 'b', 'c']);
     const c = cluster.node('c');
     // It accepts no client writes, so the scrub's entry, which follows one, has to wait.
-    c.core.disk.setFull(true);
+    c.setWalFull(true);
     cluster.put('a', { sequence: ROWS + 1 });
     cluster.advance(100);
     const told = begin(cluster);
     cluster.advance(30_000);
     expect(told()).toMatchObject({ state: 'SCRUB_RUNNING' });
-    c.core.disk.setFull(false);
+    c.setWalFull(false);
     cluster.advance(1_000);
     expect(told()).toMatchObject({ state: 'SCRUB_AGREED' });
   });
@@ -253,13 +253,13 @@ describe('a scrub is undecided', () => {
 
   it('when it cannot begin', () => {
     const cluster = bench(['a', 'b', 'c']);
-    cluster.node('a').core.disk.setFull(true);
+    cluster.node('a').setWalFull(true);
     const told = begin(cluster);
     cluster.advance(1_000);
     expect(told()).toMatchObject({ state: 'SCRUB_RUNNING', reason: 'the disk of its leader is full' });
     cluster.advance(11_000);
     expect(told()).toMatchObject({ state: 'SCRUB_UNDECIDED', reason: 'the disk of its leader is full' });
-    cluster.node('a').core.disk.setFull(false);
+    cluster.node('a').setWalFull(false);
     const again = begin(cluster);
     cluster.advance(1_000);
     expect(again().state).toBe('SCRUB_AGREED');

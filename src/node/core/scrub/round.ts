@@ -134,7 +134,7 @@ export class ScrubRound {
   #blockingReason(): string {
     if (!this.#leader.serving) return 'its leader has committed nothing yet';
     if (this.#leader.isPaused) return 'its leader is about to change';
-    return this.#host.diskFull ? 'the disk of its leader is full' : '';
+    return this.#host.disk.isFull ? 'the disk of its leader is full' : '';
   }
 
   #postpone(reason: string): void {

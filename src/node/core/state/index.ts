@@ -17,7 +17,7 @@ export { canBeSalted } from './apply-salts.ts';
 export { endsLock, footprintOfPrepare } from './apply-transactions.ts';
 export { readClientId, writeClientId } from './client-ids.ts';
 export { type DedupLimits, DedupTable, dedupLimits, requestCount } from './dedup-table.ts';
-export { DiskLedger } from './disk-ledger.ts';
+export { DiskLedger, type MeasuredReplica } from './disk-ledger.ts';
 export { DiskReserve, describeFullDisk, isRemoval, storesNoValue } from './disk-reserve.ts';
 export {
   type Ack,

@@ -12,7 +12,7 @@
 import { assert, type ErrorCode } from '../../../common/errors.ts';
 import { NODE_LOCK_BYTES_MAX, PARTITION_LOCK_BYTES_MAX } from '../../../common/limits.ts';
 import { TRANSACTION_PROTOCOL } from '../../../common/protocol-versions.ts';
-import { checkDiskSpace, hasRoomNow, toReceiptItem } from '../replication/index.ts';
+import { checkDiskSpace, toReceiptItem } from '../replication/index.ts';
 import {
   type Conflict,
   dependsOnLostKey,
@@ -134,7 +134,7 @@ export class Participant {
     if (!leader.hasQuorumContact()) return 'NO_QUORUM';
     const isFull =
       this.#control.locks.bytes >= PARTITION_LOCK_BYTES_MAX || usage.lockBytes >= NODE_LOCK_BYTES_MAX;
-    return isFull || host.overloaded || !hasRoomNow(leader, command) ? 'OVERLOADED' : null;
+    return isFull || host.overloaded || !host.disk.admitsWrite(command) ? 'OVERLOADED' : null;
   }
 
   #wait(id: string, part: Part, { blocker, conflict }: Obstacle, deadline: number): void {

@@ -1,13 +1,13 @@
 /** Tests how a leader supports the replicas that it is filling, and the limits of that support. */
 import { describe, expect, it } from 'vitest';
-import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
+import { CoreBench, DISK_RESERVE } from '../../../../test/support/fixtures/core-bench.ts';
 import { DiskHeadroom } from './disk-headroom.ts';
 import { WalHolds } from './wal-holds.ts';
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
 /** As in the bench. */
-const RESERVE = MIB;
+const RESERVE = 2 * DISK_RESERVE;
 
 /** Three voters and a learner on `d`, which has caught up. */
 function withLearner(): CoreBench {
@@ -62,7 +62,7 @@ describe('writers', () => {
   it('are not throttled for a learner whose disk is full', () => {
     const bench = withLearner();
     const a = bench.node('a');
-    bench.node('d').core.disk.setFull(true);
+    bench.node('d').setWalFull(true);
     write(bench, 1, 3_000);
     bench.advance(1_000);
     expect(a.eventNames).not.toContain('writers_slowed');
@@ -185,18 +185,18 @@ describe('disk space for transfers', () => {
     bench.cut.delete('d');
     for (let tick = 0; tick < 500 && d.core.transfers.receivedBytes === 0; tick++) bench.advance(20);
     expect(d.replica.transferredBytes).toBeGreaterThan(0);
-    d.core.disk.onFreeSpace(RESERVE - 1);
+    d.measureDisk(RESERVE - 1);
     bench.advance(5_000);
     expect(d.eventNames).toContain('snapshot_given_up');
     expect(d.eventNames.filter((name) => name === 'snapshot_started')).toHaveLength(1);
     expect(d.rows.size).toBe(0);
-    expect([d.core.diskHeadroom.isExhausted, d.core.diskFull]).toEqual([true, false]);
+    expect([d.core.disk.hasRoomForTransfers, d.core.disk.isFull]).toEqual([false, false]);
     expect(d.eventNames).toContain('no_room_for_copies');
     // The space of the removed data is not enough.
-    d.core.disk.onFreeSpace(RESERVE + MIB / 2);
+    d.measureDisk(RESERVE + MIB / 2);
     bench.advance(5_000);
     expect(d.replica.machine.appliedIndex).toBe(0);
-    d.core.disk.onFreeSpace(100 * MIB);
+    d.measureDisk(100 * MIB);
     bench.advance(5_000);
     expect(d.replica.machine.appliedIndex).toBe(65);
   });
@@ -207,7 +207,7 @@ describe('disk space for transfers', () => {
     bench.lead('a', 1, bench.nodes.slice(0, 2));
     write(bench, 1, 50);
     const [, , c] = bench.trio;
-    c.core.disk.onFreeSpace(0);
+    c.measureDisk(DISK_RESERVE + MIB);
     bench.cut.delete('c');
     bench.advance(1_000);
     expect(c.replica.machine.appliedIndex).toBe(51);
