@@ -28,7 +28,7 @@ export const PLAIN_WRITE_MUTANTS: readonly Mutant[] = [
   mutant(
     'a paused leader appends plain writes',
     ['G3'],
-    { in: 'WritePath.isUnhindered', read: 'isPaused', to: 'false' },
+    { in: 'WritePath.acceptsPlain', call: 'hindrancesOf', to: '$ & ~HINDRANCE.paused' },
     HINDERED,
   ),
   mutant(
@@ -48,7 +48,7 @@ export const PLAIN_WRITE_MUTANTS: readonly Mutant[] = [
     'a plain write ignores the archiving of sessions',
     ['G4', 11],
     { in: 'SessionArchiver.passesKnownClients', returns: 'true' },
-    'waits while its session is being archived',
+    HINDERED,
   ),
   mutant(
     'a retry does not find a write that waits in a slot',

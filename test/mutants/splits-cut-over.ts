@@ -18,7 +18,7 @@ export const SPLIT_CUT_OVER_MUTANTS: readonly Mutant[] = [
   {
     name: 'a new leader overlooks an undecided split',
     breaks: [6],
-    edits: [{ in: 'Replica.readLastModulus', returns: 'this.machine.ownership.modulus' }],
+    edits: [{ in: 'Replica.readLastModulus', returns: 'this.modulus' }],
     test: 'stops a new leader with an undecided split',
   },
   {

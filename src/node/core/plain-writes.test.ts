@@ -1,12 +1,15 @@
 /** Sends the same writes to two clusters, as objects and as plain records, and compares everything that they cause. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { CoreBench, DISK_RESERVE } from '../../../test/support/fixtures/core-bench.ts';
 import { toLatin1 } from '../../common/bytes.ts';
+import { NO_ROLE } from '../../common/cluster-role.ts';
 import { partitionOf } from '../../common/hash.ts';
 import { QUORUM_LOST_MS, SESSION_SEQUENCES_MAX, TTL_MS_MAX } from '../../common/limits.ts';
 import type { BatchItem, Request } from '../../wire/protocol/index.ts';
 import { WRITE_SLOTS } from './host/index.ts';
-import { userKey } from './state/index.ts';
+import { findHindrances, HINDRANCE } from './replication/hindrances.ts';
+import { ALL_KEYS, userKey } from './state/index.ts';
+import { WriteThrottle } from './transfers/index.ts';
 
 const NAMES = Array.from({ length: 20 }, (_, at) => `key${at}`);
 /** Keys of partition 0, which `a` leads, and one of partition 1. */
@@ -93,6 +96,87 @@ function compare(
   expect([plain.a.plainReceipts, requests.size, requests.slots.size]).toEqual([inPlace, 0, 0]);
 }
 
+/** A state of the leader, and the outcome of the put that follows. `prepare` may change the fields of that put. */
+type Case = readonly [
+  state: string,
+  prepare: (scene: Scene, fields: Partial<Request>) => void,
+  outcome: string,
+  options?: Options,
+];
+
+/** At least one case for each hindrance. */
+const HINDERED: Record<keyof typeof HINDRANCE, readonly [Case, ...Case[]]> = {
+  paused: [['is paused', ({ a }) => a.core.pauseLeaderships(), 'NOT_LEADER']],
+  clockInDoubt: [
+    [
+      'has seen its clock step',
+      ({ a, now }) => a.core.advanceClock(now + 1, a.core.wallMs + 60_000),
+      'NOT_LEADER',
+    ],
+  ],
+  throttled: [
+    [
+      'slows writes down',
+      ({ a }) => {
+        const throttle = new WriteThrottle();
+        vi.spyOn(throttle, 'tryAcquire').mockReturnValue(false);
+        a.driver.leadership!.writes.throttle = throttle;
+      },
+      'quorum',
+    ],
+  ],
+  busySessions: [
+    ['is archiving the session', (scene) => scene.tick(20), 'quorum', { residentSessionsMax: 0 }],
+  ],
+  lostSession: [
+    [
+      'has lost the session through damage',
+      ({ a: { replica } }) => replica.setMeta({ ...replica.meta, forgotAt: replica.log.lastTimestamp }),
+      'SESSION_EXPIRED',
+    ],
+  ],
+  readOnly: [
+    [
+      'belongs to a standby',
+      ({ a: { core } }) =>
+        core.onTopology({ ...core.topology()!, role: { ...NO_ROLE, kind: 'standby', revision: 1 } }),
+      'READ_ONLY',
+    ],
+  ],
+  lostKeys: [
+    [
+      'has lost keys',
+      ({ a: { replica } }) => replica.setMeta({ ...replica.meta, lost: [ALL_KEYS] }),
+      'quorum',
+    ],
+  ],
+  sequenceGap: [
+    [
+      'gets a sequence number far ahead',
+      (_, fields) => Object.assign(fields, { sequence: 2 * SESSION_SEQUENCES_MAX, lowWater: 0 }),
+      'INVALID_ARGUMENT',
+    ],
+  ],
+  lowDisk: [
+    ['has a full disk', ({ a }) => a.measureDisk(DISK_RESERVE - 1), 'DISK_FULL'],
+    ['has promised its free space', ({ a }) => a.measureDisk(DISK_RESERVE, { heldBytes: 1 }), 'OVERLOADED'],
+    [
+      'has followers with full disks',
+      (scene) => {
+        for (const id of 'bc') scene.node(id).measureDisk(DISK_RESERVE - 1);
+        scene.pump();
+      },
+      'DISK_FULL',
+    ],
+  ],
+  overloaded: [['is overloaded', ({ a }) => Object.assign(a.core, { overloaded: true }), 'OVERLOADED']],
+  noQuorum: [['has lost its quorum', (scene) => scene.skipTime(QUORUM_LOST_MS + 100), 'NO_QUORUM']],
+  guardedKeys: [
+    ['has a reservation', (scene) => scene.lockOut(B, 'reserve'), 'quorum'],
+    ['has a lock', (scene) => scene.lockOut(B, 'prepare'), 'quorum'],
+  ],
+};
+
 describe('a plain write', () => {
   it('has the entry and the receipt of an object, whatever it contains', () => {
     const script = (scene: Scene): void => {
@@ -115,7 +199,6 @@ describe('a plain write', () => {
     ['a key of a partition that another node leads', put(ELSEWHERE), 'NOT_LEADER'],
     ['the sequence number 0', { sequence: 0, lowWater: 0 }, 'INVALID_ARGUMENT'],
     ['a low-water mark above its sequence number', { sequence: 5, lowWater: 6 }, 'INVALID_ARGUMENT'],
-    ['a sequence number far ahead', { sequence: 2 * SESSION_SEQUENCES_MAX, lowWater: 0 }, 'INVALID_ARGUMENT'],
     ['no session time', { sessionTime: 0 }, 'SESSION_TIME'],
     ['an expired session time', { sessionTime: 1 }, 'SESSION_EXPIRED'],
     ['a new client', { clientId: Buffer.alloc(16, 2) }, 'quorum'],
@@ -126,25 +209,54 @@ describe('a plain write', () => {
     compare((scene) => scene.write(put(A), fields as Partial<Request>), [outcome], 0);
   });
 
-  it.each<[string, (scene: Scene) => void, string]>([
-    ['is paused', ({ a }) => a.core.pauseLeaderships(), 'NOT_LEADER'],
-    ['has a full disk', ({ a }) => a.measureDisk(DISK_RESERVE - 1), 'DISK_FULL'],
-    ['has promised its free space', ({ a }) => a.measureDisk(DISK_RESERVE, { heldBytes: 1 }), 'OVERLOADED'],
-    ['is overloaded', ({ a }) => Object.assign(a.core, { overloaded: true }), 'OVERLOADED'],
-    ['has lost its quorum', (scene) => scene.skipTime(QUORUM_LOST_MS + 100), 'NO_QUORUM'],
-    ['has a reservation', (scene) => scene.lockOut(B, 'reserve'), 'quorum'],
-    ['has a lock', (scene) => scene.lockOut(B, 'prepare'), 'quorum'],
-    [
-      'has lost the session through damage',
-      ({ a: { replica } }) => replica.setMeta({ ...replica.meta, forgotAt: replica.log.lastTimestamp }),
-      'SESSION_EXPIRED',
-    ],
-  ])('is left to the general path of a leader that %s', (_, prepare, outcome) => {
+  describe.each(Object.keys(HINDERED) as (keyof typeof HINDRANCE)[])('with the hindrance %s', (name) => {
+    it.for(HINDERED[name])(
+      'is left to the general path of a leader that %s',
+      ([, prepare, outcome, options]) => {
+        const script = (scene: Scene): void => {
+          const id = { sequence: 2, lowWater: 1, sessionTime: scene.a.replica.machine.logTime };
+          prepare(scene, id);
+          const { leader, writes } = scene.a.driver.leadership!;
+          expect(findHindrances(leader, writes, id)).toBe(HINDRANCE[name]);
+          scene.write(put(A), id);
+        };
+        compare(script, [outcome], 0, options);
+      },
+    );
+  });
+
+  it('is refused for the first of several hindrances', () => {
+    const order = [
+      'paused',
+      'lostSession',
+      'readOnly',
+      'sequenceGap',
+      'lowDisk',
+      'overloaded',
+      'noQuorum',
+    ] as const;
+    const cases = order.map((name) => HINDERED[name][0]).reverse();
     const script = (scene: Scene): void => {
-      prepare(scene);
-      scene.write();
+      const fields = {};
+      for (const [, prepare] of cases) {
+        prepare(scene, fields);
+        scene.write(put(A), fields);
+      }
     };
-    compare(script, [outcome], 0);
+    compare(
+      script,
+      cases.map(([, , outcome]) => outcome),
+      0,
+    );
+  });
+
+  it('gets its receipt again after the cluster has become a standby', () => {
+    const [[, becomeStandby]] = HINDERED.readOnly;
+    const script = (scene: Scene): void => {
+      becomeStandby(scene, {});
+      scene.write(put(A), { sequence: 1 });
+    };
+    compare(script, ['quorum'], 0);
   });
 
   it('invalidates the reads of transactions without leaving the byte path', () => {
@@ -176,15 +288,6 @@ describe('a plain write', () => {
         }
     };
     compare(script, new Array(6).fill('quorum'), 0);
-  });
-
-  it('waits while its session is being archived', () => {
-    const script = (scene: Scene): void => {
-      scene.tick(20);
-      expect(scene.a.replica.log.entryAt(scene.a.replica.log.lastIndex).command.kind).toBe('archiveSessions');
-      scene.write();
-    };
-    compare(script, ['quorum'], 0, { residentSessionsMax: 0 });
   });
 
   it("counts against its user's share of the limits, until it is answered", () => {

@@ -132,16 +132,7 @@ export class ReplicaDriver {
         scan(this.replica, leadership, this.#shared.views, handle, request),
       );
     if (operation === 'validate') return transactions.validate(handle, request.validate!);
-    if (leader.isPaused)
-      return this.replica.refuse(handle, 'NOT_LEADER', 'the leadership is being handed over', 5);
-    // While it is unclear whether all clocks have stepped, a time to live could start on the wrong side of the step.
-    if (!this.replica.host.clock.isSettled())
-      return this.replica.refuse(
-        handle,
-        'NOT_LEADER',
-        'the leader is comparing its clock with the others',
-        5,
-      );
+    if (!writes.checkReadiness(handle, request)) return;
     if (operation === 'watch') {
       const arrivalTime = leader.clock;
       const fence = fenceOf(this.replica, salting.counters.size);

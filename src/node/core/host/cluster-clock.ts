@@ -131,6 +131,11 @@ export class ClusterClock {
     return !this.#isInDoubt;
   }
 
+  /** True if `isSettled` may return false. Unlike that call, it neither starts nor ends the wait. */
+  get isInDoubt(): boolean {
+    return this.#isInDoubt;
+  }
+
   #settle(): void {
     this.#isInDoubt = false;
     this.#offsetBeforeStep = null;

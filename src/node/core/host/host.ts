@@ -29,7 +29,7 @@ export interface Host {
   readonly now: number;
   /** The cluster's time at the current event, in Unix ms: the node's wall clock, unless a majority disagrees. */
   readonly wallMs: number;
-  readonly clock: Pick<ClusterClock, 'isSettled'>;
+  readonly clock: Pick<ClusterClock, 'isSettled' | 'isInDoubt'>;
   /**
    * True if the node's latest timer tick was one on which quiescent (idle) leaders send their heartbeats.
    * Such ticks occur every `IDLE_HEARTBEAT_MS`, and are the only ticks that quiescent replicas receive.

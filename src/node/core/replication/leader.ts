@@ -77,8 +77,10 @@ export class Leader {
   followers: readonly Progress[] = [];
   readonly archive: LeaderArchive;
   readonly traces = new EntryTraces();
-  /** The modulus at the end of the log, or 0 if the partition was never split. The decided state may still lag behind it. */
+  /** The modulus at the end of the log. `Replica.modulus`, that of the decided state, may still lag behind it. */
   modulus: number;
+  /** True if the log has ever had a `split`, so that `modulus` exceeds the cluster's first count of partitions. */
+  isSplit: boolean;
   /** The child whose replicas this leader feeds with its log, or null. */
   child: ChildPartition | null = null;
   /** True once the controller has asked for a split. The leader then grants no new locks. */
@@ -118,6 +120,7 @@ export class Leader {
     this.#host = replica.host;
     this.epoch = record.epoch;
     this.modulus = replica.readLastModulus();
+    this.isSplit = this.modulus > this.#host.partitionMap.basePartitions;
     this.voters = new Voters(record.voters, replica.meta.replica, replica.log);
     this.archive = new LeaderArchive(replica);
     this.#sender = new LogSender(this, sendConfirmRequest);
@@ -133,19 +136,21 @@ export class Leader {
     return this.replica.leaderRole === this;
   }
 
-  /** The modulus after the next split. */
-  get nextModulus(): number {
-    return 2 * (this.modulus || this.#host.partitionMap.basePartitions);
+  /** Doubles the modulus for a `split` entry that is about to be appended, and returns it. */
+  doubleModulus(): number {
+    this.isSplit = true;
+    this.modulus *= 2;
+    return this.modulus;
   }
 
   /** True while the log has a `split` that is not decided. It may have committed, so the leader serves nothing. */
   get hasUndecidedSplit(): boolean {
-    return this.modulus !== this.replica.machine.ownership.modulus;
+    return this.isSplit && this.modulus !== this.replica.modulus;
   }
 
   /** Returns whether the partition owns a user key at the end of its log. */
   owns(key: Uint8Array): boolean {
-    return ownsKey(this.replica.partition, this.modulus, key);
+    return !this.isSplit || ownsKey(this.replica.partition, this.modulus, key);
   }
 
   get isPaused(): boolean {
@@ -202,7 +207,7 @@ export class Leader {
     const { epoch, replica } = this;
     assert(epoch === replica.meta.promiseEpoch, 'a leader appends in the epoch it has promised');
     assert(!this.cannotKeepExpiry(command), 'a put keeps an expiry only once all nodes support that');
-    if (this.modulus > 0)
+    if (this.isSplit)
       for (const { key } of keyCommands(command))
         assert(this.owns(key), 'a leader writes only keys that it owns');
     const index = replica.log.lastIndex + 1;
@@ -261,7 +266,7 @@ export class Leader {
     for (const progress of this.followers)
       if (!progress.isVoter && !progress.isCopy) this.#keepIf(progress, learners);
     // A record may still list a child for which the log already has a `split`.
-    this.updateChild(child?.partition === this.replica.partition + this.nextModulus / 2 ? child : null);
+    this.updateChild(child?.partition === this.replica.partition + this.modulus ? child : null);
   }
 
   /** Starts and stops feeding the replicas of a child. */

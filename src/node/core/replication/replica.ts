@@ -271,7 +271,7 @@ export class Replica {
     return Math.max(this.archivedIndex + 1, start?.index ?? 0);
   }
 
-  /** Returns the modulus of the last `split` entry, decided or not, or 0 if there is none. */
+  /** Returns the modulus at the end of the log, which an undecided `split` entry may have raised. */
   readLastModulus(): number {
     const { log, machine } = this;
     for (let index = log.lastIndex; index > machine.decidedIndex; index--) {
@@ -279,7 +279,7 @@ export class Replica {
       const command = isSplitEntry(bytes, start) ? log.entryAt(index).command : null;
       if (command?.kind === 'split') return command.modulus;
     }
-    return machine.ownership.modulus;
+    return this.modulus;
   }
 
   /** True if a backup service may still need entries that this replica could not serve as the leader. */

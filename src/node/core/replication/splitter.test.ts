@@ -89,7 +89,7 @@ describe('the cut-over of a parent', () => {
     requestSplit(a);
     bench.put('a', { sequence: 2, key: MOVED });
     bench.advance(400);
-    expect(a.replica.readLastModulus()).toBe(0);
+    expect(a.replica.readLastModulus()).toBe(1);
     bench.cut.clear();
     bench.advance(400);
     expect(a.replica.machine.ownership.splits).toEqual([{ modulus: 2, index: copyOn(c).log.lastIndex + 1 }]);
@@ -136,7 +136,7 @@ describe('the cut-over of a parent', () => {
     bench.cut.clear();
     bench.advance(600);
     expect(bench.outcome('b', put)).toBe('quorum');
-    expect(a.replica.readLastModulus()).toBe(0);
+    expect(a.replica.readLastModulus()).toBe(1);
     expect(copyOn(a).log.lastIndex).toBe(b.replica.log.lastIndex);
   });
 

@@ -22,17 +22,15 @@ export class Splitter {
   constructor(leader: Leader) {
     this.#leader = leader;
     while (this.#isBehind) {
-      leader.modulus = leader.nextModulus;
+      this.#missing.push(leader.doubleModulus());
       leader.updateChild(null);
-      this.#missing.push(leader.modulus);
     }
   }
 
   /** True if the cluster's count implies a split that the log lacks. */
   get #isBehind(): boolean {
     const { replica, modulus } = this.#leader;
-    const map = replica.host.partitionMap;
-    return (modulus || map.basePartitions) < modulusOf(replica.partition, map);
+    return modulus < modulusOf(replica.partition, replica.host.partitionMap);
   }
 
   /** Appends the splits that the log lacks: a child's own, or one that a recovery has lost. They begin the epoch. */
@@ -64,8 +62,7 @@ export class Splitter {
     if (!leader.isPaused) leader.pause();
     if (Math.min(machine.decidedIndex, copiedIndex) < log.lastIndex) return;
     this.#lastLockIndex = null;
-    leader.modulus = leader.nextModulus;
-    const index = leader.append({ kind: 'split', modulus: leader.modulus, voters });
+    const index = leader.append({ kind: 'split', modulus: leader.doubleModulus(), voters });
     leader.updateChild(null);
     leader.replica.event('info', 'split_appended', { index, child: partition });
   }

@@ -7,19 +7,14 @@
  * "Writes"). commands.ts translates the request into the entry's command.
  * A plain write at the level `quorum` takes a shortcut without objects, from `appendPlain` to `onPlainDecided`.
  * `convertPlain` returns waiting ones to the general path, which alone handles retries, timeouts and failures.
- * INVARIANT: `acceptsPlain` is true only for a write that `submit` would append at once.
+ * INVARIANT: `acceptsPlain` is true only for a write that `submit` would append at once. So a rule that can stop the
+ * ordinary put of a known client applies only under its bit of hindrances.ts.
  * INVARIANT: a request id has at most one undecided entry in this leader's log; a `leader` acknowledgement is
  * sent only for a blind write that is locally durable, and only if a quorum has responded within the lease.
  */
 
-import { isReadOnly } from '../../../common/cluster-role.ts';
 import { assert, type ErrorCode, type ErrorDetails, type Outcome } from '../../../common/errors.ts';
-import {
-  LEADER_ACK_LEASE_MS,
-  OVERLOADED_RETRY_AFTER_MS,
-  SESSION_SEQUENCES_MAX,
-  SESSION_WINDOW_MS,
-} from '../../../common/limits.ts';
+import { LEADER_ACK_LEASE_MS, OVERLOADED_RETRY_AFTER_MS, SESSION_WINDOW_MS } from '../../../common/limits.ts';
 import { narrowBigInt } from '../../../common/text.ts';
 import { isSampled } from '../../../common/trace-parent.ts';
 import {
@@ -45,8 +40,9 @@ import {
 } from '../state/index.ts';
 import type { WriteThrottle } from '../transfers/index.ts';
 import { buildCommand, resolveAck } from './commands.ts';
-import { checkDiskSpace, hasAmpleSpace } from './disk-admission.ts';
+import { checkDiskSpace } from './disk-admission.ts';
 import type { CommitGate, DecidedWrite, Proposal } from './gates.ts';
+import { findHindrances, HINDRANCE, type Hindrances } from './hindrances.ts';
 import type { Leader } from './leader.ts';
 import { hashOfId, hashOfPlainId, PlainWaiters } from './plain-waiters.ts';
 import type { Replica } from './replica.ts';
@@ -143,13 +139,39 @@ export class WritePath {
         if (leader.isPaused) this.#refuse(proposal.handle, 'NOT_LEADER', 'the leader is about to change');
         else this.submit(proposal);
       },
-      checkCapacity: (proposal) => this.#checkCapacity(proposal),
+      checkCapacity: (proposal) => this.#checkCapacity(proposal, this.#hindrancesOf(proposal.id)),
       onTableFull: ({ handle }) => this.#refuseTableFull(handle),
       onReadError: ({ handle }) =>
         this.#refuse(handle, 'UNAVAILABLE', "the leader could not read the client's deduplication session"),
     });
     for (const { requestId, index } of replica.log.entriesAbove(replica.machine.decidedIndex))
       if (requestId !== null) this.#undecided.set(requestId, index);
+  }
+
+  /** True if a new write must pass the throttle, or queue behind writes that wait for it. */
+  get isThrottled(): boolean {
+    return this.throttle !== null || this.#throttled.length > 0;
+  }
+
+  /** True if the session archiver may stop even the write of a client that is in the dedup table. */
+  get hasBusySessions(): boolean {
+    return !this.#archiver.passesKnownClients(this.#undecidedCount());
+  }
+
+  #hindrancesOf(id: Omit<RequestId, 'client'>): Hindrances {
+    return findHindrances(this.#leader, this, id);
+  }
+
+  /** Returns true if the leader takes new writes, watches and reservations now. Otherwise rejects the request. */
+  checkReadiness(handle: RequestHandle, request: Request): boolean {
+    const hindrances = this.#hindrancesOf(request);
+    if (hindrances & HINDRANCE.paused)
+      this.#replica.refuse(handle, 'NOT_LEADER', 'the leadership is being handed over', 5);
+    // While it is unclear whether all clocks have stepped, a time to live could start on the wrong side of the step.
+    else if (hindrances & HINDRANCE.clockInDoubt && !this.#host.clock.isSettled())
+      this.#replica.refuse(handle, 'NOT_LEADER', 'the leader is comparing its clock with the others', 5);
+    else return true;
+    return false;
   }
 
   /**
@@ -175,8 +197,10 @@ export class WritePath {
 
   /** Submits a new write, or queues it behind the throttle. */
   enqueue(proposal: Proposal): void {
-    if (this.#throttled.length === 0 && this.#passesThrottle()) this.submit(proposal);
-    else this.#throttled.push(proposal);
+    const hindrances = this.#hindrancesOf(proposal.id);
+    if (hindrances & HINDRANCE.throttled && (this.#throttled.length > 0 || !this.#passesThrottle()))
+      this.#throttled.push(proposal);
+    else this.submit(proposal, hindrances);
   }
 
   #passesThrottle(): boolean {
@@ -207,7 +231,7 @@ export class WritePath {
   }
 
   /** Appends a write to the log, unless it is a duplicate or must be rejected. */
-  submit(proposal: Proposal): void {
+  submit(proposal: Proposal, hindrances = this.#hindrancesOf(proposal.id)): void {
     const { handle, id, ack, command, resultlessIncrementKey, commitGate } = proposal;
     if (ack === 'leader' && !isBlind(command)) {
       return this.#refuse(
@@ -229,7 +253,7 @@ export class WritePath {
         acksEarly: false,
       });
     }
-    if (this.#archiver.intercept(proposal)) return;
+    if (this.#needsArchiver(id, hindrances) && this.#archiver.intercept(proposal)) return;
     const found = this.#replica.machine.dedup.lookup(id, timestamp);
     if (found.kind === 'seen') {
       return this.#replyToDuplicate(
@@ -242,30 +266,10 @@ export class WritePath {
     if (found.kind === 'expired') {
       return this.#refuse(handle, 'SESSION_EXPIRED', 'the deduplication window of this request has expired');
     }
-    if (id.sessionTime <= (this.#replica.meta.forgotAt ?? -1)) {
-      return this.#refuse(
-        handle,
-        'SESSION_EXPIRED',
-        'the state of this session was lost because of data damage',
-      );
-    }
-    // This follows the search for a duplicate, so that the retry of an applied write still gets its receipt.
-    const refusal = findRoleRefusal(this.#host.role, proposal.link);
-    if (refusal !== null) return this.#refuse(handle, ...refusal);
-    if (this.#leader.cannotKeepExpiry(command))
-      return this.#refuse(handle, 'VERSION_MISMATCH', KEEP_TTL_UNSUPPORTED);
-    const { lost } = this.#replica.meta;
-    if (lost !== undefined && dependsOnLostKey(lost, command))
-      return this.#host.fail(handle, lostKeyError(this.#replica.partition));
-    if (id.sequence - id.lowWater >= SESSION_SEQUENCES_MAX * 2) {
-      return this.#refuse(
-        handle,
-        'INVALID_ARGUMENT',
-        'the sequence number is too far above the low-water mark',
-      );
-    }
-    if (!this.#checkCapacity(proposal)) return;
-    const admitted = this.#leader.gates.admit(proposal);
+    // These follow the search for a duplicate, so that the retry of an applied write still gets its receipt.
+    if (!this.#checkAllowed(proposal, hindrances) || !this.#checkCapacity(proposal, hindrances)) return;
+    const isGated = (hindrances & HINDRANCE.guardedKeys) !== 0 || commitGate !== undefined;
+    const admitted = isGated ? this.#leader.gates.admit(proposal) : command;
     if (admitted === null) return;
     assert(this.#leader.isCurrent && !this.#leader.isPaused, 'only an active leader appends a write');
     assert(this.#undecided.get(id) === undefined, 'a request id has at most one undecided entry');
@@ -282,19 +286,43 @@ export class WritePath {
     if (acksEarly) this.#earlyAckIndexes.push(index);
   }
 
+  #needsArchiver({ client }: RequestId, hindrances: Hindrances): boolean {
+    return (hindrances & HINDRANCE.busySessions) !== 0 || !this.#replica.machine.dedup.has(client);
+  }
+
+  /** Returns true if a new write may be made at all. Otherwise rejects it. */
+  #checkAllowed({ handle, command, link }: Proposal, hindrances: Hindrances): boolean {
+    const refusal = hindrances & HINDRANCE.readOnly || link ? findRoleRefusal(this.#host.role, link) : null;
+    if (hindrances & HINDRANCE.lostSession)
+      this.#refuse(handle, 'SESSION_EXPIRED', 'the state of this session was lost because of data damage');
+    else if (refusal !== null) this.#refuse(handle, ...refusal);
+    else if (this.#leader.cannotKeepExpiry(command))
+      this.#refuse(handle, 'VERSION_MISMATCH', KEEP_TTL_UNSUPPORTED);
+    else if (hindrances & HINDRANCE.lostKeys && dependsOnLostKey(this.#replica.meta.lost!, command))
+      this.#host.fail(handle, lostKeyError(this.#replica.partition));
+    else if (hindrances & HINDRANCE.sequenceGap)
+      this.#refuse(handle, 'INVALID_ARGUMENT', 'the sequence number is too far above the low-water mark');
+    else return true;
+    return false;
+  }
+
   /** Returns true if the leader can append entries for this write now. Otherwise rejects the write. */
-  #checkCapacity({ handle, id, command }: Proposal): boolean {
-    const noSpace = checkDiskSpace(this.#leader, command);
-    if (this.#leader.isPaused) this.#refuse(handle, 'NOT_LEADER', 'the leader is about to change');
-    else if (this.#archiver.isNearlyFull(id.client, this.#undecidedCount())) this.#refuseTableFull(handle);
+  #checkCapacity({ handle, id, command }: Proposal, hindrances: Hindrances): boolean {
+    const noSpace = hindrances & HINDRANCE.lowDisk ? checkDiskSpace(this.#leader, command) : null;
+    if (hindrances & HINDRANCE.paused) this.#refuse(handle, 'NOT_LEADER', 'the leader is about to change');
+    else if (
+      this.#needsArchiver(id, hindrances) &&
+      this.#archiver.isNearlyFull(id.client, this.#undecidedCount())
+    )
+      this.#refuseTableFull(handle);
     else if (noSpace !== null) this.#refuse(handle, 'DISK_FULL', noSpace, 1_000);
-    else if (this.#host.overloaded) {
+    else if (hindrances & HINDRANCE.overloaded) {
       const text = 'too many writes are waiting to be applied; retry later';
       this.#refuse(handle, 'OVERLOADED', text, OVERLOADED_RETRY_AFTER_MS);
-    } else if (!this.#host.disk.admitsWrite(command)) {
+    } else if (hindrances & HINDRANCE.lowDisk && !this.#host.disk.admitsWrite(command)) {
       const text = "the leader's disk is nearly full, and earlier writes may need the rest; retry later";
       this.#refuse(handle, 'OVERLOADED', text, OVERLOADED_RETRY_AFTER_MS);
-    } else if (!this.#leader.hasQuorumContact())
+    } else if (hindrances & HINDRANCE.noQuorum)
       this.#refuse(handle, 'NO_QUORUM', 'no quorum of voters is responding', 250);
     else return true;
     return false;
@@ -348,23 +376,12 @@ export class WritePath {
   acceptsPlain(request: PlainRequests): boolean {
     const { ack } = request;
     const level = ack === 'ACK_DEFAULT' ? this.#host.defaultAck(request.keyspace) : ack;
-    return level === 'ACK_QUORUM' && this.#isUnhindered() && this.#isNew(request);
-  }
-
-  /** True if nothing delays or refuses the new writes of clients that are in the dedup table. */
-  #isUnhindered(): boolean {
-    const leader = this.#leader;
-    if (leader.isPaused || !leader.gates.passPlainWrites || !leader.hasQuorumContact()) return false;
-    if (this.throttle !== null || this.#throttled.length > 0 || isReadOnly(this.#host.role)) return false;
-    if (this.#host.overloaded || !this.#host.clock.isSettled() || !hasAmpleSpace(leader)) return false;
-    return this.#replica.meta.lost === undefined && this.#archiver.passesKnownClients(this.#undecidedCount());
+    return level === 'ACK_QUORUM' && this.#hindrancesOf(request) === 0 && this.#isNew(request);
   }
 
   #isNew(request: PlainRequests): boolean {
-    const { machine, meta } = this.#replica;
+    const { machine } = this.#replica;
     const { sequence, lowWater, sessionTime } = request;
-    if (sessionTime <= (meta.forgotAt ?? -1) || sequence - lowWater >= SESSION_SEQUENCES_MAX * 2)
-      return false;
     if (this.#undecided.hasPlain(request) || this.#plain.hasHash(hashOfPlainId(request))) return false;
     return machine.dedup.isNew(request.bytes, request.clientIdAt, sequence, lowWater, sessionTime);
   }

@@ -19,7 +19,7 @@ export function knownMap({ host: { partitionMap }, replica }: TransactionContext
 
 /** Returns whether `map` gives a leader's partition exactly the keys that its log owns. */
 export function matchesLog({ leader, replica }: TransactionContext, map: PartitionMap): boolean {
-  return modulusOf(replica.partition, map) === (leader.modulus || map.basePartitions);
+  return modulusOf(replica.partition, map) === leader.modulus;
 }
 
 /** Returns whether a partition is the newest child, or a still newer one, and the node knows no leader of it. */
@@ -42,7 +42,7 @@ export function mayBeSplitting({ host }: TransactionContext, partition: number):
 export function isHinderedBySplit({ leader }: TransactionContext, { footprint }: Part): boolean {
   if (leader.isSplitting || leader.hasUndecidedSplit) return true;
   const hasMoved = (name: string): boolean => !leader.owns(fromLatin1(name));
-  return leader.modulus > 0 && (footprint.writes.some(hasMoved) || footprint.reads.some(hasMoved));
+  return leader.isSplit && (footprint.writes.some(hasMoved) || footprint.reads.some(hasMoved));
 }
 
 /**
@@ -51,7 +51,7 @@ export function isHinderedBySplit({ leader }: TransactionContext, { footprint }:
  */
 export function findSplitConflict(context: TransactionContext, { keys, ranges }: ReadSet): Conflict | null {
   const { leader, replica } = context;
-  if (leader.modulus === 0) return null;
+  if (!leader.isSplit) return null;
   const splitIndex = leader.hasUndecidedSplit
     ? Number.POSITIVE_INFINITY
     : replica.machine.ownership.splits.at(-1)!.index;
