@@ -264,6 +264,8 @@ const rules = [
     from: { path: PURE },
     to: { pathNot: [...PURE, PURE_LIBRARIES], dependencyTypesNot: ['type-only'] },
   },
+  // `level` would load any 3.x of classic-level, instead of the pinned one.
+  { name: 'pinned-engine', from: {}, to: { path: library('level'), dependencyTypesNot: ['type-only'] } },
   ...OWNERS.map(([path, owner]) => ({
     name: 'library-of-another',
     from: { path: '^src/', pathNot: owner },

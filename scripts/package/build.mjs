@@ -28,7 +28,7 @@ const ENTRIES = {
 const TIMERS = ['Timeout', 'Interval', 'Immediate'].flatMap((kind) => [`set${kind}`, `clear${kind}`]);
 /** Libraries that are loaded at their first use, with the names that are imported. */
 const LAZY = {
-  level: ['Level'],
+  'classic-level': ['ClassicLevel'],
   pino: ['pino'],
   'prom-client': ['collectDefaultMetrics', 'Counter', 'Gauge', 'Registry'],
   snappy: ['uncompressSync'],

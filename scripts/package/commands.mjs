@@ -16,7 +16,8 @@ const FILES = ['main', 'servers'];
 const CONTAINED = /^(commander|croner|msgpackr|protobufjs|@grpc\/grpc-js)(\/|$)/;
 
 /** Libraries that servers load from node_modules: they have add-ons, or few servers ever need them. */
-const APART = /^(#aws-sdk$|#x509$|@node-rs\/|@grpc\/proto-loader$|@fastify\/|(ajv|fastify|level|snappy)$)/;
+const APART =
+  /^(#aws-sdk$|#x509$|@node-rs\/|@grpc\/proto-loader$|@fastify\/|(ajv|classic-level|fastify|snappy)$)/;
 
 const namesIn = (file) => COMMANDS.filter(({ bundle }) => bundle === file).flatMap(({ names }) => names);
 

@@ -1,11 +1,13 @@
 /**
- * Opens LevelDB databases. This is the only module that imports `level` for data, and the only one that knows
+ * Opens LevelDB databases. This is the only module that opens them for data, and the only one that knows
  * its error codes and property names. Key layout and ordering belong to `src/node/store/level-store.ts` and
  * `src/router/store/embedded-topology-store.ts`. The code was checked against LevelDB 1.20, which
  * classic-level 3 ships; the C++ file names below refer to its `deps/leveldb`.
+ * INVARIANT: the class comes from classic-level itself, whose version package.json pins. `level` exports the same class
+ * as `Level`, but from whichever 3.x the user's project has installed.
  */
-import { Level } from 'level';
-import { assert } from '../common/errors.ts';
+import { ClassicLevel } from 'classic-level';
+import type { Level } from 'level';
 import { DiskError, type DiskErrorCode } from './disk.ts';
 
 /** The size settings of one LevelDB. All are in bytes, except `openFilesMax`. */
@@ -49,7 +51,7 @@ export interface LevelStats {
  * a DiskError: ELOCKED when another process has it, EIO when its files are damaged, ENOSPC, EOTHER.
  */
 export async function openLevel(directory: string, options: LevelOptions): Promise<LevelDatabase> {
-  const level = new Level<Uint8Array, Uint8Array>(directory, {
+  const database = new ClassicLevel<Uint8Array, Uint8Array>(directory, {
     keyEncoding: 'view',
     valueEncoding: 'view',
     cacheSize: options.cacheBytes,
@@ -57,14 +59,12 @@ export async function openLevel(directory: string, options: LevelOptions): Promi
     maxFileSize: options.tableBytesMax,
     maxOpenFiles: options.openFilesMax,
   });
-  const database = level as LevelDatabase;
-  assert(typeof database.compactRange === 'function', 'level runs on classic-level');
   try {
     await database.open();
   } catch (error) {
     throw toDiskError(error, `cannot open the database in ${directory}`);
   }
-  return database;
+  return database as LevelDatabase;
 }
 
 /**

@@ -9,7 +9,7 @@
 import { spawnSync } from 'node:child_process';
 import * as fs from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { Level } from 'level';
+import { ClassicLevel } from 'classic-level';
 import { assert, RingkeepError } from '../common/errors.ts';
 import { makeDirectories } from './directories.ts';
 import { type Callback, type Disk, DiskError, type DiskErrorCode, type DiskFile } from './disk.ts';
@@ -404,7 +404,7 @@ export async function lockDirectory(path: string): Promise<DirectoryLock> {
 }
 
 async function takeLock(path: string): Promise<DirectoryLock> {
-  const level = new Level(join(path, LOCK_NAME));
+  const level = new ClassicLevel(join(path, LOCK_NAME));
   try {
     await level.open();
   } catch (error) {

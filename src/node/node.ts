@@ -17,6 +17,7 @@ import { StallMonitor } from '../common/stall-monitor.ts';
 import { SLOW_TICK_MS } from '../common/ticks.ts';
 import { makeTopologyChange, type StoredAccess, type Topology } from '../common/topology.ts';
 import { withPath } from '../disk/error-path.ts';
+import { checkLevelVersion } from '../disk/level-version.ts';
 import type { StoreDamage } from '../disk/tables/index.ts';
 import { ClusterGuard, exposeSecurity } from '../wire/auth/index.ts';
 import {
@@ -557,6 +558,7 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
     (options.log ?? createLog({ process: 'node', ...level })).with({ instance: options.id }),
     resolve(options.dataDirectory),
   );
+  if (options.hooks?.memory === undefined) checkLevelVersion(log);
   const findings = new Findings(log);
   let openings = 0;
   return startWithReopening(options, (reopenOptions, unrepairable) =>

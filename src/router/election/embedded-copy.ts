@@ -8,6 +8,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { RingkeepError } from '../../common/errors.ts';
 import type { Log } from '../../common/log.ts';
 import type { RecordCipher } from '../../disk/encryption/index.ts';
+import { checkLevelVersion } from '../../disk/level-version.ts';
 import { makeDataDirectory, NodeDisk } from '../../disk/node-disk.ts';
 import {
   closeStore,
@@ -43,6 +44,7 @@ export async function openStore(
   log: Log,
   options: EmbeddedTopologyStoreOptions,
 ): Promise<EmbeddedTopologyStore> {
+  checkLevelVersion(log);
   makeDataDirectory(directory);
   const open = () => openEmbeddedTopologyStore(join(directory, STORE_NAME), options);
   return open().catch((error: unknown) => {
