@@ -3,10 +3,10 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { afterAll, beforeAll, describe, expect, inject, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished } from 'vitest';
 import { tryKeyvVersions } from '../support/keyv-versions.ts';
 import { RELEASES } from '../support/releases.ts';
 import { INSTALL, INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
@@ -84,6 +84,23 @@ describe('the packed package', () => {
     expect(await run('npx', ['--no-install', '--', 'ringkeep', '--help'])).toContain('ringkeep up');
     const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { version: string };
     expect(await run(program, ['--version'])).toBe(`${version}\n`);
+  });
+
+  it('loads its own classic-level whatever `level` resolves to, and warns if that is not the reviewed one', async () => {
+    const other = join(directory, 'node_modules/level/node_modules/classic-level');
+    const manifest = join(directory, 'node_modules/classic-level/package.json');
+    const original = readFileSync(manifest, 'utf8');
+    onTestFinished(() => {
+      rmSync(other, { recursive: true });
+      writeFileSync(manifest, original);
+    });
+    mkdirSync(other, { recursive: true });
+    writeFileSync(join(other, 'index.js'), "throw new Error('the copy of another version was loaded');");
+    writeFileSync(manifest, JSON.stringify({ ...JSON.parse(original), version: '3.99.0' }));
+    const source = `require('ringkeep/testing').startCluster({ nodes: 1, storage: 'disk', logLevel: 'warn' })
+      .then((cluster) => cluster.close())`;
+    const output = await run(process.execPath, ['--input-type=commonjs', '--eval', source]);
+    expect(output).toMatch(/"process":"node".*leveldb_not_reviewed.*3\.99\.0/);
   });
 
   it('has a version of its own, by which an upgrade plan tells it from every release', async () => {

@@ -243,6 +243,7 @@ export class ClientChecks {
 
   /** Ends a write or read without a result. */
   onFailed(operation: Operation, outcome: 'applied' | 'not_applied' | 'unknown', code: ErrorCode): void {
+    if (code === 'DISK_FULL') this.world.count('client got DISK_FULL');
     if (isSaltedCounter(operation.key)) return this.onCounterFailed(operation, outcome, code);
     const { kind, key, request } = operation;
     // An earlier operation with the same idempotency key took effect, and may have reached too few voters.
