@@ -154,6 +154,12 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     test: 'does not adopt the output of a compaction for a damaged key, even after a crash',
   },
   {
+    name: 'an expiry that has begun goes on below the floor of the disk',
+    breaks: ['G9', 20],
+    edits: [{ in: 'Expiry.propose', variable: 'mayRemove', to: '() => true' }],
+    test: 'postpones an expiry if the disk falls below the floor',
+  },
+  {
     name: 'removals use the disk below its floor',
     breaks: ['G9', 20],
     edits: [{ in: 'DiskStatus.onMeasured', variable: 'floorBytes', to: '0' }],

@@ -1,6 +1,7 @@
 /** Tests which entries leaders and followers accept on full disks, and what their checkpoints then keep. */
 import { describe, expect, it } from 'vitest';
 import { CoreBench, DISK_FLOOR, DISK_RESERVE } from '../../../../test/support/fixtures/core-bench.ts';
+import { decodeEntry } from '../state/index.ts';
 import { diskStateOf } from './disk-admission.ts';
 
 const MIB = 1024 * 1024;
@@ -102,6 +103,23 @@ describe('a partition with full disks', () => {
     bench.node('b').measureDisk(DISK_RESERVE + MIB);
     bench.pump();
     expect(bench.write('put')).toBe('quorum');
+  });
+
+  it('postpones an expiry if the disk falls below the floor while the due keys are read', () => {
+    const bench = new Bench();
+    const a = bench.node('a');
+    const lastKind = (): string => decodeEntry(a.wal.at(-1)!.payload).command.kind;
+    bench.put('a', { sequence: 1, put: { value: Buffer.alloc(1), codec: 1, ttlMs: 1_000 } });
+    bench.advance(900);
+    a.disk = false;
+    bench.advance(1_000);
+    bench.fill('a', 0);
+    a.disk = true;
+    bench.advance(1_000);
+    expect(lastKind()).toBe('put');
+    bench.fill('a');
+    bench.advance(1_000);
+    expect(lastKind()).toBe('expireKeys');
   });
 
   it('takes an older follower that rejects entries for full only if the leader is', () => {

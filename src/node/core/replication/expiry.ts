@@ -266,11 +266,11 @@ export class Expiry {
     // A planned leader change began while the expiry table was being read. The next leader will find these
     // keys.
     if (this.#leader.isPaused) return;
-    const { clock, gates } = this.#leader;
-    // A key may not be removable after all: the clock or the role may have changed since the read, a salted key
+    const { clock, gates, mayAppend } = this.#leader;
+    // A key may not be removable after all: the clock, the role or the disk may have changed since the read, a salted key
     // must wait until its copies on other nodes are dropped, and a locked key until it is unlocked.
     const mayRemove = ({ key, expiresAt }: DueKey): boolean =>
-      expiresAt <= clock && !isReadOnly(this.#host.role) && gates.mayExpire(key);
+      mayAppend && expiresAt <= clock && !isReadOnly(this.#host.role) && gates.mayExpire(key);
     const due: DueKey[] = [];
     for (const row of [...newest, ...oldest]) {
       if (!this.#leader.owns(row.key)) continue;
