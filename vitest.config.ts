@@ -39,6 +39,7 @@ const SLOW = [
   'test/sim/sickness/*.test.ts',
   'test/store/{model,purge,value-log,version-order,views}.test.ts',
   'test/types/*.test.ts',
+  'test/sim/full-disks.test.ts',
 ];
 const WITH_CLUSTER = ['test/{cluster,gateway}/**/*.test.ts'];
 /** Of these, the ones that `npm test` runs: at least one for each feature. */
