@@ -85,6 +85,8 @@ const PINNED_DATE = '2026-12-28';
 const MACHINE_LOCK = 'test/all/machine-lock.ts';
 const WITH_PROCESSES = {
   globalSetup: [MACHINE_LOCK],
+  // Each suite would otherwise transform the same sources again.
+  experimental: { fsModuleCache: true },
   testTimeout: 360_000,
   hookTimeout: 180_000,
   fileParallelism: false,

@@ -146,7 +146,7 @@ class Soak {
     while (!this.#isOver) {
       const { name } = anyNode();
       for (const membership of ['NODE_LEAVING', 'NODE_MEMBER'] as const) {
-        await delay(sized(1_000, 10_000));
+        await delay(sized(4_000, 10_000));
         await cluster.moves({ order: 'MOVES_MEMBERSHIP', node: name, membership });
         await delay(random.integer(sized(1_000, 5_000)));
         const victim = anyNode();
