@@ -84,7 +84,7 @@ export const SUITES: readonly Suite[] = [
   },
   { name: 'console', minutes: 2.5, packages: process.env.RINGKEEP_CHROMIUM ? [] : ['chromium'] },
   { name: 's3', minutes: 1, packages: ['minio-server', 'rclone'] },
-  { name: 'backup', minutes: 1.5, fullMinutes: 3, packages: ['minio-server'] },
+  { name: 'backup', minutes: 2, fullMinutes: 7, packages: ['minio-server'] },
   { name: 'model', minutes: 1.5, command: () => vitest(1, ['test/model/model.test.ts', '-t', 'processes']) },
   { name: 'regions', minutes: 1, fullMinutes: 4 },
   { name: 'growth', minutes: 1, fullMinutes: 40 },

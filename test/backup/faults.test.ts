@@ -33,8 +33,8 @@ import { History } from './history.ts';
 import { KEYSPACES, Workload } from './workload.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../bin/ringkeep.js', import.meta.url));
-/** Rounds of all faults are started for this long. The small size is one round. */
-const DURATION_MS = sized(1_000, 60_000);
+/** Rounds of all faults are started for this long. Pruning needs two intervals of full backups. */
+const DURATION_MS = sized(60_000, 300_000);
 const CLOCK_OFFSETS_MS = [300, -300, 0, 150];
 const SKEW_MS = Math.max(...CLOCK_OFFSETS_MS) - Math.min(...CLOCK_OFFSETS_MS);
 const KEY = 'the key of the backup suite';
