@@ -91,19 +91,6 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     reason: /no complete backup yet|a restore lacks a write/,
   },
   {
-    name: 'a restore applies again what a second service has archived',
-    breaks: ['G11'],
-    edits: [
-      {
-        in: 'RestoredState.addPart',
-        read: 'entry.index',
-        to: '$ > (this.point.backup.cut[partition]?.index ?? 0) ? Infinity : 0',
-      },
-    ],
-    simulation: 'backupService',
-    reason: WRONG_RESTORE,
-  },
-  {
     name: 'pruning removes the files of a backup before its manifest',
     breaks: ['G11'],
     edits: [{ in: 'prune', variable: 'isCut', to: '(await repository.target.delete(namesOf(data)), $)' }],

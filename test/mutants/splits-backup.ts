@@ -17,7 +17,7 @@ export const SPLIT_BACKUP_MUTANTS: readonly Mutant[] = [
     breaks: ['G11'],
     edits: [{ in: 'RestoredState.addRows', property: 'fingerprint', to: 'image' }],
     test: 'restores no write of a child without the',
-    simulation: 'backupsOfSplits',
+    simulation: 'backupsOfSplitTransactions',
     reason: WRONG_RESTORE,
   },
   {

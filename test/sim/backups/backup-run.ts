@@ -81,9 +81,13 @@ export class BackupRun {
 
   /** Starts a service. Resolves when it has begun the archive, and in most runs only after its first backup. */
   async start(): Promise<void> {
-    const folder = this.#world.chance(0.8) ? 'backups/' : 'archive/';
+    const folder = this.#world.chance(0.7) ? 'backups/' : 'archive/';
     this.#startService();
     while ((await this.#deps.target.store.list(folder)).length === 0) await delay(SAMPLE_MS);
+    if (folder === 'backups/' || this.#world.chance(0.3)) return;
+    // Random stops rarely find an archive without a base.
+    await this.#stopAll();
+    this.#startService();
   }
 
   injectFaults(): void {
@@ -105,11 +109,7 @@ export class BackupRun {
     const world: World = this.#world;
     const { cluster } = this.#deps;
     await Promise.all(this.#stops);
-    for (
-      let stops = 1;
-      !(await Promise.all([...this.#services].map((service) => this.#stop(service)))).includes(true);
-      stops++
-    ) {
+    for (let stops = 1; !(await this.#stopAll()); stops++) {
       world.check(stops < STOPS_MAX, () => 'backups: the service cannot stop cleanly without faults');
       await delay(OUTAGE_MS_MAX);
       this.#startService();
@@ -211,9 +211,14 @@ export class BackupRun {
     return isComplete;
   }
 
+  /** Resolves with true if any service has stopped without an error. */
+  async #stopAll(): Promise<boolean> {
+    return (await Promise.all([...this.#services].map((service) => this.#stop(service)))).includes(true);
+  }
+
   #replace(service: ServiceProcess): void {
     this.#services.delete(service);
-    this.#afterUpTo(OUTAGE_MS_MAX, () => this.#startService());
+    if (this.#isFaulty) this.#afterUpTo(OUTAGE_MS_MAX, () => this.#startService());
   }
 
   /** Calls `run` after a random delay, unless the faults have ended by then. */
