@@ -1,4 +1,5 @@
 /** Writes shared keyspaces in several regions, and checks what each shows. The caller runs the regions and their services. */
+import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { REGION_PREFIX } from '../../src/common/managed-keyspaces.ts';
@@ -8,6 +9,8 @@ import { type Action, type Copy, collect, onDoubt, type World } from './world.ts
 const LISTS = ['a', 'b', 'c'];
 /** Keys that are only written together. */
 const PAIR = ['left', 'right'];
+const REWRITTEN = ['1', '2', '3', '4', '5', '6', '7', '8'];
+const REWRITE_PAUSE_MS = 300;
 
 /** One of the regions. */
 export interface Region {
@@ -119,17 +122,24 @@ export class SharedData {
     }
   }
 
-  /** Deletes a key in another region than it was put in, and waits until the cleaners have removed all its rows. */
+  /**
+   * Deletes keys in another region than they were put in, and waits until the cleaners have removed all rows of one.
+   * Meanwhile it puts the others again, one by one, and these must stay.
+   */
   async checkCleaned(actor: Actor): Promise<void> {
     const { until } = this.#world;
     const clients = this.#regions.map((region) => region.clientOf(actor));
     const [writer, deleter] = clients.slice(-2).map((db) => db.shared('cleaned'));
-    await writer!.put('key', true);
-    await until(async () => (await deleter!.get('key')) === true);
-    await deleter!.delete('key');
+    const keys = ['gone', ...REWRITTEN];
+    await Promise.all(keys.map((key) => writer!.put(key, 'old')));
+    await until(async () => (await collect(deleter!.scan())).length === keys.length);
+    await Promise.all(keys.map((key) => deleter!.delete(key)));
+    for (const key of REWRITTEN) await delay(REWRITE_PAUSE_MS).then(() => writer!.put(key, 'new'));
     for (const db of clients)
       for (const { name } of this.#regions)
-        await until(async () => (await db.keyspace(REGION_PREFIX + name).get('cleaned:key')) === undefined);
+        await until(async () => (await db.keyspace(REGION_PREFIX + name).get('cleaned:gone')) === undefined);
+    const kept = (await collect(writer!.scan())).map(({ key }) => key);
+    this.#expect(isDeepStrictEqual(kept, REWRITTEN), `the cleaners have left the keys ${kept}`);
   }
 
   #draw(actor: Actor, name?: string): RegionState {

@@ -1,9 +1,18 @@
 /** Deliberate bugs of links between clusters (docs/internals/links.md). A standby is consistent by the rules of G11. */
 import type { Edit } from './edits.ts';
-import type { Mutant } from './mutant.ts';
+import type { Mutant, Scenario } from './mutant.ts';
 
-function mutant(name: string, edit: Edit, test: string): Mutant {
-  return { name, breaks: ['G11'], edits: [edit], test };
+interface Seeds {
+  readonly simulation: Scenario;
+  readonly reason: RegExp;
+}
+
+const STANDBY: Seeds = { simulation: 'standby', reason: /link invariant [1-4]/ };
+const ROLE_CHANGES: Seeds = { simulation: 'roleChanges', reason: /link invariant [1-5]/ };
+const REGIONS: Seeds = { simulation: 'regions', reason: /link invariant 6|wrong shared value/ };
+
+function mutant(name: string, edit: Edit, test: string, seeds?: Seeds): Mutant {
+  return { name, breaks: ['G11'], edits: [edit], test, ...seeds };
 }
 
 /** A part of list.ts. */
@@ -12,26 +21,31 @@ export const LINK_MUTANTS: readonly Mutant[] = [
     'a link passes the parts of a transaction on singly',
     { in: 'Sequencer.isPlain', returns: 'true' },
     'joins a commit with its finishes',
+    STANDBY,
   ),
   mutant(
     'a link does not wait for the votes of a commit',
     { in: 'Sequencer.earliest', call: 'links.every', to: 'true' },
     'joins a commit with its finishes',
+    STANDBY,
   ),
   mutant(
     'a link waits for a wrong clock for ever',
     { in: 'Sequencer.endPoll', returns: 'undefined' },
     'delays the entries of a clock that is an hour ahead',
+    { ...ROLE_CHANGES, reason: /the lag stays above/ },
   ),
   mutant(
     'a step does not require the position row',
     { in: 'Target.write', property: 'condition', to: 'null' },
     'refuses the step of a service that another one has overtaken',
+    STANDBY,
   ),
   mutant(
     'a step passes after a promotion',
     { in: 'findRoleRefusal', first: 'if (step) return null;' },
     'raises fencing tokens, and lets no late step through',
+    STANDBY,
   ),
   {
     name: 'a standby expires values',
@@ -41,26 +55,31 @@ export const LINK_MUTANTS: readonly Mutant[] = [
       { in: 'Expiry.propose', call: 'isReadOnly', to: 'false' },
     ],
     test: 'keeps a value whose time to live has passed there',
+    ...STANDBY,
   },
   mutant(
     'a copy ends with its last page',
     { in: 'describeCopy', call: 'hasPassed', to: 'true' },
     'lets no late page restore an overwritten value',
+    STANDBY,
   ),
   mutant(
     'a copy leaves the keys that were deleted during a gap',
     { in: 'beginCopy', variable: 'leftoversUntil', to: '[]' },
     'keeps its data after a gap until it is told to copy again',
+    STANDBY,
   ),
   mutant(
     'a switch-over does not wait for the fence',
     { in: 'fenceOf', returns: 'Number.MAX_SAFE_INTEGER' },
     'keeps the write of a leader that learns its role late',
+    ROLE_CHANGES,
   ),
   mutant(
     'rejoining leaves the keys of lost writes as they are',
     { in: 'undoLostWrites', variable: 'names', to: '[]' },
     'hands back and undoes the lost writes',
+    ROLE_CHANGES,
   ),
   mutant(
     'the log of one keyspace omits empty finish entries',
@@ -71,25 +90,30 @@ export const LINK_MUTANTS: readonly Mutant[] = [
     'ids of shared rows are counts',
     { in: 'nextRow', variable: 'id', to: '(rows.find((row) => row.region === write.region)?.id ?? 0) + 1' },
     'removes a tombstone only after the value that it covers',
+    REGIONS,
   ),
   mutant(
     'cleaning removes a tombstone that covers a row',
     { in: 'isObsolete', call: 'rows.some', to: 'false' },
     'removes a tombstone only after the value that it covers',
+    REGIONS,
   ),
   mutant(
     'cleaning has no barrier',
     { in: 'CleaningPass.deleteObsolete', call: 'passBarrier', to: 'undefined' },
     'waits for a region that lacks the covering write',
+    REGIONS,
   ),
   mutant(
     'cleaning deletes any version',
     { in: 'CleaningPass.deleteObsolete', property: 'ifVersion', to: 'undefined' },
     'waits for a region that lacks the covering write',
+    REGIONS,
   ),
   mutant(
     'any survivor inherits the rows of a removed region',
     { in: 'chooseHeir', variable: 'progress', to: '1' },
     'agree on the last writes of a removed region',
+    REGIONS,
   ),
 ];

@@ -42,7 +42,7 @@ const SPLITS: SimulationOptions = {
 const LINKS: SimulationOptions = {
   ...drawOnly(),
   applications: true,
-  faultMs: 4_000,
+  faultMs: 3_000,
   faultEveryMs: 2_000,
   shape: { nodes: 3, spares: 0, partitions: 3, controllers: 1 },
 };
@@ -105,7 +105,7 @@ export const SCENARIOS = {
   },
   standby: { ...LINKS, standby: true },
   roleChanges: { ...LINKS, standby: true, roleChanges: true, faultMs: 300 },
-  regions: { ...LINKS, regions: true },
+  regions: { ...LINKS, regions: true, faultMs: 300 },
 } satisfies Record<string, SimulationOptions>;
 
 /** The name of one of them. */

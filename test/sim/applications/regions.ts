@@ -14,7 +14,7 @@ import type { SimulatedWorld } from './world.ts';
 const NAMES = ['eu', 'us', 'ap'];
 /** The pause of an actor that uses only shared keyspaces. The others use them too rarely to meet a cleaner. */
 const PAUSE_MS_MAX = 100;
-const CUT_MS = 1_500;
+const CUT_MS = 1_000;
 
 export function regions(world: SimulatedWorld): Feature {
   const { sim, healed } = world;

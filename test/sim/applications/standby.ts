@@ -15,8 +15,7 @@ import { StandbyPair } from '../links/standby-pair.ts';
 import type { SimulatedWorld } from './world.ts';
 
 const SNAPSHOT_PAUSE_MS_MAX = 1_500;
-/** An operator's command follows the last one within this time. */
-const COMMAND_PAUSE_MS_MAX = 3_000;
+const COMMAND_PAUSE_MS_MAX = 1_000;
 
 export function standby(world: SimulatedWorld): Feature {
   const { sim, history, healed } = world;
@@ -46,7 +45,7 @@ export function standby(world: SimulatedWorld): Feature {
   async function copy(actor: Actor): Promise<void> {
     await delay(actor.between(1, COMMAND_PAUSE_MS_MAX));
     if (pair.standby.steps.position === null) await pair.add();
-    else if (actor.chance(0.5)) await pair.copyAgain();
+    else if (actor.chance(0.6)) await delay(COMMAND_PAUSE_MS_MAX).then(() => pair.copyAgain());
   }
 
   return {
@@ -55,6 +54,7 @@ export function standby(world: SimulatedWorld): Feature {
       db = pair.standby.cluster.sdk.connect('app');
       if (actor.chance(0.6)) await pair.add();
       pair.services.start();
+      if (actor.chance(0.5)) pair.services.start();
     },
     async script(actor) {
       await Promise.all([
@@ -67,9 +67,7 @@ export function standby(world: SimulatedWorld): Feature {
     async finish() {
       const [began, { nodes }] = [performance.now(), pair.standby.cluster];
       await pair.catchUp();
-      // After the promotion, a service would make the first cluster read-only.
-      pair.services.kill();
-      await pair.promote();
+      await pair.promote({ isSplitBrain: true });
       const advance = async (ms: number): Promise<void> => {
         for (const node of nodes) node.wallOffsetMs += ms;
       };

@@ -4,19 +4,22 @@ import { RingkeepError } from '../../../src/common/errors.ts';
 import { isOutage } from '../../regions/workload.ts';
 import type { World } from '../world.ts';
 import { LinkProcess } from './link-process.ts';
-import { delayTopology, type Site, waitFor } from './sites.ts';
+import { delayTopology, failNow, type Site, waitFor } from './sites.ts';
 
 const RETRY_MS = 300;
+const STALL_MS = 250;
 /** So many runs of a command meet faults that are aimed at them. */
 const DISTURBED_RUNS = 2;
 /** These refusals end when a service has completed a copy. */
 const COPYING = /is still copying|is not following|has a complete copy/;
 
-/** Makes a process distant from a site, and lets its changes of roles reach a node late, or be its last acts. */
+/** Makes a process distant from a site, or stall after a fence. Its changes of roles may reach a node late, or be its last acts. */
 function aimFaults(world: World, process: LinkProcess, sites: readonly Site[]): void {
   if (world.chance(0.4)) process.slowDown(world.pick(sites), world.between(0, 60));
   for (const [at, member] of process.members.entries()) {
     const changeRole = member.changeRole.bind(member);
+    const fencedEnds = member.fencedEnds.bind(member);
+    member.fencedEnds = async (signal) => delay(world.pick([1, STALL_MS]), await fencedEnds(signal));
     member.changeRole = (change) => {
       if (world.chance(change.kind === 'switching' ? 0.7 : 0.15)) delayTopology(sites[at]!);
       if (world.chance(0.2)) setTimeout(() => process.kill(), 300 * world.random.next() ** 3);
@@ -42,10 +45,8 @@ export async function operate<T>(
       results.push(await run(process));
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      world.check(
-        process.signal.aborted || isOutage(error) || COPYING.test(error.message),
-        () => `${command} has failed: ${error.message}`,
-      );
+      const isExplained = process.signal.aborted || isOutage(error) || COPYING.test(error.message);
+      if (!isExplained) failNow(world, `${command} has failed: ${error.message}`);
       world.trace(`${process.host}: ${error.message}`);
       world.count('link command repeated');
     } finally {

@@ -11,7 +11,7 @@ import { checkMoment, Ledger, type LostRows, type Rows, takeSnapshot } from '../
 import { isOutage, openAccounts, Workload } from '../../regions/workload.ts';
 import { endsOf } from '../checks/cuts.ts';
 import { keysFor } from '../cluster.ts';
-import { disturbSite, type Site, waitFor } from './sites.ts';
+import { disturbSite, failNow, type Site, waitFor } from './sites.ts';
 import type { StandbyPair } from './standby-pair.ts';
 
 /** In a `split brain`, no service runs, so both sites take writes for a while. */
@@ -21,7 +21,8 @@ export type RoleChange = (typeof ROLE_CHANGES)[number];
 const HOST = 'bank';
 const WORKLOAD_PAUSE_MS_MAX = 500;
 /** Without faults, writes reach the standby within this time, however much the clocks differ. */
-const LAG_MS_MAX = 1_500;
+const LAG_MS_MAX = 1_000;
+const LAG_TRIES = 6;
 
 function connect({ cluster }: Site, options?: Partial<ConnectOptions>): RingkeepClient {
   return cluster.sdk.connect(HOST, { ack: 'quorum', ...options });
@@ -90,15 +91,13 @@ async function changeOnce(
   if (world.chance(0.4)) await pair.copyAgain();
   const [begun, healed] = [delay(world.between(300, 1_500)), delay(world.between(0, 4_000))];
   const faults = [former, next].map((site) => disturbSite(site, healed));
-  if (change === 'split brain') {
-    await services.disturb(begun);
-    await waitFor(world, 'the end of the copy', () => next.steps.hasReached(former.cluster, []));
-    services.kill();
-  } else faults.push(services.disturb(healed));
+  const isSplitBrain = change === 'split brain';
+  faults.push(services.disturb(isSplitBrain ? begun : healed));
   await begun;
-  const promotion = change === 'switch-over' ? void (await pair.switchOver()) : await pair.promote();
+  const promotion =
+    change === 'switch-over' ? void (await pair.switchOver()) : await pair.promote({ isSplitBrain });
   const workload = startWorkload(pair);
-  if (change === 'split brain') {
+  if (isSplitBrain) {
     await delay(world.between(0, 1_000));
     services.start();
   }
@@ -118,11 +117,13 @@ async function changeOnce(
 
 /** Requires that a write to each partition arrives quickly. The first tries may still meet the effects of faults. */
 function requireShortLag({ world, primary, standby }: StandbyPair): Promise<unknown> {
-  return insist(primary, `a lag below ${LAG_MS_MAX} ms`, async (db) => {
+  let tries = 0;
+  return insist(primary, 'writes to all partitions', async (db) => {
     await Promise.all(keysFor('lag:', 1, primary.cluster.ghosts.length).map((key) => db.put(key, 0)));
     const [ends, began] = [endsOf(primary.cluster), world.now];
     await waitFor(world, 'the writes arrive', () => standby.steps.hasReached(primary.cluster, ends));
-    return world.now - began < LAG_MS_MAX || null;
+    if (world.now - began < LAG_MS_MAX) return true;
+    return ++tries < LAG_TRIES ? null : failNow(world, `the lag stays above ${LAG_MS_MAX} ms`);
   });
 }
 

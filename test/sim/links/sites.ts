@@ -9,7 +9,7 @@ import type { World } from '../world.ts';
 
 const POLL_MS = 20;
 /** Anything that the links are waited for happens within this time. */
-const PATIENCE_MS = 90_000;
+const PATIENCE_MS = 60_000;
 const FAULT_PAUSE_MS_MAX = 2_000;
 const CLOCK_AHEAD_MS_MAX = 2_000;
 
@@ -61,6 +61,13 @@ export function checkSteps({ cluster }: Site, scope: Scope, sites: readonly Site
   return new LinkChecks(cluster, scope, (id) => clusters.get(id)!);
 }
 
+/** Fails the simulation at once, although a caller may catch the error. */
+export function failNow(world: World, reason: string): never {
+  const failure = world.failure(reason);
+  void Promise.reject(failure);
+  throw failure;
+}
+
 /** Resolves when `holds` returns true. Fails the simulation if that takes too long. */
 export async function waitFor(
   world: World,
@@ -68,7 +75,7 @@ export async function waitFor(
   holds: () => boolean | Promise<boolean>,
 ): Promise<void> {
   for (const deadline = world.now + PATIENCE_MS; !(await holds()); await delay(POLL_MS))
-    world.check(world.now < deadline, () => `not within ${PATIENCE_MS} ms: ${goal}`);
+    if (world.now >= deadline) failNow(world, `not within ${PATIENCE_MS} ms: ${goal}`);
 }
 
 /** Calls `inject` at random times until `end` has resolved. */

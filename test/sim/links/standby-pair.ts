@@ -10,13 +10,13 @@ import {
   runStandbyService,
   switchOver,
 } from '../../../src/link/index.ts';
-import { STANDBY_SCOPE } from '../../../src/link/stream/index.ts';
+import { PositionMovedError, STANDBY_SCOPE } from '../../../src/link/stream/target.ts';
 import { endsOf } from '../checks/cuts.ts';
 import type { LinkChecks } from '../checks/link-checks.ts';
 import type { World } from '../world.ts';
 import { operate } from './operator.ts';
 import { Services } from './services.ts';
-import { checkSteps, type Site, waitFor } from './sites.ts';
+import { checkSteps, failNow, type Site, waitFor } from './sites.ts';
 
 /** A site, and the checks of the steps that it takes while it is the standby. */
 export interface Side extends Site {
@@ -48,10 +48,10 @@ export class StandbyPair {
 
   /** Makes the standby copy everything again, after it has missed some writes. */
   async copyAgain(): Promise<void> {
-    this.services.kill();
     await this.#run('copy-again', (primary, standby, signal) =>
       addStandby(primary, standby, { copyAgain: true, signal }),
     );
+    this.services.kill();
     await delay(this.world.between(0, 1_000));
     this.services.start();
   }
@@ -74,9 +74,19 @@ export class StandbyPair {
     [this.primary, this.standby] = [this.standby, this.primary];
   }
 
-  /** Promotes the standby. */
-  async promote(): Promise<Promotion> {
-    const promotion = await this.#run('promote', (_, standby, signal) => promote(standby, { signal }));
+  /** Promotes the standby. For a split brain, the service dies just before it could see that, and fence the former primary. */
+  async promote({ isSplitBrain }: { readonly isSplitBrain: boolean }): Promise<Promotion> {
+    const promotion = await this.#run('promote', (_, standby, signal) => {
+      const changeRole = standby.changeRole.bind(standby);
+      standby.changeRole = (change) => {
+        if (isSplitBrain && change.kind === 'primary') this.services.kill();
+        return changeRole(change);
+      };
+      return promote(standby, { signal }).catch((error) => {
+        if (!(error instanceof PositionMovedError)) throw error;
+        return failNow(this.world, 'link invariant 4: a step has passed the fence of a promotion');
+      });
+    });
     [this.primary, this.standby] = [this.standby, this.primary];
     return promotion;
   }
