@@ -163,6 +163,15 @@ export const COMMON_PATHS: readonly string[] = [
 /** The further paths that a large set of seeds must exercise together. */
 const RARE_PATHS: readonly string[] = [
   ...ELECTION_PATHS,
+  'link command switch-over',
+  'link command copy-again',
+  'link command remove',
+  'link command repeated',
+  'link lost writes saved',
+  'link row cleaned',
+  'link service link_run_by_another',
+  'link snapshot checked',
+  'link step checked',
   'backup pruned',
   'backup service archive_recovered',
   'restore of a time checked',
