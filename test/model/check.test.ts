@@ -1,7 +1,7 @@
 /** Small histories that the checker of the model test must accept or reject. */
 import { expect, it } from 'vitest';
 import { checkHistory } from './check.ts';
-import { contentOf, History, type Step, sawValue } from './history.ts';
+import { contentOf, type Doubt, History, type Step, sawValue, type Write } from './history.ts';
 import type { Entry } from './journal.ts';
 import { type Document, type Life, SLOTS, type Slot } from './keys.ts';
 import { deleteOf, incrementOf, putOf } from './operations.ts';
@@ -19,9 +19,10 @@ function step(began: number, ended: number, claims: Partial<Step>): Step {
 }
 
 /** Returns the kinds of the findings. */
-function check(steps: Step[], x: Entry[], y: Entry[] = []): string[] {
+function check(steps: Step[], x: Entry[], y: Entry[] = [], doubts: Doubt[] = []): string[] {
   const history = new History();
   history.steps.push(...steps);
+  history.doubts.push(...doubts);
   checkHistory(
     history,
     new Map([
@@ -70,4 +71,35 @@ it('finds half of a transaction in a snapshot, and write skew', () => {
   const first = step(1, 4, { reads: [sawValue(Y, undefined)], writes: [putOf(X, ONE)] });
   const second = step(1, 4, { reads: [sawValue(X, undefined)], writes: [putOf(Y, TWO)] });
   expect(check([first, second], ...changes)).toEqual(['not serializable']);
+});
+
+const doubt = (...runs: Write[][]): Doubt => ({
+  label: 'call',
+  began: 1,
+  possible: () => runs.map((writes) => ({ writes })),
+});
+
+it('lets at most one run of a call with an unknown outcome take effect', () => {
+  const doubts = [doubt([putOf(X, ONE)], [putOf(X, TWO)])];
+  expect(check([], [], [], doubts)).toEqual([]);
+  expect(check([], [change(1, TWO)], [], doubts)).toEqual([]);
+  expect(check([], [change(1, ONE), change(2, TWO)], [], doubts)).toEqual(['unexplained change']);
+  expect(check([], [change(1, ONE), change(2, ONE)], [], doubts)).toEqual(['unexplained change']);
+});
+
+it('finds either half of a call with an unknown outcome', () => {
+  const doubts = [doubt([putOf(X, ONE), incrementOf(Y, 3, 'forever')])];
+  expect(check([], [change(1, ONE)], [change(1, 3)], doubts)).toEqual([]);
+  expect(check([], [change(1, ONE)], [], doubts)).toEqual(['lost write']);
+  expect(check([], [], [change(1, 3)], doubts)).toEqual(['unexplained change']);
+});
+
+it('explains one change with each unknown write that has no value of its own', () => {
+  const increment = doubt([incrementOf(X, 3, 'forever')]);
+  expect(check([], [change(1, 3)], [], [increment])).toEqual([]);
+  expect(check([], [change(1, 4)], [], [increment])).toEqual(['unexplained change']);
+  expect(check([], [change(1, 3), change(2, 6)], [], [increment])).toEqual(['unexplained change']);
+  // The first delete fits both changes, and the second only the earlier one.
+  const deletes = [doubt([deleteOf(X)]), doubt([deleteOf(X, { ifExists: true })])];
+  expect(check([PUT], [change(1, ONE), change(2), change(3)], [], deletes)).toEqual([]);
 });

@@ -56,6 +56,16 @@ const BACKUPS: SimulationOptions = {
   faults: onlyFaults(['crash', 'pause']),
 };
 
+/** The mutants of the SDK need faults of clients more than those of servers. */
+const APPLICATIONS: SimulationOptions = {
+  ...drawOnly(),
+  applications: true,
+  clientFaults: true,
+  faultEveryMs: 2_000,
+  faultMs: 8_000,
+  shape: { nodes: 3, spares: 0, partitions: 2, datagrams: false },
+};
+
 /** Simulations that quickly expose bugs which the default faults expose only rarely. */
 export const SCENARIOS = {
   plain: BASE,
@@ -79,6 +89,8 @@ export const SCENARIOS = {
     faults: { wipe: 20, damage: 4, move: 10 },
   },
   transactions: { ...BASE, transactions: true },
+  queues: { ...APPLICATIONS, queues: true },
+  groups: { ...APPLICATIONS, groups: true },
   resharding: { ...BASE, splits: true, shape: { partitions: 1 }, faults: onlyFaults(['reshard']) },
   backupService: { ...BACKUPS, faultMs: 8_000, shape: { nodes: 3, partitions: 2, clients: 1 } },
   backupsOfTransactions: { ...BACKUPS, transactions: true, shape: { nodes: 3, clients: 1 } },

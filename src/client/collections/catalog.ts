@@ -5,7 +5,7 @@
  * INVARIANT: every transaction that writes a document or an index entry reads the catalog.
  */
 
-import { RingkeepError } from '../../common/errors.ts';
+import { assert, RingkeepError } from '../../common/errors.ts';
 import { CODEC_TAGS, decodeOrBytes, EncodedValue, encodeValue, invalid } from '../calls/index.ts';
 import { type Definition, describeDefinition } from './definitions.ts';
 import { CATALOG_KEY, documentRange } from './layout.ts';
@@ -100,6 +100,10 @@ export function addIndexes(
   state: IndexStatus['state'],
 ): Catalog {
   const { nextGeneration, indexes } = catalog;
+  assert(
+    indexes.every(({ generation }) => generation < nextGeneration),
+    'a generation is given to one index only',
+  );
   const added = definitions.map((definition, at) => ({
     ...definition,
     state,

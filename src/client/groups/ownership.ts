@@ -6,7 +6,7 @@
  */
 
 import { backoff } from '../../common/backoff.ts';
-import { RingkeepError } from '../../common/errors.ts';
+import { assert, RingkeepError } from '../../common/errors.ts';
 import type { KeyspaceContext, Position } from '../features/index.ts';
 import { LogClock, RowEditor } from '../messages/index.ts';
 import { type CompleteOptions, commitWith, pause } from '../queues/index.ts';
@@ -173,6 +173,7 @@ export class Ownership {
   }
 
   #putOffset(rows: RowEditor, offset: Offset): void {
+    assert(this.#loss === null, 'no write of an offset follows one with an unknown outcome');
     rows.check(this.#keys.owner, this.#version);
     rows.put(this.#keys.offset, packOffset(this.#context, offset));
   }
@@ -200,6 +201,7 @@ export class Ownership {
     };
     try {
       const value = await commitWith(context, body, options, finish, LOST);
+      assert(this.#writing === null, 'no other write of the offset runs beside a completion');
       this.offset = offset;
       this.#markStored(offset);
       return value;

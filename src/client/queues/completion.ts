@@ -5,7 +5,7 @@
  */
 
 import { isGeneratorFunction } from 'node:util/types';
-import { RingkeepError } from '../../common/errors.ts';
+import { assert, RingkeepError } from '../../common/errors.ts';
 import {
   type Ack,
   type CallOptions,
@@ -175,6 +175,7 @@ export class Completion {
       void this.#call(handler);
     });
     await this.#pending;
+    assert(this.#pending === null, "a handler's run ends only after its commit");
     clearTimeout(this.#timer);
     return thrown ?? (this.isInterrupted ? null : this.#failure);
   }

@@ -130,6 +130,7 @@ export class StepBatcher {
       if (step.guard !== null && guards.size === guards.add(step.guard).size) break;
       count++;
     }
+    assert(count > 0, 'every step fits into a transaction of its own');
     return this.#waiting.splice(0, count);
   }
 

@@ -3,7 +3,7 @@
  * handlers, and ends each claim according to the handler's result.
  */
 
-import { RingkeepError } from '../../common/errors.ts';
+import { assert, RingkeepError } from '../../common/errors.ts';
 import { allowManyListeners } from '../calls/index.ts';
 import { closedError, type KeyspaceContext, processLeaseClock } from '../features/index.ts';
 import { acknowledgeStep, RowEditor, shardClocksOf } from '../messages/index.ts';
@@ -204,6 +204,7 @@ export class Worker {
       for (let slot = 0; slot < pending; slot++) this.#freeSlot();
     });
     this.#freeSlots -= claims.length;
+    assert(this.#freeSlots >= 0, 'a message is claimed only for a free slot');
     this.#unfinished += claims.length;
     for (const claiming of claims) {
       void claiming.then((delivery) => {
@@ -217,6 +218,7 @@ export class Worker {
     const resume = this.#lateClaims.shift();
     if (resume !== undefined) return resume();
     this.#freeSlots++;
+    assert(this.#freeSlots <= this.#settings.concurrency, 'a slot is freed only once');
     this.#scheduleFill();
   }
 

@@ -6,7 +6,7 @@ import type { Message, Queue } from '../../../src/client/index.ts';
 import type { Actor } from '../actor.ts';
 import { recordWrite } from '../calls.ts';
 import { putOf } from '../operations.ts';
-import { type Closable, supervise } from '../supervisor.ts';
+import { type Closable, reportingBugs, supervise } from '../supervisor.ts';
 import { collect, type Feature, onDoubt, type World } from '../world.ts';
 
 const QUEUE = 'timers';
@@ -106,7 +106,7 @@ export function cancellation(world: World): Feature {
         backoffMs: 10,
         backoffMsMax: 50,
         claimMs: faults?.leaseMs ?? 10_000,
-        onError: () => {},
+        onError: reportingBugs(world),
       };
       worker = supervise(world, 'worker', (db) =>
         queueOf({ db }).consume((message) => handle(actor.fork(db), message), options),

@@ -7,7 +7,7 @@ import type { GroupChange, RingkeepClient } from '../../../src/client/index.ts';
 import type { Actor } from '../actor.ts';
 import { writeBarriers } from '../feeds.ts';
 import { PLAIN_SPACES, prefixOf, type Slot, slotsOf, TAGS } from '../keys.ts';
-import { type Closable, supervise } from '../supervisor.ts';
+import { type Closable, reportingBugs, supervise } from '../supervisor.ts';
 import { type Feature, keyspaceOf, TIMEOUT_MS, type World } from '../world.ts';
 
 const GROUP = 'lasting';
@@ -60,7 +60,7 @@ export function lastingGroup(world: World): Feature {
         attemptsMax: Infinity,
         backoffMs: 5,
         backoffMsMax: 50,
-        onError: () => {},
+        onError: reportingBugs(world),
         // A new replica lacks the old part of the log.
         onGap: faults ? () => (hasGap = true) : undefined,
       };

@@ -17,7 +17,7 @@ import { call } from '../calls.ts';
 import { type Document, tokenOf } from '../keys.ts';
 import { putOf } from '../operations.ts';
 import { type Claims, drawProgram } from '../program.ts';
-import { type Closable, supervise } from '../supervisor.ts';
+import { type Closable, reportingBugs, supervise } from '../supervisor.ts';
 import {
   type Copy,
   collect,
@@ -123,7 +123,13 @@ class Queues {
 
   #startWorker(actor: Actor, name: QueueName, concurrency: number): void {
     const claimMs = this.#world.faults?.leaseMs ?? WORKER.claimMs;
-    const options = { ...WORKER, claimMs, concurrency, attemptsMax: ATTEMPTS_MAX[name] };
+    const options = {
+      ...WORKER,
+      claimMs,
+      concurrency,
+      onError: reportingBugs(this.#world),
+      attemptsMax: ATTEMPTS_MAX[name],
+    };
     const start = (db: RingkeepClient) =>
       db.queue<Document>(name).consume((message) => this.#handle(actor.fork(db), message), options);
     this.#workers.push(supervise(this.#world, 'worker', start));

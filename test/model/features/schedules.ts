@@ -3,7 +3,7 @@
  * others. Each occurrence up to its `lastAt` must take effect once, in the cluster and in every copy of one moment.
  */
 import type { RingkeepClient, Worker } from '../../../src/client/index.ts';
-import { type Closable, supervise } from '../supervisor.ts';
+import { type Closable, reportingBugs, supervise } from '../supervisor.ts';
 import { collect, type Feature, type World } from '../world.ts';
 
 const QUEUE = 'recurring';
@@ -31,7 +31,7 @@ export function schedules(world: World): Feature {
           backoffMs: 10,
           backoffMsMax: 50,
           claimMs: faults?.leaseMs ?? CLAIM_MS,
-          onError() {},
+          onError: reportingBugs(world),
         },
       );
   }

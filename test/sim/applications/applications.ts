@@ -4,20 +4,22 @@
  */
 import * as sdk from '../../../src/client/index.ts';
 import { describeFindings, type Model } from '../../model/history.ts';
+import { Journal } from '../../model/journal.ts';
 import { Run } from '../../model/run.ts';
+import { QueueChecks } from '../checks/queue-checks.ts';
 import type { Cluster, ClusterOverrides, ClusterShape } from '../cluster.ts';
 import { runGuarded } from '../sim-clock.ts';
 import { runTask } from '../virtual-process.ts';
 import type { World } from '../world.ts';
 import { ClientFaults } from './client-faults.ts';
 import { selectFeatures } from './features.ts';
-import { followGhosts } from './ghost-journal.ts';
+import { recordEntry } from './ghost-journal.ts';
 import type { SimulatedEnvironment } from './world.ts';
 
 /** The timeout of the clients that no fault hits directly. */
 const PATIENT_MS = 20_000;
 /** A phase that takes longer counts as hung. */
-const PHASE_MS_MAX = 90_000;
+const PHASE_MS_MAX = 60_000;
 
 /** Applications rely on deduplication for longer than the shortest windows, and bring most of the load themselves. */
 export const APPLICATION_SHAPE: Partial<ClusterShape> = {
@@ -48,6 +50,20 @@ export function drawApplicationOverrides(world: World): ClusterOverrides {
   };
 }
 
+/** Checks the queues in every further entry of the ghost logs, and returns a journal of the model's keys. */
+function followGhosts({ world, ghosts }: Cluster): Journal {
+  const [journal, queues] = [new Journal(), new QueueChecks(world)];
+  for (const ghost of ghosts) {
+    const { afterEntry } = ghost;
+    ghost.afterEntry = (source, entry) => {
+      afterEntry(source, entry);
+      recordEntry(journal, entry);
+      queues.onChanges(entry.changes);
+    };
+  }
+  return journal;
+}
+
 export class Applications {
   readonly #cluster: Cluster;
   readonly #faults: ClientFaults;
@@ -65,8 +81,8 @@ export class Applications {
     const environment: SimulatedEnvironment = {
       seed: cluster.world.seed,
       build: { sdk, isOldRelease: false, hasKeepTtl: false },
-      journal: followGhosts(cluster.ghosts),
       hasStandby: cluster.shape.standby === true,
+      journal: followGhosts(cluster),
       faults,
       connect: (options) =>
         this.#connect('app0', { requestTimeoutMs: PATIENT_MS, connectTimeoutMs: PATIENT_MS, ...options }),

@@ -3,9 +3,9 @@ import { CODEC_TAGS, decodeValue } from '../../../src/client/calls/codec.ts';
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import { keyCommands } from '../../../src/node/core/state/entry.ts';
 import { userKey } from '../../../src/node/core/state/layout.ts';
-import { Journal } from '../../model/journal.ts';
+import type { Journal } from '../../model/journal.ts';
 import { SLOTS } from '../../model/keys.ts';
-import type { GhostEntry, GhostPartition, KeyState } from '../checks/ghost.ts';
+import type { GhostEntry, KeyState } from '../checks/ghost.ts';
 
 const NAMES = new Map(
   SLOTS.map(({ space, key, name }) => [toLatin1(userKey(space.keyspace, Buffer.from(key))), name]),
@@ -20,7 +20,8 @@ function decode({ kind, content }: KeyState): unknown {
   );
 }
 
-function record(journal: Journal, { entry: { command }, changes }: GhostEntry): void {
+/** Adds an entry's changes of the model's keys to the journal. */
+export function recordEntry(journal: Journal, { entry: { command }, changes }: GhostEntry): void {
   for (const { key, state } of changes) {
     const name = NAMES.get(key);
     if (name === undefined) continue;
@@ -35,17 +36,4 @@ function record(journal: Journal, { entry: { command }, changes }: GhostEntry): 
     // An entry is in its ghost log before its leader knows of the commit, so later reads may still miss it.
     journal.add(name, change, Infinity);
   }
-}
-
-/** Returns a journal that gets every further change of the model's keys. */
-export function followGhosts(ghosts: readonly GhostPartition[]): Journal {
-  const journal = new Journal();
-  for (const ghost of ghosts) {
-    const { afterEntry } = ghost;
-    ghost.afterEntry = (source, entry) => {
-      afterEntry(source, entry);
-      record(journal, entry);
-    };
-  }
-  return journal;
 }
