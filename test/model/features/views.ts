@@ -4,12 +4,13 @@ import { SPACES } from '../keys.ts';
 import { drawQuery, optionsOf, sawRows } from '../ranges.ts';
 import { collect, type Feature, type World } from '../world.ts';
 
-export function views({ history }: World): Feature {
+export function views({ faults, history }: World): Feature {
   return {
     actions: {
       view: {
         weight: 2,
-        mayFail: ['VIEW_GONE'],
+        // The simulation's other clients salt counters in the default keyspace.
+        mayFail: faults ? ['VIEW_GONE', 'COUNTER_SALTED'] : ['VIEW_GONE'],
         async run(actor) {
           const [slot, began] = [actor.slot(SPACES), performance.now()];
           const view = await actor.keyspace(slot.space).view(slot.key);

@@ -80,8 +80,8 @@ export class Applications {
     this.#faults = faults;
     const environment: SimulatedEnvironment = {
       seed: cluster.world.seed,
-      build: { sdk, isOldRelease: false, hasKeepTtl: false },
       hasStandby: cluster.shape.standby === true,
+      build: { sdk, isOldRelease: false, hasKeepTtl: true },
       journal: followGhosts(cluster),
       faults,
       connect: (options) =>
