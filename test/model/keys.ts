@@ -24,6 +24,8 @@ export const PLAIN_SPACES: readonly Space[] = [
   { keyspace: 'shop', prefix: 'k:' },
 ];
 export const SPACES: readonly Space[] = [...PLAIN_SPACES, DOCUMENTS];
+/** The keyspace of a counter that is salted at times. */
+export const TALLY_KEYSPACE = 'tally';
 export const TAGS = ['a', 'b', 'c', 'd'];
 /** The last key of each hash tag is only written to find out when a watch has caught up. */
 const BARRIER = 'ü';

@@ -4,10 +4,9 @@
  */
 import type { Actor } from '../actor.ts';
 import { type Period, sawEntry } from '../history.ts';
-import { SPACES } from '../keys.ts';
+import { TALLY_KEYSPACE as KEYSPACE, SPACES } from '../keys.ts';
 import { codeOf, collect, type Feature, ignoring, isInDoubt, type World } from '../world.ts';
 
-const KEYSPACE = 'tally';
 const KEY = 'visits';
 /** Salting and unsalting give up while a partition has no leader. */
 const GIVES_UP = ['UNAVAILABLE'];

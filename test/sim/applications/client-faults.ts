@@ -19,6 +19,7 @@ const DISTURBANCE_CHANCE = 0.08;
 interface Host {
   readonly name: string;
   readonly timeoutMs: number;
+  /** Only consumers have this. */
   readonly restart: (() => void) | undefined;
 }
 
@@ -30,6 +31,8 @@ export class ClientFaults implements Faults {
   readonly #connect: (host: string, options: Partial<ConnectOptions>) => RingkeepClient;
   readonly #hosts = new Map<RingkeepClient, Host>();
   readonly #killed = new Set<RingkeepClient>();
+  /** Until then, consumers are mostly spared, so that one of them is well enough to take over from the one that was hit. */
+  #spareConsumersUntil = 0;
 
   constructor(cluster: Cluster, connect: (host: string, options: Partial<ConnectOptions>) => RingkeepClient) {
     this.#cluster = cluster;
@@ -59,12 +62,14 @@ export class ClientFaults implements Faults {
 
   async disturb(db: RingkeepClient): Promise<void> {
     const { world } = this.#cluster;
-    if (!this.#mayHit(db) || !world.chance(DISTURBANCE_CHANCE)) return;
+    if (!this.#mayHit(db) || this.#isSpared(db) || !world.chance(DISTURBANCE_CHANCE)) return;
     const kind = world.pick(['slow', 'frozen', 'frozen', 'deaf', 'deaf', 'killed'] as const);
-    const stallMs = world.between(0.5, 3) * this.leaseMs;
+    const stallMs = world.between(1, 3) * this.leaseMs;
+    if (kind === 'frozen' && this.#hosts.get(db)!.restart)
+      this.#spareConsumersUntil = world.now + stallMs + this.leaseMs;
     if (kind === 'killed') return world.schedule(world.between(0, 20), () => this.#kill(db));
     if (kind === 'deaf')
-      return this.#cutOff(db, 'replies', world.between(0.5, 1.5) * this.#hosts.get(db)!.timeoutMs);
+      return this.#cutOff(db, 'replies', world.between(0.8, 1.3) * this.#hosts.get(db)!.timeoutMs);
     if (kind === 'frozen') this.#cutOff(db, 'both', stallMs);
     world.count('application stalled');
     await delay(stallMs);
@@ -75,12 +80,21 @@ export class ClientFaults implements Faults {
     const { world } = this.#cluster;
     this.phase = 'faulty';
     const hit = (): void => {
-      const db = world.pick([...this.#hosts.keys()]);
+      const db = world.pick([...this.#hosts.keys()].filter((each) => !this.#isSpared(each)));
       if (world.chance(0.4)) this.#kill(db);
       else this.#cutOff(db, world.pick(['requests', 'replies', 'both']), world.between(50, 2 * this.leaseMs));
       if (this.phase === 'faulty') world.schedule(world.between(0, 2 * FAULT_EVERY_MS), hit);
     };
     world.schedule(FAULT_EVERY_MS, hit);
+  }
+
+  #isSpared(db: RingkeepClient): boolean {
+    const { world } = this.#cluster;
+    return (
+      this.#hosts.get(db)!.restart !== undefined &&
+      world.now < this.#spareConsumersUntil &&
+      world.chance(0.95)
+    );
   }
 
   #mayHit(db: RingkeepClient): boolean {

@@ -17,6 +17,7 @@ import type {
   Change as Told,
   WatchOperation,
 } from '../../../src/wire/protocol/messages.ts';
+import { TALLY_KEYSPACE } from '../../model/keys.ts';
 import type { World } from '../world.ts';
 import type { ClientChecks, Operation } from './client-checks.ts';
 import type { GhostEntry, GhostPartition, KeyState } from './ghost.ts';
@@ -149,7 +150,9 @@ export class RangeChecks {
     const key = toLatin1(row.key);
     const world: World = this.world;
     const withValue = scan.content !== 'SCAN_KEYS';
-    if (isSaltedCounter(key) && withValue && view === null) {
+    // The model checks the sums of its own salted counter.
+    if (row.keyspace === TALLY_KEYSPACE && row.version === 0) return;
+    if (row.keyspace === '' && isSaltedCounter(key) && withValue && view === null) {
       const read: Pick<Operation, 'client' | 'key' | 'level' | 'call'> = {
         client,
         key,
