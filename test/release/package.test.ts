@@ -100,7 +100,8 @@ describe('the packed package', () => {
     const source = `require('ringkeep/testing').startCluster({ nodes: 1, storage: 'disk', logLevel: 'warn' })
       .then((cluster) => cluster.close())`;
     const output = await run(process.execPath, ['--input-type=commonjs', '--eval', source]);
-    expect(output).toMatch(/"process":"node".*leveldb_not_reviewed.*3\.99\.0/);
+    expect(output).toMatch(/"instance":"router".*leveldb_not_reviewed.*3\.99\.0/);
+    expect(output).toMatch(/"instance":"n1".*leveldb_not_reviewed.*3\.99\.0/);
   });
 
   it('has a version of its own, by which an upgrade plan tells it from every release', async () => {
