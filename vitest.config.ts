@@ -36,7 +36,7 @@ const SLOW = [
   'test/fuzz/fuzz.test.ts',
   'test/mutants/list.test.ts',
   'test/sim/{contention,archive-retention,moves-under-writes,recovery,revoked-views,splits,transactions}.test.ts',
-  'test/sim/sickness/*.test.ts',
+  'test/sim/{sdk,sickness}/*.test.ts',
   'test/store/{model,purge,value-log,version-order,views}.test.ts',
   'test/types/*.test.ts',
   'test/sim/full-disks.test.ts',

@@ -3,6 +3,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { Gap, GroupChange, RingkeepClient } from '../../src/client/index.ts';
 import { type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
 import { collect, gate, numbers } from '../support/consumers.ts';
+import { create, group } from '../support/groups.ts';
 import { soon } from '../support/wait.ts';
 
 let cluster: OperatedCluster;
@@ -18,22 +19,6 @@ afterAll(() => cluster.close());
 
 function connect(): RingkeepClient {
   return clients[clients.push(cluster.connect()) - 1]!;
-}
-
-const group = 'g';
-
-/** Creates the group without running it. */
-async function create(db: RingkeepClient, prefix: string): Promise<void> {
-  const consumer = db.consume(prefix, { group }, () => {});
-  await consumer.ready();
-  await consumer.close();
-}
-
-function owners(db: RingkeepClient): Promise<number> {
-  const counting = db.group(group).stats();
-  return counting.then(
-    (stats) => new Set(stats?.partitions.map(({ owner }) => owner ?? stats.members[0])).size,
-  );
 }
 
 describe('a consumer group', () => {
@@ -82,66 +67,6 @@ describe('a consumer group', () => {
       await consumer.done;
     }
     expect(await db.get('log')).toEqual([...numbers(6), ...numbers(6).map((number) => `${number + 6}`)]);
-  });
-
-  it('shares its partitions among processes that come and go, and applies each change once and in order', async () => {
-    const own = await openCluster({ partitions: 6 });
-    const db = own.connect();
-    const handledBy = new Set<number>();
-    const start = (member: number) => {
-      const client = own.connect();
-      const consumer = client.consume<number>('n:', { group, backoffMs: 10, leaseMs: 1_500 }, (change) => {
-        handledBy.add(member);
-        return change.complete(async (tx) => {
-          const key = `log:${change.key}`;
-          tx.put(key, [...((await tx.get<number[]>(key)) ?? []), change.value]);
-        });
-      });
-      return { client, consumer };
-    };
-    const keys = numbers(20).map((number) => `n:${number}`);
-    const write = (rounds: number): Promise<unknown> =>
-      Promise.all(
-        keys.map(async (key) => {
-          for (const _ of numbers(rounds)) await db.increment(key);
-        }),
-      );
-    const members = numbers(3).map(start);
-    await soon(async () => expect(await owners(db)).toBe(3));
-    await write(8);
-    await soon(() => expect(handledBy.size).toBe(3));
-    const writing = write(12);
-    members[0]!.client.destroy();
-    await (await own.busiest()).kill();
-    await members[1]!.consumer.close();
-    start(3);
-    await writing;
-    const expected = keys.map(() => numbers(20).map((number) => number + 1));
-    await soon(async () => expect(await db.getMany(keys.map((key) => `log:${key}`))).toEqual(expected));
-  });
-
-  it('hands a partition over although its release has failed', async () => {
-    const db = cluster.connect({ requestTimeoutMs: 300 });
-    clients.push(db);
-    await create(db, 'a:');
-    const { opened, open } = gate();
-    const partitions = new Set<number>();
-    let errors = 0;
-    db.consume(
-      'a:',
-      { group, onError: () => errors++ },
-      ({ partition }) => partitions.add(partition) && opened,
-    );
-    await db.putMany(numbers(30).map((number) => [`a:${number}`, number]));
-    await soon(() => expect(partitions.size).toBe(3));
-    connect().consume('a:', { group }, () => {});
-    await soon(async () => expect((await db.group(group).stats())!.members.length).toBe(2));
-    for (const node of cluster.nodes) await node.fillDisk({ includingReserve: true });
-    open();
-    await soon(() => expect(errors).toBeGreaterThan(2));
-    for (const node of cluster.nodes) await node.freeDisk();
-    await soon(async () => expect(await owners(db)).toBe(2));
-    await soon(async () => expect(await db.group(group).stats()).toMatchObject({ lag: 0, dead: 0 }));
   });
 
   it('runs no more handlers than its concurrency', async () => {

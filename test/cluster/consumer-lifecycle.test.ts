@@ -2,18 +2,14 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import {
   type ConnectOptions,
-  type GroupChange,
   PermanentError,
   RetryLaterError,
   type RingkeepClient,
 } from '../../src/client/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { collect, gate, numbers } from '../support/consumers.ts';
+import { fail, group, hang, OPTIONS, recorded, statsMatch } from '../support/groups.ts';
 import { soon } from '../support/wait.ts';
-
-const group = 'g';
-/** The lease outlasts every test, so that only a handover can move a partition. */
-const OPTIONS = { group, snapshot: true, leaseMs: 300_000, backoffMs: 1, onError: () => {} };
 
 let cluster: OperatedCluster;
 const clients: RingkeepClient[] = [];
@@ -30,21 +26,6 @@ afterAll(() => cluster.close());
 function connect(options?: Partial<ConnectOptions>): RingkeepClient {
   return clients[clients.push(cluster.connect(options)) - 1]!;
 }
-
-/** Returns a handler that runs `act`, and the changes that it has received. */
-function recorded(act: (change: GroupChange) => unknown = () => {}) {
-  const calls: GroupChange[] = [];
-  return {
-    calls,
-    handler: (change: GroupChange) => calls.push(change) && act(change),
-    reaches: (count: number) => soon(() => expect(calls).toHaveLength(count)),
-  };
-}
-
-const hang = (): Promise<never> => new Promise(() => {});
-const fail = (): Promise<never> => Promise.reject(new Error('failed'));
-const statsMatch = (db: RingkeepClient, stats: object): Promise<void> =>
-  soon(async () => expect(await db.group(group).stats()).toMatchObject(stats));
 
 describe('a closing member', () => {
   it('hands over all partitions but that of its running handler, also those that wait for a slot', async () => {
@@ -113,19 +94,6 @@ describe('a closing member', () => {
     await first.done;
     await statsMatch(db, { members: [] });
   });
-
-  it('ends after its grace period although the cluster does not answer', async () => {
-    const db = connect({ requestTimeoutMs: 300_000 });
-    await db.put('{a}', 1);
-    const { handler, reaches } = recorded(hang);
-    const onError = vi.fn();
-    const consumer = db.consume('{a}', handler, { ...OPTIONS, onError });
-    await reaches(1);
-    await cluster.nodes[0]!.pause();
-    await consumer.close({ graceMs: 0 });
-    await cluster.nodes[0]!.resume();
-    expect(String(onError.mock.calls)).toContain('without releasing');
-  });
 });
 
 describe('a handler', () => {
@@ -183,31 +151,6 @@ describe('a handler', () => {
     await reaches(2);
     expect(times[1]! - times[0]!).toBeGreaterThan(89_000);
     expect(String(print.mock.calls)).toMatch(/group "printing": attempt 1 of the change of "\{a\}".*busy/);
-  });
-
-  it.each(['fails', 'returns'])('makes no dead letter if its last attempt %s in an outage', async (end) => {
-    const db = connect();
-    await db.put('{a}', 1);
-    const { opened, open } = gate();
-    const { calls, handler, reaches } = recorded(async ({ attempt }) => {
-      await (attempt === 1 ? fail() : opened);
-      if (end === 'fails') await db.put('effect', 1, { timeoutMs: 500 });
-    });
-    const onError = vi.fn();
-    connect({ requestTimeoutMs: 500 }).consume('{a}', handler, {
-      ...OPTIONS,
-      leaseMs: 2_000,
-      attemptsMax: 2,
-      onError,
-    });
-    await reaches(2);
-    await cluster.nodes[0]!.kill();
-    open();
-    onError.mockClear();
-    await soon(() => expect(onError.mock.calls.length).toBeGreaterThan(3));
-    await cluster.nodes[0]!.restart();
-    await statsMatch(db, { lag: 0, dead: 0, partitions: [{ state: 'following' }] });
-    expect(calls[2]).toMatchObject({ attempt: 2 });
   });
 });
 

@@ -180,14 +180,6 @@ describe('concurrent calls', () => {
     expect([loads, new Set(values).size, await here.count()]).toEqual([keys, keys, keys]);
   });
 
-  it('gets a burst through that takes longer than the default timeout', async () => {
-    const { here } = open(cluster.connect({ requestTimeoutMs: 4_000 }));
-    await cluster.slow('n1', 80);
-    onTestFinished(() => cluster.heal());
-    const values = await Promise.all(numbers(320).map((at) => here.getOrLoad(`{one}${at}`, () => at)));
-    expect(values).toEqual(numbers(320));
-  });
-
   it("rejects the client's calls with the loader's error, and lets another client load", async () => {
     const { here, there } = open();
     const error = new Error('the source is down');

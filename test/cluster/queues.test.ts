@@ -1,6 +1,3 @@
-/** Queues, through the SDK. test/chaos/consumers.test.ts runs them with processes that are killed and paused. */
-import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { ConnectOptions, Message, RingkeepClient, Transaction } from '../../src/client/index.ts';
 import { keysOf, packRow, partitionOfShard } from '../../src/client/messages/index.ts';
@@ -524,26 +521,6 @@ describe('a worker', () => {
     expect(Math.max(...pauses)).toBeGreaterThan(5);
   });
 
-  it('makes no requests while it is idle', async () => {
-    const queue = connect().queue('jobs');
-    let handled = 0;
-    queue.consume(() => handled++);
-    let requests = 0;
-    const count = (): void => void requests++;
-    subscribe('tracing:ringkeep:operation:start', count);
-    onTestFinished(() => void unsubscribe('tracing:ringkeep:operation:start', count));
-    await queue.send(1, { delayMs: 3_600_000 });
-    await queue.send(2);
-    await soon(() => expect(handled).toBe(1));
-    expect(requests).toBeGreaterThan(0);
-    // A long poll is renewed a second after the last write to its partition, and then lasts for 15 s.
-    await soon(async () => {
-      requests = 0;
-      await delay(1_500);
-      expect(requests).toBe(0);
-    });
-  });
-
   it('finds messages before the head, where a restore or a slow send has put them', async () => {
     const db = connect();
     const rows = db.keyspace('@queue:jobs');
@@ -636,73 +613,6 @@ describe('the messages of a group', () => {
     expect((await claimAndVanish('jobs', 10)).map(({ body }) => body.value[0])).toEqual([2]);
     await statsReach(queue, { ready: 1, active: 1 });
   });
-
-  it('take effect once and in order with competing senders and workers, across a failover', async () => {
-    const own = await openCluster();
-    const [db, ...others] = numbers(3).map(() => own.connect());
-    type Job = { sender: number; number: number };
-    const handler = (message: Message<Job>): Promise<void> =>
-      message.complete(async (tx) => {
-        const key = `log:${message.group}:${message.value.sender}`;
-        tx.put(key, [...((await tx.get<number[]>(key)) ?? []), message.value.number]);
-      });
-    for (const client of [db!, ...others])
-      client.queue<Job>('jobs').consume(handler, { concurrency: 4, backoffMs: 10 });
-    const groups = numbers(8).map((number) => `g${number}`);
-    const sendAll = groups.flatMap((group) => [
-      Promise.all(numbers(20).map((number) => db!.queue('jobs').send({ sender: 0, number }, { group }))),
-      (async () => {
-        for (const number of numbers(20))
-          await others[0]!.transaction((tx) => tx.queue('jobs').send({ sender: 1, number }, { group }));
-      })(),
-    ]);
-    await soon(async () => expect(await db!.count('log:')).toBeGreaterThan(2));
-    await (await own.busiest()).kill();
-    await Promise.all(sendAll);
-    await statsReach(db!.queue('jobs'));
-    expect((await collect(db!.scan('log:'))).map(({ value }) => value)).toEqual(
-      numbers(16).map(() => numbers(20)),
-    );
-    expect(await db!.keyspace('@queue:jobs').count('meta:')).toBe(0);
-  });
-});
-
-it('a worker serves the other partitions while one is unavailable, and that one when it returns', async () => {
-  const own = await openCluster({ replicationFactor: 1 });
-  const db = own.connect({ requestTimeoutMs: 500 });
-  const queue = db.queue<number>('jobs');
-  const node = own.leaderOf(keysOf(0).head);
-  await Promise.all(numbers(60).map((value) => queue.send(value, { group: `g${value}` })));
-  const { opened, open } = gate();
-  const seen = new Set<number>();
-  const errors: unknown[] = [];
-  queue.consume(({ value }) => seen.add(value) && opened, {
-    claimMs: 1_000,
-    onError: (error) => errors.push(error),
-  });
-  await soon(() => expect(seen.size).toBe(1));
-  const reachable = numbers(QUEUE_SHARDS).filter((shard) => own.leaderOf(keysOf(shard).head) !== node);
-  await node.kill();
-  open();
-  for (const shard of reachable)
-    await soon(async () => expect(await db.keyspace('@queue:jobs').count(keysOf(shard).schedule)).toBe(0));
-  expect(seen.size).toBeLessThan(60);
-  await soon(() => expect(errors.length).toBeGreaterThan(0));
-  await node.restart();
-  await soon(() => expect(seen.size).toBe(60));
-});
-
-it('a sender turns to another shard after a failure', async () => {
-  const own = await openCluster({ replicationFactor: 1 });
-  const db = own.connect({ requestTimeoutMs: 200 });
-  const queue = db.queue('jobs');
-  await queue.send(0);
-  const [first] = await collect(db.keyspace('@queue:jobs').keys('schedule:'));
-  await own.leaderOf(first!.key).kill();
-  let failures = 0;
-  while (failures <= QUEUE_SHARDS && !(await queue.send(1).catch(() => null))) failures++;
-  expect(failures).toBeGreaterThan(0);
-  expect(failures).toBeLessThan(QUEUE_SHARDS);
 });
 
 it('a claim that waits for a partition does not block the only slot of a worker', async () => {

@@ -1,5 +1,6 @@
 /** How the handlers of a queue end other than by returning: by closing, by timeouts and by errors. */
 import { once } from 'node:events';
+import { setImmediate } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import {
   type Message,
@@ -209,4 +210,25 @@ it.each([
   await listener(value);
   await worker.done;
   expect(warn).toHaveBeenCalledTimes(warnings);
+});
+
+it('a handler that blocks the event loop beyond its timeout is not taken for an outage', async () => {
+  const queue = connect().queue('blocking');
+  await queue.send(1);
+  let calls = 0;
+  const handler = async ({ signal }: Message): Promise<void> => {
+    calls++;
+    await once(signal, 'abort');
+    await setImmediate();
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_200);
+  };
+  queue.consume(handler, {
+    attemptsMax: 1,
+    backoffMs: 0,
+    backoffMsMax: 0,
+    onError: () => {},
+    handlerTimeoutMs: 10,
+  });
+  await statsReach(queue, { dead: 1 });
+  expect(calls).toBe(1);
 });
