@@ -234,3 +234,20 @@ it('finishes a move once the archive has stalled', () => {
   scene.until('the move', () => scene.isMoved, ARCHIVE_STALLED_MS + 10_000);
   expect(scene.world.now).toBeGreaterThan(ARCHIVE_STALLED_MS);
 });
+
+it('keeps the log for a service after the topology store was lost', () => {
+  const scene = new Scene(1);
+  const { cluster, record } = scene;
+  const controller = cluster.controllers[0]!;
+  cluster.restoreStore({ ...cluster.store.state(), entries: new Map() });
+  controller.start();
+  scene.until('a rebuilt record', () => scene.record?.epoch > record.epoch && scene.record.established);
+  scene.write();
+  expect(scene.catchUp()).toBe('OK');
+  const service = { overdueMs: 0, lagMs: null, silentMs: null };
+  expect(controller.admin!.backups()).toMatchObject([{ target: FIRST, location: FIRST, service }]);
+  scene.tell({ forget: FIRST });
+  scene.until('a forgotten target', () =>
+    scene.voters.every(({ core }) => core!.archiveTargets.length === 0),
+  );
+});

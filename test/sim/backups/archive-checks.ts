@@ -14,6 +14,8 @@ export class ArchiveChecks {
   readonly #cluster: Cluster;
   /** By partition, the highest index in a stored segment. */
   readonly #stored: number[] = [];
+  /** By node and partition, the end of the log when the node last knew of no service. */
+  readonly #unprotected = new Map<string, number>();
   /** True once a node may rightly lack entries that were not archived. */
   #mayLoseHistory = false;
 
@@ -32,15 +34,18 @@ export class ArchiveChecks {
   /** Looks for replicas that begin with a snapshot after the archive's end, and for nodes that keep no log for it. Call it often. */
   observeNodes(): void {
     const { world, nodes, invariants } = this.#cluster;
-    this.#mayLoseHistory ||=
-      world.counts.has('node archive_log_dropped') ||
-      nodes.some(({ id, core }) =>
-        [...(core?.replicas.byPartition.values() ?? [])].some(({ partition, machine }) => {
-          const snapshotIndex = invariants.facts.node(id).wal.appended.get(partition)?.resetIndex ?? 0;
-          const trimmedIndex = core!.archiveTargets.length === 0 ? machine.outcomes.since : 0;
-          return !this.#isArchived(partition, Math.max(snapshotIndex, trimmedIndex));
-        }),
-      );
+    this.#mayLoseHistory ||= world.counts.has('node archive_log_dropped');
+    for (const { id, core } of nodes)
+      for (const { partition, machine, log } of core?.replicas.byPartition.values() ?? []) {
+        const { base = 0, resetIndex = 0 } = invariants.facts.node(id).wal.appended.get(partition) ?? {};
+        const name = `${id} ${partition}`;
+        if (core!.archiveTargets.length === 0) this.#unprotected.set(name, log.lastIndex);
+        const trimmedIndex = Math.min(
+          this.#unprotected.get(name) ?? 0,
+          Math.max(base, machine.outcomes.since),
+        );
+        this.#mayLoseHistory ||= !this.#isArchived(partition, Math.max(resetIndex, trimmedIndex));
+      }
   }
 
   /** Checks a request of a service. */

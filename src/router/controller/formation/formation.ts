@@ -20,6 +20,7 @@ import {
   checkTransition,
   emit,
   type NodeState,
+  rebuildBackups,
   type StoreEntry,
   supportedProtocol,
 } from '../state/index.ts';
@@ -88,6 +89,7 @@ function restoreCluster(context: Context, nodes: readonly NodeState[]): Formatio
   const { clusterId, partitions, replicationFactor, acks = null, moves = null } = newest;
   const access = topologies.reduce<StoredAccess | null>((later, one) => laterAccess(later, one.access), null);
   const role = topologies.reduce((later, one) => laterRole(later, one.role), NO_ROLE);
+  const backups = rebuildBackups(newest);
   if (!context.store.isBusy('cluster')) {
     emit(context, 'warn', 'cluster_record_rebuilt', { clusterId, partitions, replicationFactor });
     context.store.writeCluster({
@@ -95,6 +97,7 @@ function restoreCluster(context: Context, nodes: readonly NodeState[]): Formatio
       partitions,
       ...(newest.basePartitions ? { basePartitions: newest.basePartitions } : {}),
       replicationFactor,
+      ...(backups.length > 0 && { backups }),
       acks,
       moves,
       protocolGate: Math.min(newest.protocolGate || UNGATED_PROTOCOL, supportedProtocol(context)),

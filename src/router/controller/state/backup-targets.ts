@@ -21,7 +21,7 @@ import {
   BACKUP_TARGETS_MAX,
   BACKUP_TEXT_LENGTH_MAX,
 } from '../../../common/limits.ts';
-import type { Replica } from '../../../common/topology.ts';
+import type { Replica, Topology } from '../../../common/topology.ts';
 import type { BackupStartFailure, BackupTargetReport } from '../../../wire/protocol/index.ts';
 import { describeState, mergeState, overdueMsOf, troublesOf } from './backup-service-state.ts';
 import { type Context, emit } from './context.ts';
@@ -35,6 +35,9 @@ const NEVER = { lastBackupAt: 0, everyMs: 0, archivedUntil: 0, problem: '', serv
 
 /** The end of a trouble is stored after this time, because two services on one target may disagree in every report. */
 const RECOVERY_STORE_MS = 60_000;
+
+/** The interval of a service that is known only from a node, until it reports. It is the default of `backup run`. */
+const ASSUMED_EVERY_MS = 6 * 3_600_000;
 
 const hasService = ({ everyMs }: BackupRecord): boolean => everyMs > 0;
 
@@ -58,6 +61,17 @@ export function archiveTargets(context: Context): string[] {
     .map(({ target }) => target)
     .concat(followersOf(context.store.cluster()?.role ?? NO_ROLE))
     .sort();
+}
+
+/**
+ * Returns records for the services in a node's topology, so that the nodes go on keeping their logs after the store was lost.
+ * A target's id stands in for its location until its service reports.
+ */
+export function rebuildBackups({ archives, role }: Pick<Topology, 'archives' | 'role'>): BackupRecord[] {
+  const followers = followersOf(role ?? NO_ROLE);
+  return (archives?.targets ?? [])
+    .filter((target) => !followers.includes(target))
+    .map((target) => ({ ...NEVER, target, location: target, everyMs: ASSUMED_EVERY_MS }));
 }
 
 /** Returns whether a replica has reported that it lacks log entries that a backup service may still need. */
@@ -236,7 +250,9 @@ export function stepBackups(context: Context): void {
 }
 
 function serviceOf(context: Context, record: BackupRecord, now: number, wallMs: number): BackupService {
-  const { target, lastBackupAt, everyMs, archivedUntil, problem, serviceSince, reportedAt } = record;
+  const { target, lastBackupAt, everyMs, archivedUntil, problem, serviceSince } = record;
+  // A rebuilt record has no times, so they count from this controller's start.
+  const reportedAt = record.reportedAt || Math.round(wallMs - (now - context.loadedAt));
   const since = (time: number): number => Math.max(0, wallMs - time);
   // The stored times are up to one store interval old even if the service works, so a new controller first waits
   // for a report. Times that are older than that prove that the service is down.
@@ -246,7 +262,7 @@ function serviceOf(context: Context, record: BackupRecord, now: number, wallMs: 
     since(reportedAt) < BACKUP_STORE_INTERVAL_MS + ARCHIVE_LAG_WARNING_MS;
   return {
     everyMs,
-    overdueMs: overdueMsOf(lastBackupAt || serviceSince, everyMs, wallMs),
+    overdueMs: overdueMsOf(lastBackupAt || serviceSince || reportedAt, everyMs, wallMs),
     archivedUntil: archivedUntil || null,
     lagMs: isAwaited || archivedUntil === 0 ? null : since(archivedUntil),
     silentMs: isAwaited ? null : since(reportedAt),

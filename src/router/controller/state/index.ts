@@ -10,6 +10,7 @@ export {
   describeArchiveWait,
   forgetBackups,
   lacksArchiveLog,
+  rebuildBackups,
   reportBackup,
   reportStartFailure,
   stepBackups,
