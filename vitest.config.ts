@@ -20,24 +20,27 @@ const EXHAUSTIVE = [
   'test/contract/store-damage.test.ts',
   'test/sim/{sim,rot,copy-turns,election,slow-splits}.test.ts',
 ];
-/** Of the others, the ones that take more than about five seconds. `npm run test:integration` runs them. */
+/** Of the others, the ones that take more than about three seconds. `npm run test:integration` runs them. */
 const SLOW = [
   'test/all/{machine-lock,membership,system}.test.ts',
-  'src/cli/usage-errors.test.ts',
+  'src/backup/prune.test.ts',
+  'src/cli/{usage-errors,backup/changes}.test.ts',
   'src/client/features/{watch,scan}.test.ts',
   'src/node/core/memory.test.ts',
   'src/node/core/replication/{expiry,session-archiver}.test.ts',
-  'src/node/wal/rewrites.test.ts',
+  'src/node/{wal/crash,wal/rewrites,shell/reopening}.test.ts',
   'src/router/controller/{random-walk,leaders/leader-zone,replicas/hosts,replicas/placement-rule}.test.ts',
-  'src/wire/codecs/well-formed.test.ts',
-  'lab/check/{search,minimize,transactions/brute-force}.test.ts',
+  'src/router/{controller/splits/split-steps,shell/cluster-scrubs}.test.ts',
+  'src/wire/codecs/{compiled-codecs,well-formed}.test.ts',
+  'lab/check/{search,minimize,transactions/brute-force,transactions/check}.test.ts',
   'test/contract/level-store.test.ts',
-  'test/deploy/{render,render-again,compose-secure}.test.ts',
+  'test/deploy/{render,render-again,compose-secure,encryption,link}.test.ts',
   'test/fuzz/fuzz.test.ts',
   'test/mutants/list.test.ts',
   'test/sim/{contention,archive-retention,moves-under-writes,recovery,revoked-views,splits,transactions}.test.ts',
-  'test/sim/{sdk,sickness}/*.test.ts',
-  'test/store/{model,purge,value-log,version-order,views}.test.ts',
+  'test/sim/{links,sdk,sickness}/*.test.ts',
+  'test/store/{model,purge,reclaimer,value-log,value-log-damage,version-order,views}.test.ts',
+  'test/sim/{admin-calls,deadlines,slow-links,takeovers,too-few-members,wrong-clocks}.test.ts',
   'test/types/*.test.ts',
   'test/sim/full-disks.test.ts',
 ];
@@ -60,7 +63,7 @@ const SHORT_LIVED_CLIENTS = 'test/sim/short-lived-clients.test.ts';
 const WITH_FAKE_TIMERS = ['{src,lab,bench,test}/**/*.timers.test.ts'];
 /**
  * Node imports the files itself. Vite would transform all sources again for each project, and turn each use of an imported name
- * into the call of a getter. `vi.mock` and `vi.resetModules` need Vite.
+ * into the call of a getter. `vi.mock`, `vi.resetModules` and a global setup in TypeScript need Vite.
  */
 const NATIVE_IMPORTS = {
   experimental: { viteModuleRunner: false, nodeLoader: false },
@@ -78,9 +81,9 @@ const SIDE_BY_SIDE = {
 };
 /** Cluster tests spend much of their time waiting for timeouts, so they get more workers than there are cores. */
 const OVERLAPPING = { maxWorkers: availableParallelism() + 1, sequence: { groupOrder: 5 } };
-/** CI runs only this test of the packed package. The others take minutes, and install the newest bundlers and test runners. */
-const PACKAGE_TEST = 'test/release/package.test.ts';
-/** That test installs without a lock file, as users do. It ignores later releases, so that they cannot fail an unchanged commit. */
+/** CI runs only these tests of packed packages. The others take minutes, and install the newest bundlers and test runners. */
+const PACKAGE_TESTS = 'test/release/{package,interfaces}.test.ts';
+/** They install without a lock file, as users do. They ignore later releases of libraries, so that those cannot fail an unchanged commit. */
 const PINNED_DATE = '2026-12-28';
 const MACHINE_LOCK = 'test/all/machine-lock.ts';
 const WITH_PROCESSES = {
@@ -137,12 +140,10 @@ export default defineConfig({
       },
       ...['nginx', 'haproxy'].map((name) => ({
         test: {
-          ...SIDE_BY_SIDE,
+          ...WITH_PROCESSES,
           name,
           include: ['test/gateway/{keys,ranges,transactions,queues}.test.ts'],
           env: { RINGKEEP_TEST_PROXY: name },
-          globalSetup: [MACHINE_LOCK],
-          isolate: true,
         },
       })),
       ...SUITES.filter(({ command }) => command === undefined).map(({ name }) => ({
@@ -165,7 +166,7 @@ export default defineConfig({
         test: {
           ...PACKED,
           name: 'release',
-          include: [PACKAGE_TEST],
+          include: [PACKAGE_TESTS],
           env: { npm_config_before: PINNED_DATE },
         },
       },
@@ -174,7 +175,7 @@ export default defineConfig({
           ...PACKED,
           name: 'toolchains',
           include: ['test/release/**/*.test.ts'],
-          exclude: [PACKAGE_TEST],
+          exclude: [PACKAGE_TESTS],
         },
       },
     ].map(({ test }) => ({

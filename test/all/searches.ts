@@ -112,6 +112,7 @@ export const SEARCHES: readonly Search[] = [
     ),
   },
   single('gateway', [1.5, 10], vitest('test/gateway/openapi.test.ts')),
+  single('transactions', [0.5, 1], vitest('test/cluster/transactions.test.ts')),
   single('exhaustive', [8, 8], vitest('--project exhaustive')),
   {
     name: 'mutants',

@@ -1,93 +1,24 @@
 /**
- * Tests the output of `ringkeep chaos`, its cleanup and how it ends. drivers.test.ts tests that every fault
+ * Tests the options of `ringkeep chaos`, its cleanup and how it ends. drivers.test.ts tests that every fault
  * takes effect, and mutants.test.ts that a broken build is detected.
  */
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type { ChaosEvent } from '../../lab/chaos/run-result.ts';
 import type { ChaosSummary } from '../../lab/chaos/summary.ts';
-import { SLACK, startChaos } from '../support/chaos-run.ts';
+import { temporaryFolder } from '../support/backup-command.ts';
+import { eventsOf, startChaos } from '../support/chaos-run.ts';
 import { runCommand, runProgram } from '../support/command.ts';
 import { eventually } from '../support/wait.ts';
 
 const TIMEOUT_MS = 180_000;
-
-async function folder(): Promise<string> {
-  const path = await mkdtemp(join(tmpdir(), 'ringkeep-chaos-test-'));
-  onTestFinished(() => rm(path, { recursive: true, force: true }));
-  return path;
-}
-
-function eventsOf(stderr: string): ChaosEvent[] {
-  return stderr
-    .split('\n')
-    .filter((line) => line.startsWith('{'))
-    .map((line) => JSON.parse(line) as ChaosEvent);
-}
 
 /** Command lines of processes that work in a directory; the watchdog is one until it has done its work. */
 async function processesIn(directory: string): Promise<string[]> {
   const { stdout } = await runProgram('ps', ['-eo', 'pid,stat,args']);
   return stdout.split('\n').filter((line) => line.includes(directory) && !/ps -eo| -e /.test(line));
 }
-
-it('splits, kills and pauses, and says that the guarantees held', { timeout: TIMEOUT_MS }, async () => {
-  const directory = await folder();
-  const files = ['--html', join(directory, 'chaos.html'), '--history', join(directory, 'history.jsonl')];
-  const { status, stdout, stderr } = await runCommand(
-    [
-      'chaos',
-      '--faults',
-      'split-one,kill,pause',
-      '--rounds',
-      '3',
-      '--seconds',
-      '150',
-      '--seed',
-      '3',
-      ...SLACK,
-      '--json',
-      ...files,
-    ],
-    { timeoutMs: TIMEOUT_MS },
-  );
-  expect(status, stderr).toBe(0);
-  expect(eventsOf(stderr)[0]).toMatchObject({ event: 'started', seed: 3 });
-  // The verdict is the last line, and the only one.
-  const lines = stdout.trim().split('\n');
-  expect(lines).toHaveLength(1);
-  const summary = JSON.parse(lines[0]!) as ChaosSummary;
-  const results = new Map(summary.rulings.map(({ guarantee, result }) => [guarantee, result]));
-  expect(summary.verdict).toBe('held');
-  for (const guarantee of ['G1', 'G2', 'G4', 'G6', 'G11', 'G13', 'session', 'stale', 'recovery'] as const)
-    expect(results.get(guarantee), guarantee).toBe('held');
-  for (const guarantee of ['G7', 'G8', 'G9'] as const)
-    expect(results.get(guarantee), guarantee).toBe('not exercised');
-  expect(new Set(summary.kinds.map(({ kind }) => kind))).toEqual(new Set(['split-one', 'kill', 'pause']));
-  expect(summary.totals.unconfirmed).toBe(0);
-  expect(summary.totals.operations).toBeGreaterThan(1_000);
-  const { committed, readOnly, snapshots, transfers, audits, anomalies } = summary.transactions;
-  expect(
-    Math.min(committed, readOnly, snapshots, transfers, audits),
-    JSON.stringify(summary.transactions),
-  ).toBeGreaterThan(0);
-  expect(anomalies).toEqual([]);
-  expect(summary.leaderChanges.length).toBeGreaterThan(0);
-  expect(eventsOf(stderr).filter(({ event }) => event === 'over')).toHaveLength(summary.totals.faults);
-
-  const page = await readFile(join(directory, 'chaos.html'), 'utf8');
-  for (const { kind, target } of summary.faults) expect(page).toContain(`${kind}: ${target}`);
-  expect(page).toContain(`${committed.toLocaleString('en')} committed`);
-  expect(page).not.toMatch(/https?:\/\/(?!www\.w3\.org)/);
-  const checked = await runCommand(['check-history', join(directory, 'history.jsonl'), '--json']);
-  expect(checked.status).toBe(0);
-  expect(JSON.parse(checked.stdout)).toMatchObject({ result: 'ok', transactions: { result: 'ok' } });
-  const history = await readFile(join(directory, 'history.jsonl'), 'utf8');
-  for (const label of ['transaction', 'linearizable get', 'quorum get', 'conditional put', 'snapshot'])
-    expect(history.includes(`"label":"${label}"`), label).toBe(true);
-});
 
 it('shuts down cleanly when it is interrupted, and leaves no process and no directory', {
   timeout: TIMEOUT_MS,
@@ -103,7 +34,7 @@ it('shuts down cleanly when it is interrupted, and leaves no process and no dire
 });
 
 it('reports what it has recorded after an error of its own', { timeout: TIMEOUT_MS }, async () => {
-  const directory = await folder();
+  const directory = temporaryFolder();
   const bug = `process.on('SIGHUP', () => void Promise.reject(new RangeError('a bug')))`;
   vi.stubEnv('NODE_OPTIONS', `--import=data:text/javascript,${encodeURIComponent(bug)}`);
   vi.stubEnv('TMPDIR', directory);

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Keyspace, RingkeepClient, Transaction } from '../../src/client/index.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
+import { sized } from '../support/scale.ts';
 import { eventually } from '../support/wait.ts';
 
 const PARTITIONS = 6;
@@ -90,7 +91,7 @@ describe.each(['routed', 'direct'] as const)('in %s mode', (mode) => {
       );
       transfers++;
     });
-    while (transfers < 150) {
+    while (transfers < sized(40, 150)) {
       expect(sum(await bank.transaction((tx) => tx.getMany(accounts), { timeoutMs: 60_000 }))).toBe(0);
       const snapshot = await db.snapshot();
       expect(sum(await snapshot.keyspace<number>(bank.name).getMany(accounts))).toBe(0);

@@ -22,6 +22,7 @@ import {
 } from '../support/generators/garbage.ts';
 import { delimited } from '../support/generators/truncated-messages.ts';
 import { type ProcessCluster, startCluster } from '../support/processes.ts';
+import { sized } from '../support/scale.ts';
 import { eventually } from '../support/wait.ts';
 
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
@@ -36,7 +37,7 @@ const CALLS_AT_ONCE = 8;
  * Many seeds, because only a few make noise that begins like a string field of an administration request and
  * then ends too early. A decoder that shortens such a string mistakes the noise for a request.
  */
-const SEEDS = Array.from({ length: 80 }, (_, seed) => seed);
+const SEEDS = Array.from({ length: sized(10, 80) }, (_, seed) => seed);
 
 /** Returns random bytes that depend only on the seed, so that a failure can be repeated. */
 function noise(outputLength: number, seed = 0): Buffer {

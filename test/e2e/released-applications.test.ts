@@ -1,12 +1,6 @@
-/**
- * Tests the features of the releases since 0.2.0, beside the current build: queues, groups, collections,
- * backups, the HTTP API and `deploy`.
- */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type * as present from '../../src/client/index.ts';
 import { contentOf, temporaryFolder } from '../support/backup-command.ts';
 import { openCluster } from '../support/cluster.ts';
@@ -21,11 +15,9 @@ import {
   run,
   useRelease,
 } from '../support/installed-release.ts';
-import { freePort } from '../support/processes.ts';
 import { BEFORE_SPLITS, WITH_SPLITS, WITH_TRANSACTIONS } from '../support/releases.ts';
 import { sample } from '../support/scale.ts';
 import { beginDay, caughtUp, DAY_MS } from '../support/schedules.ts';
-import { httpSchema, missingFrom } from '../support/surface.ts';
 import { soon } from '../support/wait.ts';
 
 const PARTITIONS = 3;
@@ -256,26 +248,6 @@ describe.each(sample(PAIRINGS, 3))(
 
 describe.each(WITH_TRANSACTIONS)('after $commit, this build', (release) => {
   useRelease(release);
-
-  it('keeps every route, parameter and field of the HTTP API', async () => {
-    const { url } = await openCluster({ nodes: 1 });
-    const schemaOf = async (build: Build): Promise<string[]> => {
-      const address = `127.0.0.1:${await freePort()}`;
-      const args = [programOf(build), 'gateway', '--url', url, '--listen', address];
-      const gateway = spawn(process.execPath, args, { stdio: 'ignore' });
-      const exited = once(gateway, 'exit');
-      onTestFinished(async () => {
-        gateway.kill('SIGKILL');
-        await exited;
-      });
-      const read = (): Promise<Response> => fetch(`http://${address}/v1/openapi.json`);
-      await soon(async () => expect((await read()).status).toBe(200));
-      return httpSchema(await (await read()).json());
-    };
-    const then = await schemaOf('released');
-    expect(then).toContain('/paths//v1/transactions/get');
-    expect(missingFrom(await schemaOf('present'), then)).toEqual([]);
-  });
 
   it('renders the files of a deployment again without a new key or the restart of a node or etcd', async () => {
     const folder = temporaryFolder();

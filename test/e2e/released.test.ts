@@ -19,13 +19,6 @@ import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { expectTransactionsRefused } from '../support/older-servers.ts';
 import { type ClusterProcess, prepareCluster, whenSpread } from '../support/processes.ts';
 import { RELEASES } from '../support/releases.ts';
-import {
-  commandsAndFlags,
-  exportedTypes,
-  exportedValues,
-  grpcSchema,
-  missingFrom,
-} from '../support/surface.ts';
 import { keyIn, stallCommit } from '../support/unfinished-transactions.ts';
 import { cleanUpAfterEach, startUp, type UpCluster } from '../support/up-cluster.ts';
 import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
@@ -135,20 +128,6 @@ describe.each(RELEASES)('beside $commit', ({ commit, packed, protocol }) => {
   afterAll(() => rmSync(project, { recursive: true, force: true }));
 
   const hasTransactions = protocol >= TRANSACTION_PROTOCOL;
-
-  it.each([
-    ['exported values', exportedValues, 'ringkeep connect'],
-    ['exported types', exportedTypes, 'ringkeep RingkeepClient.put takes 2 arguments'],
-    ['gRPC calls and fields', grpcSchema, '.ringkeep.v1.ScanOperation.partition = 1: uint32'],
-    // The first release does not export its parser.
-    ...(commit === '642f510'
-      ? []
-      : [['commands and flags', commandsAndFlags, 'ringkeep get --json'] as const]),
-  ] as const)('keeps all %s of the released package', async (_, list, example) => {
-    const then = await list(released);
-    expect(then).toContain(example);
-    expect(missingFrom(await list(ROOT), then)).toEqual([]);
-  });
 
   it('the released command does not merge an export of all keyspaces into one keyspace', async () => {
     const cluster = await openCluster({ nodes: 1 });

@@ -14,25 +14,28 @@ import { sized } from '../support/scale.ts';
 import { LOOPBACK, SecureCluster } from '../support/secure-cluster.ts';
 import { soon } from '../support/wait.ts';
 
-const SCALE = sized(1, 8);
 /** Only detects a hang, so it grows with the number of requests. */
-const LIMIT = { timeout: 180_000 * SCALE };
+const LIMIT = { timeout: sized(180_000, 1_440_000) };
 
 /** Checks responses against the document. A field that the document does not name is an error too. */
 class ResponseChecker {
   readonly #document: Json;
-  readonly #ajv = new Ajv2020({ strict: false, validateFormats: false });
+  readonly #ajv = new Ajv2020({ strict: false, validateFormats: false, inlineRefs: false });
   readonly #validators = new Map<Json, (value: unknown) => string>();
 
   constructor(document: Json) {
     const close = (_: string, node: Json) =>
       node?.type === 'object' && node.properties ? { additionalProperties: false, ...node } : node;
     this.#document = JSON.parse(JSON.stringify(document), close);
+    this.#ajv.addSchema({ components: this.#document.components }, 'document');
   }
 
   #problemOf(schema: Json, value: unknown): string {
     if (!this.#validators.has(schema)) {
-      const validate = this.#ajv.compile({ ...schema, components: this.#document.components });
+      // With these references, each component is compiled only once.
+      const validate = this.#ajv.compile(
+        JSON.parse(JSON.stringify(schema).replaceAll('"#/components/', '"document#/components/')),
+      );
       this.#validators.set(schema, (data) => (validate(data) ? '' : JSON.stringify(validate.errors)));
     }
     return this.#validators.get(schema)!(value);
@@ -96,13 +99,17 @@ async function fillWithExisting(
   return path.replace('{id}', id).replace('{receipt}', receipt);
 }
 
-/** Sends `runs` requests to each operation, and resolves with the paths of the operations that never succeeded. */
+/**
+ * Sends `runs` requests to each operation, and `furtherRuns` more if none succeeds. Resolves with the paths of the operations
+ * that never succeeded.
+ */
 async function fuzz(
   gateway: TestGateway,
   runs: number,
   credentials: fc.Arbitrary<Record<string, string>>,
   skipped: RegExp,
   fillPath = fillWithNames,
+  furtherRuns = 0,
 ): Promise<string[]> {
   const document = (await gateway.http.send('GET', '/v1/openapi.json')).json;
   const checker = new ResponseChecker(document);
@@ -137,6 +144,9 @@ async function fuzz(
         examples: [[plain, fc.sample(credentials, 1)[0]!]],
         endOnFailure: true,
       });
+      // Some operations accept few of the generated requests.
+      if (!hasSucceeded && furtherRuns > 0)
+        await fc.assert(property, { numRuns: furtherRuns, endOnFailure: true });
       if (!hasSucceeded) neverSucceeded.push(template);
     }
   }
@@ -149,7 +159,7 @@ it('answers as documented in an open cluster', LIMIT, async () => {
   const [gateway, db] = [await openGateway(cluster.url), cluster.connect()];
   await declareRegions(db, 'eu', 'us');
   const fillPath: PathFiller = (template) => fillWithExisting(gateway, db, template);
-  const neverSucceeded = await fuzz(gateway, 50 * SCALE, fc.constant({}), /^$/, fillPath);
+  const neverSucceeded = await fuzz(gateway, sized(12, 400), fc.constant({}), /^$/, fillPath, 48);
   // These need users, or the process of `ringkeep up`.
   expect(neverSucceeded.filter((path) => !/^\/v1\/(login|logout|whoami|playground)/.test(path))).toEqual([]);
 });
@@ -172,5 +182,5 @@ it('answers as documented in a secure cluster, for any caller', LIMIT, async () 
     ...users.map(({ token }) => ({ authorization: `Bearer ${token}` })),
   );
   // A logout would revoke the tokens that the later requests use. secure.test.ts covers it.
-  expect(await fuzz(gateway, 12 * SCALE, credentials, /^logOut$/)).not.toContain('/v1/whoami');
+  expect(await fuzz(gateway, sized(12, 96), credentials, /^logOut$/)).not.toContain('/v1/whoami');
 });

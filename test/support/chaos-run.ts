@@ -3,12 +3,21 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { onTestFinished, vi } from 'vitest';
+import type { ChaosEvent } from '../../lab/chaos/run-result.ts';
 import { eventually } from './wait.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../bin/ringkeep.js', import.meta.url));
 
 /** Makes every bound on time 10 s or more, so that it only detects a hang. The simulation asserts the times. */
 export const SLACK = ['--slack', '10'];
+
+/** Returns the events that a run with `--json` has printed. */
+export function eventsOf(stderr: string): ChaosEvent[] {
+  return stderr
+    .split('\n')
+    .filter((line) => line.startsWith('{'))
+    .map((line) => JSON.parse(line) as ChaosEvent);
+}
 
 /**
  * Gives the routers that this test starts from now on a credit of 64 requests per stream. One message of a flood has more than twice

@@ -15,7 +15,8 @@ export type Build = (typeof BUILDS)[number];
 let project: string;
 let released: typeof present;
 
-const rootOf = (build: Build): string =>
+/** Returns the folder of a build's package. */
+export const rootOf = (build: Build): string =>
   build === 'present' ? ROOT : join(project, 'node_modules/ringkeep');
 
 /** Makes a release the build `released` for the tests of the current suite. */
