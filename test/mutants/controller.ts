@@ -16,8 +16,7 @@ export const CONTROLLER_MUTANTS: readonly Mutant[] = [
     name: 'the winner is chosen by index alone',
     breaks: ['G1', 3],
     edits: [{ in: 'compareLogs', read: 'lastEpoch', to: '0' }],
-    simulation: 'isolation',
-    reason: /invariant [38]/,
+    test: 'prefers a log that ends in a later epoch to a longer one',
   },
   {
     name: 'one answer to the Seals is enough',

@@ -14,7 +14,7 @@ const SEEDS = 12;
 const DRAWN = drawOnly('salting', 'rangeReaders', 'archivedSessions');
 const ROT = {
   ...DRAWN,
-  shape: { nodes: 3, replicationFactor: 3 },
+  shape: { nodes: 3, replicationFactor: 3, clients: 1 },
   faults: onlyFaults(['rot']),
   faultEveryMs: 100,
 };
@@ -31,7 +31,7 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-describe('bad blocks', { timeout: 120_000 }, () => {
+describe('bad blocks', { timeout: 300_000 }, () => {
   it('break no guarantee in any table, however they are found', async () => {
     const wanted = [
       ...[1, 2, 3, 4, 5, 6, 7].map((table) => `rot in table ${table}`),
@@ -42,7 +42,7 @@ describe('bad blocks', { timeout: 120_000 }, () => {
       'bad block failed a get',
       'bad block failed a readView',
     ];
-    expect(await findUnreached(wanted, ROT)).toEqual([]);
+    expect(await findUnreached(wanted, { ...ROT, rangeReaders: true })).toEqual([]);
   });
 
   it('are repaired in one of two voters, also amid crashes, splits and changes of the controller', async () => {

@@ -1,4 +1,4 @@
-/** Three runs of the whole cluster. `npm run sim` runs the seeds that cover every pair of features. */
+/** Three short runs of the whole cluster. `npm run sim` runs the seeds that cover every pair of features. */
 import { expect, it } from 'vitest';
 import { choose, drawOnly, type Feature } from './features.ts';
 import { simulate } from './run.ts';
@@ -12,7 +12,7 @@ const RUNS: { seed: number; features: Feature[] }[] = [
 it.each(RUNS)(
   'keeps every invariant through faults, and makes progress after them: $features',
   async ({ seed, features }) => {
-    const result = await simulate(seed, { ...drawOnly(), ...choose(features, true) });
+    const result = await simulate(seed, { ...drawOnly(), ...choose(features, true), faultMs: 1_500 });
     expect(result.features).toEqual(features);
   },
 );

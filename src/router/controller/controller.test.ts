@@ -179,6 +179,23 @@ describe('failover', () => {
     expect(cluster.replica(leader.node, 0).log).toHaveLength(4);
   });
 
+  it('prefers a log that ends in a later epoch to a longer one', () => {
+    const cluster = settledCluster(1);
+    const leaderOf = (): string | undefined => cluster.store.record(0).leader?.node;
+    const first = leaderOf()!;
+    cluster.linked = (from, to) => from !== first && to !== first;
+    cluster.write(0, 5);
+    cluster.node(first).up = false;
+    cluster.until('a second leader', () => leaderOf() !== first && cluster.store.record(0).established);
+    const second = leaderOf()!;
+    const third = THREE.find((id) => id !== first && id !== second)!;
+    expect(cluster.replica(first, 0).log.length).toBeGreaterThan(cluster.replica(third, 0).log.length);
+    cluster.node(second).up = false;
+    cluster.node(first).restart();
+    cluster.until('a third leader', () => leaderOf() !== undefined && leaderOf() !== second);
+    expect(leaderOf()).toBe(third);
+  });
+
   it('proceeds without a silent replica after the grace period', () => {
     const cluster = settledCluster(1);
     const leader = cluster.store.record(0).leader!;
