@@ -61,8 +61,19 @@ export class RecoveryChecks {
     this.world.count(kept < ghost.length ? 'recovery lost committed entries' : 'recovery lost nothing');
     ghost.rewind(kept);
     this.facts.dropUnknownChild(ghost);
+    this.leaveCopiesBehind(part);
     const commits = part.commits.map(({ index, epoch }) => ({ index: Math.min(index, kept), epoch }));
     part.commits.splice(0, commits.length, ...commits);
+  }
+
+  /** The copies for a future child on the lost nodes have the parent's entries, including those that its recovery gives up. */
+  private leaveCopiesBehind(part: PartitionFacts): void {
+    const { ghost } = part;
+    const child = ghost.partition + ghost.modulusAt(ghost.length);
+    for (const node of this.lostNodes) {
+      const copy = this.facts.durableLog(node, child)?.meta?.replica;
+      if (copy !== undefined && this.facts.source(child) === part) this.leftBehind.add(copy);
+    }
   }
 
   /** A replica reports a commit index beyond the ghost. If it has jumped there, the ghost follows. */
