@@ -82,7 +82,7 @@ export function drawProgram(parent: Actor): (tx: Transaction) => Promise<Claims>
   return async (tx) => {
     const reads = (await Promise.all(readers.map((read) => read(tx)))).flat();
     const writes = slots.map((slot, at) => write(actor, tx, slot, types[at]!));
-    await actor.world.faults?.disturb(actor.db);
+    await actor.world.faults?.disturb(actor.db, 'committing');
     if (!rereads) return { reads, writes };
     const { history } = actor.world;
     const rows = await collect(tx.keyspace(first!.space.keyspace).scan(query.prefix, optionsOf(query)));

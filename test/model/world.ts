@@ -19,8 +19,8 @@ export interface Faults {
   isKilled(db: RingkeepClient): boolean;
   /** Returns true if the faults may have caused an error of a client. */
   explain(error: unknown, db?: RingkeepClient): boolean;
-  /** Sometimes stalls the calling handler or function, or hits its client. */
-  disturb(db: RingkeepClient): Promise<void>;
+  /** Sometimes stalls the calling handler or function, or hits its client. The default moment is `working`. */
+  disturb(db: RingkeepClient, moment?: 'working' | 'committing'): Promise<void>;
 }
 
 /** The system in which the model runs. */

@@ -61,7 +61,7 @@ const APPLICATIONS: SimulationOptions = {
   ...drawOnly(),
   applications: true,
   clientFaults: true,
-  faultEveryMs: 2_000,
+  faultEveryMs: 4_000,
   faultMs: 8_000,
   shape: { nodes: 3, spares: 0, partitions: 2, datagrams: false },
 };

@@ -32,7 +32,7 @@ export function lastingGroup(world: World): Feature {
     await complete(async (tx) => {
       const ledger = tx.keyspace<number[]>(LEDGER);
       ledger.put(key, [...((await ledger.get(key)) ?? []), version]);
-      await faults?.disturb(actor.db);
+      await faults?.disturb(actor.db, 'committing');
     });
   }
 

@@ -163,7 +163,7 @@ class Queues {
     const program = actor.chance(0.3) ? drawProgram(actor) : undefined;
     const runs: Claims[] = [];
     const body = async (tx: Transaction): Promise<void> => {
-      if (program === undefined) await faults?.disturb(actor.db);
+      if (program === undefined) await faults?.disturb(actor.db, 'committing');
       else runs.push(await program(tx));
       tx.keyspace(EFFECTS).increment(letter.value.id);
     };

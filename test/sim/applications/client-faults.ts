@@ -13,8 +13,13 @@ import type { Cluster } from '../cluster.ts';
 
 /** The codes that faults may cause, besides those that the SDK retries until its time is up. */
 const FAULT_CODES: ReadonlySet<ErrorCode> = new Set(['CONFLICT', 'DISK_FULL', 'TOO_OLD', 'VIEW_GONE']);
-const FAULT_EVERY_MS = 500;
+const RECONNECT_MS = 300;
 const DISTURBANCE_CHANCE = 0.08;
+/** A frozen process outlasts its claims and leases, and then continues. A deaf one never learns the outcome of its commit. */
+const DISTURBANCES = {
+  working: ['frozen', 'frozen', 'frozen', 'frozen', 'slow', 'killed'],
+  committing: ['deaf', 'deaf', 'deaf', 'deaf', 'slow', 'killed'],
+} as const;
 
 interface Host {
   readonly name: string;
@@ -60,32 +65,33 @@ export class ClientFaults implements Faults {
     return this.phase !== 'calm' && (FAULT_CODES.has(code) || retryClass(code) !== 'never');
   }
 
-  async disturb(db: RingkeepClient): Promise<void> {
+  async disturb(db: RingkeepClient, moment: keyof typeof DISTURBANCES = 'working'): Promise<void> {
     const { world } = this.#cluster;
     if (!this.#mayHit(db) || this.#isSpared(db) || !world.chance(DISTURBANCE_CHANCE)) return;
-    const kind = world.pick(['slow', 'frozen', 'frozen', 'deaf', 'deaf', 'killed'] as const);
-    const stallMs = world.between(1, 3) * this.leaseMs;
-    if (kind === 'frozen' && this.#hosts.get(db)!.restart)
-      this.#spareConsumersUntil = world.now + stallMs + this.leaseMs;
+    const kind = world.pick(DISTURBANCES[moment]);
     if (kind === 'killed') return world.schedule(world.between(0, 20), () => this.#kill(db));
-    if (kind === 'deaf')
-      return this.#cutOff(db, 'replies', world.between(0.8, 1.3) * this.#hosts.get(db)!.timeoutMs);
-    if (kind === 'frozen') this.#cutOff(db, 'both', stallMs);
+    const { timeoutMs, restart } = this.#hosts.get(db)!;
+    const durationMs =
+      kind === 'frozen' ? world.between(1.2, 2.5) * this.leaseMs : world.between(0.9, 1.2) * timeoutMs;
+    if (restart !== undefined) this.#spareConsumersUntil = world.now + durationMs + 2 * RECONNECT_MS;
+    if (kind === 'deaf') return this.#cutOff(db, 'replies', durationMs);
+    if (kind === 'frozen') this.#cutOff(db, 'both', durationMs);
     world.count('application stalled');
-    await delay(stallMs);
+    await delay(durationMs + world.between(-0.2, 1) * RECONNECT_MS);
   }
 
   /** Hits random hosts until the phase `faulty` ends. */
   start(): void {
     const { world } = this.#cluster;
     this.phase = 'faulty';
+    const everyMs = world.pick([500, 2_000, 4_000]);
     const hit = (): void => {
       const db = world.pick([...this.#hosts.keys()].filter((each) => !this.#isSpared(each)));
       if (world.chance(0.4)) this.#kill(db);
       else this.#cutOff(db, world.pick(['requests', 'replies', 'both']), world.between(50, 2 * this.leaseMs));
-      if (this.phase === 'faulty') world.schedule(world.between(0, 2 * FAULT_EVERY_MS), hit);
+      if (this.phase === 'faulty') world.schedule(world.between(0, 2 * everyMs), hit);
     };
-    world.schedule(FAULT_EVERY_MS, hit);
+    world.schedule(everyMs, hit);
   }
 
   #isSpared(db: RingkeepClient): boolean {
