@@ -71,7 +71,7 @@ if (status === 'stopped') for (const pid of findProcesses()) send(pid, 'SIGTERM'
 const left = await signalUntilGone(0);
 for (const pid of left)
   console.log(
-    `Killing a process that was left behind: ${pid} ${readProcessFile(pid, 'cmdline').replaceAll('\0', ' ')}`,
+    `Killing a process that was left behind: ${pid} ${readProcessFile(pid, 'cmdline').replaceAll('\0', ' ').split('\n')[0]}`,
   );
 await signalUntilGone('SIGKILL');
 
