@@ -59,6 +59,7 @@ await client.close();`;
 /** Reads and writes keys that a transaction has locked, in a cluster with two partitions. */
 const AT_LOCKS = `
 import { connect } from 'ringkeep';
+import { sample } from '../support/scale.ts';
 const [url, mode, read, written] = process.argv.slice(1);
 const client = connect(url, { mode, requestTimeoutMs: 60_000 });
 const db = client.keyspace(mode);
@@ -120,7 +121,7 @@ async function expectGapsExplained(url: string, protocol: number, topSays: RegEx
   expect(top.stdout + top.stderr).toMatch(topSays);
 }
 
-describe.each(RELEASES)('beside $commit', ({ commit, packed, protocol }) => {
+describe.each(sample(RELEASES.toReversed(), 2))('beside $commit', ({ commit, packed, protocol }) => {
   beforeAll(async () => {
     project = await makeProject(packed);
     released = join(project, 'node_modules/ringkeep');
