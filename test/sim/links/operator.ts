@@ -1,10 +1,9 @@
 /** Runs a command of links as an operator does: in a new process, and again until it succeeds. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../../../src/common/errors.ts';
-import { isOutage } from '../../regions/workload.ts';
 import type { World } from '../world.ts';
 import { LinkProcess } from './link-process.ts';
-import { delayTopology, failNow, type Site, waitFor } from './sites.ts';
+import { delayTopology, failNow, isCausedByFault, type Site, waitFor } from './sites.ts';
 
 const RETRY_MS = 300;
 const STALL_MS = 250;
@@ -45,7 +44,7 @@ export async function operate<T>(
       results.push(await run(process));
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      const isExplained = process.signal.aborted || isOutage(error) || COPYING.test(error.message);
+      const isExplained = process.signal.aborted || isCausedByFault(error) || COPYING.test(error.message);
       if (!isExplained) failNow(world, `${command} has failed: ${error.message}`);
       world.trace(`${process.host}: ${error.message}`);
       world.count('link command repeated');

@@ -8,10 +8,10 @@ import type { ConnectOptions, RingkeepClient } from '../../../src/client/index.t
 import { maxOf } from '../../../src/common/arrays.ts';
 import type { LostWrite } from '../../../src/link/index.ts';
 import { checkMoment, Ledger, type LostRows, type Rows, takeSnapshot } from '../../regions/checks.ts';
-import { isOutage, openAccounts, Workload } from '../../regions/workload.ts';
+import { openAccounts, Workload } from '../../regions/workload.ts';
 import { endsOf } from '../checks/cuts.ts';
 import { keysFor } from '../cluster.ts';
-import { disturbSite, failNow, type Site, waitFor } from './sites.ts';
+import { disturbSite, failNow, isCausedByFault, type Site, waitFor } from './sites.ts';
 import type { StandbyPair } from './standby-pair.ts';
 
 /** In a `split brain`, no service runs, so both sites take writes for a while. */
@@ -37,7 +37,7 @@ async function insist<T>(
   const db = connect(site);
   let result: T | null = null;
   await waitFor(site.cluster.world, goal, async () => {
-    result = await call(db).catch((error) => (isOutage(error) ? null : Promise.reject(error)));
+    result = await call(db).catch((error) => (isCausedByFault(error) ? null : Promise.reject(error)));
     return result !== null;
   });
   db.destroy();
@@ -69,7 +69,9 @@ function startWorkload({ world, primary, standby }: StandbyPair): Workload {
         ...site.cluster.ghosts.map((ghost) => ghost.at(ghost.length)!.entry.timestamp),
       ]),
   });
-  const fail = (error: unknown): void => void Promise.reject(error);
+  const fail = (error: unknown): void => {
+    if (!isCausedByFault(error)) void Promise.reject(error);
+  };
   return new Workload(
     reach(primary),
     reach(standby),

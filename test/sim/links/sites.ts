@@ -1,6 +1,8 @@
 /** Defines the linked clusters of a simulation, which are called *sites*, and the faults within them. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Scope } from '../../../src/link/stream/index.ts';
+import { codeOf } from '../../model/world.ts';
+import { isOutage } from '../../regions/workload.ts';
 import { LinkChecks } from '../checks/link-checks.ts';
 import type { Cluster, ClusterShape } from '../cluster.ts';
 import { FAULT_WEIGHTS, type FaultKind, Nemesis } from '../faults/nemesis.ts';
@@ -59,6 +61,11 @@ export function checkSteps({ cluster }: Site, scope: Scope, sites: readonly Site
     Reflect.get(store.state().entries.get('cluster')!.value, 'clusterId');
   const clusters = new Map(sites.map((site) => [idOf(site), site.cluster]));
   return new LinkChecks(cluster, scope, (id) => clusters.get(id)!);
+}
+
+/** Returns whether a simulated fault or a change of roles explains an error. */
+export function isCausedByFault(error: unknown): boolean {
+  return isOutage(error) || /^(DISK_FULL|SHUTTING_DOWN|SESSION_EXPIRED)$/.test(codeOf(error) ?? '');
 }
 
 /** Fails the simulation at once, although a caller may catch the error. */
