@@ -54,12 +54,16 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
       },
     ],
     test: 'carries the same request id, and takes effect once',
+    simulation: 'crashes',
+    reason: /invariant 11/,
   },
   {
     name: 'a call gives up its record as soon as it is sent',
     breaks: ['G1', 'G4'],
     edits: [{ in: 'PlainRecord.asRequest', call: 'endPlainRequest', to: '$, this.release()' }],
     test: 'keep their bytes for a retry while other calls reuse memory',
+    simulation: 'crashes',
+    reason: /invariant 1[01]/,
   },
   {
     name: 'the record of a write at all has the client id of the other writes',
@@ -108,6 +112,8 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     breaks: ['G5'],
     edits: [{ in: 'Operation.outcome', read: 'maybeApplied', to: 'false' }],
     test: 'is unknown if one attempt was lost',
+    simulation: 'sdkTransactions',
+    reason: /invariant 11/,
   },
   {
     name: 'a version condition accepts any version',

@@ -8,6 +8,8 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
     breaks: [14],
     edits: [{ in: 'EtcdTopologyStore.commit', call: 'compare.push', to: '0' }],
     test: 'writes for a controller only while the controller key has its term',
+    simulation: 'seats',
+    reason: /invariant 14/,
   },
   {
     name: 'a lease is counted from the answer, not from the request',

@@ -5,6 +5,7 @@
  */
 
 import { BACKUP_MUTANTS } from './backups.ts';
+import { CLIENT_TRANSACTION_MUTANTS } from './client-transactions.ts';
 import { CLIENT_MUTANTS } from './clients.ts';
 import { COALESCING_MUTANTS } from './coalescing.ts';
 import { CONSUMER_MUTANTS } from './consumers.ts';
@@ -52,6 +53,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...EXPIRY_MUTANTS,
   ...SESSION_ARCHIVE_MUTANTS,
   ...TRANSACTION_MUTANTS,
+  ...CLIENT_TRANSACTION_MUTANTS,
   ...SPLIT_TRANSACTION_MUTANTS,
   ...CONSUMER_MUTANTS,
   ...RECOVERY_MUTANTS,

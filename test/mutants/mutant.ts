@@ -66,6 +66,15 @@ const APPLICATIONS: SimulationOptions = {
   shape: { nodes: 3, spares: 0, partitions: 2, datagrams: false },
 };
 
+/** Servers rarely fail, so that the clients are mostly at work when their own faults hit them. */
+const SDK_TRANSACTIONS: SimulationOptions = {
+  ...BASE,
+  transactions: true,
+  faultMs: 3_000,
+  faultEveryMs: 1_000,
+  shape: { nodes: 3, spares: 0, controllers: 1, clients: 1 },
+};
+
 /** Simulations that quickly expose bugs which the default faults expose only rarely. */
 export const SCENARIOS = {
   plain: BASE,
@@ -91,6 +100,9 @@ export const SCENARIOS = {
   transactions: { ...BASE, transactions: true },
   queues: { ...APPLICATIONS, queues: true },
   groups: { ...APPLICATIONS, groups: true },
+  sdkTransactions: SDK_TRANSACTIONS,
+  cachedTransactions: { ...SDK_TRANSACTIONS, nearCache: true },
+  saltedTransactions: { ...SDK_TRANSACTIONS, salting: true },
   resharding: { ...BASE, splits: true, shape: { partitions: 1 }, faults: onlyFaults(['reshard']) },
   backupService: { ...BACKUPS, faultMs: 8_000, shape: { nodes: 3, partitions: 2, clients: 1 } },
   backupsOfTransactions: { ...BACKUPS, transactions: true, shape: { nodes: 3, clients: 1 } },

@@ -62,6 +62,8 @@ export const SPLIT_TRANSACTION_MUTANTS: readonly Mutant[] = [
     breaks: ['G11'],
     edits: [{ in: 'SnapshotTaker.mapOf', call: 'slicesOf', to: '[]' }],
     test: 'uses no capture whose moduli do not fit one count',
+    simulation: 'sdkTransactions',
+    reason: /one view of each partition/,
   },
   {
     name: 'a leader inherits the salts of keys that it does not own',

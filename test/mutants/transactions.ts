@@ -216,6 +216,8 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     breaks: ['G11'],
     edits: [{ in: 'Session.recordWrite', read: 'positions', to: '[]' }],
     test: 'is shown to its session by a follower of every participant',
+    simulation: 'sdkTransactions',
+    reason: /after its own write/,
   },
   // Participants ask, and new leaders resume.
   {
