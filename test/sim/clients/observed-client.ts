@@ -47,6 +47,8 @@ export class ObservedClient {
   readonly id: string;
   readonly db: RingkeepClient;
   readonly snapshots: SnapshotChecks;
+  /** Whether the client may be killed just before a decisive reply, a moment that random times rarely hit. */
+  isMortal = false;
   readonly #cluster: Cluster;
   readonly #world: World;
   readonly #history: TransactionHistory;
@@ -56,6 +58,7 @@ export class ObservedClient {
   readonly #calls = new Map<OwnsItem, CommitRequest[]>();
   /** All attempts of a request share their operation. */
   readonly #requests = new WeakMap<TransactOperation, CommitRequest>();
+  readonly #coalesced = new WeakSet<TransactOperation>();
   #lastNumber = 0;
 
   constructor(id: string, cluster: Cluster, history: TransactionHistory, onPage: PageListener) {
@@ -77,6 +80,11 @@ export class ObservedClient {
 
   get isAlive(): boolean {
     return this.#cluster.sdk.hosts.includes(this.id);
+  }
+
+  /** Ends the client's process, unless it has ended. */
+  kill(): void {
+    if (this.isAlive) this.#cluster.sdk.kill(this.id);
   }
 
   /** Returns a text that no client has used before. */
@@ -135,6 +143,8 @@ export class ObservedClient {
       check(reply);
       if (snapshot?.step === 'SNAPSHOT_RELEASE' && reply.snapshot)
         this.snapshots.onReleased(snapshot.view!, reply.snapshot);
+      const isDecisive = transact ? this.#coalesced.has(transact) : reply.receipt?.transaction?.conflict;
+      if (this.isMortal && isDecisive && world.chance(0.2)) return world.schedule(0, () => this.kill());
       // A late reply stalls the client until its holds have lapsed, or their leaders have changed.
       if (snapshot?.step === 'SNAPSHOT_HOLD' && world.chance(0.08))
         world.schedule(world.between(0, 1.5 * snapshot.holdMs!), () => deliver(reply));
@@ -160,7 +170,10 @@ export class ObservedClient {
     this.#history.addCommitRequest(request);
     const owners = [...this.#calls].filter(([ownsItem]) => items.some(ownsItem));
     for (const [, requests] of owners) requests.push(request);
-    if (owners.length > 1) this.#world.count('transaction commits coalesced');
+    if (owners.length > 1) {
+      this.#coalesced.add(transact);
+      this.#world.count('transaction commits coalesced');
+    }
     this.#world.trace(`${this.id} commits ${items.map(({ key }) => toLatin1(key)).join(' ')}`);
   }
 

@@ -122,33 +122,34 @@ export class TransactionWorkload {
     );
     this.open += 1;
     await use(client);
-    if (client.isAlive) this.#cluster.sdk.kill(client.id);
+    client.kill();
     this.open -= 1;
   }
 
   #startClient(): void {
     this.#world.count('transaction client started');
-    void this.#withClient((client) => {
+    void this.#withClient(async (client) => {
       this.#scheduleFaults(client);
       const busy = new Set<CallKind>();
-      return Promise.all(Array.from({ length: WORKERS_PER_CLIENT }, () => this.#work(client, busy)));
+      await Promise.all(Array.from({ length: WORKERS_PER_CLIENT }, () => this.#work(client, busy)));
+      if (!this.#isStopped) this.#startClient();
     });
   }
 
-  #scheduleFaults({ id }: ObservedClient): void {
+  #scheduleFaults(client: ObservedClient): void {
+    const { id } = client;
+    client.isMortal = true;
     const { world, sdk } = this.#cluster;
     const lifetimeMs = world.between(0, 2 * LIFETIME_MS);
     world.schedule(world.between(0, lifetimeMs), () => {
-      if (this.#isStopped || world.chance(0.5)) return;
+      if (this.#isStopped || !client.isAlive || world.chance(0.5)) return;
       const lost = world.pick(['requests', 'replies', 'replies', 'both'] as const);
       world.trace(`${id} is cut off: ${lost}`);
       world.count(`transaction client cut off: ${lost}`);
       world.schedule(world.between(0, world.pick([200, 1_000])), sdk.cutOff(id, lost));
     });
     world.schedule(lifetimeMs, () => {
-      if (this.#isStopped) return;
-      sdk.kill(id);
-      this.#startClient();
+      if (!this.#isStopped) client.kill();
     });
   }
 
