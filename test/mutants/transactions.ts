@@ -270,7 +270,7 @@ export const TRANSACTION_MUTANTS: readonly Mutant[] = [
     name: 'a plain read sees past the write locks of transactions',
     breaks: ['G11'],
     edits: [{ in: 'TransactionState.writeLockOf', returns: 'undefined' }],
-    simulation: 'transactions',
+    simulation: 'sdkTransactions',
     reason: /invariant 10: .* which committed at/,
   },
   {

@@ -108,7 +108,8 @@ const ABSENT: KeyState = { index: 0, kind: 'absent', content: '', expiresAt: 0 }
 
 /** Names a request across partitions and clients; the ids of simulated clients are 16 hexadecimal characters. */
 export function requestName(client: string, sequence: number): string {
-  return `${client}#${sequence}`;
+  // The SDK's client ids are random bytes.
+  return `${/[^ -~]/.test(client) ? Buffer.from(client, 'latin1').toString('hex') : client}#${sequence}`;
 }
 
 /** Returns whether a slice has a latin1 user key. All have the internal keys, and a copy has those of its parent. */
