@@ -74,6 +74,19 @@ const COMMON_FAULTS: readonly FaultKind[] = [
 /** The paths that about one seed in five takes, or more, so that CI's seeds take them whatever their traces are. */
 export const COMMON_PATHS: readonly string[] = [
   ...COMMON_FAULTS.map((kind) => `fault ${kind}`),
+  'application cut off',
+  'application killed',
+  'application stalled',
+  ...[
+    'transaction',
+    'collection update',
+    'lock',
+    'watch',
+    'send',
+    'consumer group',
+    'replace and cancel',
+  ].map((name) => `application action: ${name}`),
+  'application got DEADLINE_EXCEEDED, unknown',
   'calm phase with a sick node',
   'controller failover_started',
   'controller learner_added',
