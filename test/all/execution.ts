@@ -22,6 +22,8 @@ export interface RunContext {
 
 const SUPERVISOR = join(import.meta.dirname, 'supervisor.mjs');
 const TAIL_LINES = 30;
+/** Matches the report of a failed seed or test, after which a command goes on with its others. */
+const REPORTED_FAILURE = /^\s*(repeat with:|× )/im;
 
 /** Tells whether a result fails the run. */
 export function isFailure(result: Result): boolean {
@@ -60,7 +62,7 @@ export async function execute(
     stoppedAs ??= result;
     child.stdin!.destroy();
   };
-  const cutOff = (): void => stop('cut off');
+  const cutOff = (): void => stop(REPORTED_FAILURE.test(readFileSync(log, 'utf8')) ? 'failed' : 'cut off');
   const timer = setTimeout(() => stop('timed out'), Math.max(0, timeoutMs));
   signal.addEventListener('abort', cutOff);
   try {

@@ -135,3 +135,11 @@ it('tells uncommitted changes apart', () => {
   }
   expect(new Set(states).size).toBe(4);
 });
+
+it('counts a turn as failed if it has reported a failure before it is cut off', async () => {
+  const run = fakeRun();
+  const running = runSearch([search('fake', [`echo 'repeat with: seed 7'; ${HANG}`])], OPTIONS, run);
+  await pidIn(run);
+  run.interrupt();
+  expect([await running, run.lines.at(-1)]).toEqual([false, '0 passed, 1 failed']);
+});

@@ -58,7 +58,11 @@ function chaosTestOf(file: string): Part {
 }
 
 export const SEARCHES: readonly Search[] = [
-  single('simulation', [1, 40], ({ seeds }) => `npm run --silent sim -- --seeds ${seeds(16, 600)}`),
+  single(
+    'simulation',
+    [1, 40],
+    ({ seeds }) => `npm run --silent sim -- --no-shrink --seeds ${seeds(16, 600)}`,
+  ),
   single(
     'fuzzer',
     [0.5, 10],
@@ -120,6 +124,11 @@ export const SEARCHES: readonly Search[] = [
     parts: numbered(MUTANT_BATCHES, (batch) =>
       part(batch, [2, 2], vitest(`--project mutants -t 'batch ${batch}:'`), { packages: ETCD }),
     ),
+  },
+  // Only a range from 1 fails for a rare path that it has missed.
+  {
+    ...single('coverage', [30, 30], () => 'npm run --silent sim -- --no-shrink --seeds 1..600'),
+    isFixed: true,
   },
   { ...single('many-clients', [15, 15], vitest('--project many-clients')), isFixed: true },
   { ...single('model-released', [6, 6], vitest('test/model/released.test.ts')), isFixed: true },

@@ -35,9 +35,12 @@ const CALLS_AT_ONCE = 8;
 
 /**
  * Many seeds, because only a few make noise that begins like a string field of an administration request and
- * then ends too early. A decoder that shortens such a string mistakes the noise for a request.
+ * then ends too early. A decoder that shortens such a string mistakes the noise for a request. The last four of the small set are such seeds.
  */
-const SEEDS = Array.from({ length: sized(10, 80) }, (_, seed) => seed);
+const SEEDS = sized(
+  [0, 1, 2, 3, 4, 5, 52, 65, 69, 72],
+  Array.from({ length: 80 }, (_, seed) => seed),
+);
 
 /** Returns random bytes that depend only on the seed, so that a failure can be repeated. */
 function noise(outputLength: number, seed = 0): Buffer {

@@ -16,7 +16,6 @@ import {
   useRelease,
 } from '../support/installed-release.ts';
 import { BEFORE_SPLITS, WITH_SPLITS, WITH_TRANSACTIONS } from '../support/releases.ts';
-import { sample } from '../support/scale.ts';
 import { beginDay, caughtUp, DAY_MS } from '../support/schedules.ts';
 import { soon } from '../support/wait.ts';
 
@@ -32,7 +31,7 @@ async function start(servers: Build): Promise<{ url: string; clients: present.Ri
   return { url, clients: BUILDS.map((build) => clientOf(build, url)) };
 }
 
-describe.each(sample(PAIRINGS, 3))(
+describe.each(PAIRINGS)(
   'clients of $release.commit and this build in a $servers cluster',
   ({ release, servers }) => {
     useRelease(release);

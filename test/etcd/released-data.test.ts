@@ -10,7 +10,6 @@ import { TestEtcd } from '../support/etcd.ts';
 import { expectGolden, type Golden, goldenDirectory, unpackGolden } from '../support/golden.ts';
 import { InProcessCluster } from '../support/in-process-cluster.ts';
 import { WITH_SAMPLES } from '../support/releases.ts';
-import { sample } from '../support/scale.ts';
 import { INSTALL_MS, makeProject } from '../support/user-project.ts';
 import { soon } from '../support/wait.ts';
 
@@ -57,7 +56,7 @@ async function expectTakenOver(site: InProcessCluster, router: string, url: stri
     expect(site.logged(event), event).toEqual([]);
 }
 
-describe.each(sample(WITH_SAMPLES, 2))('a topology of $commit in etcd', ({ commit, packed }) => {
+describe.each(WITH_SAMPLES)('a topology of $commit in etcd', ({ commit, packed }) => {
   beforeAll(async () => {
     golden = goldenDirectory(`${commit}-etcd`);
     etcd = await TestEtcd.start({ members: 1 });

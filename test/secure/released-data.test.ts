@@ -14,7 +14,6 @@ import { expectGolden, goldenDirectory, unpackGolden } from '../support/golden.t
 import { KEY_SET, servePages, signToken } from '../support/identity-provider.ts';
 import { freePort } from '../support/processes.ts';
 import { BEFORE_GATE, type Release, WITH_SAMPLES } from '../support/releases.ts';
-import { sample } from '../support/scale.ts';
 import { outcomeOf, pemsOf, SecureCluster } from '../support/secure-cluster.ts';
 import { allGone, cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
 import { INSTALL_MS, makeProject, runIn } from '../support/user-project.ts';
@@ -82,7 +81,7 @@ async function expectRights(
     expect(await outcomes(access)).toEqual(Array(3).fill('UNAUTHENTICATED'));
 }
 
-describe.each(sample(WITH_SAMPLES, 2))('a cluster of $commit', (release) => {
+describe.each(WITH_SAMPLES)('a cluster of $commit', (release) => {
   const golden = goldenDirectory<SecureFacts>(`${release.commit}-secure`);
   const { tokens } = golden.testOnlyCredentials;
   useRelease(release);

@@ -36,6 +36,9 @@ type Report =
   | { readonly kind: 'failed'; readonly seed: number; readonly text: string }
   | { readonly kind: 'idle' };
 
+/** A failure is shrunk for about this long. */
+const SHRINK_MS = 120_000;
+
 const { values } = parseArgs({
   options: {
     seed: { type: 'string' },
@@ -118,14 +121,16 @@ function seedRange(): SeedRange {
 
 /** Runs one seed in this process. Returns its result, or the text of its failure. */
 async function runSeed(seed: number): Promise<Report> {
-  const options = runOptions();
+  const [options, startedAt] = [runOptions(), performance.now()];
   try {
     const print = values.steps ? { print: (line: string) => void process.stdout.write(`${line}\n`) } : {};
     const result = await simulate(seed, { ...options, ...print });
     return { kind: 'seed', result: { ...result, counts: [...result.counts] } };
   } catch (error) {
     if (!(error instanceof SimulationFailure)) throw error;
-    const smaller = values.keep === undefined && !values['no-shrink'] ? await shrink(seed, options) : null;
+    const triesMax = Math.ceil(SHRINK_MS / (performance.now() - startedAt));
+    const smaller =
+      values.keep === undefined && !values['no-shrink'] ? await shrink(seed, options, triesMax) : null;
     const shrinkReport =
       smaller === null
         ? ''

@@ -74,6 +74,8 @@ const COMMON_FAULTS: readonly FaultKind[] = [
 /** The paths that about one seed in five takes, or more, so that CI's seeds take them whatever their traces are. */
 export const COMMON_PATHS: readonly string[] = [
   ...COMMON_FAULTS.map((kind) => `fault ${kind}`),
+  'link step checked',
+  'restore of a time checked',
   'application cut off',
   'application killed',
   'application stalled',
@@ -184,10 +186,8 @@ const RARE_PATHS: readonly string[] = [
   'link row cleaned',
   'link service link_run_by_another',
   'link snapshot checked',
-  'link step checked',
   'backup pruned',
   'backup service archive_recovered',
-  'restore of a time checked',
   'restore inspected by the model',
   'sub-counter was closed',
   'node key_unsalted',

@@ -14,20 +14,26 @@ const GROUP = 'lasting';
 const LEDGER = 'lasting-ledger';
 
 export function lastingGroup(world: World): Feature {
-  const { build, faults, history, until } = world;
+  const { build, faults, history, journal, until } = world;
   if (build.isOldRelease) return {};
   const delivered = new Map<string, Set<number>>();
   let members: Closable[] = [];
   let slots: Slot[] = [];
-  let [completes, hasGap] = [false, false];
-  /** The last version of each key before the group existed. */
+  let completes = false;
+  /** The last version of each key before the group existed, or before it went on after a gap. */
   const starts = new Map<Slot, number>();
+
+  /** After a gap, the group delivers the entries of a partition again. They include the barrier of each hash tag. */
+  function skipGap(key: string): void {
+    const { space, tag } = slots.find((slot) => slot.key === key)!;
+    for (const slot of slotsOf(space, tag)) starts.set(slot, journal.latest(slot)?.version ?? 0);
+  }
 
   async function handle(actor: Actor, { key, version, initial, complete }: GroupChange): Promise<void> {
     await faults?.disturb(actor.db);
     if (actor.chance(0.1)) throw new Error('the handler fails');
     delivered.set(key, (delivered.get(key) ?? new Set<number>()).add(version));
-    // After a gap, the group delivers entries again.
+    if (initial) skipGap(key);
     if (!completes || initial) return;
     await complete(async (tx) => {
       const ledger = tx.keyspace<number[]>(LEDGER);
@@ -43,7 +49,7 @@ export function lastingGroup(world: World): Feature {
       : [...(delivered.get(slot.key) ?? [])].sort((left, right) => left - right);
     history.checks.push((model) => {
       const versions = model.statesOf(slot).map(({ version }) => version);
-      const expected = versions.filter((version) => handled.includes(version) || (isDue(version) && !hasGap));
+      const expected = versions.filter((version) => handled.includes(version) || isDue(version));
       const text = `a lasting group ${completes ? 'completed' : 'got'} the versions ${handled} of ${slot.name}, not ${expected}`;
       history.expect(`${handled}` === `${expected}`, 'wrong feed', text);
     });
@@ -62,7 +68,7 @@ export function lastingGroup(world: World): Feature {
         backoffMsMax: 50,
         onError: reportingBugs(world),
         // A new replica lacks the old part of the log.
-        onGap: faults ? () => (hasGap = true) : undefined,
+        onGap: faults ? () => {} : undefined,
       };
       let ready: Promise<void> | undefined;
       const join = (db: RingkeepClient) => {
