@@ -241,10 +241,14 @@ describe('EtcdTopologyStore', () => {
     );
     await soon(() => second.rewriteHead());
     await restoreNewer();
-    await soon(async () => {
-      expect(await cas(second, node('c', 0))).toMatchObject({ status: 'unknown' });
-      expect(lost).toEqual(['UNAVAILABLE: the topology in etcd was replaced by one of revision 2']);
+    // The outcome is also unknown while the client reconnects.
+    const result = await soon(async () => {
+      const attempt = await cas(second, node('c', 0));
+      expect(attempt.status !== 'unknown' || lost.length > 0).toBe(true);
+      return attempt;
     });
+    expect(result).toMatchObject({ status: 'unknown' });
+    expect(lost).toEqual(['UNAVAILABLE: the topology in etcd was replaced by one of revision 2']);
   });
 
   it('notices that etcd was restored, and writes nothing on top of it', async () => {
