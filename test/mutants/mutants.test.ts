@@ -11,6 +11,8 @@ import { runSimulations, TRIAL_TIMEOUT_MS, UnitTrials } from './trials.ts';
 
 /** A mutant that survives so many has lost its check, or needs a unit test. */
 const SEEDS = 60;
+/** So many runs fit into the time limit of one trial. */
+const REPLAYS_AT_ONCE = 8;
 
 const units = new UnitTrials();
 afterAll(() => units.close());
@@ -35,8 +37,9 @@ describe('is caught:', { timeout: TRIAL_TIMEOUT_MS }, () => {
   }
 
   afterAll(async () => {
-    expect(await runSimulations([...catches.values()], /./, []), 'without a mutant').toEqual([]);
-  }, TRIAL_TIMEOUT_MS);
+    for (const runs = [...catches.values()]; runs.length > 0; )
+      expect(await runSimulations(runs.splice(0, REPLAYS_AT_ONCE), /./, []), 'without a mutant').toEqual([]);
+  }, 10 * TRIAL_TIMEOUT_MS);
 });
 
 describe(`${batchOf(0)} does not count as caught:`, { timeout: TRIAL_TIMEOUT_MS }, () => {

@@ -1,6 +1,7 @@
 /** Code with promises and timers behaves in a world as it does in Node.js, and leaves the process as it was. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { stat } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
@@ -38,7 +39,8 @@ it('runs callbacks in the order and the context that Node.js gives them', async 
 
 it('derives times, random numbers and ids from the seed alone', async () => {
   const draw = async (): Promise<unknown[]> => {
-    await delay(HOUR_MS);
+    await once(AbortSignal.timeout(HOUR_MS), 'abort');
+    expect(new Date()).toEqual(new Date(performance.timeOrigin + HOUR_MS));
     return [performance.now(), Date.now(), Math.random(), randomBytes(8), newId()];
   };
   const first = await run(draw);

@@ -7,6 +7,7 @@
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';
+import plainTimers from 'node:timers';
 import timers from 'node:timers/promises';
 import { callbackify } from 'node:util';
 import zlib from 'node:zlib';
@@ -14,7 +15,7 @@ import { resetIds } from '../../src/client/messages/ids.ts';
 import { createRandom } from '../../src/common/random.ts';
 import { runGuarded } from './sim-clock.ts';
 import { callbackTimers, promiseTimers } from './virtual-timers.ts';
-import type { World } from './world.ts';
+import { WALL_START_MS, type World } from './world.ts';
 
 /** Two readings of the monotonic clock differ by at least this, so that they show their order within one event. */
 const CLOCK_STEP_MS = 1e-7;
@@ -35,10 +36,19 @@ function clocksOf(world: World): Replacement[] {
     active: 0,
     utilization: 0,
   });
+  const timeout = (delayMs: number): AbortSignal => {
+    const controller = new AbortController();
+    setTimeout(() => controller.abort(new DOMException('The operation timed out', 'TimeoutError')), delayMs);
+    return controller.signal;
+  };
+  const construct = (real: DateConstructor, values: unknown[]): Date =>
+    Reflect.construct(real, values.length > 0 ? values : [world.wallMs]);
   return [
-    [globalThis, callbackTimers(world)],
+    [globalThis, { ...callbackTimers(world), Date: new Proxy(Date, { construct }) }],
+    [plainTimers, callbackTimers(world)],
+    [AbortSignal, { timeout }],
     [timers, promiseTimers(world)],
-    [performance, { now, eventLoopUtilization }],
+    [performance, { now, eventLoopUtilization, timeOrigin: WALL_START_MS }],
     [process.hrtime, { bigint: () => BigInt(Math.round(now() * 1e6)) }],
     [Date, { now: () => world.wallMs }],
   ];

@@ -1,4 +1,7 @@
-/** Implements the timers of Node.js on a world's time. Like the real ones, they keep the async context of their caller. */
+/**
+ * Implements the timers of Node.js on a world's time. Like the real ones, they keep the async context of their caller.
+ * Numeric ids, `promisify(setTimeout)` and the `setInterval` of `node:timers/promises` are not supported.
+ */
 import { AsyncResource } from 'node:async_hooks';
 import { runGuarded } from './sim-clock.ts';
 import type { World } from './world.ts';

@@ -22,12 +22,18 @@ export class SimulationFailure extends Error {
   /** The numbers of planned faults and of clients in the run. */
   faults = 0;
   clients = 0;
-  constructor(seed: number, reason: string, lines: readonly string[], flags = '', cause?: unknown) {
+  constructor(
+    seed: number,
+    reason: string,
+    lines: readonly string[],
+    flags: string | null = null,
+    cause?: unknown,
+  ) {
     super(
       [
         `seed ${seed}: ${reason}`,
         `commit: ${describeCommit()}`,
-        `repeat with: npm run sim -- --seed ${seed} --steps${flags}`,
+        ...(flags === null ? [] : [`repeat with: npm run sim -- --seed ${seed} --steps${flags}`]),
         'last events:',
         ...lines.map((line) => `  ${line}`),
       ].join('\n'),
@@ -63,13 +69,13 @@ export class World {
   private hashLow = 0x811c9dc5;
   private hashHigh = 0x01000193;
   private readonly print: ((line: string) => void) | null;
-  private readonly flags: string;
+  private readonly flags: string | null;
 
   /**
    * Creates an empty world. `print`, when given, sees every trace line as it happens; `flags` are those of `npm run sim`
-   * that repeat the run, beside the seed.
+   * that repeat the run, beside the seed. A directed test has none.
    */
-  constructor(seed: number, print: ((line: string) => void) | null = null, flags = '') {
+  constructor(seed: number, print: ((line: string) => void) | null = null, flags: string | null = null) {
     this.seed = seed;
     this.flags = flags;
     this.random = createRandom(seed);
