@@ -5,6 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { nullIfUnanswered } from '../../../src/admin/survey/index.ts';
 import { backupIdOf, Repository } from '../../../src/backup/files/index.ts';
+import { ClusterReader, createBackup } from '../../../src/backup/index.ts';
 import type { Cluster, ClusterOverrides } from '../cluster.ts';
 import { runGuarded } from '../sim-clock.ts';
 import { runTask } from '../virtual-process.ts';
@@ -22,6 +23,8 @@ const OUTAGE_MS_MAX = 1_500;
 const COPIES_CHECKED = 8;
 /** A cluster that has just been healed may still fail a stop. */
 const STOPS_MAX = 3;
+/** The most backups that are taken in search of a cut amid a transaction. */
+const MANUAL_BACKUPS_MAX = 8;
 /** A start or a finish that takes longer counts as hung. */
 const PHASE_MS_MAX = 60_000;
 
@@ -60,6 +63,7 @@ export class BackupRun {
   readonly #copies: TargetCopy[] = [];
   readonly #backupStarts = new Map<string, Sample>();
   readonly #sampler: NodeJS.Timeout;
+  #copyAmidPrune: TargetCopy | undefined;
   #starts = 0;
   #isFaulty = false;
 
@@ -109,6 +113,7 @@ export class BackupRun {
     const world: World = this.#world;
     const { cluster } = this.#deps;
     await Promise.all(this.#stops);
+    await this.#backUpByHand();
     for (let stops = 1; !(await this.#stopAll()); stops++) {
       world.check(stops < STOPS_MAX, () => 'backups: the service cannot stop cleanly without faults');
       await delay(OUTAGE_MS_MAX);
@@ -121,7 +126,8 @@ export class BackupRun {
     await this.#forgetTarget();
     const checks = new RestoreChecks(cluster, this.#timeline, this.#backupStarts, this.#keepMs);
     for (const copy of copies)
-      if (copy.stopped || world.chance(COPIES_CHECKED / copies.length)) await checks.check(copy);
+      if (copy.stopped || copy === this.#copyAmidPrune || world.chance(COPIES_CHECKED / copies.length))
+        await checks.check(copy);
     return checks.checked;
   }
 
@@ -131,6 +137,26 @@ export class BackupRun {
     runGuarded(world, 'backups', () =>
       runTask<unknown>(world, PHASE_MS_MAX, () => `the ${phase} of backups`, this[phase]()),
     );
+  }
+
+  /** Takes the backups that a schedule rarely does: an incremental one after the splits, and one whose cut has patches. */
+  async #backUpByHand(): Promise<void> {
+    const { cluster, target, options } = this.#deps;
+    const db = cluster.sdk.connect('backup-operator');
+    const reader = new ClusterReader(db.context);
+    const repository = this.#repository.through(target.open('backup-operator', () => true));
+    const requests = {
+      timeoutMs: options.timeoutMs,
+      signal: new AbortController().signal,
+      readSettings: async () => null,
+    };
+    for (let left = cluster.shape.transactions ? MANUAL_BACKUPS_MAX : 1; left > 0; left--) {
+      const backup = await db
+        .ready()
+        .then(() => createBackup(reader, repository, requests))
+        .catch(nullIfUnanswered);
+      if (backup === null || backup.cut.some(({ patches }) => patches !== '')) return;
+    }
   }
 
   /** Retires the service, because moves of replicas would wait for it. */
@@ -147,6 +173,7 @@ export class BackupRun {
     const [id, isStored] = [backupIdOf(name), target.store.files.has(name)];
     if (id !== null && !this.#backupStarts.has(id)) this.#backupStarts.set(id, this.#timeline.sample());
     if (/^(archive|backups)\//.test(name) || (!isStored && this.#world.chance(0.3))) this.#keepCopy();
+    if (!isStored && name.startsWith('data/')) this.#copyAmidPrune ??= this.#keepCopy();
     if (!isStored && name.startsWith('backups/')) this.#world.count('backup pruned');
     if (isStored && name.startsWith('archive/')) await checks.onSegment(this.#repository, name);
     // Random times rarely fall between two steps of a backup or a prune.
@@ -154,9 +181,10 @@ export class BackupRun {
       if (service.host === host && this.#isFaulty && this.#world.chance(0.02)) this.#kill(service);
   }
 
-  #keepCopy(stopped?: Sample): void {
+  #keepCopy(stopped?: Sample): TargetCopy {
     const repository = this.#repository.through(this.#deps.target.copy());
     this.#copies.push({ repository, taken: this.#timeline.sample(), stopped });
+    return this.#copies.at(-1)!;
   }
 
   #hit(): void {
