@@ -19,6 +19,7 @@ import { expectEqualReplicas } from '../support/fixtures/replicas.ts';
 import { expectTransactionsRefused } from '../support/older-servers.ts';
 import { type ClusterProcess, prepareCluster, whenSpread } from '../support/processes.ts';
 import { RELEASES } from '../support/releases.ts';
+import { sample } from '../support/scale.ts';
 import { keyIn, stallCommit } from '../support/unfinished-transactions.ts';
 import { cleanUpAfterEach, startUp, type UpCluster } from '../support/up-cluster.ts';
 import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
