@@ -515,8 +515,10 @@ describe('a worker', () => {
       answeredAt = handled > 0 && handled < 99 ? performance.now() : null;
       return changes;
     });
-    db.queue('jobs').consume(() => handled++);
+    const worker = db.queue('jobs').consume(() => handled++);
     await soon(() => expect(pauses.length).toBeGreaterThan(0));
+    // A claim in flight could otherwise move its message past the clean-up, into the next test.
+    await worker.close();
     // The pause is 10 ms, but a timer counts from the start of its turn.
     expect(Math.max(...pauses)).toBeGreaterThan(5);
   });

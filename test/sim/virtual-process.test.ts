@@ -66,6 +66,11 @@ it.each<[string, (fail: () => never) => unknown]>([
   expect(globals()).toEqual(before);
 });
 
+it('keeps the path of the checkout out of the stacks of errors', async () => {
+  const stack = await run(async () => new Error('stored').stack);
+  expect(stack).toMatch(/^Error: stored(\n {4}at \S+ \(test\/sim\/[\w.-]+\))+$/);
+});
+
 it('reports a task that waits for real I/O as hung', async () => {
   await expect(run(() => stat('.'))).rejects.toThrow('not ended within');
 });

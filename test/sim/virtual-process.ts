@@ -19,6 +19,8 @@ import { WALL_START_MS, type World } from './world.ts';
 
 /** Two readings of the monotonic clock differ by at least this, so that they show their order within one event. */
 const CLOCK_STEP_MS = 1e-7;
+const ROOT = new URL('../../', import.meta.url).pathname;
+const STACK_FRAMES = 10;
 
 /** Runs the queues of `process.nextTick` and of promises. It has no effect on promises inside the callback of one. */
 const { _tickCallback: runMicrotasks } = process as unknown as { _tickCallback(): void };
@@ -54,6 +56,15 @@ function clocksOf(world: World): Replacement[] {
   ];
 }
 
+/** Consumers store the stacks of errors, so a stack must not depend on the checkout's path, the test runner or Node.js. */
+function prepareStackTrace(error: Error, sites: readonly NodeJS.CallSite[]): string {
+  const frames = sites.flatMap((site) => {
+    const file = site.getFileName()?.split(ROOT)[1];
+    return file?.endsWith('.ts') ? [`\n    at ${site.getFunctionName() ?? '<anonymous>'} (${file})`] : [];
+  });
+  return `${error.name}: ${error.message}${frames.slice(0, STACK_FRAMES).join('')}`;
+}
+
 function identityOf({ seed }: World): Replacement[] {
   const random = createRandom(~seed >>> 0);
   const randomBytes = (length: number): Buffer =>
@@ -61,6 +72,7 @@ function identityOf({ seed }: World): Replacement[] {
   return [
     [Math, { random: () => random.next() }],
     [crypto, { randomBytes }],
+    [Error, { prepareStackTrace, stackTraceLimit: 2 * STACK_FRAMES }],
     [os, { hostname: () => 'host' }],
     [process, { pid: 1 }],
   ];

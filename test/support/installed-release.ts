@@ -1,5 +1,5 @@
 /** Installs a packed release for a suite, and runs it or the present build. */
-import { rmSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { beforeAll, onTestFinished } from 'vitest';
@@ -23,7 +23,8 @@ export const rootOf = (build: Build): string =>
 export function useRelease({ packed }: Release): void {
   beforeAll(async () => {
     project = await makeProject(packed);
-    released = await import(pathToFileURL(join(rootOf('released'), 'dist/package/client.js')).href);
+    const { exports } = JSON.parse(readFileSync(join(rootOf('released'), 'package.json'), 'utf8'));
+    released = await import(pathToFileURL(join(rootOf('released'), exports['.'].default)).href);
     return () => rmSync(project, { recursive: true, force: true });
   }, INSTALL_MS);
 }
