@@ -24,7 +24,9 @@ export function useRelease({ packed }: Release): void {
   beforeAll(async () => {
     project = await makeProject(packed);
     const { exports } = JSON.parse(readFileSync(join(rootOf('released'), 'package.json'), 'utf8'));
-    released = await import(pathToFileURL(join(rootOf('released'), exports['.'].default)).href);
+    released = await import(
+      pathToFileURL(join(rootOf('released'), (exports['.'].import ?? exports['.']).default)).href
+    );
     return () => rmSync(project, { recursive: true, force: true });
   }, INSTALL_MS);
 }
