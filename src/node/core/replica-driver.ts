@@ -11,6 +11,7 @@ import type { Host, RequestHandle } from './host/index.ts';
 import { Leadership, type NodeResources, REPORT_INTERVAL_MS } from './leadership.ts';
 import { LocalReads, QuorumReads, readCoalescedGets, SharedGets, scan } from './reads/index.ts';
 import {
+  checkReadiness,
   Follower,
   fenceOf,
   isJumpDue,
@@ -132,7 +133,7 @@ export class ReplicaDriver {
         scan(this.replica, leadership, this.#shared.views, handle, request),
       );
     if (operation === 'validate') return transactions.validate(handle, request.validate!);
-    if (!writes.checkReadiness(handle, request)) return;
+    if (!checkReadiness(leader, handle)) return;
     if (operation === 'watch') {
       const arrivalTime = leader.clock;
       const fence = fenceOf(this.replica, salting.counters.size);

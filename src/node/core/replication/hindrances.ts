@@ -1,7 +1,7 @@
 /**
  * Lists the *hindrances*: the states in which a leader may refuse or delay an ordinary put. The byte path takes a write only
  * if there is none. The general path applies a rule to such a put only if the rule's hindrance is set, so no rule can exist
- * on one path alone. The order of the refusals is that of write-path.ts.
+ * on one path alone. The rules are in refusals.ts.
  * INVARIANT: finding the hindrances changes nothing.
  */
 import { isReadOnly } from '../../../common/cluster-role.ts';
@@ -47,6 +47,11 @@ interface WriteQueues {
   readonly hasBusySessions: boolean;
 }
 
+/** Returns the hindrances that stop watches and reservations too. */
+export function findReadinessHindrances({ isPaused, replica }: Leader): Hindrances {
+  return (isPaused ? HINDRANCE.paused : 0) | (replica.host.clock.isInDoubt ? HINDRANCE.clockInDoubt : 0);
+}
+
 /** Returns the hindrances that a write with this id meets now. */
 export function findHindrances(
   leader: Leader,
@@ -54,9 +59,7 @@ export function findHindrances(
   id: Omit<RequestId, 'client'>,
 ): Hindrances {
   const { host, meta } = leader.replica;
-  let found = 0;
-  if (leader.isPaused) found |= HINDRANCE.paused;
-  if (host.clock.isInDoubt) found |= HINDRANCE.clockInDoubt;
+  let found = findReadinessHindrances(leader);
   if (queues.isThrottled) found |= HINDRANCE.throttled;
   if (queues.hasBusySessions) found |= HINDRANCE.busySessions;
   if (id.sessionTime <= (meta.forgotAt ?? -1)) found |= HINDRANCE.lostSession;

@@ -4,11 +4,10 @@
  * down.
  * The acknowledgement level determines when the reply is sent: `quorum` in `onDecided`; `all` and `leader` in
  * `acknowledgeFsynced`. A failover may lose a write acknowledged at `leader` (docs/internals/protocol.md,
- * "Writes"). commands.ts translates the request into the entry's command.
+ * "Writes"). commands.ts translates the request into the entry's command, and refusals.ts has the rules that reject it.
  * A plain write at the level `quorum` takes a shortcut without objects, from `appendPlain` to `onPlainDecided`.
  * `convertPlain` returns waiting ones to the general path, which alone handles retries, timeouts and failures.
- * INVARIANT: `acceptsPlain` is true only for a write that `submit` would append at once. So a rule that can stop the
- * ordinary put of a known client applies only under its bit of hindrances.ts.
+ * INVARIANT: `acceptsPlain` is true only for a write that `submit` would append at once (hindrances.ts).
  * INVARIANT: a request id has at most one undecided entry in this leader's log; a `leader` acknowledgement is
  * sent only for a blind write that is locally durable, and only if a quorum has responded within the lease.
  */
@@ -17,36 +16,27 @@ import { assert, type ErrorCode, type ErrorDetails, type Outcome } from '../../.
 import { LEADER_ACK_LEASE_MS, OVERLOADED_RETRY_AFTER_MS, SESSION_WINDOW_MS } from '../../../common/limits.ts';
 import { narrowBigInt } from '../../../common/text.ts';
 import { isSampled } from '../../../common/trace-parent.ts';
-import {
-  KEEP_TTL_UNSUPPORTED,
-  type PlainRequests,
-  type Receipt,
-  type ReceiptItem,
-  type Request,
-} from '../../../wire/protocol/index.ts';
+import type { PlainRequests, Receipt, ReceiptItem, Request } from '../../../wire/protocol/index.ts';
 import { type Host, markReplicated, type RequestHandle } from '../host/index.ts';
 import {
   type Ack,
-  dependsOnLostKey,
   describeFullDisk,
   type Entry,
   type EntryReader,
   type ItemResult,
   isBlind,
-  lostKeyError,
   type RequestId,
   userKey,
   type WriteResult,
 } from '../state/index.ts';
 import type { WriteThrottle } from '../transfers/index.ts';
 import { buildCommand, resolveAck } from './commands.ts';
-import { checkDiskSpace } from './disk-admission.ts';
 import type { CommitGate, DecidedWrite, Proposal } from './gates.ts';
 import { findHindrances, HINDRANCE, type Hindrances } from './hindrances.ts';
 import type { Leader } from './leader.ts';
 import { hashOfId, hashOfPlainId, PlainWaiters } from './plain-waiters.ts';
+import { checkAllowed, checkCapacity, REFUSAL_MESSAGES, refuse, refuseTableFull } from './refusals.ts';
 import type { Replica } from './replica.ts';
-import { findRoleRefusal } from './role-rules.ts';
 import { SessionArchiver } from './session-archiver.ts';
 import { UndecidedRequests } from './undecided-requests.ts';
 
@@ -71,16 +61,6 @@ interface AckAllWaiter extends Waiter {
   readonly result: Extract<WriteResult, { kind: 'applied' }>;
   readonly duplicate: boolean;
 }
-
-/** The error messages of writes that were committed and then refused by the state machine. */
-export const REFUSAL_MESSAGES: Readonly<Partial<Record<ErrorCode, string>>> = {
-  NOT_A_COUNTER:
-    'the key holds a value that is not a counter; delete it first, or use another key (only increment creates a counter, and put does not)',
-  COUNTER_OVERFLOW: 'the counter would leave the signed 64-bit range; it keeps its value',
-  IDEMPOTENCY_CONFLICT: 'a different write has used this idempotency key; give each write its own',
-  OVERLOADED: 'the limit of client sessions has been reached; retry later',
-  SESSION_EXPIRED: 'the deduplication window of this request has expired',
-};
 
 const NO_WAITERS: readonly Waiter[] = [];
 
@@ -140,7 +120,7 @@ export class WritePath {
         else this.submit(proposal);
       },
       checkCapacity: (proposal) => this.#checkCapacity(proposal, this.#hindrancesOf(proposal.id)),
-      onTableFull: ({ handle }) => this.#refuseTableFull(handle),
+      onTableFull: ({ handle }) => refuseTableFull(leader, handle),
       onReadError: ({ handle }) =>
         this.#refuse(handle, 'UNAVAILABLE', "the leader could not read the client's deduplication session"),
     });
@@ -160,18 +140,6 @@ export class WritePath {
 
   #hindrancesOf(id: Omit<RequestId, 'client'>): Hindrances {
     return findHindrances(this.#leader, this, id);
-  }
-
-  /** Returns true if the leader takes new writes, watches and reservations now. Otherwise rejects the request. */
-  checkReadiness(handle: RequestHandle, request: Request): boolean {
-    const hindrances = this.#hindrancesOf(request);
-    if (hindrances & HINDRANCE.paused)
-      this.#replica.refuse(handle, 'NOT_LEADER', 'the leadership is being handed over', 5);
-    // While it is unclear whether all clocks have stepped, a time to live could start on the wrong side of the step.
-    else if (hindrances & HINDRANCE.clockInDoubt && !this.#host.clock.isSettled())
-      this.#replica.refuse(handle, 'NOT_LEADER', 'the leader is comparing its clock with the others', 5);
-    else return true;
-    return false;
   }
 
   /**
@@ -267,7 +235,8 @@ export class WritePath {
       return this.#refuse(handle, 'SESSION_EXPIRED', 'the deduplication window of this request has expired');
     }
     // These follow the search for a duplicate, so that the retry of an applied write still gets its receipt.
-    if (!this.#checkAllowed(proposal, hindrances) || !this.#checkCapacity(proposal, hindrances)) return;
+    if (!checkAllowed(this.#leader, proposal, hindrances) || !this.#checkCapacity(proposal, hindrances))
+      return;
     const isGated = (hindrances & HINDRANCE.guardedKeys) !== 0 || commitGate !== undefined;
     const admitted = isGated ? this.#leader.gates.admit(proposal) : command;
     if (admitted === null) return;
@@ -290,50 +259,15 @@ export class WritePath {
     return (hindrances & HINDRANCE.busySessions) !== 0 || !this.#replica.machine.dedup.has(client);
   }
 
-  /** Returns true if a new write may be made at all. Otherwise rejects it. */
-  #checkAllowed({ handle, command, link }: Proposal, hindrances: Hindrances): boolean {
-    const refusal = hindrances & HINDRANCE.readOnly || link ? findRoleRefusal(this.#host.role, link) : null;
-    if (hindrances & HINDRANCE.lostSession)
-      this.#refuse(handle, 'SESSION_EXPIRED', 'the state of this session was lost because of data damage');
-    else if (refusal !== null) this.#refuse(handle, ...refusal);
-    else if (this.#leader.cannotKeepExpiry(command))
-      this.#refuse(handle, 'VERSION_MISMATCH', KEEP_TTL_UNSUPPORTED);
-    else if (hindrances & HINDRANCE.lostKeys && dependsOnLostKey(this.#replica.meta.lost!, command))
-      this.#host.fail(handle, lostKeyError(this.#replica.partition));
-    else if (hindrances & HINDRANCE.sequenceGap)
-      this.#refuse(handle, 'INVALID_ARGUMENT', 'the sequence number is too far above the low-water mark');
-    else return true;
-    return false;
-  }
-
-  /** Returns true if the leader can append entries for this write now. Otherwise rejects the write. */
-  #checkCapacity({ handle, id, command }: Proposal, hindrances: Hindrances): boolean {
-    const noSpace = hindrances & HINDRANCE.lowDisk ? checkDiskSpace(this.#leader, command) : null;
-    if (hindrances & HINDRANCE.paused) this.#refuse(handle, 'NOT_LEADER', 'the leader is about to change');
-    else if (
-      this.#needsArchiver(id, hindrances) &&
-      this.#archiver.isNearlyFull(id.client, this.#undecidedCount())
-    )
-      this.#refuseTableFull(handle);
-    else if (noSpace !== null) this.#refuse(handle, 'DISK_FULL', noSpace, 1_000);
-    else if (hindrances & HINDRANCE.overloaded) {
-      const text = 'too many writes are waiting to be applied; retry later';
-      this.#refuse(handle, 'OVERLOADED', text, OVERLOADED_RETRY_AFTER_MS);
-    } else if (hindrances & HINDRANCE.lowDisk && !this.#host.disk.admitsWrite(command)) {
-      const text = "the leader's disk is nearly full, and earlier writes may need the rest; retry later";
-      this.#refuse(handle, 'OVERLOADED', text, OVERLOADED_RETRY_AFTER_MS);
-    } else if (hindrances & HINDRANCE.noQuorum)
-      this.#refuse(handle, 'NO_QUORUM', 'no quorum of voters is responding', 250);
-    else return true;
-    return false;
+  #checkCapacity(proposal: Proposal, hindrances: Hindrances): boolean {
+    const { id } = proposal;
+    const isTableFull =
+      this.#needsArchiver(id, hindrances) && this.#archiver.isNearlyFull(id.client, this.#undecidedCount());
+    return checkCapacity(this.#leader, proposal, hindrances, isTableFull);
   }
 
   #undecidedCount(): number {
     return this.#undecided.size + this.#plain.size;
-  }
-
-  #refuseTableFull(handle: RequestHandle): void {
-    this.#refuse(handle, 'OVERLOADED', 'the limit of client sessions has been reached', 1_000);
   }
 
   #wait(index: number, waiter: Waiter): void {
@@ -367,7 +301,7 @@ export class WritePath {
   }
 
   #refuse(handle: RequestHandle, code: ErrorCode, message: string, retryAfterMs?: number): void {
-    this.#fail(handle, code, 'not_applied', message, { retryAfterMs });
+    refuse(this.#leader, handle, code, message, retryAfterMs);
   }
 
   // ---------------------------------------------------------------- plain writes
