@@ -6,6 +6,9 @@ import { FROM_SOURCE } from './test/support/from-source.ts';
 
 // No test sees the contexts of whoever runs it.
 process.env.RINGKEEP_CONFIG = join(tmpdir(), `ringkeep-tests-${process.pid}`, 'config.json');
+// Node 20 parses this file at every start, which can triple the time of a short command. Only installs need it.
+process.env.RINGKEEP_TEST_CA_CERTS ??= process.env.NODE_EXTRA_CA_CERTS ?? '';
+delete process.env.NODE_EXTRA_CA_CERTS;
 
 const WITHOUT_PROCESSES = [
   '{src,lab,bench,console}/**/*.test.ts',

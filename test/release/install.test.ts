@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, expect, inject, it, onTestFinished } from 'vitest';
 import { runProgram } from '../support/command.ts';
-import { INSTALL_MS, makeProject, ROOT, runIn } from '../support/user-project.ts';
+import { INSTALL_MS, installEnvironment, makeProject, ROOT, runIn } from '../support/user-project.ts';
 import { expectQuickStartToRun } from './quick-start.ts';
 
 /** A repository of the files as they are now, committed or not. */
@@ -33,7 +33,12 @@ it.each(['git', 'the tarball'])(
   async (source) => {
     const cwd = await makeProject(source === 'git' ? `git+file://${clone}` : inject('packed').file);
     const args = ['--no-install', 'ringkeep', 'up', '--json', '--port', '0', '--log-level', 'error'];
-    const up = spawn('npx', args, { cwd, detached: true, stdio: ['ignore', 'pipe', 'inherit'] });
+    const up = spawn('npx', args, {
+      cwd,
+      env: installEnvironment(),
+      detached: true,
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
     const closed = once(up, 'close');
     onTestFinished(async () => {
       // As Ctrl-C does: npx passes no signal on.
@@ -54,7 +59,7 @@ function withOwnPrefix() {
   onTestFinished(() => rmSync(cwd, { recursive: true }), INSTALL_MS);
   const prefix = join(cwd, 'prefix');
   // `npm run --silent` passes its log level on, which would hide npm's error messages.
-  const env = { ...process.env, npm_config_prefer_offline: 'true', npm_config_loglevel: 'notice' };
+  const env = { ...installEnvironment(), npm_config_prefer_offline: 'true', npm_config_loglevel: 'notice' };
   return {
     install: (command: string) =>
       runProgram('sh', ['-c', `${command} --prefix '${prefix}'`], { cwd, env, timeoutMs: INSTALL_MS }),

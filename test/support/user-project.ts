@@ -11,9 +11,18 @@ export const ROOT = resolve(import.meta.dirname, '../..');
 export const INSTALL_MS = 900_000;
 export const INSTALL = ['install', '--prefer-offline', '--no-audit', '--no-fund', '--omit=dev'];
 
+/** Returns the environment for a program that reaches the registry, with the certificates that vitest.config.ts has set aside. */
+export function installEnvironment(): NodeJS.ProcessEnv {
+  return { NODE_EXTRA_CA_CERTS: process.env.RINGKEEP_TEST_CA_CERTS, ...process.env };
+}
+
 /** Runs a program to its end, which must be status 0. Resolves with its output. */
 export async function runIn(cwd: string, command: string, args: readonly string[]): Promise<string> {
-  const { status, stdout, stderr } = await runProgram(command, args, { cwd, timeoutMs: INSTALL_MS });
+  const { status, stdout, stderr } = await runProgram(command, args, {
+    cwd,
+    env: installEnvironment(),
+    timeoutMs: INSTALL_MS,
+  });
   if (status !== 0) throw new Error(`status ${status}: ${command} ${args.join(' ')}\n${stdout}${stderr}`);
   return stdout;
 }
