@@ -24,8 +24,10 @@ import {
   stripRowChecksum,
   TABLE_META,
 } from '../../src/node/core/index.ts';
+import { keepsExpiry } from '../../src/node/core/state/index.ts';
 import {
   FORMAT_VERSION,
+  KEEP_TTL_FORMAT,
   RENEWAL_FORMAT,
   readNodeKeys,
   VALUE_LOG_FORMAT,
@@ -154,7 +156,7 @@ it.each(GOLDEN)('format $format has tables, and a log with the last writes', asy
 });
 
 it.each(GOLDEN.filter(({ stalled }) => stalled !== undefined))(
-  'format $format has all entries of transactions in its logs, and locks and decisions in its tables',
+  'format $format has all entries of transactions and of keepTtl in its logs, and locks and decisions in its tables',
   async (golden) => {
     const { cluster } = await unpacked(golden);
     const { data } = cluster.node('n1');
@@ -162,7 +164,11 @@ it.each(GOLDEN.filter(({ stalled }) => stalled !== undefined))(
       golden.masterKey === undefined ? undefined : parseMasterKeys('the manifest', golden.masterKey);
     const decipher = readNodeKeys(new NodeDisk(data), masterKeys, data)?.decipher;
     const plain = (stored: Buffer): Buffer => decipher?.decrypt(stored) ?? stored;
-    const kinds = storedEntries(data).map((entry) => decodeEntry(plain(entry)).command.kind);
+    const commands = storedEntries(data).map((entry) => decodeEntry(plain(entry)).command);
+    expect(new Set(commands.filter(keepsExpiry).map(({ kind }) => kind))).toEqual(
+      new Set(golden.format >= KEEP_TTL_FORMAT ? ['put', 'batch', 'prepare', 'commit'] : []),
+    );
+    const kinds = commands.map(({ kind }) => kind);
     expect(kinds).toEqual(expect.arrayContaining(['prepare', 'commit', 'finish', 'forget']));
     const marks = (await levelRows(data)).filter(([key]) => relativeKey(key)[0] === TABLE_META);
     const states = marks.map(([, row]) =>

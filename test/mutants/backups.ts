@@ -84,6 +84,18 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     reason: WRONG_RESTORE,
   },
   {
+    name: 'a restore applies again what a second service has archived',
+    breaks: ['G11'],
+    edits: [
+      {
+        in: 'RestoredState.addPart',
+        read: 'entry.index',
+        to: '$ > (this.point.backup.cut[partition]?.index ?? 0) ? Infinity : 0',
+      },
+    ],
+    test: 'restores no older value from a second service whose segment is listed later',
+  },
+  {
     name: 'a stopping service takes no backup although the archive has no base',
     breaks: ['G11'],
     edits: [{ in: 'finishArchive', variable: 'hasBase', to: 'true' }],

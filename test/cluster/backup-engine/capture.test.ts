@@ -1,6 +1,7 @@
 /** Takes backups and archives of a cluster in this process, and reads the rows that a restore would write. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Archiver, type CreateOptions } from '../../../src/backup/capture/index.ts';
+import { nameSegment } from '../../../src/backup/files/index.ts';
 import {
   ClusterReader,
   createBackup,
@@ -265,6 +266,19 @@ describe('the archive', () => {
       [`/${x}`]: { value: 'a', expiresAt: (await db.getEntry(x))!.expiresAt },
       [`/${y}`]: { value: 'b', expiresAt: null },
     });
+  });
+
+  it('restores no older value from a second service whose segment is listed later', async () => {
+    const archiver = await startArchiver();
+    await backUp();
+    await db.put(x, 'older');
+    await archiver.step();
+    const { name, sequence, chain } = archiver.last!;
+    await db.put(x, 'newer');
+    await archiver.step();
+    const copy = nameSegment(archiver.until + 1, sequence, chain, 'ffffffff');
+    await repository.write(copy.name, await repository.read(name, (bytes) => bytes));
+    expect(await restored()).toEqual({ [x]: 'newer' });
   });
 
   it('restores every moment while two services take turns and the target fails', async () => {

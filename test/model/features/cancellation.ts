@@ -141,11 +141,13 @@ export function cancellation(world: World): Feature {
           `${value} was completed ${times} times instead of ${wanted}`,
         );
       }
-      const left = await Promise.all(['body:', 'key:', 'meta:group:'].map((prefix) => rows.count(prefix)));
+      // The rows that measure the time expire by themselves.
+      const meta = (await collect(rows.keys('meta:'))).filter((key) => !key.startsWith('meta:time:'));
+      const left = [await rows.count('body:'), await rows.count('key:'), meta.length];
       history.expect(
         `${left}` === '1,1,0',
         'leaked rows',
-        `one message is left, with ${left} body, key and group rows`,
+        `one message is left, with ${left} body, key and meta rows`,
       );
     },
   };
