@@ -60,7 +60,6 @@ await client.close();`;
 /** Reads and writes keys that a transaction has locked, in a cluster with two partitions. */
 const AT_LOCKS = `
 import { connect } from 'ringkeep';
-import { sample } from '../support/scale.ts';
 const [url, mode, read, written] = process.argv.slice(1);
 const client = connect(url, { mode, requestTimeoutMs: 60_000 });
 const db = client.keyspace(mode);
