@@ -17,6 +17,8 @@ const HEAP_GROWING_PERCENT = 400;
 const [major, minor] = process.versions.node.split('.').map(Number);
 const args = process.argv.slice(2);
 const quick = join(__dirname, '..', 'dist', 'quick');
+/** The help, like a refused call, compiles too little of what the next call needs, so its code is not cached. */
+const isHelp = args.includes('--help') || args.includes('-h');
 
 /**
  * V8 marks all of a heap again when it has grown by a part of itself, and counts the buffers of messages and values in.
@@ -55,8 +57,7 @@ function runQuick() {
     letHeapGrow(HEAP_GROWING_PERCENT);
   }, LONG_RUN_MS).unref();
   process.on('exit', (status) => {
-    // The help and a refused call compile too little of what the next call needs.
-    if (status > 1 || args.includes('--help') || args.includes('-h')) return;
+    if (status > 1 || isHelp) return;
     // V8's default, with which the next call begins.
     if (isLong) letHeapGrow(0);
     bundle.save();
@@ -64,10 +65,14 @@ function runQuick() {
   bundle.exports.main(process.argv);
 }
 
-function runServer() {
+/** Runs a server or a tool. Its code is saved before the flags change, or at its exit if that comes first. */
+function runTuned(name) {
   addThreads();
-  const bundle = load('servers');
+  const bundle = load(name);
+  const saveAtExit = (status) => status === 0 && !isHelp && bundle.save();
+  process.on('exit', saveAtExit);
   setTimeout(() => {
+    process.off('exit', saveAtExit);
     bundle.save();
     tuneForLongRun();
   }, LONG_RUN_MS).unref();
@@ -96,7 +101,9 @@ if (major < NODE_MIN[0] || (major === NODE_MIN[0] && minor < NODE_MIN[1])) {
 } else if (isIn('main')) {
   runQuick();
 } else if (isIn('servers')) {
-  runServer();
+  runTuned('servers');
+} else if (isIn('tools')) {
+  runTuned('tools');
 } else {
   runPlain();
 }

@@ -1,5 +1,5 @@
 /**
- * Makes dist/quick: the command line as one file for short commands and one for servers, as src/cli/commands.ts assigns them, and their
+ * Makes dist/quick: the command line as one file each for short commands, servers and tools, as src/cli/commands.ts assigns them, and their
  * names for bin/ringkeep.js. Finding and compiling some hundred modules takes many times as long as all else that a start does.
  * INVARIANT: libraries are bundled as they are published, with no module replaced and no code edited.
  */
@@ -11,17 +11,17 @@ import { COMMANDS } from '../../dist/cli/commands.js';
 
 const DIST = join(import.meta.dirname, '../../dist');
 const OUT = join(DIST, 'quick');
-const FILES = ['main', 'servers'];
+const FILES = ['main', 'servers', 'tools'];
 /** Of the libraries that we import, those that main.cjs contains. Others are loaded by every short command, which a test finds. */
 const CONTAINED = /^(commander|croner|msgpackr|protobufjs|@grpc\/grpc-js)(\/|$)/;
 
-/** Libraries that servers load from node_modules: they have add-ons, or few servers ever need them. */
+/** Libraries that servers and tools load from node_modules: they have add-ons, or are rarely needed. */
 const APART =
   /^(#aws-sdk$|#x509$|@node-rs\/|@grpc\/proto-loader$|@fastify\/|(ajv|classic-level|fastify|snappy)$)/;
 
 const namesIn = (file) => COMMANDS.filter(({ bundle }) => bundle === file).flatMap(({ names }) => names);
 
-/** Leaves out the commands of the other bundle, and the libraries that are loaded from node_modules. */
+/** Leaves out the commands of the other bundles, and the libraries that are loaded from node_modules. */
 const trimFor = (file) => ({
   name: 'trim',
   resolveId(id, importer = '') {
@@ -35,7 +35,7 @@ const trimFor = (file) => ({
     if (id.startsWith('@opentelemetry/') && importer.startsWith(DIST)) return external;
     // The entry without the native add-on.
     if (id === 'msgpackr') return this.resolve('msgpackr/pack', importer);
-    if (file === 'servers' || !importer.startsWith(DIST)) return null;
+    if (file !== 'main' || !importer.startsWith(DIST)) return null;
     return id.startsWith('.') || CONTAINED.test(id) ? null : external;
   },
   // Our own modules find the files of the package from where they lie in dist.

@@ -13,7 +13,7 @@ interface CommandRow {
    * The bundle in dist/quick that contains this row's commands (see scripts/package/commands.mjs). Null if
    * they run from the unbundled modules in dist.
    */
-  readonly bundle: 'main' | 'servers' | null;
+  readonly bundle: 'main' | 'servers' | 'tools' | null;
 }
 
 interface GroupedRow extends CommandRow {
@@ -46,6 +46,11 @@ function server(names: string, load: CommandRow['load']): CommandRow {
   return { names: names.split(' '), load, bundle: 'servers' };
 }
 
+/** Creates a row of `COMMANDS` for the `tools` bundle, whose commands need further libraries, or may run for long. */
+function tool(names: string, load: CommandRow['load']): CommandRow {
+  return { names: names.split(' '), load, bundle: 'tools' };
+}
+
 /**
  * Returns a loader for a command in lab/ or bench/. Those folders depend on src/ and are compiled after it,
  * so the module name is passed as a variable that the compiler does not resolve.
@@ -58,13 +63,13 @@ function loadExternal(module: string, name: string): CommandRow['load'] {
 export const COMMANDS: readonly GroupedRow[] = [
   ...group('Run a cluster:', [
     server('up', async () => (await import('./up/command.ts')).addUpCommand),
-    unbundled('down', async () => (await import('./up/down.ts')).addDownCommand),
-    unbundled('logs', async () => (await import('./up/logs.ts')).addLogsCommand),
+    tool('down', async () => (await import('./up/down.ts')).addDownCommand),
+    tool('logs', async () => (await import('./up/logs.ts')).addLogsCommand),
     server('node', async () => (await import('./services/commands.ts')).addNodeCommand),
     server('router', async () => (await import('./services/commands.ts')).addRouterCommand),
     server('gateway', async () => (await import('./services/gateway.ts')).addGatewayCommand),
     server('scale', async () => (await import('./up/scale.ts')).addScaleCommand),
-    unbundled('deploy', async () => (await import('./deploy/command.ts')).addDeployCommand),
+    tool('deploy', async () => (await import('./deploy/command.ts')).addDeployCommand),
   ]),
   ...group('Read and write data:', [
     quick('put get incr add expire persist', async () => (await import('./keys/commands.ts')).addKeyCommands),
@@ -74,15 +79,15 @@ export const COMMANDS: readonly GroupedRow[] = [
     quick('keyspaces', async () => (await import('./keys/keyspaces.ts')).addKeyspacesCommand),
     quick('queue', async () => (await import('./queues/queue.ts')).addQueueCommand),
     quick('group', async () => (await import('./queues/group.ts')).addGroupCommand),
-    unbundled('import', async () => (await import('./import-export/import.ts')).addImportCommand),
-    unbundled('export', async () => (await import('./import-export/export.ts')).addExportCommand),
+    tool('import', async () => (await import('./import-export/import.ts')).addImportCommand),
+    tool('export', async () => (await import('./import-export/export.ts')).addExportCommand),
   ]),
   ...group('Administer a cluster:', [
     quick('status', async () => (await import('./admin/status.ts')).addStatusCommand),
-    unbundled('top', async () => (await import('./top/command.ts')).addTopCommand),
-    unbundled('backup', async () => (await import('./backup/command.ts')).addBackupCommand),
-    unbundled('standby', async () => (await import('./links/standby.ts')).addStandbyCommand),
-    unbundled('region', async () => (await import('./links/region.ts')).addRegionCommand),
+    tool('top', async () => (await import('./top/command.ts')).addTopCommand),
+    tool('backup', async () => (await import('./backup/command.ts')).addBackupCommand),
+    tool('standby', async () => (await import('./links/standby.ts')).addStandbyCommand),
+    tool('region', async () => (await import('./links/region.ts')).addRegionCommand),
     quick('rebalance', async () => (await import('./admin/moves.ts')).addRebalanceCommand),
     quick('split', async () => (await import('./admin/split.ts')).addSplitCommand),
     quick('drain', async () => (await import('./admin/members.ts')).addDrainCommand),
@@ -98,7 +103,7 @@ export const COMMANDS: readonly GroupedRow[] = [
     quick('ack', async () => (await import('./admin/ack.ts')).addAckCommand),
   ]),
   ...group('Security and access:', [
-    unbundled('certs', async () => (await import('./certs/command.ts')).addCertsCommand),
+    tool('certs', async () => (await import('./certs/command.ts')).addCertsCommand),
     quick('login logout whoami', async () => (await import('./access/login.ts')).addLoginCommands),
     quick('context', async () => (await import('./access/contexts.ts')).addContextCommand),
     quick('user', async () => (await import('./access/users.ts')).addUserCommand),
@@ -109,7 +114,7 @@ export const COMMANDS: readonly GroupedRow[] = [
     quick('rate', async () => (await import('./access/rates.ts')).addRateCommand),
   ]),
   ...group('Diagnose and test:', [
-    unbundled('doctor', async () => (await import('./doctor/command.ts')).addDoctorCommand),
+    tool('doctor', async () => (await import('./doctor/command.ts')).addDoctorCommand),
     quick('slow', async () => (await import('./admin/slow.ts')).addSlowCommand),
     unbundled('waldump', async () => (await import('./services/waldump.ts')).addWaldumpCommand),
     server('fault', async () => (await import('./up/fault.ts')).addFaultCommand),

@@ -7,6 +7,7 @@ import {
   readFileSync,
   rmSync,
   statSync,
+  symlinkSync,
   utimesSync,
   writeFileSync,
 } from 'node:fs';
@@ -73,6 +74,16 @@ it('get loads one bundle, which has no code of a Ringkeep server', async () => {
   const bundle = readFileSync(join(folder, 'dist/quick/main.cjs'), 'utf8');
   const parts = ['makeBidiStreamRequest', 'ListeningServer', 'NodeCore'];
   expect(parts.filter((part) => bundle.includes(part))).toEqual(['makeBidiStreamRequest']);
+});
+
+it('export runs without the modules in dist, and caches its code', async () => {
+  cpSync(join(ROOT, 'dist/quick/tools.cjs'), join(folder, 'dist/quick/tools.cjs'));
+  // The libraries with add-ons are not bundled.
+  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
+  const call = ['bin/ringkeep.js', 'export', '-', '--with-keys', '--url', cluster.url];
+  const exported = await runProgram(process.execPath, call, { cwd: folder, env: { HOME: folder } });
+  expect(exported).toMatchObject({ status: 0, stdout: expect.stringContaining('"value"') });
+  expect(existsSync(join(folder, 'dist/quick/cache/export.v8'))).toBe(true);
 });
 
 it('after --, an option is a key or a value', async () => {
