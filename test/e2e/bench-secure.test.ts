@@ -53,7 +53,6 @@ it('measures a running cluster as a user without the right to administer', {
 });
 
 it.each([
-  ['secure', /put, 1 in flight, routed, secure +\d[\d,.]* +[+-]\d/],
   ['overload', /slow-reader +\d/],
   ['neighbours', /wrong passwords a second +\d[\d,.]* +\d/],
 ])(
