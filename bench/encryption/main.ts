@@ -33,7 +33,8 @@ const VARIANTS = ['plain', 'encrypted', 'control'] as const;
 type Variant = (typeof VARIANTS)[number];
 const SECTIONS = ['small', 'large', 'space'];
 const CHECKOUT = fileURLToPath(new URL('../../..', import.meta.url));
-const SETTLE_SECONDS_MAX = 10;
+/** After a window, its cluster gets as long as this many windows to become quiet. */
+const SETTLE_WINDOWS_MAX = 5;
 /** The first windows of a load run before V8 has optimized it, and are not counted. */
 const WARM_UP_WINDOWS = 3;
 
@@ -84,7 +85,7 @@ async function measureRates(
     );
     if (firstError !== undefined)
       throw new RingkeepError('UNAVAILABLE', `a ${operation} has failed: ${firstError}`);
-    await waitUntilQuiet(servers, SETTLE_SECONDS_MAX, context.stopped);
+    await waitUntilQuiet(servers, SETTLE_WINDOWS_MAX * seconds, context.stopped);
     return throughput;
   };
   try {

@@ -17,7 +17,8 @@ import { type Linked, ROUND_TRIP_MS, withStandby } from './linked.ts';
 
 const PART_NAMES = ['rates', 'roles'] as const;
 /** With this many keys, a step rarely saves work by merging writes of one key. */
-const SIZE: Size = { records: 100_000, valueBytes: 100, partitions: 12, nodes: 3, inFlight: 1_024 };
+const RECORDS = 100_000;
+const SHAPE = { valueBytes: 100, partitions: 12, nodes: 3, inFlight: 1_024 };
 const LARGE_VALUE_BYTES = 2_048;
 
 const SAMPLE_MS = 100;
@@ -25,6 +26,7 @@ const SAMPLE_MS = 100;
 interface Flags {
   readonly only: readonly (typeof PART_NAMES)[number][];
   readonly megabytes: number;
+  readonly records: number;
   readonly percentages: readonly number[];
   readonly standbyNodes: number;
   readonly rounds: number;
@@ -45,10 +47,10 @@ function withTestbed(
   });
 }
 
-async function measureLag(testbed: Testbed, linked: Linked, rate: number): Promise<Measurement> {
+async function measureLag(testbed: Testbed, size: Size, linked: Linked, rate: number): Promise<Measurement> {
   const lags: number[] = [];
   await linked.settle();
-  const { throughput } = await testbed.run(SIZE, 1, { rate }, async ({ measureFrom, endAt }) => {
+  const { throughput } = await testbed.run(size, 1, { rate }, async ({ measureFrom, endAt }) => {
     await delay(Math.max(0, measureFrom - monotonicMs()));
     do {
       lags.push(await linked.lagSeconds());
@@ -60,9 +62,10 @@ async function measureLag(testbed: Testbed, linked: Linked, rate: number): Promi
 }
 
 function measureRates(flags: Flags, context: SectionContext): Promise<unknown> {
-  return withTestbed(SIZE, flags, context, async (testbed) => {
+  const size = { ...SHAPE, records: flags.records };
+  return withTestbed(size, flags, context, async (testbed) => {
     const rates: number[] = [];
-    while (rates.length < flags.rounds) rates.push((await testbed.run(SIZE, 1)).throughput);
+    while (rates.length < flags.rounds) rates.push((await testbed.run(size, 1)).throughput);
     const alone = Math.round(spreadOf(rates).median);
     const cases = flags.percentages.map((percent) => ({
       name: `${percent} %`,
@@ -74,7 +77,7 @@ function measureRates(flags: Flags, context: SectionContext): Promise<unknown> {
       { key: 'median', label: 'median lag, s' },
       { key: 'max', label: 'largest lag, s' },
     ];
-    return withStandby(testbed.cluster.url, { ...SIZE, nodes: flags.standbyNodes }, context, (linked) =>
+    return withStandby(testbed.cluster.url, { ...size, nodes: flags.standbyNodes }, context, (linked) =>
       context.runSection({
         name: 'rates',
         description: `shares of the ${alone} puts/s of the primary alone, over a round trip of ${ROUND_TRIP_MS} ms`,
@@ -82,7 +85,7 @@ function measureRates(flags: Flags, context: SectionContext): Promise<unknown> {
         cases,
         warmUp: cases.slice(0, 1),
         rounds: flags.rounds,
-        measure: ({ rate }) => measureLag(testbed, linked, rate),
+        measure: ({ rate }) => measureLag(testbed, size, linked, rate),
       }),
     );
   });
@@ -90,7 +93,7 @@ function measureRates(flags: Flags, context: SectionContext): Promise<unknown> {
 
 function measureRoles(flags: Flags, context: SectionContext): Promise<unknown> {
   const records = Math.ceil((flags.megabytes * 1e6) / LARGE_VALUE_BYTES);
-  const size = { ...SIZE, records, valueBytes: LARGE_VALUE_BYTES };
+  const size = { ...SHAPE, records, valueBytes: LARGE_VALUE_BYTES };
   const metrics = [
     { key: 'copy', label: 'first copy, s' },
     { key: 'pause', label: 'writes stopped, s' },
@@ -121,6 +124,7 @@ const command = new Command()
     ...PART_NAMES,
   ])
   .option('--megabytes <n>', 'roles: the size of all values, in MB', sizeParser(1, 1e6, 'mb'), 2_000)
+  .option('--records <n>', 'rates: number of records', integerParser(1, 1e7), RECORDS)
   .option(
     '--percentages <list>',
     'rates: the offered shares of the rate of the primary alone',
@@ -141,7 +145,7 @@ await runStudy<Flags>({
   name: 'standby',
   title: 'A standby',
   command,
-  quick: { megabytes: 2, rounds: 1, seconds: 1, warmup: 0.2 },
+  quick: { megabytes: 2, records: 2_000, rounds: 1, seconds: 1, warmup: 0.2 },
   async run(flags, context) {
     for (const name of flags.only) await (name === 'rates' ? measureRates : measureRoles)(flags, context);
   },

@@ -47,6 +47,7 @@ import {
   prepareCluster,
   setMasterKeys,
 } from '../support/processes.ts';
+import { sample } from '../support/scale.ts';
 import { eventually } from '../support/wait.ts';
 
 const GOLDEN = goldenDirectories();
@@ -259,7 +260,9 @@ function segment(record: Record<string, unknown>): number {
   return Number(record.segment);
 }
 
-it.each(GOLDEN.filter(({ protocol }) => protocol < PROTOCOL_MAX))(
+const UPGRADABLE = GOLDEN.filter(({ protocol }) => protocol < PROTOCOL_MAX).toReversed();
+
+it.each(sample(UPGRADABLE, 3))(
   'format $format is upgraded one process at a time, without an error under load',
   { timeout: TIMEOUT_MS },
   async (golden) => {

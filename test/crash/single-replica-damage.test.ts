@@ -10,6 +10,7 @@ import { runCommand } from '../support/command.ts';
 import { flipBits, makeValues } from '../support/damage.ts';
 import { commandsOf, followPage, ManualReader } from '../support/manual-examples.ts';
 import { ClusterProcess, startCluster } from '../support/processes.ts';
+import { sized } from '../support/scale.ts';
 import { eventually } from '../support/wait.ts';
 
 const SHORT_LOG = ['checkpoint', 'wal-retention', 'wal-segment'].flatMap((name) => [
@@ -127,7 +128,8 @@ it('runs the examples of docs/operate/damage.md', { timeout: 400_000 }, async ()
     {
       begins: 'ringkeep chaos',
       async run(code) {
-        expect(await new ManualReader().shell(code)).toContain('damage');
+        const command = sized(`${code.trim()} --rounds 1`, code);
+        expect(await new ManualReader().shell(command)).toContain('damage');
       },
     },
   ]);
