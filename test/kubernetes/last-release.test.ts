@@ -2,6 +2,7 @@
 import type { IStatefulSet } from 'kubernetes-models/apps/v1/StatefulSet';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { WITH_TRANSACTIONS } from '../support/releases.ts';
+import { SEED, sample } from '../support/scale.ts';
 import { soon } from '../support/wait.ts';
 import { ControlPlane } from './control-plane.ts';
 import { CHART, podsIn, render, unpackChart } from './helm.ts';
@@ -38,6 +39,12 @@ const ALL_VALUES = {
   upgrade: { enabled: true, timeoutSeconds: 1_000_000, resources },
   global: { any: 1 },
 };
+
+const APPLY_MODES: [name: string, mode: string, force: string][] = [
+  ['server', '--server-side=true', ''],
+  ['client', '--server-side=false', ''],
+  ['replaced', '--server-side=false', ' --force-replace'],
+];
 
 describe.each(WITH_TRANSACTIONS)('chart $version', (release) => {
   let plane: ControlPlane;
@@ -77,11 +84,7 @@ describe.each(WITH_TRANSACTIONS)('chart $version', (release) => {
     expect(podsIn(after).etcd).toEqual(pods.etcd);
   });
 
-  it.each([
-    ['server', '--server-side=true', ''],
-    ['client', '--server-side=false', ''],
-    ['replaced', '--server-side=false', ' --force-replace'],
-  ])(
+  it.each(sample(APPLY_MODES, 3, SEED + WITH_TRANSACTIONS.indexOf(release)))(
     'upgrades without hooks and rolls back, and Kubernetes deletes no member: %s',
     async (namespace, mode, force) => {
       await plane.createNamespace(namespace);
