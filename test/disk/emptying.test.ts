@@ -1,5 +1,7 @@
 /** Deletes and expiry empty a real file system that writes have filled, until the nodes accept writes again by themselves. */
 import { randomBytes } from 'node:crypto';
+import { readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect } from 'vitest';
 import { missingTmpfsDisk, type TmpfsDisk } from '../../lab/chaos/os/mounts.ts';
 import { DISK_FLOOR_BYTES_MIN, DISK_RESERVE_BYTES } from '../../src/common/limits.ts';
@@ -51,6 +53,13 @@ async function whenFreed(disks: TmpfsDisk[], bytes: number): Promise<void> {
   );
 }
 
+function storeBytesOf({ path }: TmpfsDisk): number {
+  const store = join(path, 'store');
+  // A compaction may remove a file meanwhile.
+  const sizeOf = (name: string): number => statSync(join(store, name), { throwIfNoEntry: false })?.size ?? 0;
+  return readdirSync(store).reduce((sum, name) => sum + sizeOf(name), 0);
+}
+
 const SHAPES: [name: string, valueBytes: number, diskMib: number[]][] = [
   ['small values on one node', 900, [480]],
   ['large values on three nodes', MIB / 4, [400, 400, 400]],
@@ -69,10 +78,14 @@ for (const [name, valueBytes, diskMib] of sized(SHAPES.slice(1), SHAPES))
       const pids = cluster.nodes.map(({ pid }) => pid);
       // A compaction that has ended since may have borrowed the last space, so keep the small disks full.
       for (const disk of disks.slice(0, 2)) leaveFree(disk, DISK_RESERVE_BYTES - 4 * MIB);
+      // A node whose disk was full before the others lacks the last values. Its WAL may not make up for them, because it
+      // shrinks only until the disk has room again.
+      const held = disks.map((disk) => Math.min(bytes, storeBytesOf(disk)));
+      expect(Math.min(...held)).toBeGreaterThan(bytes / 2);
       const least = await watchFreeBytes(disks[0]!, async () => {
         await db.values.clear('data:');
         // The margin is for the WAL of the deletes, and for tables with too little garbage to be compacted.
-        await whenFreed(disks, 0.75 * bytes - 4 * MIB);
+        for (const [at, disk] of disks.entries()) await whenFreed([disk], 0.75 * held[at]! - 4 * MIB);
       });
       expect(least).toBeGreaterThan(DISK_FLOOR_BYTES_MIN);
       await whenWritable(db);
