@@ -151,7 +151,7 @@ function nextSteps(root: string, rendered: Rendered): string {
     '',
     'Then check the cluster, and monitor it:',
     `  ringkeep doctor ${context}`,
-    `  prometheus --config.file=${path('monitoring', 'prometheus.yaml')} --storage.tsdb.retention.time=35d`,
+    `  prometheus --config.file=${path('monitoring', 'prometheus.yaml')} --storage.tsdb.path=data --storage.tsdb.retention.time=35d`,
     '',
     `Keep a copy of ${path('private')} in a safe place. It has the keys of the CAs and of the backups.`,
   ];
