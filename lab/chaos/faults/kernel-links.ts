@@ -10,7 +10,8 @@ import { Namespaces, type PacketVerdict, type Rules } from '../os/index.ts';
 import { type ActiveFault, type FaultContext, type FaultDriver, pickNode } from './fault.ts';
 import { directionsAround, SPLIT_SHAPES, type Split } from './split-shapes.ts';
 
-const CONFIRM_MS = 5_000;
+/** Only detects a fault without an effect. On a busy machine, each call of nft can take a second. */
+const CONFIRM_MS = 30_000;
 
 /** Confirms a fault by waiting until its firewall rules have matched at least one packet. */
 function confirmPacketsMatched(rules: () => readonly Rules[], verb: string): Promise<string> {
