@@ -54,8 +54,8 @@ function encryptedCrashes(jobs: number): Command {
 export const SUITES: readonly Suite[] = [
   {
     name: 'e2e',
-    minutes: 18,
-    fullMinutes: 60,
+    minutes: 36,
+    fullMinutes: 90,
     alone: /bench-steady|\/slow\.test/,
     packages: [
       ...ETCD,
@@ -70,19 +70,19 @@ export const SUITES: readonly Suite[] = [
       'procps',
     ],
   },
-  { name: 'crash', minutes: 7, fullMinutes: 25, alone: /expiry-herd/ },
+  { name: 'crash', minutes: 14, fullMinutes: 40, alone: /expiry-herd/ },
   { name: 'crash-encrypted', minutes: 1, fullMinutes: 20, command: encryptedCrashes },
-  { name: 'secure', minutes: 4, fullMinutes: 8, packages: [...ETCD, 'bsdutils'] },
+  { name: 'secure', minutes: 8.5, fullMinutes: 17, packages: [...ETCD, 'bsdutils'] },
   { name: 'etcd', minutes: 2, fullMinutes: 4, packages: ETCD },
   { name: 'grpcurl', minutes: 0.5, packages: ['grpcurl'] },
   {
     name: 'proxies',
-    minutes: 2,
+    minutes: 2.5,
     fullMinutes: 5,
     projects: ['nginx', 'haproxy'],
     packages: ['nginx', 'haproxy', 'curl'],
   },
-  { name: 'console', minutes: 2.5, packages: process.env.RINGKEEP_CHROMIUM ? [] : ['chromium'] },
+  { name: 'console', minutes: 5, packages: process.env.RINGKEEP_CHROMIUM ? [] : ['chromium'] },
   { name: 's3', minutes: 1, packages: ['minio-server', 'rclone'] },
   { name: 'backup', minutes: 2, fullMinutes: 7, packages: ['minio-server'] },
   { name: 'model', minutes: 1.5, command: () => vitest(1, ['test/model/model.test.ts', '-t', 'processes']) },
@@ -101,7 +101,7 @@ export const SUITES: readonly Suite[] = [
   { name: 'chaos', minutes: 15, fullMinutes: 90, alone: /mutants/, packages: [...ETCD, ...FAULTS, 'procps'] },
   {
     name: 'disk',
-    minutes: 5,
+    minutes: 6,
     fullMinutes: 15,
     needsRoot: true,
     hasNamespaces: true,
@@ -109,7 +109,7 @@ export const SUITES: readonly Suite[] = [
   },
   {
     name: 'netns',
-    minutes: 6,
+    minutes: 13,
     needsRoot: true,
     hasNamespaces: true,
     packages: [
@@ -128,7 +128,8 @@ export const SUITES: readonly Suite[] = [
   },
   {
     name: 'kubernetes',
-    minutes: 4,
+    minutes: 18,
+    fullMinutes: 36,
     packages: [
       ...ETCD,
       'kubernetes-server',
