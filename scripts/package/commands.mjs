@@ -19,6 +19,10 @@ const CONTAINED = /^(commander|croner|msgpackr|protobufjs|@grpc\/grpc-js)(\/|$)/
 const APART =
   /^(#aws-sdk$|#x509$|@node-rs\/|@grpc\/proto-loader$|@fastify\/|(ajv|classic-level|fastify|snappy)$)/;
 
+/** Rolldown loads external modules at the start of a bundle. A tool must load only the add-ons that it uses. */
+const ADD_ONS = /^(@node-rs\/|(classic-level|snappy)$)/;
+const DEFERRED = '\0deferred:';
+
 const namesIn = (file) => COMMANDS.filter(({ bundle }) => bundle === file).flatMap(({ names }) => names);
 
 /** Leaves out the commands of the other bundles, and the libraries that are loaded from node_modules. */
@@ -30,6 +34,7 @@ const trimFor = (file) => ({
       return COMMANDS.some(({ bundle, load }) => bundle === file && String(load).includes(id))
         ? null
         : external;
+    if (file === 'tools' && ADD_ONS.test(id) && !importer.startsWith(DEFERRED)) return DEFERRED + id;
     if (APART.test(id)) return external;
     // Loaded only if tracing is on. prom-client has its own use for @opentelemetry/api, and gets a bundled copy.
     if (id.startsWith('@opentelemetry/') && importer.startsWith(DIST)) return external;
@@ -38,6 +43,8 @@ const trimFor = (file) => ({
     if (file !== 'main' || !importer.startsWith(DIST)) return null;
     return id.startsWith('.') || CONTAINED.test(id) ? null : external;
   },
+  load: (id) =>
+    id.startsWith(DEFERRED) ? `module.exports = require('${id.slice(DEFERRED.length)}');` : null,
   // Our own modules find the files of the package from where they lie in dist.
   transform: {
     filter: { code: 'import.meta.url' },

@@ -76,14 +76,23 @@ it('get loads one bundle, which has no code of a Ringkeep server', async () => {
   expect(parts.filter((part) => bundle.includes(part))).toEqual(['makeBidiStreamRequest']);
 });
 
-it('export runs without the modules in dist, and caches its code', async () => {
+it('tools load one bundle, and only the add-ons that they use', async () => {
   cpSync(join(ROOT, 'dist/quick/tools.cjs'), join(folder, 'dist/quick/tools.cjs'));
-  // The libraries with add-ons are not bundled.
-  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
-  const call = ['bin/ringkeep.js', 'export', '-', '--with-keys', '--url', cluster.url];
-  const exported = await runProgram(process.execPath, call, { cwd: folder, env: { HOME: folder } });
-  expect(exported).toMatchObject({ status: 0, stdout: expect.stringContaining('"value"') });
-  expect(existsSync(join(folder, 'dist/quick/cache/export.v8'))).toBe(true);
+  for (const name of ['certs', 'logs', 'top'])
+    expect((await loadedBy(name, '--help')).files).toEqual(['ringkeep.js', 'names.json', 'code-cache.js']);
+  mkdirSync(join(folder, 'node_modules'));
+  symlinkSync(join(ROOT, 'node_modules/@node-rs'), join(folder, 'node_modules/@node-rs'));
+  const call = ['bin/ringkeep.js', 'export', '--with-keys', '--url', cluster.url];
+  const exportAll = async (): Promise<void> =>
+    expect(await runProgram(process.execPath, call, { cwd: folder, env: { HOME: folder } })).toMatchObject({
+      status: 0,
+      stdout: expect.stringContaining('"value"'),
+    });
+  cache = join(folder, 'dist/quick/cache/export.v8');
+  await exportAll();
+  utimesSync(cache, 0, 0);
+  await exportAll();
+  expect(statSync(cache).mtimeMs, 'the second run accepts the cache').toBe(0);
 });
 
 it('after --, an option is a key or a value', async () => {
