@@ -15,8 +15,8 @@ import {
   run,
   useRelease,
 } from '../support/installed-release.ts';
-import { BEFORE_SPLITS, WITH_SPLITS, WITH_TRANSACTIONS } from '../support/releases.ts';
-import { SEED, sample } from '../support/scale.ts';
+import { BEFORE_SPLITS, LAST_RELEASE, WITH_SPLITS, WITH_TRANSACTIONS } from '../support/releases.ts';
+import { sample } from '../support/scale.ts';
 import { beginDay, caughtUp, DAY_MS } from '../support/schedules.ts';
 import { soon } from '../support/wait.ts';
 
@@ -24,9 +24,8 @@ const PARTITIONS = 3;
 const IDS = numbers(60);
 const RETRIES = { backoffMs: 1, backoffMsMax: 1, onError: () => {} };
 
-/** A sample has each release once, and each build of the servers once. */
-const PAIRINGS = WITH_TRANSACTIONS.flatMap((release, at) =>
-  sample(BUILDS, 2, SEED + at).map((servers) => ({ release, servers })),
+const PAIRINGS = WITH_TRANSACTIONS.flatMap((release) =>
+  (release === LAST_RELEASE ? BUILDS : sample(BUILDS, 2)).map((servers) => ({ release, servers })),
 );
 
 /** Starts a cluster of one build. Resolves with its URL, and a client of each build. */

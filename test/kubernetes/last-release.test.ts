@@ -84,7 +84,7 @@ describe.each(WITH_TRANSACTIONS)('chart $version', (release) => {
     expect(podsIn(after).etcd).toEqual(pods.etcd);
   });
 
-  it.each(sample(APPLY_MODES, 3, SEED + WITH_TRANSACTIONS.indexOf(release)))(
+  it.each(sample(APPLY_MODES, 3, SEED + WITH_TRANSACTIONS.toReversed().indexOf(release)))(
     'upgrades without hooks and rolls back, and Kubernetes deletes no member: %s',
     async (namespace, mode, force) => {
       await plane.createNamespace(namespace);
