@@ -142,7 +142,7 @@ export function cancellation(world: World): Feature {
         );
       }
       // The rows that measure the time expire by themselves.
-      const meta = (await collect(rows.keys('meta:'))).filter((key) => !key.startsWith('meta:time:'));
+      const meta = (await collect(rows.keys('meta:'))).filter(({ key }) => !key.startsWith('meta:time:'));
       const left = [await rows.count('body:'), await rows.count('key:'), meta.length];
       history.expect(
         `${left}` === '1,1,0',
