@@ -140,7 +140,7 @@ export interface TestCluster extends AsyncDisposable {
   heal(): Promise<void>;
   /**
    * Drops the acknowledgement of the next write that takes effect. The client's call rejects immediately with
-   * DEADLINE_EXCEEDED and the outcome `unknown`. Lease renewals are not affected.
+   * DEADLINE_EXCEEDED and the outcome `unknown`. Lease renewals and the writes of links are not affected.
    */
   loseNextReply(options?: LossOptions): Promise<void>;
   /**

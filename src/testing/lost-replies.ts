@@ -18,11 +18,11 @@ import {
 } from '../wire/protocol/index.ts';
 
 /**
- * Returns true for write requests, except lease renewals (a `touch` conditional on a version), which a lease
- * can send in the background at any time.
+ * Returns true for write requests, except those that can arrive in the background at any time: lease renewals
+ * (a `touch` conditional on a version), and the steps of links.
  */
-function isWrite({ sequence, operation, condition }: Request): boolean {
-  return sequence > 0 && !(operation === 'touch' && (condition?.version ?? 0) > 0);
+function isWrite({ sequence, operation, condition, transact }: Request): boolean {
+  return sequence > 0 && !transact?.link && !(operation === 'touch' && (condition?.version ?? 0) > 0);
 }
 
 function rejectCoalesced({ id }: Request): Reply {

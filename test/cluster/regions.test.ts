@@ -162,6 +162,15 @@ describe('regions', () => {
     expect(target.version! - version!).toBeLessThanOrEqual((performance.now() - startedAt) / 1_000 + 3);
   });
 
+  it('leave a lost reply to the program, although a link writes the same key first', async () => {
+    const [eu, us] = [await temporaryCluster(), await temporaryCluster()];
+    const links = await linkRegions({ eu, us });
+    await us.loseNextReply({ key: 'n' });
+    await eu.connect().shared('s').add('n');
+    await links.settle();
+    await expect(us.connect().shared('s').add('n', 5)).rejects.toMatchObject({ outcome: 'unknown' });
+  });
+
   it('copy again by themselves after a gap, and count each add once', async () => {
     const [world, short] = [new World(), await clusterWithShortLog(100_000)];
     world.urls.set('eu', short.url('r1')).set('us', (await temporaryCluster()).url);
