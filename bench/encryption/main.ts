@@ -33,8 +33,7 @@ const VARIANTS = ['plain', 'encrypted', 'control'] as const;
 type Variant = (typeof VARIANTS)[number];
 const SECTIONS = ['small', 'large', 'space'];
 const CHECKOUT = fileURLToPath(new URL('../../..', import.meta.url));
-/** After a window, its cluster gets as long as this many windows to become quiet. */
-const SETTLE_WINDOWS_MAX = 5;
+const SETTLE_SECONDS_MAX = 10;
 /** The first windows of a load run before V8 has optimized it, and are not counted. */
 const WARM_UP_WINDOWS = 3;
 
@@ -85,7 +84,7 @@ async function measureRates(
     );
     if (firstError !== undefined)
       throw new RingkeepError('UNAVAILABLE', `a ${operation} has failed: ${firstError}`);
-    await waitUntilQuiet(servers, SETTLE_WINDOWS_MAX * seconds, context.stopped);
+    await waitUntilQuiet(servers, SETTLE_SECONDS_MAX, context.stopped);
     return throughput;
   };
   try {
