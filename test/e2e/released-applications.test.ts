@@ -25,7 +25,10 @@ const IDS = numbers(60);
 const RETRIES = { backoffMs: 1, backoffMsMax: 1, onError: () => {} };
 
 const PAIRINGS = WITH_TRANSACTIONS.flatMap((release) =>
-  (release === LAST_RELEASE ? BUILDS : sample(BUILDS, 2)).map((servers) => ({ release, servers })),
+  (release === LAST_RELEASE ? BUILDS : sample(BUILDS.toReversed(), 2)).map((servers) => ({
+    release,
+    servers,
+  })),
 );
 
 /** Starts a cluster of one build. Resolves with its URL, and a client of each build. */

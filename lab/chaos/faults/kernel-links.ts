@@ -10,7 +10,7 @@ import { Namespaces, type PacketVerdict, type Rules } from '../os/index.ts';
 import { type ActiveFault, type FaultContext, type FaultDriver, pickNode } from './fault.ts';
 import { directionsAround, SPLIT_SHAPES, type Split } from './split-shapes.ts';
 
-/** Only detects a fault without an effect. On a busy machine, each call of nft can take a second. */
+/** Only detects a fault without an effect. A flapping fault needs two cycles, which are slow on a busy machine. */
 const CONFIRM_MS = 30_000;
 
 /** Confirms a fault by waiting until its firewall rules have matched at least one packet. */
