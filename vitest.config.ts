@@ -1,7 +1,8 @@
+import { readFileSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
-import { SUITES } from './test/all/suites.ts';
+import { filesOf, SUITES } from './test/all/suites.ts';
 import { FROM_SOURCE } from './test/support/from-source.ts';
 
 // No test sees the contexts of whoever runs it.
@@ -48,12 +49,21 @@ const SLOW = [
   'test/sim/full-disks.test.ts',
 ];
 const WITH_CLUSTER = ['test/{cluster,gateway}/**/*.test.ts'];
-/** Of these, the ones that `npm test` runs: at least one for each feature. */
+/**
+ * Of these, the ones that observe the operations of all clients in their process. Each gets a process of its own, because the
+ * clients of an earlier file may still be finishing their background calls.
+ */
+const TRACED = [...filesOf('cluster'), ...filesOf('gateway')].filter((file) =>
+  /ringkeep:(operation|attempt|retry)|\binstrument\(/.test(
+    readFileSync(join(import.meta.dirname, file), 'utf8'),
+  ),
+);
+/** Of the others, the ones that `npm test` runs: at least one for each feature. */
 const SMOKE = [
   'test/cluster/{smoke,*-manual}.test.ts',
   'test/cluster/{at-most-once,coalescing,many-keys,near-cache,scans-and-watches,salted-counters}.test.ts',
-  'test/cluster/{coalesced-commits,collections,queue-commands,transaction-arguments,transaction-mistakes}.test.ts',
-  'test/cluster/{keyv,level-failover,tracing}.test.ts',
+  'test/cluster/{collections,queue-commands,transaction-arguments,transaction-mistakes}.test.ts',
+  'test/cluster/{keyv,level-failover}.test.ts',
   'test/cluster/{backup-status,certificates,doctor,metrics,routers,slow,zones}.test.ts',
   'test/gateway/{guards,keys,meaning,playground,ranges,tokens,transactions}.test.ts',
 ];
@@ -107,7 +117,7 @@ const WITH_DOCKER = {
   hookTimeout: 600_000,
 };
 
-/** `npm test` runs `unit`, `timers` and `smoke`, and `npm run test:integration` runs `slow` and `cluster`. See docs/internals/testing.md. */
+/** `npm test` runs `unit`, `timers` and `smoke`, and `npm run test:integration` runs `slow`, `cluster` and `traced`. See docs/internals/testing.md. */
 export default defineConfig({
   test: {
     // The Docker engine of the container tests is stopped, and what it has written is removed.
@@ -122,9 +132,18 @@ export default defineConfig({
         },
       },
       { test: { ...SIDE_BY_SIDE, name: 'timers', include: WITH_FAKE_TIMERS } },
-      { test: { ...SIDE_BY_SIDE, name: 'smoke', include: SMOKE } },
+      { test: { ...SIDE_BY_SIDE, name: 'smoke', include: SMOKE, exclude: TRACED } },
       { test: { ...SIDE_BY_SIDE, ...OVERLAPPING, name: 'slow', include: SLOW } },
-      { test: { ...SIDE_BY_SIDE, ...OVERLAPPING, name: 'cluster', include: WITH_CLUSTER, exclude: SMOKE } },
+      {
+        test: {
+          ...SIDE_BY_SIDE,
+          ...OVERLAPPING,
+          name: 'cluster',
+          include: WITH_CLUSTER,
+          exclude: [...SMOKE, ...TRACED],
+        },
+      },
+      { test: { ...SIDE_BY_SIDE, ...OVERLAPPING, name: 'traced', include: TRACED, isolate: true } },
       { test: { ...SIDE_BY_SIDE, name: 'exhaustive', include: EXHAUSTIVE } },
       {
         test: {
