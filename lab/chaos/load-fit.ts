@@ -51,17 +51,15 @@ export async function fitLoad(
 
 /**
  * Fits the load before the first round. Until V8 has compiled the code, even the lightest load saturates a slow
- * machine, and a time bound would measure the compiler.
+ * machine, and a time bound would measure the compiler. Bounds with `slack` need less of that.
  */
 export async function warmUp(
   harness: Pick<WorkloadHarness, 'slowdown'>,
+  slack: number,
   signal?: AbortSignal,
 ): Promise<void> {
-  for (
-    let ms = WARM_UP_STEP_MS;
-    ms < WARM_UP_MS_MAX && harness.slowdown > WARM_SLOWDOWN;
-    ms += WARM_UP_STEP_MS
-  )
+  const msMax = Math.max(2 * WARM_UP_STEP_MS, WARM_UP_MS_MAX / slack);
+  for (let ms = WARM_UP_STEP_MS; ms < msMax && harness.slowdown > WARM_SLOWDOWN; ms += WARM_UP_STEP_MS)
     await fitLoad(harness, WARM_UP_STEP_MS, signal);
   await fitLoad(harness, WARM_UP_STEP_MS, signal);
 }

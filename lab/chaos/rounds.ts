@@ -131,11 +131,11 @@ export class Rounds<C extends ChaosCluster> {
 
   /** Lets the workloads run before the first round. */
   warmUp(): Promise<void> {
-    const { zones, clients, signal } = this.#options;
+    const { zones, clients, tuning, signal } = this.#options;
     const name = 'the warm-up';
     return zones === true
       ? this.#sleep(name, clients * WARM_UP_MS)
-      : this.#steps.run(name, () => warmUp(this.#harness, signal));
+      : this.#steps.run(name, () => warmUp(this.#harness, tuning?.slack ?? 1, signal));
   }
 
   /** Runs the planned rounds until the time is up, or the cluster does not recover. If it rejects, call `abandon`. */

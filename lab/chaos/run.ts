@@ -104,7 +104,8 @@ class Run<C extends ChaosCluster> {
       timeoutMs: OPERATION_TIMEOUT_MS,
       random: createRandom(seed),
     });
-    if (options.zones !== true) this.harness.slowdown = SLOWDOWN_MAX;
+    // With zones the load is not fitted, and a runner that it saturates would cut the routers off from etcd.
+    this.harness.slowdown = options.zones === true ? (options.tuning?.slack ?? 1) : SLOWDOWN_MAX;
     this.steps = new Steps(options.on);
     this.supervisor = new Supervisor(target.recovery, this.harness, this.steps);
     this.transactionClients = new TransactionClients(this.harness);

@@ -98,7 +98,13 @@ export const SUITES: readonly Suite[] = [
       line: `npm run --silent test:released${sized(` -- --changed --release ${COMMITS.at(-1)}`, '')}`,
     }),
   },
-  { name: 'chaos', minutes: 15, fullMinutes: 90, alone: /mutants/, packages: [...ETCD, ...FAULTS, 'procps'] },
+  {
+    name: 'chaos',
+    minutes: 15,
+    fullMinutes: 90,
+    alone: /mutants|consumers/,
+    packages: [...ETCD, ...FAULTS, 'procps'],
+  },
   {
     name: 'disk',
     minutes: 6,

@@ -11,10 +11,11 @@ import type { ChaosSummary } from '../../lab/chaos/summary.ts';
 import type { StatusSummary } from '../../src/cli/admin/status-summary.ts';
 import { connect } from '../../src/client/index.ts';
 import { LOCAL_FAULT_KINDS } from '../../src/common/local-faults.ts';
-import { forceFloodRefusal, startChaos } from '../support/chaos-run.ts';
+import { forceFloodRefusal, SLACK, startChaos } from '../support/chaos-run.ts';
 import { runCommand } from '../support/command.ts';
 import { startCluster } from '../support/processes.ts';
 import { requireLinux } from '../support/programs.ts';
+import { sized } from '../support/scale.ts';
 import { cleanUpAfterEach, isRunning, startUp, type UpCluster } from '../support/up-cluster.ts';
 import { eventually } from '../support/wait.ts';
 
@@ -85,7 +86,7 @@ describe('an existing cluster', () => {
       '5',
       '--json',
     ];
-    const { status, stdout, stderr } = await runCommand(['chaos', '--url', up.ready.url, ...args], {
+    const { status, stdout, stderr } = await runCommand(['chaos', '--url', up.ready.url, ...args, ...SLACK], {
       timeoutMs: TIMEOUT_MS,
     });
     expect(status, stderr + stdout).toBe(0);
@@ -123,23 +124,27 @@ describe('an existing cluster', () => {
 
   it('is split and given a hung disk by its `up`, and keeps no fault', { timeout: TIMEOUT_MS }, async () => {
     const up = await clusterOfOthers();
+    const kinds = sized(['split-one', 'hung-disk'], ['split-one', 'split-ring', 'delay', 'hung-disk']);
     const args = [
       '--faults',
-      'split-one,split-ring,delay,hung-disk',
+      kinds.join(),
       '--mixed',
       '0',
       '--rounds',
-      '4',
+      `${kinds.length}`,
       '--seconds',
       '150',
     ];
-    const { status, stdout, stderr } = await runCommand(['chaos', '--url', up.ready.url, ...args, '--json'], {
-      timeoutMs: TIMEOUT_MS,
-    });
+    const { status, stdout, stderr } = await runCommand(
+      ['chaos', '--url', up.ready.url, ...args, ...SLACK, '--json'],
+      {
+        timeoutMs: TIMEOUT_MS,
+      },
+    );
     expect(status, stderr + stdout).toBe(0);
     const { rulings, faults } = JSON.parse(stdout) as ChaosSummary;
     expect(rulings.find(({ guarantee }) => guarantee === 'G6')?.result).toBe('held');
-    expect(faults.map(({ proof }) => proof)).toEqual(Array(4).fill(expect.stringContaining('held back')));
+    expect(faults.map(({ proof }) => proof)).toEqual(kinds.map(() => expect.stringContaining('held back')));
     expect(await statusOf(up)).toMatchObject({ faults: [] });
   });
 
@@ -156,7 +161,9 @@ describe('an existing cluster', () => {
       '2469460067',
       '--json',
     ];
-    const running = runCommand(['chaos', '--url', up.ready.url, ...args], { timeoutMs: TIMEOUT_MS });
+    const running = runCommand(['chaos', '--url', up.ready.url, ...args, ...SLACK], {
+      timeoutMs: TIMEOUT_MS,
+    });
     await eventually(
       'a split to heal',
       async (missing) => {
@@ -221,7 +228,7 @@ describe('an existing cluster', () => {
   }, async () => {
     const cluster = await startCluster({ partitions: 4 });
     const args = ['--faults', 'kill', '--rounds', '1', '--json'];
-    const { status, stdout, stderr } = await runCommand(['chaos', '--url', cluster.url, ...args], {
+    const { status, stdout, stderr } = await runCommand(['chaos', '--url', cluster.url, ...args, ...SLACK], {
       timeoutMs: TIMEOUT_MS,
     });
     expect(status, stderr).toBe(1);
@@ -257,7 +264,7 @@ describe('an existing cluster', () => {
     const nodeFlags = ['--advertise-client', '127.0.0.1:9'];
     const cluster = await startCluster({ partitions: 4, nodeFlags });
     const args = ['--faults', 'half-open-clients,pause', '--rounds', '2', '--json'];
-    const { status, stdout, stderr } = await runCommand(['chaos', '--url', cluster.url, ...args], {
+    const { status, stdout, stderr } = await runCommand(['chaos', '--url', cluster.url, ...args, ...SLACK], {
       timeoutMs: TIMEOUT_MS,
     });
     expect(status, stderr + stdout).toBe(0);

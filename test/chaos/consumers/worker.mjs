@@ -16,6 +16,8 @@ const db = connect(process.env.RINGKEEP_URL);
 const people = db.collection(collection, { indexes });
 const say = (event) => process.stdout.write(`${event}\n`);
 
+/** How long the latest `complete` without a timeout has taken. */
+let completeMs = 40;
 let pauseIn = null;
 let isDeploymentDue = false;
 createInterface({ input: process.stdin }).on('line', (kind) => {
@@ -49,9 +51,10 @@ async function handle(kind, name, { value, attempt, complete }, apply) {
   }
   const draw = drawsOf(`${kind} ${name}`);
   const [failsOnce, editsDocument] = [draw(50) === 0, draw(20) === 0];
-  // A short timeout often ends during the commit, whose outcome is then unknown.
-  const isHurried = draw(30) === 0;
-  const options = isHurried && attempt === 1 && Math.random() < 0.7 ? { timeoutMs: 2 + draw(40) } : {};
+  // A timeout within the usual duration often ends during the commit, whose outcome is then unknown.
+  const isHurried = draw(20) === 0;
+  const timeoutMs = Math.ceil((completeMs * (30 + draw(70))) / 100);
+  const options = isHurried && attempt === 1 && Math.random() < 0.7 ? { timeoutMs } : {};
   if (attempt > 1 && !failsOnce && !isHurried) say(`${kind} redelivered`);
   if (attempt === 1 && failsOnce) throw new Error('a passing failure');
   if (pauseIn === kind) {
@@ -59,11 +62,13 @@ async function handle(kind, name, { value, attempt, complete }, apply) {
     say(`${kind} paused its worker`);
     process.kill(process.pid, 'SIGSTOP');
   }
+  const startedAt = performance.now();
   try {
     await complete(async (tx) => {
       await apply(tx);
       if (editsDocument) editDocument(tx, `${kind} ${name}`);
     }, options);
+    if (!isHurried) completeMs = performance.now() - startedAt;
   } catch (error) {
     if (error.code !== 'UNIQUE_VIOLATION') throw error;
     say('duplicate refused');
