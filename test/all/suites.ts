@@ -71,7 +71,7 @@ export const SUITES: readonly Suite[] = [
     ],
   },
   { name: 'crash', minutes: 14, fullMinutes: 40, alone: /expiry-herd/ },
-  { name: 'crash-encrypted', minutes: 1, fullMinutes: 20, command: encryptedCrashes },
+  { name: 'crash-encrypted', minutes: 2, fullMinutes: 20, command: encryptedCrashes },
   { name: 'secure', minutes: 8.5, fullMinutes: 17, packages: [...ETCD, 'bsdutils'] },
   { name: 'etcd', minutes: 2, fullMinutes: 4, packages: ETCD },
   { name: 'grpcurl', minutes: 0.5, packages: ['grpcurl'] },
@@ -85,13 +85,13 @@ export const SUITES: readonly Suite[] = [
   { name: 'console', minutes: 5, packages: process.env.RINGKEEP_CHROMIUM ? [] : ['chromium'] },
   { name: 's3', minutes: 1, packages: ['minio-server', 'rclone'] },
   { name: 'backup', minutes: 2, fullMinutes: 7, packages: ['minio-server'] },
-  { name: 'model', minutes: 1.5, command: () => vitest(1, ['test/model/model.test.ts', '-t', 'processes']) },
+  { name: 'model', minutes: 2.5, command: () => vitest(1, ['test/model/model.test.ts', '-t', 'processes']) },
   { name: 'regions', minutes: 1, fullMinutes: 4 },
   { name: 'growth', minutes: 1, fullMinutes: 40 },
   { name: 'soak', minutes: 1, fullMinutes: 40 },
   {
     name: 'released',
-    minutes: 4,
+    minutes: 6,
     fullMinutes: 30,
     packages: ['curl', 'python3'],
     command: () => ({
@@ -100,9 +100,10 @@ export const SUITES: readonly Suite[] = [
   },
   {
     name: 'chaos',
-    minutes: 15,
+    minutes: 27,
     fullMinutes: 90,
-    alone: /mutants|consumers/,
+    // The claims of the consumers and the controller's lease in etcd last 2 s, which two clusters on two cores exceed.
+    alone: /mutants|consumers|zones|reshard/,
     packages: [...ETCD, ...FAULTS, 'procps'],
   },
   {
@@ -148,13 +149,13 @@ export const SUITES: readonly Suite[] = [
   // Its files share one engine, and the names of their images.
   {
     name: 'docker',
-    minutes: 7,
+    minutes: 10,
     alone: /./,
     needsRoot: true,
     packages: [...ETCD, 'docker.io', 'docker-compose', 'curl'],
   },
   // It comes last, because it rebuilds dist.
-  { name: 'toolchains', minutes: 6, command: (jobs) => vitest(jobs, ['--project', 'toolchains']) },
+  { name: 'toolchains', minutes: 9.5, command: (jobs) => vitest(jobs, ['--project', 'toolchains']) },
 ];
 
 /** Returns the steps that run a suite with at most `jobs` files at a time. */
