@@ -60,13 +60,18 @@ function changeOf(random: Random, index: number): Change {
   return { index, offset, length: random.integer(5) === 0 ? ABSENT : length };
 }
 
+/** Returns one of a seed's 2^24 generators. Only 29 bits of the seed fit beside its number. */
+function randomOf(seed: number, number: number): Random {
+  return createRandom((seed % 2 ** 29) * 2 ** 24 + number);
+}
+
 function largeKeyOf(seed: number, number: number): number {
-  return createRandom(seed * 2 ** 24 + 2 * (number >> 1) + 1).integer(GROUPS) * KEYS_PER_GROUP;
+  return randomOf(seed, 2 * (number >> 1) + 1).integer(GROUPS) * KEYS_PER_GROUP;
 }
 
 /** Returns step `number` of a seed. Two consecutive steps write the same large key, so that its versions lie together. */
 export function stepOf(seed: number, number: number): Step {
-  const random = createRandom(seed * 2 ** 24 + 2 * number);
+  const random = randomOf(seed, 2 * number);
   if (random.integer(400) === 0) {
     const from = random.integer(KEY_COUNT);
     return { kind: 'clear', from, to: Math.min(KEY_COUNT, from + 1 + random.integer(30 * KEYS_PER_GROUP)) };
