@@ -10,7 +10,7 @@ import { type AckLevel, type PartitionRecord, quorumSize } from '../../../src/co
 import { Controller } from '../../../src/router/controller/controller.ts';
 import type { ControllerEvent, Effects } from '../../../src/router/controller/state/effects.ts';
 import type { ControllerOptions } from '../../../src/router/controller/state/options.ts';
-import { type Entry, type FakeReplica, nextSerial, ScriptedNode } from './scripted-node.ts';
+import { type Entry, type FakeReplica, nextSerial, ScriptedNode, stopLeading } from './scripted-node.ts';
 import { ScriptedStore } from './scripted-store.ts';
 
 const STEP_MS = 20;
@@ -99,6 +99,7 @@ export class ScriptedCluster {
     for (const node of this.nodes.values()) {
       const replica = node.replicas.get(partition);
       if (!node.up || replica === undefined || replica.ledEpoch === 0 || replica.paused) continue;
+      assert(replica.ledEpoch === replica.promiseEpoch, 'a leader has promised no later epoch');
       for (let i = 0; i < count; i += 1) replica.log.push({ epoch: replica.ledEpoch, serial: nextSerial() });
     }
   }
@@ -319,6 +320,7 @@ export class ScriptedCluster {
       );
     }
     if (target.promiseEpoch < leader.ledEpoch) {
+      stopLeading(target);
       Object.assign(target, { reservationId: '', voters: record.voters, previousVoters: [] });
       target.configuration = record.configuration;
     }
