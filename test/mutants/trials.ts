@@ -15,8 +15,8 @@ import { mutate, type Splice } from '../support/typescript-source.mjs';
 import type { FailedRun, Run } from './child.ts';
 import { computeSplices, type Edit, expectOne, ROOT, readSources } from './edits.ts';
 
-/** A trial that makes no progress is ended after this. */
-export const TRIAL_TIMEOUT_MS = 240_000;
+/** It only detects a hang. A trial may need 60 seeds, each of which takes up to 10 s on a slow machine. */
+export const TRIAL_TIMEOUT_MS = 720_000;
 const LOADER = pathToFileURL(join(ROOT, 'test/support/typescript-loader.mjs')).href;
 const CHILD = join(import.meta.dirname, 'child.ts');
 const BROKEN_MUTANT = /ReferenceError|SyntaxError|TypeError|is not defined|is not a function|Test timed out/;
