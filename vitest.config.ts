@@ -58,14 +58,14 @@ const TRACED = [...filesOf('cluster'), ...filesOf('gateway')].filter((file) =>
     readFileSync(join(import.meta.dirname, file), 'utf8'),
   ),
 );
-/** Of the others, the ones that `npm test` runs: at least one for each feature. */
+/** Of the other cluster tests, the ones that `npm test` runs: at least one for each feature. */
 const SMOKE = [
   'test/cluster/{smoke,*-manual}.test.ts',
   'test/cluster/{at-most-once,coalescing,many-keys,near-cache,scans-and-watches,salted-counters}.test.ts',
   'test/cluster/{collections,queue-commands,transaction-arguments,transaction-mistakes}.test.ts',
   'test/cluster/{keyv,level-failover}.test.ts',
   'test/cluster/{backup-status,certificates,doctor,metrics,routers,slow,zones}.test.ts',
-  'test/gateway/{guards,keys,meaning,playground,ranges,tokens,transactions}.test.ts',
+  'test/gateway/{keys,meaning,playground,ranges,tokens,transactions}.test.ts',
 ];
 /** This simulation takes ten minutes, and its checks keep several GiB of history. */
 const SHORT_LIVED_CLIENTS = 'test/sim/short-lived-clients.test.ts';

@@ -51,7 +51,7 @@ export async function fitLoad(
 
 /**
  * Fits the load before the first round. Until V8 has compiled the code, even the lightest load saturates a slow
- * machine, and a time bound would measure the compiler. Bounds with `slack` need less of that.
+ * machine, and a time bound would measure the compiler. `slack` widens those bounds, so it shortens the warm-up.
  */
 export async function warmUp(
   harness: Pick<WorkloadHarness, 'slowdown'>,

@@ -104,7 +104,7 @@ class Run<C extends ChaosCluster> {
       timeoutMs: OPERATION_TIMEOUT_MS,
       random: createRandom(seed),
     });
-    // With zones the load is not fitted, and a runner that it saturates would cut the routers off from etcd.
+    // A run with zones has a fixed load. `slack` lightens it, because this process also proxies the traffic of etcd.
     this.harness.slowdown = options.zones === true ? (options.tuning?.slack ?? 1) : SLOWDOWN_MAX;
     this.steps = new Steps(options.on);
     this.supervisor = new Supervisor(target.recovery, this.harness, this.steps);

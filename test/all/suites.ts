@@ -102,7 +102,7 @@ export const SUITES: readonly Suite[] = [
     name: 'chaos',
     minutes: 27,
     fullMinutes: 90,
-    // The claims of the consumers and the controller's lease in etcd last 2 s, which two clusters on two cores exceed.
+    // Beside a second cluster, the consumers' claims and the controller's lease in etcd expire: both last only 2 s.
     alone: /mutants|consumers|zones|reshard/,
     packages: [...ETCD, ...FAULTS, 'procps'],
   },
