@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { nextSlowdown, SLOWDOWN_MAX } from './load-fit.ts';
+import { nextSlowdown, SLOWDOWN_MAX, warmUpMsMax } from './load-fit.ts';
 
 it.each([
   [0.2, 1],
@@ -11,4 +11,12 @@ it.each([
   for (let samples = 0; samples < 9; samples += 1)
     slowdown = nextSlowdown(slowdown, Math.min(1, demand / slowdown));
   expect(slowdown).toBeCloseTo(expected);
+});
+
+it.each([
+  [1, 15_000],
+  [3, 6_000],
+  [10, 3_000],
+])('with a slack of %d, the warm-up takes at most %d ms', (slack, expected) => {
+  expect(warmUpMsMax(slack)).toBe(expected);
 });

@@ -49,16 +49,21 @@ export async function fitLoad(
   }
 }
 
+/** Returns the longest warm-up. `slack` widens the time bounds, so they need less of it. */
+export function warmUpMsMax(slack: number): number {
+  return Math.max(2, Math.ceil(WARM_UP_MS_MAX / slack / WARM_UP_STEP_MS)) * WARM_UP_STEP_MS;
+}
+
 /**
  * Fits the load before the first round. Until V8 has compiled the code, even the lightest load saturates a slow
- * machine, and a time bound would measure the compiler. `slack` widens those bounds, so it shortens the warm-up.
+ * machine, and a time bound would measure the compiler.
  */
 export async function warmUp(
   harness: Pick<WorkloadHarness, 'slowdown'>,
   slack: number,
   signal?: AbortSignal,
 ): Promise<void> {
-  const msMax = Math.max(2 * WARM_UP_STEP_MS, WARM_UP_MS_MAX / slack);
+  const msMax = warmUpMsMax(slack);
   for (let ms = WARM_UP_STEP_MS; ms < msMax && harness.slowdown > WARM_SLOWDOWN; ms += WARM_UP_STEP_MS)
     await fitLoad(harness, WARM_UP_STEP_MS, signal);
   await fitLoad(harness, WARM_UP_STEP_MS, signal);

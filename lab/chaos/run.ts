@@ -104,8 +104,7 @@ class Run<C extends ChaosCluster> {
       timeoutMs: OPERATION_TIMEOUT_MS,
       random: createRandom(seed),
     });
-    // A run with zones has a fixed load. `slack` lightens it, because this process also proxies the traffic of etcd.
-    this.harness.slowdown = options.zones === true ? (options.tuning?.slack ?? 1) : SLOWDOWN_MAX;
+    if (options.zones !== true) this.harness.slowdown = SLOWDOWN_MAX;
     this.steps = new Steps(options.on);
     this.supervisor = new Supervisor(target.recovery, this.harness, this.steps);
     this.transactionClients = new TransactionClients(this.harness);
