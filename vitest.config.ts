@@ -65,7 +65,7 @@ const SMOKE = [
   'test/cluster/{collections,queue-commands,transaction-arguments,transaction-mistakes}.test.ts',
   'test/cluster/{keyv,level-failover}.test.ts',
   'test/cluster/{backup-status,certificates,doctor,metrics,routers,slow,zones}.test.ts',
-  'test/gateway/{keys,meaning,playground,ranges,tokens,transactions}.test.ts',
+  'test/gateway/{guards,keys,meaning,playground,ranges,tokens,transactions}.test.ts',
 ];
 /** This simulation takes ten minutes, and its checks keep several GiB of history. */
 const SHORT_LIVED_CLIENTS = 'test/sim/short-lived-clients.test.ts';

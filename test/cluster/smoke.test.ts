@@ -25,6 +25,20 @@ it('keyspaces keep the same key apart', async () => {
   expect(await contentOf(db)).toEqual({ '': { id: 1 }, orders: { id: 2 } });
 });
 
+it('concurrent transactions share a commit if they ask for it', async () => {
+  // The keys lie in several partitions.
+  const keysOf = (order: number): string[] => [...'abcdef'].map((item) => `${item}:${order}`);
+  const write = (order: number) =>
+    db.transact(
+      keysOf(order).map((key) => ({ type: 'put', key, value: order })),
+      { coalesce: true },
+    );
+  await write(0);
+  const [first, second] = await Promise.all([write(1), write(2)]);
+  expect(first.id).toBe(second.id);
+  expect(await db.getMany([...keysOf(1), ...keysOf(2)])).toEqual([1, 1, 1, 1, 1, 1, 2, 2, 2, 2, 2, 2]);
+});
+
 it('a lock has one holder, and fences the writes of an earlier one', async () => {
   const first = await db.lock('report');
   expect(await cluster.connect().tryLock('report')).toBeNull();

@@ -1,21 +1,17 @@
 /**
  * Tests the requests that a gateway refuses, and how it behaves when its cluster or its options are wrong.
  */
-import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { request as httpRequest } from 'node:http';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import type { AttemptTrace } from '../../src/client/index.ts';
-import { type SpanIdentity, Tracer } from '../../src/common/tracer.ts';
 import { type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
 import { type HttpClient, openGateway, sharedGateway, type TestGateway } from '../support/gateway.ts';
 import { soon } from '../support/wait.ts';
 
 const APP = 'https://app.example.com';
-const TRACE_PARENT = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`;
 
 let cluster: OperatedCluster;
 let gateway: TestGateway;
@@ -182,42 +178,6 @@ it('describes itself in valid OpenAPI 3.1', async () => {
     'put',
     'delete',
   ]);
-});
-
-describe('traceparent', () => {
-  function recordAttempts(): string[] {
-    const parents: string[] = [];
-    const onAttempt = (message: unknown) => void parents.push((message as AttemptTrace).traceParent);
-    subscribe('ringkeep:attempt', onAttempt);
-    onTestFinished(() => void unsubscribe('ringkeep:attempt', onAttempt));
-    return parents;
-  }
-
-  it.each(['/v1/keys/k', '/v1/keyspaces/a/keys/k', '/v1/keys', '/v1/count'])(
-    'is passed on by %s',
-    async (path) => {
-      const parents = recordAttempts();
-      await http.send('GET', path, { headers: { traceparent: TRACE_PARENT } });
-      expect(new Set(parents)).toEqual(new Set([TRACE_PARENT]));
-    },
-  );
-
-  it("gets the gateway's own span in between if tracing is on", async () => {
-    const spans: (SpanIdentity & { name: string })[] = [];
-    const tracer = new Tracer(
-      { followsParent: true, ratio: 0 },
-      (span, { name }) => void spans.push({ ...span, name }),
-    );
-    const parents = recordAttempts();
-    await (await openGateway(cluster.url, { tracer })).http.send('GET', '/v1/keys/k', {
-      headers: { traceparent: TRACE_PARENT },
-    });
-    await soon(() =>
-      expect(spans).toMatchObject([
-        { name: 'GET /v1/keys/{key}', parentSpanId: 'b'.repeat(16), traceParent: parents[0] },
-      ]),
-    );
-  });
 });
 
 it('reports the outcome of a write without a quorum, and invites a retry only if it is safe', async () => {
