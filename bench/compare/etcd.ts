@@ -6,11 +6,11 @@ import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
+import { freePort } from '#lab/chaos/cluster/index.ts';
 import { type CertificateFiles, certificateFiles } from '#src/disk/certificate-files.ts';
 import { initCa, issue } from '#src/tools/certs/index.ts';
 import { type Deployment, type Driver, type DriverContext, REQUEST_TIMEOUT_MS } from './driver.ts';
 import { EtcdClient } from './etcd-client.ts';
-import { freePorts } from './processes.ts';
 import { versionOf, waitFor } from './system.ts';
 
 const MEMBERS = 3;
@@ -61,7 +61,7 @@ async function startMembers(
   scheme: 'http' | 'https',
   flags: readonly string[],
 ): Promise<Member[]> {
-  const ports = await freePorts(3 * MEMBERS);
+  const ports = await Promise.all(Array.from({ length: 3 * MEMBERS }, freePort));
   const names = Array.from({ length: MEMBERS }, (_, at) => `etcd-${at + 1}`);
   const peerUrls = names.map((_, at) => `${scheme}://${HOST}:${ports[3 * at + 1]}`);
   const cluster = names.map((name, at) => `${name}=${peerUrls[at]}`).join(',');

@@ -7,7 +7,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, openSync, readFileSync } from 'node:fs';
-import { createServer, type Server as NetServer } from 'node:net';
 import { join } from 'node:path';
 import { RingkeepError } from '#src/common/errors.ts';
 
@@ -123,24 +122,5 @@ export class Processes {
   async stopServers(): Promise<void> {
     const servers = this.#servers.splice(0);
     await Promise.all(servers.map(({ child }) => killAndWait(child)));
-  }
-}
-
-/** Resolves with `count` distinct loopback ports that were free a moment ago. */
-export async function freePorts(count: number): Promise<number[]> {
-  const servers: NetServer[] = [];
-  try {
-    for (let n = 0; n < count; n += 1) {
-      const server = createServer();
-      servers.push(server);
-      server.listen(0, '127.0.0.1');
-      await once(server, 'listening');
-    }
-    return servers.map((server) => {
-      const address = server.address();
-      return typeof address === 'object' && address !== null ? address.port : 0;
-    });
-  } finally {
-    await Promise.all(servers.map((server) => new Promise<void>((resolve) => server.close(() => resolve()))));
   }
 }

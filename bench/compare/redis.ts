@@ -5,9 +5,9 @@
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { freePort } from '#lab/chaos/cluster/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { type Measurement, type MeasurementResult, runsOn, VALUE_BYTES } from './measurements.ts';
-import { freePorts } from './processes.ts';
 import { parseBenchmarkCsv } from './redis-benchmark.ts';
 import { loadRecords, measureSetWait, RedisConnection } from './redis-client.ts';
 import { areReplicasOnline } from './resp.ts';
@@ -119,7 +119,7 @@ export function startRedisServer(
 }
 
 async function start(context: SystemContext): Promise<RunningSystem> {
-  const ports = await freePorts(1 + REPLICAS);
+  const ports = await Promise.all(Array.from({ length: 1 + REPLICAS }, freePort));
   for (const [at, port] of ports.entries()) {
     startRedisServer(context, at === 0 ? 'redis-primary' : `redis-replica-${at}`, port, [
       // Start the initial sync immediately instead of waiting for more replicas to connect.

@@ -1,7 +1,7 @@
 /** Connects the queues study to BullMQ, on one Redis server that syncs every write before it replies. */
 import { Queue, Worker } from 'bullmq';
+import { freePort } from '#lab/chaos/cluster/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
-import { freePorts } from '../compare/processes.ts';
 import { startRedisServer } from '../compare/redis.ts';
 import { RedisConnection } from '../compare/redis-client.ts';
 import { missingPrograms, type SystemContext, waitFor } from '../compare/system.ts';
@@ -47,7 +47,7 @@ export async function startBullmq(
       'INVALID_ARGUMENT',
       'redis-server is not installed; install it, or use --systems routed',
     );
-  const port = (await freePorts(1))[0]!;
+  const port = await freePort();
   startRedisServer(context, 'redis', port);
   (await waitFor('Redis to accept a connection', context, () => RedisConnection.open(port))).close();
   return { name: 'bullmq', open: (queue) => openChannel(port, queue) };

@@ -1,5 +1,6 @@
 /** Clients that keep running while their cluster is replaced by a new one at the same address. */
 import { expect, it, onTestFinished } from 'vitest';
+import { freePort } from '../../lab/chaos/cluster/ports.ts';
 import { connect } from '../../src/client/index.ts';
 import { KeyvRingkeep } from '../../src/keyv/index.ts';
 import { type OperatedCluster, openCluster } from '../support/cluster.ts';
@@ -21,7 +22,7 @@ async function replace(old: OperatedCluster, inBetween = (): void => {}): Promis
 it.each(['routed', 'direct'] as const)(
   'a %s client refuses the new cluster and says what to do',
   async (mode) => {
-    const old = await openCluster({ nodes: 1 });
+    const old = await openCluster({ nodes: 1, port: await freePort() });
     const db = connect(old.url, { mode, ...OPTIONS });
     onTestFinished(() => db.destroy());
     for (let value = 0; value < 20; value++) await db.put('a', value);
@@ -42,7 +43,7 @@ it.each(['routed', 'direct'] as const)(
 );
 
 it('a Keyv store continues with the new cluster only with acceptNewCluster', async () => {
-  const old = await openCluster({ nodes: 1 });
+  const old = await openCluster({ nodes: 1, port: await freePort() });
   const strict = new KeyvRingkeep(old.url, { throwOnErrors: true });
   const following = new KeyvRingkeep(old.url, { throwOnErrors: true, acceptNewCluster: true });
   for (const store of [strict, following]) {

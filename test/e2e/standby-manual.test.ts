@@ -4,10 +4,11 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { freePort } from '../../lab/chaos/cluster/ports.ts';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { contentsOf } from '../support/linked-pair.ts';
 import { followPage, ManualReader, type StartedExample } from '../support/manual-examples.ts';
-import { allGone, cleanUpAfterEach, launchUp, startUp, type UpCluster } from '../support/up-cluster.ts';
+import { allGone, cleanUpAfterEach, launchUp, type UpCluster } from '../support/up-cluster.ts';
 import { ROOT } from '../support/user-project.ts';
 import { soon } from '../support/wait.ts';
 
@@ -24,8 +25,10 @@ class Region {
 
   static async start(reader: ManualReader, name: string, nodes: number, partitions: number): Promise<Region> {
     const region = new Region();
-    region.#up = await startUp([
+    region.#up = launchUp([
       '--no-gateway',
+      '--port',
+      `${await freePort()}`,
       '--data',
       join(reader.home, name),
       '--nodes',
@@ -33,7 +36,7 @@ class Region {
       '--partitions',
       `${partitions}`,
     ]);
-    region.url = region.#up.ready.url;
+    region.url = (await region.#up.whenReady()).url;
     region.db = connect(region.url);
     onTestFinished(() => region.db.destroy());
     await reader.ok(`context set ${name} --url ${region.url}`);

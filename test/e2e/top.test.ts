@@ -3,6 +3,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { freePort } from '../../lab/chaos/cluster/ports.ts';
 import { shellQuote } from '../../src/tools/shared/format-text.ts';
 import { openCluster } from '../support/cluster.ts';
 import { runProgram } from '../support/command.ts';
@@ -100,11 +101,12 @@ describe('ringkeep top', () => {
   });
 
   it('restores the terminal before it reports that another cluster has taken the address', async () => {
-    const first = await openCluster({ nodes: 1 });
+    const port = await freePort();
+    const first = await openCluster({ nodes: 1, port });
     const top = await openTop(first.url);
     await first.close();
     await top.shows(/^unreachable/);
-    await openCluster({ nodes: 1, port: Number(new URL(first.url).port) });
+    await openCluster({ nodes: 1, port });
     expect(await top.expectRestored(1)).toContain('error: WRONG_CLUSTER');
   });
 

@@ -3,6 +3,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { freePort } from '../../lab/chaos/cluster/ports.ts';
 import { connect } from '../../src/client/index.ts';
 import { issue } from '../../src/tools/certs/index.ts';
 import { runProgram } from '../support/command.ts';
@@ -14,7 +15,7 @@ import { soon } from '../support/wait.ts';
 
 type Ready = UpReady & { readonly pid: number; readonly certs: string; readonly envFile: string };
 
-async function up(user: ShellUser, options: string, port = '0') {
+async function up(user: ShellUser, options: string, port = 0) {
   const { status, stdout, stderr } = await user.run(
     `up -d --json --partitions 2 --port ${port} ${options}`.trim(),
   );
@@ -23,8 +24,7 @@ async function up(user: ShellUser, options: string, port = '0') {
     if (existsSync(ready.data)) await user.run(`down --data ${ready.data}`);
   });
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
-  const { address } = ready.routers[0]!;
-  return { ...ready, port: address.split(':')[1]!, plain: `ringkeep://${address}` };
+  return { ...ready, plain: `ringkeep://${ready.routers[0]!.address}` };
 }
 
 function openToOthers(directory: string): string[] {
@@ -80,7 +80,8 @@ it('admits only the commands and programs of its owner', async () => {
 
 it('switches an open cluster, stays secure, and renews or replaces certificates', async () => {
   const user = new ShellUser();
-  const { port, plain } = await up(user, '--nodes 1');
+  const port = await freePort();
+  const { plain } = await up(user, '--nodes 1', port);
   user.env.RINGKEEP_URL = plain;
   await user.ok('put a 1');
   expect(await user.refused('user list')).toContain('only secure clusters have users');
@@ -108,7 +109,8 @@ it('switches an open cluster, stays secure, and renews or replaces certificates'
 
 it('leaves nothing that disturbs an open cluster on its port, even if it is killed', async () => {
   const user = new ShellUser();
-  const { pid, port, plain, nodes, routers, gateway } = await up(user, '--secure --nodes 1');
+  const port = await freePort();
+  const { pid, plain, nodes, routers, gateway } = await up(user, '--secure --nodes 1', port);
   process.kill(pid, 'SIGKILL');
   await allGone([pid, ...[...nodes, ...routers, gateway!].map((each) => each.pid)]);
   expect(readdirSync(`${user.config}.up`)).toHaveLength(1);

@@ -4,6 +4,7 @@ import { request as httpsRequest, Agent as SecureAgent } from 'node:https';
 import { createInterface } from 'node:readline';
 import { buffer } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
+import { freePort } from '../../lab/chaos/cluster/ports.ts';
 import { createLog } from '../../src/common/log.ts';
 import { type GatewayOptions, type RunningGateway, startGateway } from '../../src/gateway/index.ts';
 
@@ -132,7 +133,8 @@ export async function sharedGateway(
   });
   const gateway = await startGateway({
     id: 'gateway',
-    listen: '127.0.0.1:0',
+    // Tests restart a gateway at its address, and another file could take an ephemeral port meanwhile.
+    listen: `127.0.0.1:${await freePort()}`,
     url,
     log,
     ...options,
