@@ -28,6 +28,12 @@ export const SPLIT_CUT_OVER_MUTANTS: readonly Mutant[] = [
     test: 'takes the voters from the split entry',
   },
   {
+    name: 'a child reuses versions after a recovery has committed its split',
+    breaks: [18],
+    edits: [{ in: 'recoverWithParent', returns: 'false' }],
+    test: 'skips the versions of lost leaders',
+  },
+  {
     name: 'a child starts in an epoch that a leader of its parent may have',
     breaks: [1],
     edits: [{ in: 'adoptOrigin', call: 'recordPromise', to: 'undefined' }],

@@ -49,6 +49,8 @@ export interface Origin {
   /** The epoch whose leader has committed the `split` entry. This and all earlier epochs are the parent's. */
   readonly epoch: number;
   readonly voters: readonly Replica[];
+  /** The survivor of a recovery has committed the entry, which a lost leader may have discarded. */
+  readonly isByRecovery: boolean;
 }
 
 export interface PartitionFacts {

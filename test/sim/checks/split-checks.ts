@@ -125,7 +125,8 @@ export class SplitChecks {
     const child = impliedCount({ partition, modulus }, basePartitions) - 1;
     const count = this.#ghosts.length;
     // The survivor of a recovery commits its whole log, even with an earlier attempt at a split that has taken effect.
-    const isRepeat = voters.length === 0 || (child < count && epoch < (record?.jump?.recoveryEpoch ?? 0));
+    const isByRecovery = epoch < (record?.jump?.recoveryEpoch ?? 0);
+    const isRepeat = voters.length === 0 || (child < count && isByRecovery);
     world.check(
       modulus > ghost.modulusAt(index - 1) && (isRepeat ? child < count : child === count),
       () =>
@@ -142,7 +143,7 @@ export class SplitChecks {
       );
     world.trace(`p${partition}/${index} splits off p${child}`);
     if (epoch < ledEpoch) world.count('split committed by a later leader');
-    this.#facts.addChild(ghost.fork(child), { epoch: ledEpoch, voters });
+    this.#facts.addChild(ghost.fork(child), { epoch: ledEpoch, voters, isByRecovery });
     this.announce('commit', child);
   }
 
@@ -162,6 +163,11 @@ export class SplitChecks {
       epochMax > 0 || record.jump?.recoveryEpoch === epoch || namesOf(voters) === namesOf(origin.voters),
       () =>
         `invariant 8: p${partition} starts with ${namesOf(voters)}, but its split names ${namesOf(origin.voters)}`,
+    );
+    this.#world.check(
+      !origin.isByRecovery || epochMax > 0 || record.jump?.recoveryEpoch === epoch,
+      () =>
+        `split invariant 5: p${partition} starts without a jump, although a recovery has committed its split`,
     );
     if (epochMax > 0) this.#world.count('split child rebuilt');
     this.announce('start', partition);

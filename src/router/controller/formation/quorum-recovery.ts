@@ -11,6 +11,7 @@
 import { partitionsText } from '../../../admin/health/index.ts';
 import { maxOf } from '../../../common/arrays.ts';
 import { RingkeepError } from '../../../common/errors.ts';
+import { parentOf } from '../../../common/partition-map.ts';
 import { RECOVERY_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { parseReplicaId } from '../../../common/replica-id.ts';
 import { type PartitionRecord, quorumSize, type Replica, recoveryEpochOf } from '../../../common/topology.ts';
@@ -32,7 +33,7 @@ import {
   type PartitionState,
   replicasToSeal,
 } from '../state/index.ts';
-import { newestRecord, unreachedRevision } from './rebuild.ts';
+import { newestRecord, unreachedRevision } from './known-records.ts';
 
 /** The number of lost data directories that a partition's record remembers: those of several recoveries. */
 const LOST_INCARNATIONS_MAX = 16;
@@ -87,6 +88,22 @@ export function recoverQuorums(
     downNodes: [...holders].filter((id) => !declared.has(id) && !context.nodes.isAlive(id)).sort(),
     refusals,
   };
+}
+
+/**
+ * Recovers a child that has no record yet, if its parent was recovered after the `split` entry was appended. Returns whether it did.
+ * A lost leader of the parent may have discarded that entry, and gone on issuing versions for the child's keys.
+ */
+export function recoverWithParent(context: Context, state: PartitionState): boolean {
+  const record = newestRecord(state)!;
+  const parent = newestRecord(context.partitions.get(parentOf(state.partition, context.basePartitions))!);
+  if (recoveryEpochOf(parent) <= record.epoch) return false;
+  // Only the copies that the entry names are known to have all entries before it.
+  const survivors = findSurvivors(context, record, runningNodes(context)).filter(({ id }) =>
+    hasReplica(record.voters, id),
+  );
+  if (survivors.length > 0) recover(context, { state, record, lost: [], silent: [], survivors }, new Set());
+  return true;
 }
 
 function isStarting(record: PartitionRecord): boolean {

@@ -10,7 +10,6 @@
 
 import { maxOf } from '../../../common/arrays.ts';
 import { type PartitionRecord, quorumSize, type Replica } from '../../../common/topology.ts';
-import { isNewer } from '../../../common/topology-cache.ts';
 import type { ReplicaReport } from '../../../wire/protocol/index.ts';
 import { isHeldByQuorum } from '../leaders/index.ts';
 import {
@@ -19,9 +18,10 @@ import {
   emit,
   type PartitionState,
   quorumSets,
-  REVISION_JUMP,
   sameSet,
 } from '../state/index.ts';
+import { knownRecords, newestRecord, unreachedRevision } from './known-records.ts';
+import { recoverWithParent } from './quorum-recovery.ts';
 
 /**
  * How long the rebuild of a partition's record may wait for reports from replicas, in ms, before an error is
@@ -159,34 +159,6 @@ function findVoterSets(
   return { voters, previousVoters, configuration };
 }
 
-function knownRecords({ record, unverifiedRecords }: PartitionState): PartitionRecord[] {
-  return record === null ? unverifiedRecords : [...unverifiedRecords, record];
-}
-
-function newestOf(records: readonly PartitionRecord[]): PartitionRecord | null {
-  return records.reduce<PartitionRecord | null>(
-    (newest, record) => (isNewer(record, newest ?? undefined) ? record : newest),
-    null,
-  );
-}
-
-/**
- * Returns the newest record of a partition that the topology store holds or has held, or null if none is known. It has
- * the newest known `jump`, even if it comes from an older build, which drops that field.
- */
-export function newestRecord(state: PartitionState): PartitionRecord | null {
-  const records = knownRecords(state);
-  const newest = newestOf(records);
-  const jump = newestOf(records.filter((record) => record.jump))?.jump;
-  return newest && jump ? { ...newest, jump } : newest;
-}
-
-/** Returns a revision for a partition's record that no write of an earlier controller can expect. */
-export function unreachedRevision({ store }: Context, state: PartitionState): number {
-  const revisions = knownRecords(state).map((record) => record.revision);
-  return maxOf(revisions, store.revisionOf(`partition/${state.partition}`)) + REVISION_JUMP;
-}
-
 /**
  * Tries to rebuild a partition record that the topology store has lost or rolled back. Writes the rebuilt
  * record once enough replicas have reported, and otherwise notes which nodes are still awaited.
@@ -211,6 +183,8 @@ export function stepRebuild(context: Context, state: PartitionState, now: number
     return emit(context, 'error', 'partition_fenced', { partition, reason: result });
   }
   state.fenced = null;
+  const isNewChild = state.splitAt !== null && promises.length === 0;
+  if (isNewChild && recoverWithParent(context, state)) return;
   const epoch =
     maxOf(
       evidence.map((one) => one.epoch),
@@ -233,8 +207,7 @@ export function stepRebuild(context: Context, state: PartitionState, now: number
   };
   checkRebuilt(state.record, next);
   const { configuration } = next;
-  if (state.splitAt !== null && promises.length === 0)
-    emit(context, 'info', 'split_child_started', { partition, epoch });
+  if (isNewChild) emit(context, 'info', 'split_child_started', { partition, epoch });
   else emit(context, 'warn', 'record_rebuilt', { partition, epoch, configuration, heard: reports.size });
   context.store.write([{ key: `partition/${partition}`, revision: next.revision, value: next }]);
 }
