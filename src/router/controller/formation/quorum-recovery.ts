@@ -4,7 +4,7 @@
  * jump and the new replicas follow from the record, so the command keeps no state and may be repeated at any time.
  * INVARIANT: a voter counts as lost only if its own node says so, or if the operator has named its node and that
  * node does not answer.
- * INVARIANT: a partition is recovered only when every replica in its record is either lost or has reported.
+ * INVARIANT: the command recovers a partition only when every replica in its record is either lost or has reported.
  * The safety argument is in docs/internals/recovery.md.
  */
 
@@ -91,19 +91,23 @@ export function recoverQuorums(
 }
 
 /**
- * Recovers a child that has no record yet, if its parent was recovered after the `split` entry was appended. Returns whether it did.
- * A lost leader of the parent may have discarded that entry, and gone on issuing versions for the child's keys.
+ * Returns whether a child that has no record yet needs a recovery, and recovers it if one of its copies is running. It needs one
+ * if its parent was recovered after the `split` entry was appended, because a lost leader may have discarded that entry, and gone
+ * on issuing versions for the child's keys.
  */
 export function recoverWithParent(context: Context, state: PartitionState): boolean {
   const record = newestRecord(state)!;
-  const parent = newestRecord(context.partitions.get(parentOf(state.partition, context.basePartitions))!);
-  if (recoveryEpochOf(parent) <= record.epoch) return false;
+  if (recoveryEpochOf(parentRecord(context, state)) <= record.epoch) return false;
   // Only the copies that the entry names are known to have all entries before it.
   const survivors = findSurvivors(context, record, runningNodes(context)).filter(({ id }) =>
     hasReplica(record.voters, id),
   );
   if (survivors.length > 0) recover(context, { state, record, lost: [], silent: [], survivors }, new Set());
   return true;
+}
+
+function parentRecord(context: Context, { partition }: PartitionState): PartitionRecord | null {
+  return newestRecord(context.partitions.get(parentOf(partition, context.basePartitions))!);
 }
 
 function isStarting(record: PartitionRecord): boolean {
@@ -295,9 +299,11 @@ function recover(context: Context, loss: Loss, declared: ReadonlySet<string>): v
   const { id, node } =
     survivor ?? context.nodes.allocateReplica(hosts[partition % hosts.length]!, context.random);
   const reports = allReports(context, loss);
+  // Until a child has started, its parent's leaders may have issued versions for its keys, also after an earlier recovery.
+  const parentFloor = state.splitAt === null ? 0 : (parentRecord(context, state)?.jump?.floor ?? 0);
   const highestIndex = maxOf(
     reports.map(({ lastIndex }) => lastIndex),
-    record.jump?.floor ?? 0,
+    Math.max(record.jump?.floor ?? 0, parentFloor),
   );
   const epoch = Math.max(record.epoch, state.highestPromise) + (state.rebuilding ? UNKNOWN_EPOCHS : 1);
   const formerNodes = [...record.voters.map((voter) => voter.node), ...(record.jump?.refillNodes ?? [])];

@@ -251,24 +251,32 @@ describe('the start of a child', () => {
     expect(cluster.store.record(1).jump).toMatchObject({ floor: 15, recoveryEpoch: 0 });
   });
 
-  it('skips the versions of lost leaders if a recovery of its parent has decided the split', () => {
-    const { cluster } = copied();
-    const { node } = cluster.store.record(0).leader!;
-    splitUnobserved(cluster);
-    const survivor = cluster.replica(node, 0);
-    const { split } = survivor;
-    delete survivor.split;
-    for (const id of THREE) cluster.replica(id, 0).damaged = id !== node;
-    const { controller } = cluster.start({ indexJumpGap: 1_000 });
-    cluster.run(1_000);
-    controller.recover({ lostNodes: [], apply: true, allowEmpty: false });
-    cluster.until('the recovery', () => Boolean(cluster.store.record(0).jump));
-    survivor.split = split!;
-    cluster.until('a record', () => cluster.store.records().length === 2);
-    const { voters, epoch, jump } = cluster.store.record(1);
-    expect([voters.length, jump?.recoveryEpoch]).toEqual([1, epoch]);
-    expect(jump!.floor).toBeGreaterThan(1_000);
-  });
+  it.each([false, true])(
+    'skips the versions of lost leaders if a recovery of its parent has decided the split (new controller: %s)',
+    (isReplaced) => {
+      const { cluster, copies } = copied();
+      const { node } = cluster.store.record(0).leader!;
+      splitUnobserved(cluster);
+      const survivor = cluster.replica(node, 0);
+      const { split } = survivor;
+      delete survivor.split;
+      for (const id of THREE) cluster.replica(id, 0).damaged = id !== node;
+      const { controller } = cluster.start({ indexJumpGap: 1_000 });
+      cluster.run(1_000);
+      controller.recover({ lostNodes: [], apply: true, allowEmpty: false });
+      cluster.until('the recovery', () => Boolean(cluster.store.record(0).jump));
+      const parentFloor = cluster.store.record(0).jump!.floor;
+      if (isReplaced) cluster.stopControllers();
+      survivor.split = split!;
+      if (isReplaced) cluster.start({ indexJumpGap: 1_000 });
+      cluster.until('a record', () => cluster.store.records().length === 2);
+      const { voters, epoch, jump } = cluster.store.record(1);
+      expect([voters.length, jump?.recoveryEpoch]).toEqual([1, epoch]);
+      expect(copies).toContainEqual(voters[0]);
+      // The parent's floor also covers the versions that were issued between two recoveries.
+      expect(jump!.floor).toBe(parentFloor + 1_000);
+    },
+  );
 
   it('can be recovered if its quorum is lost before it has a record', () => {
     const { cluster } = copied();
