@@ -82,10 +82,11 @@ export class Invariants {
     return this.facts.replicas.get(replica)?.dead === true;
   }
 
-  /** Whether a node's replica of a partition is one that a recovery has continued without. */
-  isLeftBehind(node: string, partition: number): boolean {
+  /** Whether a recovery has continued without a node's replica of a partition, or without its `entry`. */
+  isLeftBehind(node: string, partition: number, entry?: { epoch: number; index: number }): boolean {
     const replica = this.facts.node(node).wal.appended.get(partition)?.meta?.replica ?? '';
-    return this.recoveries.leftBehind.has(replica);
+    if (this.recoveries.leftBehind.has(replica)) return true;
+    return entry !== undefined && this.recoveries.isOutdated(replica, entry);
   }
 
   /** Whether every set of a partition's record keeps a quorum of intact replicas when this node's replica is lost (G1). */
@@ -469,10 +470,11 @@ export class Invariants {
     );
     if (commitIndex === before) return;
     facts.commits.set(partition, { replica, commit: commitIndex });
+    const epoch = log.epochAt(commitIndex);
+    if (this.recoveries.isOutdated(replica, { epoch: epoch ?? 0, index: commitIndex })) return;
     const part = this.facts.source(partition);
     this.recoveries.followJump(part, log, commitIndex);
     if (commitIndex > part.ghost.length) this.commit(node, part, report, log);
-    const epoch = log.epochAt(commitIndex);
     world.check(
       commitIndex < log.base || epoch === part.ghost.epochAt(commitIndex),
       () =>

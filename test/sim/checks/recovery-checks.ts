@@ -21,6 +21,8 @@ export class RecoveryChecks {
   readonly lostNodes = new Set<string>();
   /** The ids of the replicas that a recovery has continued without. */
   readonly leftBehind = new Set<string>();
+  /** The surviving copies of recovered parents, each with the epoch of a recovery and the last index that it has kept. */
+  private readonly outdatedCopies: { replica: string; recoveryEpoch: number; kept: number }[] = [];
   private readonly world: World;
   private readonly facts: Facts;
 
@@ -61,19 +63,26 @@ export class RecoveryChecks {
     this.world.count(kept < ghost.length ? 'recovery lost committed entries' : 'recovery lost nothing');
     ghost.rewind(kept);
     this.facts.dropUnknownChild(ghost);
-    this.leaveCopiesBehind(part);
+    this.outdateCopies(part, jump!.recoveryEpoch, kept);
     const commits = part.commits.map(({ index, epoch }) => ({ index: Math.min(index, kept), epoch }));
     part.commits.splice(0, commits.length, ...commits);
   }
 
-  /** The copies for a future child on the lost nodes have the parent's entries, including those that its recovery gives up. */
-  private leaveCopiesBehind(part: PartitionFacts): void {
-    const { ghost } = part;
-    const child = ghost.partition + ghost.modulusAt(ghost.length);
-    for (const node of this.lostNodes) {
-      const copy = this.facts.durableLog(node, child)?.meta?.replica;
-      if (copy !== undefined && this.facts.source(child) === part) this.leftBehind.add(copy);
-    }
+  /** The copies for a future child have the parent's entries, including those that its recovery gives up. */
+  private outdateCopies(part: PartitionFacts, recoveryEpoch: number, kept: number): void {
+    for (const [node, { wal }] of this.facts.nodes)
+      for (const [child, { meta }] of wal.durable) {
+        if (meta == null || child === part.ghost.partition || this.facts.source(child) !== part) continue;
+        if (this.lostNodes.has(node)) this.leftBehind.add(meta.replica);
+        else this.outdatedCopies.push({ replica: meta.replica, recoveryEpoch, kept });
+      }
+  }
+
+  /** Returns whether a replica has copied an entry from its parent that a recovery of the parent has given up. */
+  isOutdated(replica: string, { epoch, index }: { epoch: number; index: number }): boolean {
+    return this.outdatedCopies.some(
+      (copy) => copy.replica === replica && epoch < copy.recoveryEpoch && index > copy.kept,
+    );
   }
 
   /** A replica reports a commit index beyond the ghost. If it has jumped there, the ghost follows. */

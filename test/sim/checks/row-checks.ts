@@ -67,9 +67,9 @@ export class RowChecks {
     for (const write of batch) {
       const key = parseStoreKey(write.key);
       if (key.table !== TABLE_META || write.value === null) continue;
-      // A checkpoint stores the applied index of a replica again, also if a recovery has given up its entries.
-      if (this.invariants.isLeftBehind(node, key.partition)) continue;
       const mark = decodeApplied(stripRowChecksum(key.row, write.value));
+      // A checkpoint stores the applied index of a replica again, also if a recovery has given up its entries.
+      if (this.invariants.isLeftBehind(node, key.partition, mark)) continue;
       this.checkMark(node, key.partition, mark);
       for (const other of batch) {
         const at = parseStoreKey(other.key);
