@@ -98,12 +98,15 @@ it.each([
   'sends clients away from a router that misses $missed, whose report moves nothing: $routerFlags',
   async ({ missed, routerFlags, readiness }) => {
     const { cluster, standby, setCut } = await start({ standby: missed }, routerFlags);
+    // A new router sends its clients away too, until it has connected to most nodes.
+    await clientOf(standby, { discover: false });
     // The client stays with the router in its zone for as long as that one can serve it.
     const db = await clientOf(standby, { zone: 'near' });
-    const switched = new Promise((resolve) => db.on('connect', resolve));
+    const switches: string[] = [];
+    db.on('connect', ({ address }) => switches.push(address));
     setCut(true);
     await writeAll(db);
-    expect(await switched).toMatchObject({ address: cluster.router.address });
+    await soon(() => expect(switches[0]).toBe(cluster.router.address));
     expect((await fetch(`http://${standby.http}/readyz`)).status).toBe(readiness);
     expect(await cluster.router.logged('sick_leader_replaced')).toEqual([]);
   },
