@@ -152,7 +152,13 @@ async function measureSpace(flags: Flags, context: SectionContext): Promise<void
       const { client, servers, stop } = await start(variant, flags, context);
       const value = makeValue(1).length;
       const ids = Array.from({ length: Math.ceil((flags.megabytes * 1e6) / value) }, (_, id) => id);
-      await mapBounded(ids, (id) => client.put(`order:${id}`, makeValue(id)), 256).finally(stop);
+      try {
+        await mapBounded(ids, (id) => client.put(`order:${id}`, makeValue(id)), 256);
+        // A put is acknowledged before all followers have stored it.
+        await waitUntilQuiet(servers, SETTLE_SECONDS_MAX, context.stopped);
+      } finally {
+        await stop();
+      }
       const { storeBytes } = readSpace(servers.filter(({ role }) => role === 'node') as NodeOnDisk[]);
       return { values: { value, stored: storeBytes / ids.length } };
     },
