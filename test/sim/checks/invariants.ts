@@ -471,7 +471,7 @@ export class Invariants {
     if (commitIndex === before) return;
     facts.commits.set(partition, { replica, commit: commitIndex });
     const epoch = log.epochAt(commitIndex);
-    if (this.recoveries.isOutdated(replica, { epoch: epoch ?? 0, index: commitIndex })) return;
+    if (epoch !== undefined && this.recoveries.isOutdated(replica, { epoch, index: commitIndex })) return;
     const part = this.facts.source(partition);
     this.recoveries.followJump(part, log, commitIndex);
     if (commitIndex > part.ghost.length) this.commit(node, part, report, log);

@@ -8,6 +8,8 @@ import type { World } from '../world.ts';
 import type { Facts, PartitionFacts } from './facts.ts';
 import type { ShadowLog } from './shadow.ts';
 
+type EpochsByIndex = ReadonlyMap<number, number>;
+
 /** Returns the highest index up to which a log has the committed entries. */
 function committedPrefix({ ghost }: PartitionFacts, log: ShadowLog): number {
   let index = Math.min(ghost.length, log.lastIndex);
@@ -21,8 +23,8 @@ export class RecoveryChecks {
   readonly lostNodes = new Set<string>();
   /** The ids of the replicas that a recovery has continued without. */
   readonly leftBehind = new Set<string>();
-  /** The surviving copies of recovered parents, each with the epoch of a recovery and the last index that it has kept. */
-  private readonly outdatedCopies: { replica: string; recoveryEpoch: number; kept: number }[] = [];
+  /** The surviving copies of recovered parents, each with the committed entries that a recovery has given up. */
+  private readonly outdatedCopies: { replica: string; givenUp: EpochsByIndex }[] = [];
   private readonly world: World;
   private readonly facts: Facts;
 
@@ -61,28 +63,28 @@ export class RecoveryChecks {
         `invariant 18: p${partition} is recovered with the floor ${jump!.floor}, but a log reaches ${highest}`,
     );
     this.world.count(kept < ghost.length ? 'recovery lost committed entries' : 'recovery lost nothing');
+    const givenUp = new Map<number, number>();
+    for (let index = kept + 1; index <= ghost.length; index += 1) givenUp.set(index, ghost.epochAt(index)!);
     ghost.rewind(kept);
     this.facts.dropUnknownChild(ghost);
-    this.outdateCopies(part, jump!.recoveryEpoch, kept);
+    this.outdateCopies(part, givenUp);
     const commits = part.commits.map(({ index, epoch }) => ({ index: Math.min(index, kept), epoch }));
     part.commits.splice(0, commits.length, ...commits);
   }
 
   /** The copies for a future child have the parent's entries, including those that its recovery gives up. */
-  private outdateCopies(part: PartitionFacts, recoveryEpoch: number, kept: number): void {
+  private outdateCopies(part: PartitionFacts, givenUp: EpochsByIndex): void {
     for (const [node, { wal }] of this.facts.nodes)
       for (const [child, { meta }] of wal.durable) {
         if (meta == null || child === part.ghost.partition || this.facts.source(child) !== part) continue;
         if (this.lostNodes.has(node)) this.leftBehind.add(meta.replica);
-        else this.outdatedCopies.push({ replica: meta.replica, recoveryEpoch, kept });
+        else this.outdatedCopies.push({ replica: meta.replica, givenUp });
       }
   }
 
   /** Returns whether a replica has copied an entry from its parent that a recovery of the parent has given up. */
   isOutdated(replica: string, { epoch, index }: { epoch: number; index: number }): boolean {
-    return this.outdatedCopies.some(
-      (copy) => copy.replica === replica && epoch < copy.recoveryEpoch && index > copy.kept,
-    );
+    return this.outdatedCopies.some((copy) => copy.replica === replica && copy.givenUp.get(index) === epoch);
   }
 
   /** A replica reports a commit index beyond the ghost. If it has jumped there, the ghost follows. */
