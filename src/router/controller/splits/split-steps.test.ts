@@ -39,6 +39,25 @@ function splitUnobserved(cluster: ScriptedCluster): void {
   cluster.passes = () => true;
 }
 
+/** Returns a cluster whose only partition is recovered on a replica that has an undecided `split` entry. */
+function recoveredAmidSplit() {
+  const { cluster, copies } = copied();
+  const { node } = cluster.store.record(0).leader!;
+  splitUnobserved(cluster);
+  const survivor = cluster.replica(node, 0);
+  const { split } = survivor;
+  delete survivor.split;
+  for (const id of THREE) cluster.replica(id, 0).damaged = id !== node;
+  const { controller } = cluster.start({ indexJumpGap: 1_000 });
+  cluster.run(1_000);
+  controller.recover({ lostNodes: [], apply: true, allowEmpty: false });
+  cluster.until('the recovery', () => Boolean(cluster.store.record(0).jump));
+  const commitSplit = (): void => {
+    survivor.split = split!;
+  };
+  return { cluster, controller, copies, parentFloor: cluster.store.record(0).jump!.floor, commitSplit };
+}
+
 describe('the steps of splits', () => {
   it('reach any count in order, with one new epoch for each parent and without a warning', () => {
     const { cluster, controller } = settled(3, [...THREE, 'n4']);
@@ -254,20 +273,9 @@ describe('the start of a child', () => {
   it.each([false, true])(
     'skips the versions of lost leaders if a recovery of its parent has decided the split (new controller: %s)',
     (isReplaced) => {
-      const { cluster, copies } = copied();
-      const { node } = cluster.store.record(0).leader!;
-      splitUnobserved(cluster);
-      const survivor = cluster.replica(node, 0);
-      const { split } = survivor;
-      delete survivor.split;
-      for (const id of THREE) cluster.replica(id, 0).damaged = id !== node;
-      const { controller } = cluster.start({ indexJumpGap: 1_000 });
-      cluster.run(1_000);
-      controller.recover({ lostNodes: [], apply: true, allowEmpty: false });
-      cluster.until('the recovery', () => Boolean(cluster.store.record(0).jump));
-      const parentFloor = cluster.store.record(0).jump!.floor;
+      const { cluster, copies, parentFloor, commitSplit } = recoveredAmidSplit();
       if (isReplaced) cluster.stopControllers();
-      survivor.split = split!;
+      commitSplit();
       if (isReplaced) cluster.start({ indexJumpGap: 1_000 });
       cluster.until('a record', () => cluster.store.records().length === 2);
       const { voters, epoch, jump } = cluster.store.record(1);
@@ -277,6 +285,17 @@ describe('the start of a child', () => {
       expect(jump!.floor).toBe(parentFloor + 1_000);
     },
   );
+
+  it("exceeds its recovered parent's floor also if its own quorum is lost", () => {
+    const { cluster, controller, parentFloor, commitSplit } = recoveredAmidSplit();
+    for (const id of ['n1', 'n2']) cluster.replica(id, 1).damaged = true;
+    commitSplit();
+    cluster.run(1_000);
+    expect(cluster.store.records()).toHaveLength(1);
+    controller.recover({ lostNodes: [], apply: true, allowEmpty: false });
+    cluster.until('a record', () => cluster.store.records().length === 2);
+    expect(cluster.store.record(1).jump!.floor).toBe(parentFloor + 1_000);
+  });
 
   it('can be recovered if its quorum is lost before it has a record', () => {
     const { cluster } = copied();
