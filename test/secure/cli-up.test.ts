@@ -17,7 +17,7 @@ type Ready = UpReady & { readonly pid: number; readonly certs: string; readonly 
 
 async function up(user: ShellUser, options: string, port = 0) {
   const { status, stdout, stderr } = await user.run(
-    `up -d --json --partitions 2 --port ${port} ${options}`.trim(),
+    `up -d --json --partitions 2 --port ${port} --http-port 0 ${options}`.trim(),
   );
   const ready: Ready = JSON.parse(stdout.split('\n')[0] || '{}');
   onTestFinished(async () => {

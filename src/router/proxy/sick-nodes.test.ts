@@ -1,7 +1,15 @@
 /** Tests how the proxy treats avoided, unreachable and stuck nodes, over real connections to scripted nodes. */
 import { afterEach, describe, expect, it } from 'vitest';
+import { freePort, HOST } from '../../../lab/chaos/cluster/ports.ts';
 import { routerRecord } from '../../../test/support/doubles/client-network.ts';
-import { found, get, ProxyUnderTest, put, topologyOf } from '../../../test/support/fixtures/router.ts';
+import {
+  found,
+  get,
+  ProxyUnderTest,
+  put,
+  type ScriptedNodeServer,
+  topologyOf,
+} from '../../../test/support/fixtures/router.ts';
 import { receiptReply } from '../../../test/support/fixtures/wire.ts';
 import { eventually } from '../../../test/support/wait.ts';
 import { systemClock } from '../../common/clock.ts';
@@ -27,13 +35,12 @@ async function start(options: Partial<ProxyOptions> = {}) {
   };
   router = await ProxyUnderTest.start({ id: 'r1', zone: 'n1', clock: { ...systemClock, now }, ...options });
   const answer = (request: Request): Reply => (request.get ? found(request) : receiptReply(request));
-  const nodes = await Promise.all(
-    NODES.map((id) =>
-      router.node(id, (request) =>
-        state.mute.has(id) || (state.mutePuts && request.put) ? undefined : answer(request),
-      ),
-    ),
-  );
+  const nodes: ScriptedNodeServer[] = [];
+  for (const id of NODES) {
+    const script = (request: Request): Reply | undefined =>
+      state.mute.has(id) || (state.mutePuts && request.put) ? undefined : answer(request);
+    nodes.push(await router.node(id, script, { listen: `${HOST}:${await freePort()}` }));
+  }
   router.apply(LEADERS);
   const connected = (): number => router.proxy.stats().nodes.filter((node) => node.connected).length;
   await eventually('the nodes are connected', () => connected() === NODES.length);
