@@ -36,12 +36,16 @@ function resume(cluster: SignalTarget, node: string): void {
   }
 }
 
-/** Returns the leader and one follower of the cluster's only partition. */
+/** A fault could not begin, because the leader was changing. */
+export class NoLeaderError extends Error {}
+
+/** Returns the leader and one follower of the cluster's only partition. Rejects with `NoLeaderError` if it has no leader. */
 async function findRoles(cluster: SignalTarget) {
   const { partitions } = await cluster.status();
   const leader = partitions[0]?.leader ?? null;
-  const follower = partitions[0]?.voters.find((voter) => voter !== leader);
-  assert(leader !== null && follower !== undefined, 'the partition has a leader and a follower');
+  if (leader === null) throw new NoLeaderError('the partition had no leader when the fault was to begin');
+  const follower = partitions[0]!.voters.find((voter) => voter !== leader);
+  assert(follower !== undefined, 'the partition has a follower');
   return { partitions, leader, follower };
 }
 

@@ -1,7 +1,7 @@
 /**
  * Runs the read-level study, which has one section for each state of the cluster that conditions.ts defines. All
  * cases share a cluster of three nodes with one partition. A case that fails is recorded, and the next one starts
- * on a new cluster.
+ * on a new cluster. A case that found no leader for its fault is first repeated there.
  */
 import type { ReadLevel } from '#src/client/index.ts';
 import { curveOf } from '../load/histogram.ts';
@@ -22,7 +22,7 @@ import {
   SLOW_FOLLOWER_CYCLE,
   sizeOf,
 } from './conditions.ts';
-import { pauseLeader, slowFollower } from './faults.ts';
+import { NoLeaderError, pauseLeader, slowFollower } from './faults.ts';
 import { PendingKeys } from './pending.ts';
 import { computePendingStats, computeReadStats, TABLES } from './results.ts';
 
@@ -72,6 +72,15 @@ export async function measureReads(study: ReadStudyContext): Promise<void> {
   const { options } = study;
   const size = { ...sizeOf(options), goesOn: true };
   const holder = new TestbedHolder(study);
+  const measure = (level: ReadLevel, condition: Condition): Promise<Measurement> => {
+    const attempt = (): Promise<Measurement> =>
+      holder.use(size, (testbed) => measureCase(testbed, level, condition, study));
+    // The previous case's pause can still change the leader after the cluster has looked healthy.
+    return attempt().catch((error: unknown) => {
+      if (!(error instanceof NoLeaderError)) throw error;
+      return attempt();
+    });
+  };
   try {
     for (const condition of CONDITIONS) {
       const levels = options.levels.filter((level) => condition !== 'pending' || level === 'quorum');
@@ -86,7 +95,7 @@ export async function measureReads(study: ReadStudyContext): Promise<void> {
         rounds: options.rounds,
         order: (round) => rotateForRound(cases, round),
         continueOnFailure: true,
-        measure: ({ name }) => holder.use(size, (testbed) => measureCase(testbed, name, condition, study)),
+        measure: ({ name }) => measure(name, condition),
       });
     }
   } finally {
