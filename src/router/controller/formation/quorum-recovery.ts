@@ -91,9 +91,9 @@ export function recoverQuorums(
 }
 
 /**
- * Returns whether a child that has no record yet needs a recovery, and starts it. The caller has heard from a quorum of its
- * copies. It needs one if its parent was recovered after the `split` entry was appended, because a lost leader may have discarded
- * that entry, and gone on issuing versions for the child's keys.
+ * Returns whether a child that has no record yet needs a recovery, and starts that recovery if one of the child's copies is running.
+ * The caller has heard from a quorum of these copies. The child needs a recovery if its parent was recovered after the `split` entry
+ * was appended, because a lost leader may have discarded that entry, and gone on issuing versions for the child's keys.
  */
 export function recoverWithParent(context: Context, state: PartitionState): boolean {
   const record = newestRecord(state)!;
