@@ -209,6 +209,7 @@ class NodeShell {
     const outputs: RunnerOutputs = {
       sendController: (part) => this.#controllers?.send(part),
       topologyChanged: (change) => this.#onTopologyChange(change),
+      saveTopology: (done) => this.#topologyFile.saveDurably(core.topology()!, done),
       beforeAppend: (record) => this.#formatRules.beforeAppend(record),
       event: (event) => {
         const { level, event: name, ...fields } = event;

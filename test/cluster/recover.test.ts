@@ -1,10 +1,11 @@
 /** `ringkeep recover` and `admin.raiseVersions` in a cluster that runs in this process. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { freePort } from '../../lab/chaos/cluster/ports.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { INDEX_JUMP_GAP } from '../../src/common/limits.ts';
+import { TopologyFile } from '../../src/node/meta/index.ts';
 import { type OperatedCluster, openCluster } from '../support/cluster.ts';
 import { InProcessCluster } from '../support/in-process-cluster.ts';
 import { eventually, soon } from '../support/wait.ts';
@@ -46,7 +47,7 @@ it('raises the versions of all partitions, and loses no write that races with th
 });
 
 it('continues from a survivor that is behind, and reports the loss to sessions and watches', async () => {
-  const cluster = await openCluster({ partitions: 1 });
+  const cluster = await openCluster({ partitions: 1, storage: 'disk' });
   const db = cluster.connect();
   const session = db.session();
   const survivor = cluster.nodes.find((node) => node !== cluster.leaderOf('key'))!;
@@ -60,9 +61,13 @@ it('continues from a survivor that is behind, and reports the loss to sessions a
   await changes.ready();
   await Promise.all(lost.map((node) => node.kill()));
   await survivor.restart();
+  // The background saves lag, so a crash just after the recovery can precede them.
+  const save = vi.spyOn(TopologyFile.prototype, 'save').mockImplementation(() => {});
+  onTestFinished(() => save.mockRestore());
 
   const [recovered] = await db.admin.recover({ lostNodes });
   expect(recovered).toMatchObject({ survivors: [{ node: survivor.id }], lostNodes, isComplete: false });
+  expect(readFileSync(join(survivor.directory!, 'TOPOLOGY'), 'latin1')).toContain('lostIncarnations');
   expect(await db.get('key')).toBe('kept');
   await expect(db.get('key', { session, read: 'session' })).rejects.toMatchObject({
     code: 'WRITE_LOST',

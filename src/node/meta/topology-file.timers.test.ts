@@ -1,6 +1,7 @@
 import { expect, it, vi } from 'vitest';
 import { settle, useVirtualTime } from '../../../test/support/doubles/virtual-time.ts';
 import type { Topology } from '../../common/topology.ts';
+import { DiskError } from '../../disk/disk.ts';
 import { MemoryDisk } from '../../testing/memory-disk.ts';
 import { readTopology, TopologyFile } from './topology-file.ts';
 
@@ -31,4 +32,29 @@ it('writes the first topology at once, and after a pause the newest of those tha
   file.save(topology(21));
   await file.close();
   expect(await storedAfter(10 * PAUSE_MS)).toEqual(topology(20));
+});
+
+it.each([
+  ['during a write', async (): Promise<void> => {}],
+  ['in a pause', settle],
+])('makes a topology durable without a pause, when asked %s', async (_, proceed) => {
+  const disk = new MemoryDisk();
+  const syncDirectory = vi.spyOn(disk, 'syncDirectory');
+  const file = new TopologyFile(disk, (error) => expect.unreachable(error.message));
+  file.save(topology(1));
+  await proceed();
+  const seen: unknown[] = [];
+  file.saveDurably(topology(2), () => seen.push(readTopology(disk), syncDirectory.mock.calls));
+  await settle();
+  expect(seen).toEqual([topology(2), [['', expect.any(Function)]]]);
+});
+
+it('reports a failed durable write, and lets its caller continue', async () => {
+  const disk = new MemoryDisk();
+  const failure = new DiskError('ENOSPC', 'the disk is full');
+  vi.spyOn(disk, 'rename').mockImplementation((_from, _to, done) => done(failure));
+  const seen: unknown[] = [];
+  new TopologyFile(disk, (error) => seen.push(error)).saveDurably(topology(1), () => seen.push('done'));
+  await settle();
+  expect(seen).toEqual([failure, 'done']);
 });

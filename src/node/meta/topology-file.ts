@@ -13,7 +13,7 @@ import { Packr } from 'msgpackr';
 import { asBuffer, NO_BYTES } from '../../common/bytes.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import type { Topology } from '../../common/topology.ts';
-import { type Disk, type DiskError, tryReadFile } from '../../disk/disk.ts';
+import { type Callback, type Disk, type DiskError, tryReadFile } from '../../disk/disk.ts';
 import type { RecordCipher } from '../../disk/encryption/index.ts';
 import { writeSyncedFile } from '../../disk/replace-file.ts';
 
@@ -53,6 +53,8 @@ export class TopologyFile {
   readonly #onError: (error: DiskError) => void;
   readonly #cipher: RecordCipher | undefined;
   #next: Topology | null = null;
+  /** The callbacks that wait until `#next` is durable. */
+  readonly #waiting: (() => void)[] = [];
   #writing = false;
   #pauseTimer: NodeJS.Timeout | null = null;
   /** Resolves the promise of `close`. Null until `close` is called. */
@@ -68,6 +70,15 @@ export class TopologyFile {
   save(topology: Topology): void {
     this.#next = topology;
     if (!this.#writing && this.#pauseTimer === null && this.#onClosed === null) this.#write();
+  }
+
+  /** Writes a topology without a pause, and calls `done` when it is durable or the failure has been reported. */
+  saveDurably(topology: Topology, done: () => void): void {
+    if (this.#pauseTimer !== null) clearTimeout(this.#pauseTimer);
+    this.#pauseTimer = null;
+    this.#waiting.push(done);
+    this.#next = topology;
+    if (!this.#writing && this.#onClosed === null) this.#write();
   }
 
   /**
@@ -90,21 +101,28 @@ export class TopologyFile {
     const bytes = Buffer.allocUnsafe(4 + packed.byteLength);
     bytes.set(packed, 4);
     bytes.writeUInt32LE(checksumOf(packed, this.#cipher !== undefined), 0);
+    const waiting = this.#waiting.splice(0);
+    const finish: Callback = (error) => this.#finishWrite(error, waiting);
+    const onRenamed: Callback = (error) =>
+      error === null && waiting.length > 0 ? this.#disk.syncDirectory('', finish) : finish(error);
     writeSyncedFile(this.#disk, TEMPORARY_NAME, bytes, (error) => {
-      if (error !== null || this.#onClosed !== null) this.#finishWrite(error);
-      else this.#disk.rename(TEMPORARY_NAME, TOPOLOGY_NAME, (renameError) => this.#finishWrite(renameError));
+      if (error !== null || this.#onClosed !== null) finish(error);
+      else this.#disk.rename(TEMPORARY_NAME, TOPOLOGY_NAME, onRenamed);
     });
   }
 
-  #finishWrite(error: DiskError | null): void {
+  #finishWrite(error: DiskError | null, waiting: readonly (() => void)[]): void {
     this.#writing = false;
     if (this.#onClosed !== null) return this.#onClosed();
     // A full disk must not stop the node here. The file is only a cache, and is written again at the next
     // topology change.
     if (error !== null) this.#onError(error);
-    this.#pauseTimer = setTimeout(() => {
-      this.#pauseTimer = null;
-      if (this.#next !== null) this.#write();
-    }, PAUSE_MS);
+    if (this.#waiting.length > 0) this.#write();
+    else
+      this.#pauseTimer = setTimeout(() => {
+        this.#pauseTimer = null;
+        if (this.#next !== null) this.#write();
+      }, PAUSE_MS);
+    for (const done of waiting) done();
   }
 }

@@ -35,6 +35,8 @@ import { ReplySender } from './reply-sender.ts';
 export interface RunnerOutputs {
   sendController(part: { sealReplies?: SealReply[]; reports?: ReplicaReport[] }): void;
   topologyChanged(change: Topology): void;
+  /** Makes the core's current topology durable, and then calls `done`. */
+  saveTopology(done: () => void): void;
   /** Called before each record is appended to the WAL. */
   beforeAppend(record: WalAppend): void;
   event(event: CoreEvent): void;
@@ -334,7 +336,11 @@ export class CoreRunner {
       case 'closeView':
         return effect.view.close();
       case 'sync':
-        return store.sync((error) => this.run(() => effect.done(error)));
+        return store.sync((error) => {
+          const done = (): void => this.run(() => effect.done(error));
+          if (effect.withTopology) this.#outputs.saveTopology(done);
+          else done();
+        });
       case 'clear':
         return store.clear(
           effect.from,

@@ -3,7 +3,8 @@
  * rest of the protocol this looks as if the voter had committed that many empty entries and then discarded its log.
  *
  * 1. The voter appends the first entry of its epoch, and so commits its whole log.
- * 2. When that log is decided, it stores its complete state and syncs the store.
+ * 2. When that log is decided, it stores its complete state and syncs the store. It also saves the node's topology, which
+ *    may become the only copy of the record's `jump`.
  * 3. It appends one metadata record to the WAL, which says that the stored state is also the state at the floor.
  * 4. When that record is durable, it continues at the floor.
  *
@@ -100,7 +101,8 @@ export class SoleVoterJump {
     host.store({
       kind: 'write',
       batch: isRecovery ? [row] : [],
-      done: (error) => (error === null ? host.store({ kind: 'sync', done: onSynced }) : onSynced(error)),
+      done: (error) =>
+        error === null ? host.store({ kind: 'sync', withTopology: true, done: onSynced }) : onSynced(error),
     });
   }
 }

@@ -35,7 +35,12 @@ export type StoreEffect =
       readonly done: (error: DiskError | null, result?: Page) => void;
     } & PageRange)
   | { readonly kind: 'closeView'; readonly view: StoreView }
-  | { readonly kind: 'sync'; readonly done: (error: DiskError | null) => void }
+  | {
+      readonly kind: 'sync';
+      /** If true, the node also makes its cached topology durable. */
+      readonly withTopology?: boolean;
+      readonly done: (error: DiskError | null) => void;
+    }
   | ({
       readonly kind: 'clear';
       /** Without this callback, an error stops the node. */
