@@ -528,17 +528,17 @@ class NodeShell {
     }
     this.#server.setServing(false);
     await this.#server.stop(Math.max(0, Math.min(500, deadline - performance.now())));
-    await this.#close();
+    await this.#close(!this.#isHalted);
   }
 
   #kill(): Promise<void> {
     this.#server?.kill();
-    return this.#close();
+    return this.#close(false);
   }
 
-  async #close(): Promise<void> {
+  async #close(isCleanStop: boolean): Promise<void> {
     this.#halt();
-    await this.#topologyFile.close();
+    await this.#topologyFile.close(isCleanStop);
     await this.#http?.stop();
     this.#guard?.close();
     await this.#directory.close();

@@ -179,10 +179,8 @@ describe('the policy', () => {
     await site.waitUntilSettled('r1');
     const ada = await site.user('ada', OWN);
     const signIn = () => outcomeOf(site.client('n3', { mode: 'direct', ...ada }).ready());
-    await soon(() =>
-      expect(readFileSync(join(site.directory, 'n3/TOPOLOGY'), 'latin1')).toContain(ada.token.slice(3, 19)),
-    );
     await site.nodes.get('n3')!.stop(0);
+    expect(readFileSync(join(site.directory, 'n3/TOPOLOGY'), 'latin1')).toContain(ada.token.slice(3, 19));
     await site.routers.get('r1')!.stop(0);
     // Neither reaches the other from now on.
     const nowhere = '127.0.0.1:1';

@@ -6,6 +6,10 @@ import { MemoryDisk } from '../../testing/memory-disk.ts';
 import { readTopology, TopologyFile } from './topology-file.ts';
 
 const PAUSE_MS = 500;
+const MOMENTS = [
+  ['during a write', async (): Promise<void> => {}],
+  ['in a pause', settle],
+] as const;
 
 useVirtualTime();
 
@@ -34,10 +38,7 @@ it('writes the first topology at once, and after a pause the newest of those tha
   expect(await storedAfter(10 * PAUSE_MS)).toEqual(topology(20));
 });
 
-it.each([
-  ['during a write', async (): Promise<void> => {}],
-  ['in a pause', settle],
-])('makes a topology durable without a pause, when asked %s', async (_, proceed) => {
+it.each(MOMENTS)('makes a topology durable without a pause, when asked %s', async (_, proceed) => {
   const disk = new MemoryDisk();
   const syncDirectory = vi.spyOn(disk, 'syncDirectory');
   const file = new TopologyFile(disk, (error) => expect.unreachable(error.message));
@@ -57,4 +58,14 @@ it('reports a failed durable write, and lets its caller continue', async () => {
   new TopologyFile(disk, (error) => seen.push(error)).saveDurably(topology(1), () => seen.push('done'));
   await settle();
   expect(seen).toEqual([failure, 'done']);
+});
+
+it.each(MOMENTS)('writes the newest topology at a clean stop %s', async (_, proceed) => {
+  const disk = new MemoryDisk();
+  const file = new TopologyFile(disk, (error) => expect.unreachable(error.message));
+  file.save(topology(1));
+  await proceed();
+  file.save(topology(2));
+  await Promise.all([file.close(true), settle()]);
+  expect(readTopology(disk)).toEqual(topology(2));
 });

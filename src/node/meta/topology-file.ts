@@ -59,6 +59,8 @@ export class TopologyFile {
   #pauseTimer: NodeJS.Timeout | null = null;
   /** Resolves the promise of `close`. Null until `close` is called. */
   #onClosed: (() => void) | null = null;
+  /** True once `close` has discarded whatever is not yet written. */
+  #isAbandoned = false;
 
   constructor(disk: Disk, onError: (error: DiskError) => void, cipher?: RecordCipher) {
     this.#disk = disk;
@@ -72,7 +74,10 @@ export class TopologyFile {
     if (!this.#writing && this.#pauseTimer === null && this.#onClosed === null) this.#write();
   }
 
-  /** Writes a topology without a pause, and calls `done` when it is durable or the failure has been reported. */
+  /**
+   * Writes a topology without a pause, and calls `done` when it is durable or the failure has been reported. After
+   * `close`, `done` is not called.
+   */
   saveDurably(topology: Topology, done: () => void): void {
     if (this.#pauseTimer !== null) clearTimeout(this.#pauseTimer);
     this.#pauseTimer = null;
@@ -83,14 +88,20 @@ export class TopologyFile {
 
   /**
    * Stops writing, and resolves when no write is running, so that the directory can be opened again. A topology
-   * that is still waiting is discarded.
+   * that is still waiting is written first if the stop is clean, and discarded otherwise.
    */
-  close(): Promise<void> {
+  close(isCleanStop = false): Promise<void> {
+    this.#isAbandoned = !isCleanStop;
     if (this.#pauseTimer !== null) clearTimeout(this.#pauseTimer);
     return new Promise((resolve) => {
       this.#onClosed = resolve;
-      if (!this.#writing) resolve();
+      if (!this.#writing) this.#finishClosing(resolve);
     });
+  }
+
+  #finishClosing(onClosed: () => void): void {
+    if (this.#next === null || this.#isAbandoned) onClosed();
+    else this.#write();
   }
 
   #write(): void {
@@ -106,17 +117,16 @@ export class TopologyFile {
     const onRenamed: Callback = (error) =>
       error === null && waiting.length > 0 ? this.#disk.syncDirectory('', finish) : finish(error);
     writeSyncedFile(this.#disk, TEMPORARY_NAME, bytes, (error) => {
-      if (error !== null || this.#onClosed !== null) finish(error);
+      if (error !== null || this.#isAbandoned) finish(error);
       else this.#disk.rename(TEMPORARY_NAME, TOPOLOGY_NAME, onRenamed);
     });
   }
 
   #finishWrite(error: DiskError | null, waiting: readonly (() => void)[]): void {
     this.#writing = false;
-    if (this.#onClosed !== null) return this.#onClosed();
-    // A full disk must not stop the node here. The file is only a cache, and is written again at the next
-    // topology change.
-    if (error !== null) this.#onError(error);
+    // A full disk must not stop the node here. The file is written again at the next topology change.
+    if (error !== null && !this.#isAbandoned) this.#onError(error);
+    if (this.#onClosed !== null) return this.#finishClosing(this.#onClosed);
     if (this.#waiting.length > 0) this.#write();
     else
       this.#pauseTimer = setTimeout(() => {

@@ -338,7 +338,7 @@ export class CoreRunner {
       case 'sync':
         return store.sync((error) => {
           const done = (): void => this.run(() => effect.done(error));
-          if (effect.withTopology) this.#outputs.saveTopology(done);
+          if (effect.withTopology && error === null) this.run(() => this.#outputs.saveTopology(done));
           else done();
         });
       case 'clear':

@@ -33,7 +33,7 @@ export const CONTROLLER_DEFAULTS = {
    * a failover starts.
    */
   // To start leading, a replica only has to receive the new record and fsync once, so a second is generous
-  // even on a stalled machine.
+  // even on a stalled machine. An index jump needs several fsyncs, and may succeed only after a backoff.
   leadTimeoutMs: 1_500,
   /**
    * A new leader is failed over if it commits nothing within this time. The time doubles with each
