@@ -53,6 +53,7 @@ const OPTIONAL = {
   TransactOperation: ['link'],
   TransactionItem: ['condition', 'expiresAt'],
   LogStamp: ['fence', 'oldestLock'],
+  LinkReport: ['relation', 'isSourceReadOnly'],
   TransactionRead: ['isRange', 'to', 'partition', 'modulus'],
   SnapshotOperation: ['view', 'holdMs', 'transaction', 'counter'],
   TransactionRequest: ['part', 'mayWait', 'vote', 'commitIndex', 'allVoters'],

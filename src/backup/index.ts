@@ -5,16 +5,19 @@
 export {
   type BackupProgress,
   ClusterReader,
-  checkPosition,
-  checkSplits,
   createBackup,
   explainReadError,
+  findLogBreak,
   HistoryLostError,
   LOG_REQUESTS_AT_A_TIME,
   LogFollower,
   type LogPage,
   type LogPosition,
+  marksOf,
+  type ReadHistory,
   type RequestOptions,
+  readCluster,
+  readHistory,
 } from './capture/index.ts';
 export * from './changes/index.ts';
 export {

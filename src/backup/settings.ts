@@ -27,6 +27,7 @@ import {
   type MoveSettings,
   type Topology,
 } from '../common/topology.ts';
+import { readCluster } from './capture/index.ts';
 import { type MergedPolicy, mergePolicy } from './policy-merge.ts';
 
 /** A cluster's users and settings, as plain JSON data. The same settings always give the same JSON text. */
@@ -85,16 +86,6 @@ function movesOf(moves: MoveSettings | null | undefined): Required<MoveSettings>
     leaderZone,
     ignoreSickNodes: moves?.ignoreSickNodes ?? false,
   };
-}
-
-/** Reads a cluster's topology, and whether it is secure. It needs the `administer` right. Rejects with RingkeepError. */
-export function readCluster({ admin }: RingkeepClient): Promise<{ topology: Topology; isSecure: boolean }> {
-  return admin.callRouter('settings', async (transport, endpoint, hello, timeoutMs) => {
-    const { topology, json } = await transport.adminStatus(endpoint, hello, { recordsTag: '' }, timeoutMs);
-    if (!topology?.clusterId) throw new RingkeepError('NOT_READY', 'the cluster is not formed yet');
-    const tls = JSON.parse(json || '{}').security?.tls ?? 'off';
-    return { topology, isSecure: tls !== 'off' };
-  });
 }
 
 /** Sends a query or a change of the access policy to a router. Rejects with RingkeepError. */

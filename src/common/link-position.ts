@@ -5,6 +5,7 @@
 import { asBuffer } from './bytes.ts';
 import { RingkeepError } from './errors.ts';
 import { isCount, isListOf, parseFields } from './json-shape.ts';
+import { recoveryEpochOf, type Topology } from './topology.ts';
 
 const POSITION_FORMAT = 1;
 
@@ -34,6 +35,18 @@ export interface Copy {
   readonly ends: readonly number[] | null;
 }
 
+/** An entry of each partition's log, by which a rollback is noticed. */
+export type Marks = readonly (readonly [index: number, entryTime: number])[];
+
+/** The partitions that `recover` has restarted, each with the epoch of its latest recovery. */
+export type Recoveries = readonly (readonly [partition: number, epoch: number])[];
+
+/** The state of the target itself, at a time when it had all that the position says. Lists are by the target's partitions. */
+export interface OwnHistory {
+  readonly marks: Marks;
+  readonly recoveries: Recoveries;
+}
+
 /** How much of its source a target has. */
 export interface LinkPosition {
   /** The id of the source. */
@@ -41,9 +54,12 @@ export interface LinkPosition {
   /** The target has the effects of all entries up to these indexes. */
   readonly indexes: readonly number[];
   /** The last entries that were read, by which a rollback of the source is noticed. */
-  readonly marks: readonly (readonly [index: number, entryTime: number])[];
+  readonly marks: Marks;
   /** The target has all writes that were acknowledged before this time, by the source's clock, unless it is copying. */
   readonly time: number;
+  /** The term of the source that was last followed. Version 0.3.0 has written neither this field nor the next. */
+  readonly term?: number | undefined;
+  readonly own?: OwnHistory | undefined;
   readonly copy?: Copy | undefined;
   /** When the last full copy began, by the source's clock. */
   readonly copiedAt?: number | undefined;
@@ -60,6 +76,13 @@ export interface LinkPosition {
 /** Returns whether a position includes the entries up to `indexes`. */
 export function hasPassed(position: Pick<LinkPosition, 'indexes'>, indexes: readonly number[]): boolean {
   return indexes.every((index, partition) => (position.indexes[partition] ?? -1) >= index);
+}
+
+/** Returns the recoveries that a topology records. */
+export function recoveriesOf({ records }: Pick<Topology, 'records'>): Recoveries {
+  return records.flatMap((record) =>
+    recoveryEpochOf(record) > 0 ? [[record.partition, recoveryEpochOf(record)] as const] : [],
+  );
 }
 
 /** Encodes a position row. */

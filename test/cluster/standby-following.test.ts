@@ -418,8 +418,9 @@ describe('a standby that falls behind', () => {
     await soon(async () => expect((await eu.admin.status()).links?.links).toMatchObject([{ state: 'gap' }]));
     expect((await pair.status()).waitingFor).toContain('promote or export us');
     await expect(pair.us.client.waitFor(eu.defaultSession.token)).rejects.toMatchObject({ code: 'TOO_OLD' });
+    await expect(pair.add(true)).rejects.toThrow(/us may have the only copy/);
     expect(await pair.us.client.count()).toBe(1);
-    await pair.add(true);
+    await pair.add(true, async () => {});
     await pair.expectSame();
   });
 });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connectPrimary } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
-import { type Member, promote, rejoin, switchOver, Target } from '../../src/link/index.ts';
+import { type Member, promote, rejoin, removeStandby, switchOver, Target } from '../../src/link/index.ts';
 import { NodeCore } from '../../src/node/core/index.ts';
 import { Participant } from '../../src/node/core/transactions/participant.ts';
 import { linkStandby } from '../../src/testing/index.ts';
@@ -32,6 +32,20 @@ function interruptBefore(member: Member, kind: string): void {
     member.changeRole = changeRole;
     return Promise.reject(interruption());
   };
+}
+
+/** Makes a switch-over lose both clusters just before it gives `dying` the role `kind`, as if its process had died. */
+function dyingSwitchOver(pair: Pair, dying: 'eu' | 'us', kind: string): Promise<unknown> {
+  const members = pair.connect();
+  let isDead = false;
+  for (const member of members) {
+    const changeRole = member.changeRole.bind(member);
+    member.changeRole = (change) => {
+      isDead ||= member.name === dying && change.kind === kind;
+      return isDead ? Promise.reject(interruption()) : changeRole(change);
+    };
+  }
+  return switchOver(...members, { signal });
 }
 
 describe('a promotion', () => {
@@ -230,19 +244,54 @@ describe('a switch-over', () => {
     expect((await pair.status()).waitingFor).toContain('standby rejoin');
   });
 
+  it.each(['promoting', 'primary'])(
+    'reopens the primary if the standby cannot take the role %s',
+    async (kind) => {
+      const { pair, eu, us } = await startPair();
+      await pair.follow();
+      interruptBefore(pair.us, kind);
+      await expect(switchOver(pair.eu, pair.us, { signal })).rejects.toThrow(/eu takes writes again/);
+      const session = eu.session();
+      await eu.put('after', 1, { session });
+      await us.waitFor(session.token);
+      await pair.expectSame();
+      expect(await switchOver(pair.eu, pair.us, { signal })).toMatchObject({ term: 2 });
+    },
+  );
+
+  it('is cancelled by the service if its command has died after deposing the primary', async () => {
+    const { pair, eu, us } = await startPair();
+    const stop = await pair.follow();
+    await expect(dyingSwitchOver(pair, 'us', 'primary')).rejects.toThrow(/unfinished/);
+    await stop();
+    for (const { admin } of [eu, us]) expect((await admin.health()).status).toBe('degraded');
+    pair.serve({ abandonedMs: 100 });
+    await soon(() => eu.put('a', 1));
+    await pair.expectSame();
+  });
+
+  it('stops no write if the disk of the standby is full', async () => {
+    const { pair, eu, clusters } = await startPair();
+    await pair.follow();
+    const { revision } = await pair.eu.readRole();
+    await clusters[1].nodes[0]!.fillDisk();
+    await expect(switchOver(pair.eu, pair.us, { signal })).rejects.toThrow(
+      /us cannot take writes.*disk is full/,
+    );
+    expect(await pair.eu.readRole()).toMatchObject({ revision });
+    await eu.put('a', 1);
+  });
+
   it('can be repeated after an interruption at each later step', async () => {
     const { pair, eu, us } = await startPair();
     await pair.follow();
     await eu.put('before', 1);
-    for (const [member, kind] of [
-      [pair.us, 'promoting'],
-      [pair.us, 'primary'],
-      [pair.eu, 'standby'],
+    for (const [name, kind] of [
+      ['us', 'promoting'],
+      ['us', 'primary'],
+      ['eu', 'standby'],
     ] as const) {
-      interruptBefore(member, kind);
-      await expect(switchOver(pair.eu, pair.us, { signal })).rejects.toThrow(
-        /unfinished, so repeat the command/,
-      );
+      await expect(dyingSwitchOver(pair, name, kind)).rejects.toThrow(/unfinished, so repeat the command/);
       await expect(eu.put('between', 1)).rejects.toMatchObject(READ_ONLY);
     }
     expect(await switchOver(pair.eu, pair.us, { signal })).toMatchObject({ term: 2 });
@@ -357,6 +406,20 @@ describe('connectPrimary', () => {
     await expect(connectPrimary([eu.url, us.url], options)).rejects.toThrow(
       /UNAVAILABLE.*role standby in term 2/,
     );
+  });
+});
+
+describe('a standby that was made independent', () => {
+  it('is neither preferred by connectPrimary, nor recommended as the primary', async () => {
+    const { pair, clusters } = await startPair();
+    const urls = clusters.map(({ url }) => url);
+    await (await pair.follow())();
+    await removeStandby(pair.eu, ['us']);
+    await promote(pair.us, { signal });
+    await expect(connectPrimary(urls)).rejects.toThrow(/both take writes, and are no longer linked/);
+    expect((await pair.status()).waitingFor).toContain('they are not linked');
+    await removeStandby(pair.us, ['eu']);
+    await expect(connectPrimary(urls)).rejects.toThrow(/no longer linked/);
   });
 });
 

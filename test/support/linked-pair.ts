@@ -108,8 +108,9 @@ export class Pair {
     return [memberOf('eu', this.#urls[0]), memberOf('us', this.#urls[1])];
   }
 
-  add(copyAgain = false): Promise<boolean> {
-    return addStandby(this.eu, this.us, { copyAgain, signal });
+  /** With `confirm`, the copy may erase writes that only us has. */
+  add(copyAgain = false, confirm?: (warning: string) => Promise<void>): Promise<boolean> {
+    return addStandby(this.eu, this.us, { copyAgain, confirm, signal });
   }
 
   /** Starts a service, and returns the function that stops it. */

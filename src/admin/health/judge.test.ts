@@ -510,15 +510,29 @@ describe('links', () => {
   });
 
   it.each([
-    ['switching', 'unavailable', 'role_changing'],
-    ['promoting', 'unavailable', 'role_changing'],
-    ['deposed', 'degraded', 'role_deposed'],
-    ['primary', 'degraded', 'link_blocked out:id'],
-  ] as const)('gives a switch-over a minute in the role %s', (role, health, problem) => {
+    ['switching', 'degraded', 'unavailable', 'role_changing'],
+    ['promoting', 'degraded', 'unavailable', 'role_changing'],
+    ['deposed', 'degraded', 'degraded', 'role_deposed'],
+    ['primary', 'healthy', 'degraded', 'link_blocked out:id'],
+  ] as const)('judges the role %s as %s for a minute, and then as %s', (role, atFirst, health, problem) => {
     const idle = { ...UNKNOWN, waitingFor: 'the roles' };
-    expect(outline(linked(idle, { role }, 59_000))).toEqual(['healthy', problem]);
+    expect(outline(linked(idle, { role }, 59_000))).toEqual([atFirst, problem]);
     expect(outline(linked(idle, { role }, 61_000))).toEqual([health, problem]);
   });
+
+  it('does not find a standby healthy whose primary takes no writes either', () => {
+    const facts = linked({ direction: 'in', isSourceReadOnly: true }, { role: 'standby', primary: 'eu' }, 0);
+    expect(outline(facts)).toEqual(['degraded', 'link_blocked in:id']);
+  });
+
+  it.each<Partial<LinkStatus>>([{ relation: 'diverged' }, { relation: 'incomplete' }, {}])(
+    'advises no new copy after a gap with %j',
+    (link) => {
+      const { action } = judge(linked({ state: 'gap', ...link })).problems[0]!;
+      expect(action).toContain('may have the only copy');
+      expect(action).not.toContain('--copy-again');
+    },
+  );
 
   it.each([
     ['standby', 'out', "standby add 'a; b' --of THIS_CLUSTER --copy-again"],
@@ -526,7 +540,7 @@ describe('links', () => {
     ['region', 'in', "region remove 'a; b'"],
     ['region', 'out', 'region remove THIS_REGION'],
   ] as const)('names the command for a gap in a %s link (%s)', (kind, direction, command) => {
-    const { problems } = judge(linked({ kind, direction, peer: 'a; b', state: 'gap' }));
+    const { problems } = judge(linked({ kind, direction, peer: 'a; b', state: 'gap', relation: 'behind' }));
     expect(problems[0]!.action).toContain(`\`ringkeep ${command}\``);
   });
 });

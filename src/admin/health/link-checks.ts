@@ -23,7 +23,7 @@ export function linkSubject({ direction, peerId }: LinkStatus): string {
 }
 
 /** A cluster does not know the name by which operators call it, so commands have a placeholder for it. */
-function standbyAdvice({ direction, peer, peerId }: LinkStatus): Advice {
+function standbyAdvice({ direction, peer, peerId, relation }: LinkStatus): Advice {
   const name = shellQuote(peer);
   const [primary, standby] = direction === 'out' ? ['THIS_CLUSTER', name] : [name, 'THIS_CLUSTER'];
   const inspect = `\`ringkeep standby status ${primary} ${standby}\` names the next step.`;
@@ -33,7 +33,11 @@ function standbyAdvice({ direction, peer, peerId }: LinkStatus): Advice {
       direction === 'out'
         ? `${inspect} A former primary needs \`ringkeep standby rejoin ${standby} --of ${primary} --lost FILE\`.`
         : inspect,
-    repair: `Run \`ringkeep standby add ${standby} --of ${primary} --copy-again\`. The standby cannot be promoted until that copy is complete.`,
+    // A service of version 0.3.0 does not report the relation.
+    repair:
+      relation === 'behind'
+        ? `Run \`ringkeep standby add ${standby} --of ${primary} --copy-again\`. The standby cannot be promoted until that copy is complete.`
+        : `The standby may have the only copy of some writes, so export it before it copies again. ${inspect}`,
     retire:
       direction === 'out'
         ? `If the standby is gone for good, run \`ringkeep standby remove ${shellQuote(peerId)} --of ${primary}\`.`
@@ -78,6 +82,13 @@ function problemOf(link: LinkStatus, isRoleNew: boolean): HealthProblem | null {
       message: `The ${name} cannot start.${reason}`,
       action: `${unblock} ${retire}`,
     };
+  if (link.isSourceReadOnly && link.kind === 'standby')
+    return {
+      kind: 'link_blocked',
+      severity: 'warning',
+      message: `Neither cluster of the ${name} takes writes.`,
+      action: unblock,
+    };
   if (state === 'copying')
     return {
       kind: 'link_copying',
@@ -105,7 +116,7 @@ function roleProblems({ role, primary }: LinksStatus, isRoleNew: boolean): Healt
     return [
       {
         kind: 'role_deposed',
-        severity: isRoleNew ? 'notice' : 'warning',
+        severity: 'warning',
         message: `This cluster was replaced as the primary by ${primary}. It takes no writes, and does not follow that cluster.`,
         action: `Run \`ringkeep standby rejoin THIS_CLUSTER --of ${other} --lost FILE\`. After an interrupted switch-over, repeat ${switchOver} instead.`,
       },
@@ -118,7 +129,7 @@ function roleProblems({ role, primary }: LinksStatus, isRoleNew: boolean): Healt
   return [
     {
       kind: 'role_changing',
-      severity: isRoleNew ? 'notice' : 'critical',
+      severity: isRoleNew ? 'warning' : 'critical',
       message: `This cluster takes no writes, because its ${change} ${isRoleNew ? 'is in progress' : 'is stuck'}.`,
       action: `If the command has ended, ${remedy}.`,
     },
@@ -128,7 +139,7 @@ function roleProblems({ role, primary }: LinksStatus, isRoleNew: boolean): Healt
 /** Returns the problems of the cluster's role and of its links. */
 export function linkProblems({ links, now, roleChangedAt = 0 }: ClusterFacts): HealthProblem[] {
   if (links === undefined) return [];
-  // A switch-over passes through every role and stops the link, which must not alarm anybody.
+  // A switch-over passes through every role and stops the link, which is no emergency.
   const isRoleNew = Math.abs(now - roleChangedAt) <= ROLE_CHANGE_WARNING_MS;
   const ofRole = roleProblems(links, isRoleNew);
   // The advice on links assumes that the cluster is a primary or a standby.

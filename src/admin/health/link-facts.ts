@@ -1,11 +1,12 @@
 /** Defines what a cluster reports about its role and its links to other clusters (docs/operate/standby.md). */
 import type { RoleKind } from '../../common/cluster-role.ts';
+import type { Relation } from '../../common/link-history.ts';
 
 /** The states that a link's service reports. */
 export const LINK_STATES: readonly LinkState[] = ['copying', 'following', 'gap', 'unknown'];
 
 /**
- * The state of a link. The target is not consistent while it is `copying`. After a `gap`, it is consistent but gets no
+ * The state of a link. The target is not consistent while it is `copying`. After a `gap`, it gets no
  * more writes. The state is `unknown` until a service that reaches the target has reported to this controller.
  */
 export type LinkState = 'copying' | 'following' | 'gap' | 'unknown';
@@ -22,6 +23,10 @@ export interface LinkStatus {
   readonly peerId: string;
   /** What the link's service has last reported. */
   readonly state: LinkState;
+  /** How the target's history relates to the source's. Absent in the state `unknown`, and with a service of version 0.3.0. */
+  readonly relation?: Relation;
+  /** True if the source takes no writes either, because of its role. Absent otherwise. */
+  readonly isSourceReadOnly?: boolean;
   /** How far the target is behind, in ms. It grows while the service is silent. Null while copying, or if unknown. */
   readonly lagMs: number | null;
   /** The time since the last report, or since this controller has known the link, in ms. */

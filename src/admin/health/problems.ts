@@ -134,14 +134,11 @@ export type ProblemKind =
    */
   | 'backup_clock_wrong'
   /**
-   * Critical. A switch-over or a promotion is unfinished, so the cluster takes no writes. It is a notice for the first
+   * Critical. A switch-over or a promotion is unfinished, so the cluster takes no writes. It is a warning for the first
    * 60 s (`ROLE_CHANGE_WARNING_MS`).
    */
   | 'role_changing'
-  /**
-   * Warning. Another cluster has become the primary, and this one has not rejoined it. It is a notice for the first
-   * 60 s (`ROLE_CHANGE_WARNING_MS`).
-   */
+  /** Warning. Another cluster has become the primary, and this one has not rejoined it. */
   | 'role_deposed'
   /** Warning. A link has stopped, because its source was rolled back or no longer has the log that it needs. */
   | 'link_gap'
@@ -151,8 +148,8 @@ export type ProblemKind =
    */
   | 'link_not_running'
   /**
-   * Warning. A service runs, but cannot start its link, as when a former primary has not rejoined. It is a notice for
-   * 60 s (`ROLE_CHANGE_WARNING_MS`) after a change of roles.
+   * Warning. A service runs, but cannot start its link, as when a former primary has not rejoined; that is a notice for
+   * 60 s (`ROLE_CHANGE_WARNING_MS`) after a change of roles. Or neither a standby nor its primary takes writes.
    */
   | 'link_blocked'
   /** Warning. A link is more than 60 s (`LINK_LAG_WARNING_MS`) behind. */

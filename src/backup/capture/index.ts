@@ -8,10 +8,9 @@ export {
   type RequestOptions,
 } from './cluster-reader.ts';
 export { type BackupProgress, type CreateOptions, createBackup } from './create.ts';
+export { findLogBreak, marksOf, type ReadHistory, readCluster, readHistory } from './history.ts';
 export { LogFollower } from './log-follower.ts';
 export {
-  checkPosition,
-  checkSplits,
   explainReadError,
   HistoryLostError,
   type LogPosition,

@@ -35,6 +35,20 @@ interface OfFlags extends LinkFlags {
   readonly of: string;
 }
 
+interface YesFlags extends LinkFlags {
+  readonly yes: boolean;
+}
+
+/** Returns the function through which a command asks before it gives up writes. */
+function confirmerOf({ yes, json }: YesFlags): (warning: string) => Promise<void> {
+  return async (warning) => {
+    const text = escapeText(warning);
+    if (yes && !json) printNote(`warning: ${text}`);
+    if (yes || (isInteractive() && !json && (await confirm(`Warning: ${text}. Continue?`)))) return;
+    throw invalidArgument(`${warning}; --yes continues anyway`);
+  };
+}
+
 function pairOf(one: string, other: string, flags: LinkFlags): [Member, Member] {
   return [memberAt(endpointOf(one, flags), flags), memberAt(endpointOf(other, flags), flags)];
 }
@@ -42,10 +56,13 @@ function pairOf(one: string, other: string, flags: LinkFlags): [Member, Member] 
 const isoTime = (time: number | null): string | null => (time === null ? null : new Date(time).toISOString());
 
 /** Implements `standby add`. */
-export async function add(name: string, flags: OfFlags & { readonly copyAgain: boolean }): Promise<void> {
+export async function add(
+  name: string,
+  flags: OfFlags & YesFlags & { readonly copyAgain: boolean },
+): Promise<void> {
   const [primary, standby] = pairOf(flags.of, name, flags);
   const isCopying = await using([primary, standby], (signal) =>
-    addStandby(primary, standby, { copyAgain: flags.copyAgain, signal }),
+    addStandby(primary, standby, { copyAgain: flags.copyAgain, confirm: confirmerOf(flags), signal }),
   );
   const text = isCopying
     ? `${standby.name} is a read-only standby of ${primary.name}. The service copies the data, and then follows:\n  ringkeep standby run ${shellQuote(primary.name)} ${shellQuote(standby.name)}`
@@ -74,11 +91,13 @@ export function run(
   );
 }
 
-function formatStatus({ clusters, standby, state, lagMs, completeBefore, waitingFor }: PairStatus): string {
+function formatStatus(found: PairStatus): string {
+  const { clusters, standby, state, relation, lagMs, completeBefore, waitingFor } = found;
   const rows = clusters.map(({ name, role, term }) => [name, role ?? 'no answer', `${term ?? '-'}`]);
   const isUnlinked = standby === null && clusters.every(({ error }) => error === null);
   const lines = [
     `State: ${isUnlinked ? 'no link' : state}`,
+    relation !== null && !/^(same|behind)$/.test(relation) && `History: ${relation}`,
     lagMs !== null &&
       `Lag: ${formatElapsed(lagMs)}; ${standby} has all writes before ${isoTime(completeBefore)}`,
     waitingFor !== '' && `Waiting for: ${escapeText(waitingFor)}`,
@@ -97,26 +116,31 @@ export async function status(one: string, other: string, flags: LinkFlags): Prom
 }
 
 /** Implements `standby switch-over`. */
-export async function switchRoles(from: string, to: string, flags: LinkFlags): Promise<void> {
+export async function switchRoles(from: string, to: string, flags: YesFlags): Promise<void> {
   const [former, primary] = pairOf(from, to, flags);
   const result = await using([former, primary], (signal) => {
     const note = `still waiting for ${primary.name} to take over; \`ringkeep standby status\` shows why`;
     const timer = flags.json ? undefined : setTimeout(() => printNote(note), SILENCE_MS);
-    return switchOver(former, primary, { signal }).finally(() => clearTimeout(timer));
+    return switchOver(former, primary, { confirm: confirmerOf(flags), signal }).finally(() =>
+      clearTimeout(timer),
+    );
   });
   const text =
     `${primary.name} is the primary in term ${result.term}, and ${former.name} is its standby. ` +
-    `Writes stopped for ${formatElapsed(result.pausedMs)}, and none was lost.\nPrograms must connect to ${primary.name} now.`;
+    `Writes stopped for ${formatElapsed(result.pausedMs)}, and none was lost.\nPrograms must connect to ${primary.name} now.\n` +
+    `${former.name} is rebuilding its followers. It can take over again once this exits with 0:\n  ringkeep standby status ${shellQuote(primary.name)} ${shellQuote(former.name)}`;
   await printResult(flags, { primary: primary.name, standby: former.name, ...result }, text);
 }
 
 /** Implements `standby promote`. */
 export async function promoteStandby(
   name: string,
-  flags: LinkFlags & { readonly force: boolean },
+  flags: YesFlags & { readonly force: boolean },
 ): Promise<void> {
   const member = memberAt(endpointOf(name, flags), flags);
-  const result = await using([member], (signal) => promote(member, { force: flags.force, signal }));
+  const result = await using([member], (signal) =>
+    promote(member, { force: flags.force, confirm: confirmerOf(flags), signal }),
+  );
   const completeBefore = isoTime(result.completeBefore);
   const former = escapeText(member.role.standbys[0]?.name ?? '');
   const lines = [
@@ -140,7 +164,7 @@ export async function promoteStandby(
 /** Implements `standby rejoin`. */
 export async function rejoinPrimary(
   name: string,
-  flags: OfFlags & { readonly lost: string; readonly yes: boolean },
+  flags: OfFlags & YesFlags & { readonly lost: string },
 ): Promise<void> {
   requireWritable(flags.lost);
   const [former, primary] = pairOf(name, flags.of, flags);

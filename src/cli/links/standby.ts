@@ -49,6 +49,7 @@ function addRoutineCommands(standby: Command, setStatus: SetStatus): void {
     .argument('<standby>', 'the empty cluster')
     .requiredOption('--of <primary>', 'the cluster to copy')
     .option('--copy-again', 'begin a new copy into an existing standby, as is needed after a gap', false)
+    .option('--yes', 'do not ask if the standby may have the only copy of some writes', false)
     .action(repeatable(add, setStatus));
 
   const runHelp = 'It follows in the direction that the roles say. A second service stands by.';
@@ -70,13 +71,15 @@ function addRoleCommands(standby: Command, setStatus: SetStatus): void {
   declare(standby, 'switch-over', 'exchange the roles without losing a write', 'eu us', switchHelp)
     .argument('<primary>', 'the current primary')
     .argument('<standby>', 'the cluster that takes over')
+    .option('--yes', 'do not ask for confirmation', false)
     .action(repeatable(switchRoles, setStatus));
 
   const promoteHelp =
     'The latest writes of the primary may be lost. If it still answers, use switch-over instead.';
   declare(standby, 'promote', 'make a standby the primary after the primary was lost', 'us', promoteHelp)
     .argument('<standby>', 'the cluster that takes over')
-    .option('--force', 'also promote a standby that is still copying, or a former primary', false)
+    .option('--force', 'also promote a standby that is incomplete, or a former primary', false)
+    .option('--yes', 'do not ask for confirmation', false)
     .action(repeatable(promoteStandby, setStatus));
 
   const rejoinHelp =

@@ -49,6 +49,7 @@ import {
   NearCache,
   type PageOptions,
   PendingCalls,
+  recentTopologyOf,
   resolveCacheOptions,
   Scheduler,
   scanPages,
@@ -85,6 +86,7 @@ const KEYSPACE_NAMES: ReadonlySet<string> = new Set(['codec', 'ack', 'cache']);
  */
 export class RingkeepClient extends DefaultKeyspace {
   readonly #runner: OperationRunner;
+  readonly #recentTopology: ReturnType<typeof recentTopologyOf>;
   readonly #reporter: ClientReporter;
   readonly #closeController: AbortController;
   readonly #destroyController: AbortController;
@@ -143,6 +145,7 @@ export class RingkeepClient extends DefaultKeyspace {
     this.#destroyController = destroyController;
     this.defaultSession = session;
     this.#reporter = reporter;
+    this.#recentTopology = recentTopologyOf(transport, endpoints);
     this.#runner = runner;
     closeController.signal.addEventListener('abort', () => admin.close?.());
     allowManyListeners(this.#destroyController.signal);
@@ -339,7 +342,10 @@ export class RingkeepClient extends DefaultKeyspace {
    * }
    */
   waitFor(token: string, options: WaitOptions = {}): Promise<void> {
-    return this.context.calls.run(() => waitForSession(this.context, token, options), 'waitFor');
+    return this.context.calls.run(
+      () => waitForSession(this.context, token, options, this.#recentTopology),
+      'waitFor',
+    );
   }
 
   /**

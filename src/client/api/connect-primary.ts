@@ -1,15 +1,16 @@
 /**
  * Finds the primary among linked clusters. It reads their roles from the topology, which every user may watch.
  * INVARIANT: a cluster is not chosen if another one that answers has a higher term, even a read-only one.
+ * INVARIANT: of two clusters that take writes, one is chosen only if it has replaced the other.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { isRefusedLogin } from '../../admin/survey/index.ts';
 import { maxOf } from '../../common/arrays.ts';
 import { type ClusterRole, isReadOnly, NO_ROLE } from '../../common/cluster-role.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
-import type { Topology } from '../../common/topology.ts';
-import { makeHello, type Subscription } from '../../wire/protocol/index.ts';
+import { isReplacedBy } from '../../common/link-history.ts';
 import { invalid } from '../calls/index.ts';
+import { readTopology } from '../features/index.ts';
 import { connectorOf, RingkeepClient } from './client.ts';
 import { type ConnectOptions, type ResolvedOptions, resolveOptions } from './connect-options.ts';
 
@@ -23,34 +24,30 @@ interface Answer {
 
 /** Resolves with the first answer of a cluster's endpoints, or with the most telling of their errors. */
 async function ask(options: ResolvedOptions): Promise<Answer | RingkeepError> {
-  const { endpoints, connectTimeoutMs } = options;
-  const connector = connectorOf(options);
-  const watches: Subscription[] = [];
-  const watch = (address: string): Promise<Topology> =>
-    new Promise((onTopology, reject) => {
-      const onEnd = (error: RingkeepError | null): void =>
-        reject(error ?? new RingkeepError('UNAVAILABLE', 'the connection has ended'));
-      const hello = makeHello({ role: 'client' });
-      watches.push(connector.watchTopology(address, hello, { onTopology, onEnd }, { connectTimeoutMs }));
-    });
   try {
-    const { clusterId, role } = await Promise.any(endpoints.map(watch));
+    const { clusterId, role } = await readTopology(connectorOf(options), options);
     return { options, clusterId, role: role ?? NO_ROLE };
   } catch (error) {
     const errors: RingkeepError[] = (error as AggregateError).errors;
     return errors.find(isRefusedLogin) ?? errors[0]!;
-  } finally {
-    for (const each of watches) each.close();
   }
 }
 
 function choose(answers: readonly Answer[]): Answer | undefined {
   const term = maxOf(answers.map(({ role }) => role.term));
-  const [chosen, ...others] = answers.filter(({ role }) => role.term === term && !isReadOnly(role));
-  const rival = others.find(({ clusterId }) => clusterId !== chosen!.clusterId);
+  const writable = answers.filter(({ role }) => !isReadOnly(role));
+  const chosen = writable.find(({ role }) => role.term === term);
+  if (chosen === undefined) return undefined;
+  // A cluster that was never linked may be the empty replacement of a lost one.
+  const rival = writable.find(
+    ({ clusterId, role }) =>
+      clusterId !== chosen.clusterId &&
+      (role.term === term || (role.term > 0 && !isReplacedBy(role, chosen))),
+  );
   if (rival === undefined) return chosen;
+  const terms = rival.role.term === term ? ` in term ${term}` : ', and are no longer linked';
   throw invalid(
-    `the clusters at ${chosen!.options.endpoints} and ${rival.options.endpoints} both take writes in term ${term}, so neither is the standby of the other`,
+    `the clusters at ${chosen.options.endpoints} and ${rival.options.endpoints} both take writes${terms}, so neither is the standby of the other; name only the one that the program is to use`,
   );
 }
 
@@ -85,7 +82,6 @@ export async function connectPrimary(
     const results = await Promise.all(clusters.map(ask));
     const errors = results.filter((result) => result instanceof RingkeepError);
     const chosen = choose(results.filter((result): result is Answer => !(result instanceof RingkeepError)));
-    // A cluster that was never linked may be the empty replacement of a lost one.
     if (chosen !== undefined && (chosen.role.term > 0 || errors.length === 0)) {
       const connector = connectorOf(chosen.options);
       return new RingkeepClient(chosen.options, connector, connector);

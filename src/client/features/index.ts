@@ -30,6 +30,7 @@ export {
   rangeOf,
   rangeOfKey,
 } from './range.ts';
+export { readTopology, recentTopologyOf } from './read-topology.ts';
 export { ReadView } from './read-view.ts';
 export {
   type CountOptions,

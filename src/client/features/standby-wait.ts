@@ -4,12 +4,15 @@
  */
 import { RingkeepError } from '../../common/errors.ts';
 import { TERM_VERSION_GAP } from '../../common/limits.ts';
+import { copiedPosition, type History, judgeCopy } from '../../common/link-history.ts';
 import {
   decodePosition,
   type LinkPosition,
   POSITION_KEY,
+  recoveriesOf,
   STANDBY_KEYSPACE,
 } from '../../common/link-position.ts';
+import type { Topology } from '../../common/topology.ts';
 import {
   type CallOptions,
   checkOptionNames,
@@ -23,14 +26,15 @@ import type { KeyspaceContext } from './context.ts';
 import { getStored } from './stored-values.ts';
 
 const POLL_MS = 25;
+const NOT_YET = 'the writes of the session have not reached the standby yet';
 const WAIT_NAMES: ReadonlySet<string> = new Set(['timeoutMs', 'signal']);
 
 /** Options of `waitFor`. */
 export type WaitOptions = Pick<CallOptions, 'timeoutMs' | 'signal'>;
 
-/** Returns whether a position includes a session's log indexes. Throws if it never will. */
+/** Returns whether a position includes a session's log indexes. Throws if they cannot be compared. */
 function includes(position: LinkPosition, wanted: ReadonlyMap<number, number>): boolean {
-  const { indexes, copy, rejoin, promotion } = position;
+  const { indexes, copy, rejoin } = position;
   // The primary then issues the same indexes again.
   if (position.isRolledBack) throw new RingkeepError('TOO_OLD', `the link has stopped: ${position.gap}`);
   let hasAll = copy === undefined && rejoin === undefined;
@@ -42,19 +46,39 @@ function includes(position: LinkPosition, wanted: ReadonlyMap<number, number>): 
       );
     hasAll &&= index <= (reached ?? 0);
   }
-  if (!hasAll && promotion !== undefined)
-    throw new RingkeepError(
-      'WRITE_LOST',
-      'this standby was promoted before all writes of the session had arrived',
-    );
   return hasAll;
 }
 
-/** Implements `RingkeepClient.waitFor`. */
+/**
+ * Returns why a cluster lacks the writes of a session, or null if it has them. Throws if it never will. Without a topology, and
+ * for a position that has recorded no recoveries, only the position counts.
+ */
+function findLack(position: LinkPosition, hasAll: boolean, topology: Topology | null): string | null {
+  const role = topology?.role;
+  const history: History | undefined = role
+    ? {
+        name: 'the standby',
+        role,
+        position,
+        recoveries: position.own ? recoveriesOf(topology) : [],
+        rolledBack: null,
+      }
+    : undefined;
+  if (history ? copiedPosition(history) !== null : position.promotion === undefined)
+    return hasAll ? (history ? judgeCopy(history).incomplete : null) : NOT_YET;
+  if (hasAll) return null;
+  throw new RingkeepError(
+    'WRITE_LOST',
+    'this standby was promoted before all writes of the session had arrived',
+  );
+}
+
+/** Implements `RingkeepClient.waitFor`. The topology shows recoveries that no service has noticed. */
 export async function waitForSession(
   context: KeyspaceContext,
   token: string,
   options: WaitOptions,
+  recentTopology: () => Promise<Topology | null>,
 ): Promise<void> {
   checkOptionNames('waitFor', options, WAIT_NAMES);
   checkSignal(options.signal);
@@ -66,11 +90,11 @@ export async function waitForSession(
   for (;;) {
     const { found, value } = await getStored(standby, POSITION_KEY, deadline.nextOptions);
     if (!found) throw invalid('this cluster is not a standby; call waitFor on a client of the standby');
-    if (includes(decodePosition(value), wanted)) return;
+    const position = decodePosition(value);
+    const hasAll = includes(position, wanted);
+    const lack = hasAll || position.promotion ? findLack(position, hasAll, await recentTopology()) : NOT_YET;
+    if (lack === null) return;
     if (!(await deadline.pause(POLL_MS)))
-      throw new RingkeepError(
-        'DEADLINE_EXCEEDED',
-        'the writes of the session have not reached the standby yet; see `ringkeep standby status`',
-      );
+      throw new RingkeepError('DEADLINE_EXCEEDED', `${lack}; see \`ringkeep standby status\``);
   }
 }

@@ -3,6 +3,7 @@
 import { HEALTH_STATES, LINK_STATES } from '../../admin/health/index.ts';
 import { type ClusterEventKind, EVENT_SEVERITIES } from '../../common/cluster-event.ts';
 import { ROLE_KINDS } from '../../common/cluster-role.ts';
+import { RELATIONS } from '../../common/link-history.ts';
 import { AVOIDANCE_REASONS, type Avoidance } from '../../common/topology.ts';
 import {
   choice,
@@ -139,16 +140,26 @@ const BACKUP_VERIFICATION = object('BackupVerification', {
   ),
 });
 
-const CLUSTER_LINK = object('ClusterLink', {
-  kind: choice('`standby` copies all keyspaces, and `region` the shared ones.', ['standby', 'region']),
-  direction: choice('`out` if this cluster is the source, and `in` if it is the target.', ['in', 'out']),
-  peer: text('The name of the other cluster.'),
-  peerId: text('The id of the other cluster.'),
-  state: choice("What the link's service has last reported.", LINK_STATES),
-  lagMs: orNull(number('How far the target is behind. Null while the state is `copying` or `unknown`.')),
-  silentMs: number('The time since the last report, or since the controller has known the link.'),
-  waitingFor: text('What the link waits for, or its last error. Empty if there is neither.'),
-});
+const CLUSTER_LINK = object(
+  'ClusterLink',
+  {
+    kind: choice('`standby` copies all keyspaces, and `region` the shared ones.', ['standby', 'region']),
+    direction: choice('`out` if this cluster is the source, and `in` if it is the target.', ['in', 'out']),
+    peer: text('The name of the other cluster.'),
+    peerId: text('The id of the other cluster.'),
+    state: choice("What the link's service has last reported.", LINK_STATES),
+    lagMs: orNull(number('How far the target is behind. Null while the state is `copying` or `unknown`.')),
+    silentMs: number('The time since the last report, or since the controller has known the link.'),
+    waitingFor: text('What the link waits for, or its last error. Empty if there is neither.'),
+  },
+  {
+    relation: choice(
+      "How the target's history relates to the source's. Absent if that is unknown.",
+      RELATIONS,
+    ),
+    isSourceReadOnly: flag('True if the source takes no writes either, because of its role.'),
+  },
+);
 
 const CLUSTER_LINKS = object('ClusterLinks', {
   role: choice("The cluster's role. Only `primary` and `none` take writes.", ROLE_KINDS),

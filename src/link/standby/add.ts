@@ -5,6 +5,7 @@ import { readMembership } from '../../client/shared/index.ts';
 import { isLinked, isReadOnly, type LinkedCluster } from '../../common/cluster-role.ts';
 import {
   beginCopy,
+  compareHistories,
   compareValueLimits,
   type Member,
   orderCopy,
@@ -12,11 +13,15 @@ import {
   Target,
   usedKeyspaces,
 } from '../stream/index.ts';
+import { exportCommand } from './advice.ts';
+import { askFirst, type CommandOptions } from './confirmation.ts';
 import {
   becomeStandby,
+  cancelPromotion,
   defersTo,
   describeRole,
   isFollowing,
+  isSuccessor,
   readRoles,
   register,
   unregister,
@@ -34,13 +39,15 @@ export async function checkPair(primary: Member, standby: Member): Promise<void>
   await checkSecurity(primary, standby);
 }
 
-async function checkEmpty(standby: Member, signal: AbortSignal): Promise<void> {
+async function checkEmpty(
+  standby: Member,
+  signal: AbortSignal,
+  advice = '--of names the primary',
+): Promise<void> {
   const [used] = await usedKeyspaces(standby, STANDBY_SCOPE, signal);
   if (used === undefined) return;
   const where = used === '' ? 'the default keyspace' : `keyspace ${JSON.stringify(used)}`;
-  throw invalid(
-    `${standby.name} has keys in ${where}, but a new standby must be empty; --of names the primary`,
-  );
+  throw invalid(`${standby.name} has keys in ${where}, but a new standby must be empty; ${advice}`);
 }
 
 /** Links two clusters, or leaves both as they were. */
@@ -65,29 +72,45 @@ async function link(primary: Member, standby: Member, signal: AbortSignal): Prom
   }
 }
 
+interface AddOptions extends CommandOptions {
+  readonly copyAgain?: boolean;
+}
+
+/** Lets an existing standby follow its primary, through a new copy if that is asked for or none has begun. */
+async function addAgain(primary: Member, standby: Member, options: AddOptions): Promise<boolean> {
+  const { copyAgain = false, signal } = options;
+  if (standby.role.kind === 'promoting') await cancelPromotion(standby);
+  const target = new Target(standby);
+  if (!copyAgain && isFollowing(standby, await target.read(signal))) {
+    await register(primary, standby);
+    return false;
+  }
+  const { loss, copy, source } = await compareHistories(target, primary, signal);
+  // Unless a recovery has taken the position away, a program has written these keys.
+  if (!copyAgain && copy.position === null && copy.recoveries.length === 0)
+    await checkEmpty(standby, signal, '--copy-again replaces them');
+  if (loss !== null)
+    await askFirst(
+      options,
+      `${loss}; ${standby.name} may have the only copy of those writes, and a new copy erases them, so run ${exportCommand(standby)} first`,
+    );
+  await register(primary, standby);
+  await orderCopy(primary, target, source.logEnds, signal);
+  return true;
+}
+
 /**
  * Makes an empty cluster a standby, and begins the copy that the service carries out. For an existing standby of this primary,
- * `copyAgain` begins a new copy. Resolves with whether a copy was begun. Rejects with RingkeepError.
+ * `copyAgain` begins a new copy, and an unfinished promotion is cancelled. Resolves with whether a copy was begun. Rejects with
+ * RingkeepError.
  */
-export async function addStandby(
-  primary: Member,
-  standby: Member,
-  { copyAgain = false, signal }: { readonly copyAgain?: boolean; readonly signal: AbortSignal },
-): Promise<boolean> {
+export async function addStandby(primary: Member, standby: Member, options: AddOptions): Promise<boolean> {
+  const { signal } = options;
   await readRoles(primary, standby);
   await checkPair(primary, standby);
-  const isNew = standby.role.kind !== 'standby' || !defersTo(standby, primary);
-  if (isNew) await link(primary, standby, signal);
-  else {
-    await register(primary, standby);
-    const target = new Target(standby);
-    if (isFollowing(await target.read(signal), primary.id)) {
-      if (copyAgain) await orderCopy(target, signal);
-      return copyAgain;
-    }
-    if (!copyAgain) await checkEmpty(standby, signal);
-  }
-  await beginCopy(primary, new Target(standby), signal);
+  if (isSuccessor(standby, primary)) return addAgain(primary, standby, options);
+  await link(primary, standby, signal);
+  await beginCopy(primary, new Target(standby), await primary.awaitRole(signal), signal);
   return true;
 }
 

@@ -6,9 +6,11 @@
 import { invalid } from '../../client/calls/index.ts';
 import { maxOf, minOf } from '../../common/arrays.ts';
 import { TERM_VERSION_GAP } from '../../common/limits.ts';
+import { copiedPosition, hasMissedTerm, judgeCopy } from '../../common/link-history.ts';
 import type { LinkPosition } from '../../common/link-position.ts';
-import { type Member, positionAt, Target } from '../stream/index.ts';
-import { describeRole, reopen } from './roles.ts';
+import { historyOf, type Member, positionAt, Target } from '../stream/index.ts';
+import { askFirst, type CommandOptions } from './confirmation.ts';
+import { cancelPromotion, describeRole, reopen } from './roles.ts';
 
 /** The result of a promotion. */
 export interface Promotion {
@@ -19,10 +21,9 @@ export interface Promotion {
   readonly areVersionsHigher: boolean;
 }
 
-interface PromoteOptions {
+interface PromoteOptions extends CommandOptions {
   /** Also promotes a cluster that is not consistent, or that was deposed. */
   readonly force?: boolean;
-  readonly signal: AbortSignal;
 }
 
 function resultOf({ promotion, indexes, time }: LinkPosition): Promotion {
@@ -31,19 +32,21 @@ function resultOf({ promotion, indexes, time }: LinkPosition): Promotion {
   return { term, completeBefore: start && time, areVersionsHigher };
 }
 
-function isConsistent({ role }: Member, position: LinkPosition | null): boolean {
-  if (position === null || position.copy || position.rejoin || position.source !== role.primary!.clusterId)
-    return false;
-  return (
-    position.promotion === undefined ||
-    (position.promotion.term > role.term && position.promotion.start !== null)
+function incompleteError(reason: string): Error {
+  return invalid(
+    `${reason}, so it may lack any key and any part of a transaction; wait until it is following, or restore a backup; --force promotes it as it is`,
   );
 }
 
-function inconsistentError({ name }: Member): Error {
-  return invalid(
-    `${name} is still copying, so it may lack any key and any part of a transaction; wait until it is following, or restore a backup; --force promotes it as it is`,
-  );
+/** Returns the position of a cluster that is promoted with whatever it has. */
+function forcedPosition({ role }: Member, term: number): LinkPosition {
+  return {
+    source: role.primary!.clusterId,
+    indexes: [],
+    marks: [],
+    time: 0,
+    promotion: { term, start: null },
+  };
 }
 
 /** Opens a former primary again. Its term skips the one that its successor may have. */
@@ -53,6 +56,13 @@ async function reinstate(member: Member, { force, signal }: PromoteOptions): Pro
     throw invalid(
       `${describeRole(member)}, and lacks the writes since then; run \`ringkeep standby rejoin\`, or add --force if that cluster is lost`,
     );
+  const target = new Target(member);
+  // After an interrupted rejoin, the position would pass for that of a standby.
+  if (
+    kind === 'deposed' &&
+    copiedPosition({ role: member.role, position: await target.read(signal) }) !== null
+  )
+    await target.write(forcedPosition(member, term + 2), [], signal);
   await (kind === 'switching'
     ? reopen(member)
     : member.changeRole({ kind: 'primary', term: term + 2, primary: null }));
@@ -60,35 +70,68 @@ async function reinstate(member: Member, { force, signal }: PromoteOptions): Pro
   return { term: member.role.term, completeBefore: null, areVersionsHigher: kind === 'switching' };
 }
 
+/**
+ * Does all of a promotion that can be cancelled, under the role that was last read. Resolves with the position that it has
+ * stored. Rejects with RingkeepError.
+ */
+export async function beginPromotion(
+  standby: Member,
+  { force, signal }: PromoteOptions,
+): Promise<LinkPosition> {
+  const term = standby.role.term + 1;
+  await standby.changeRole({ kind: 'promoting' });
+  const start = positionAt(standby, await standby.fencedEnds(signal));
+  const target = new Target(standby);
+  const history = await historyOf(target, signal);
+  const { incomplete } = judgeCopy(history);
+  if (incomplete !== null && !force) {
+    await cancelPromotion(standby);
+    throw incompleteError(incomplete);
+  }
+  const promoted: LinkPosition =
+    incomplete === null
+      ? { ...history.position!, own: history.own, promotion: { term, start } }
+      : forcedPosition(standby, term);
+  await target.write(promoted, [], signal);
+  return promoted;
+}
+
+/** Makes a cluster the primary after `beginPromotion`. Resolves when all partitions take writes. Rejects with RingkeepError. */
+export async function endPromotion(
+  standby: Member,
+  promoted: LinkPosition,
+  signal: AbortSignal,
+): Promise<Promotion> {
+  const { term } = promoted.promotion!;
+  await standby.changeRole({ kind: 'primary', term, primary: null, standbys: [standby.role.primary!] });
+  await standby.awaitRole(signal);
+  return resultOf(promoted);
+}
+
+/** Refuses a standby that is incomplete, and asks about one that a later primary has left behind. */
+async function checkFitness(standby: Member, options: PromoteOptions): Promise<void> {
+  const history = await historyOf(new Target(standby), options.signal);
+  const { incomplete, completeBefore } = judgeCopy(history);
+  if (incomplete !== null) throw incompleteError(incomplete);
+  if (hasMissedTerm(history))
+    await askFirst(
+      options,
+      `${standby.name} has not followed the primary of term ${standby.role.term}, and lacks all writes after ${new Date(completeBefore!).toISOString()}; promote a standby of that primary instead, if one is left`,
+    );
+}
+
 /** Promotes a standby, or completes its promotion. Resolves when all partitions take writes. Rejects with RingkeepError. */
 export async function promote(standby: Member, options: PromoteOptions): Promise<Promotion> {
   const { force = false, signal } = options;
   const { kind, term, primary } = await standby.readRole();
   if (kind === 'switching' || kind === 'deposed') return reinstate(standby, options);
-  const before = await new Target(standby).read(signal);
   if (primary === null) {
-    if (before?.promotion?.term !== term)
+    const position = await new Target(standby).read(signal);
+    if (position?.promotion?.term !== term)
       throw invalid(`${describeRole(standby)}; only a standby can be promoted`);
     await standby.awaitRole(signal);
-    return resultOf(before);
+    return resultOf(position);
   }
-  if (kind === 'standby' && !force && !isConsistent(standby, before)) throw inconsistentError(standby);
-
-  await standby.changeRole({ kind: 'promoting' });
-  const start = positionAt(standby, await standby.fencedEnds(signal));
-  const target = new Target(standby);
-  const position = await target.read(signal);
-  const isWhole = isConsistent(standby, position);
-  if (!isWhole && !force) {
-    await standby.changeRole({ kind: 'standby' });
-    throw inconsistentError(standby);
-  }
-  const promoted: LinkPosition = {
-    ...(isWhole ? position! : { source: primary.clusterId, indexes: [], marks: [], time: 0 }),
-    promotion: { term: term + 1, start: isWhole ? start : null },
-  };
-  await target.write(promoted, [], signal);
-  await standby.changeRole({ kind: 'primary', term: term + 1, primary: null, standbys: [primary] });
-  await standby.awaitRole(signal);
-  return resultOf(promoted);
+  if (kind === 'standby' && !force) await checkFitness(standby, options);
+  return endPromotion(standby, await beginPromotion(standby, options), signal);
 }

@@ -5,27 +5,31 @@
  */
 import { HistoryLostError } from '../../backup/index.ts';
 import { invalid } from '../../client/calls/index.ts';
+import { isReadOnly } from '../../common/cluster-role.ts';
 import { assert } from '../../common/errors.ts';
-import { hasPassed, type LinkPosition } from '../../common/link-position.ts';
+import { copiedPosition } from '../../common/link-history.ts';
+import type { LinkPosition } from '../../common/link-position.ts';
 import {
-  beginCopy,
+  type Comparison,
   checkMarks,
+  compareHistories,
   copyUntil,
   indexesOf,
   type Member,
+  orderCopy,
   readRow,
   Steps,
   Target,
 } from '../stream/index.ts';
 import { checkPair } from './add.ts';
 import { type LostWrite, lostRows, toLostWrites } from './lost-writes.ts';
-import { becomeStandby, defersTo, describeRole, isFollowing, readRoles, register } from './roles.ts';
+import { areRivals, becomeStandby, defersTo, describeRole, readRoles, register } from './roles.ts';
 
 /** What `rejoin` asks of its caller. */
 export interface RejoinOptions {
   /** Stores all lost writes durably, or rejects with the error of the iteration. It is called at most once. */
   readonly save: (writes: AsyncIterable<LostWrite>) => Promise<void>;
-  /** Is called if the lost writes cannot be listed. It rejects to keep the former primary as it is. */
+  /** Is called if writes may be lost that cannot be listed. It rejects to keep the former primary as it is. */
   readonly giveUp: (reason: string) => Promise<void>;
   readonly signal: AbortSignal;
 }
@@ -44,18 +48,6 @@ async function hasLog(work: Promise<unknown>): Promise<boolean> {
     () => true,
     (error: unknown) => (error instanceof HistoryLostError ? false : Promise.reject(error)),
   );
-}
-
-/** Returns the position from which `primary` was promoted, if it has followed `former` up to its present term. */
-async function readPromoted(
-  former: Member,
-  primary: Member,
-  signal: AbortSignal,
-): Promise<LinkPosition | null> {
-  const position = await new Target(primary).read(signal);
-  const { term, start } = position?.promotion ?? {};
-  const isSuccessor = position?.source === former.id && term === former.role.term + 1;
-  return isSuccessor && term === primary.role.term && start?.source === primary.id ? position : null;
 }
 
 /** Gives the keys of the lost writes their state in the primary, and stores the position from which the service follows. */
@@ -79,7 +71,7 @@ async function undoLostWrites(
   if (steps.hasRows) await steps.flush();
   // These keys are now ahead of the others.
   const copy = hasUndone ? copyUntil(indexesOf(await primary.logEnds(signal))) : undefined;
-  await target.write({ ...start, copy }, [], signal);
+  await target.write({ ...start, own: target.position!.own, term: saved.term, copy }, [], signal);
 }
 
 function checkRoles(former: Member, primary: Member): void {
@@ -87,47 +79,79 @@ function checkRoles(former: Member, primary: Member): void {
     throw invalid(
       `${former.name} was never a primary or a standby; \`ringkeep standby add\` links an empty cluster`,
     );
-  if (former.role.term >= primary.role.term)
+  const isEqual = former.role.term === primary.role.term;
+  if (
+    isEqual ? !isReadOnly(former.role) && !areRivals(former, primary) : former.role.term > primary.role.term
+  )
     throw invalid(
       `${former.name} has term ${former.role.term}, and ${primary.name} has term ${primary.role.term}; --of must name the cluster that was promoted last`,
     );
   if (former.role.kind === 'promoting') throw invalid(`${describeRole(former)}; complete that first`);
 }
 
-/** Fences a former primary, hands its lost writes back, and makes it a standby. Rejects with RingkeepError. */
+async function* noWrites(): AsyncGenerator<LostWrite> {}
+
+/** Saves the writes that the primary lacks, as far as they can be listed. The position then notes that they are saved. */
+async function saveLostWrites(
+  target: Target,
+  { fork, loss, copy, source }: Comparison,
+  { save, giveUp, signal }: RejoinOptions,
+): Promise<Rejoined['lostWrites']> {
+  const former = target.member;
+  if (fork === null) {
+    if (loss !== null) return 'unknown';
+    if (copy.position === null || copy.position.source === source.id) return 'earlier';
+    await save(noWrites());
+    return 'saved';
+  }
+  if (!(await hasLog(save(toLostWrites(former, lostRows(former, fork, copy.ends, signal), signal))))) {
+    await giveUp(`the log of ${former.name} from before the promotion is gone`);
+    return 'unknown';
+  }
+  const { term, start } = fork.promotion!;
+  await target.write({ ...start!, own: copy.own, rejoin: { term, ends: copy.ends } }, [], signal);
+  return 'saved';
+}
+
+/** Undoes the saved writes, if there are any. Resolves with false if only a new copy lets the target follow. */
+async function repair(
+  target: Target,
+  primary: Member,
+  { loss, gap, source }: Comparison,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const position = copiedPosition({ role: target.member.role, position: target.position });
+  if (loss !== null || gap !== null || position?.source !== primary.id) return false;
+  if (position.rejoin === undefined) return true;
+  const isSameTerm = source.position?.promotion?.term === position.rejoin.term;
+  return isSameTerm && hasLog(undoLostWrites(target, primary, source.position!, signal));
+}
+
+/**
+ * Fences a former primary or one of its standbys, hands its lost writes back, and lets it follow `primary`. Rejects with
+ * RingkeepError.
+ */
 export async function rejoin(former: Member, primary: Member, options: RejoinOptions): Promise<Rejoined> {
-  const { save, giveUp, signal } = options;
+  const { giveUp, signal } = options;
   await readRoles(former, primary);
   await checkPair(primary, former);
-  if (former.role.kind === 'standby' && defersTo(former, primary))
-    return { lostWrites: 'earlier', copiesEverything: false };
-  checkRoles(former, primary);
-  const { term } = primary.role;
-  const promoted = await readPromoted(former, primary, signal);
-  if (promoted === null)
-    await giveUp(`${primary.name} was not promoted from a consistent copy of ${former.name}`);
+  const isStandby = former.role.kind === 'standby' && defersTo(former, primary);
+  if (!isStandby) checkRoles(former, primary);
+  let target = new Target(former);
+  let comparison = await compareHistories(target, primary, signal);
+  const { loss } = comparison;
+  if (loss !== null) await giveUp(loss);
   await register(primary, former);
-  await former.changeRole({ kind: 'deposed', primary: primary.entry });
-  const ends = indexesOf(await former.fencedEnds(signal));
-  const target = new Target(former);
-  const position = await target.read(signal);
-  const isRepaired =
-    promoted !== null &&
-    isFollowing(position, primary.id) &&
-    hasPassed(position, promoted.promotion!.start!.indexes);
-  let lostWrites: Rejoined['lostWrites'] = promoted === null ? 'unknown' : 'earlier';
-
-  if (promoted !== null && !isRepaired && target.position?.rejoin?.term !== term) {
-    const writes = toLostWrites(former, lostRows(former, promoted, ends, signal), signal);
-    lostWrites = (await hasLog(save(writes))) ? 'saved' : 'unknown';
-    if (lostWrites === 'saved')
-      await target.write({ ...promoted.promotion!.start!, rejoin: { term, ends } }, [], signal);
-    else await giveUp(`the log of ${former.name} from before the promotion is gone`);
+  if (!isStandby) {
+    await former.changeRole({ kind: 'deposed', primary: primary.entry });
+    await former.fencedEnds(signal);
+    target = new Target(former);
+    comparison = await compareHistories(target, primary, signal);
+    if (comparison.loss !== null && comparison.loss !== loss) await giveUp(comparison.loss);
   }
-  const isUndone =
-    isRepaired ||
-    (lostWrites !== 'unknown' && (await hasLog(undoLostWrites(target, primary, promoted!, signal))));
-  if (!isUndone) await beginCopy(primary, target, signal);
-  await becomeStandby(former, primary);
+  const lostWrites = await saveLostWrites(target, comparison, options);
+  if (!(await repair(target, primary, comparison, signal)))
+    await orderCopy(primary, target, comparison.source.logEnds, signal);
+  if (!isStandby) await becomeStandby(former, primary);
   return { lostWrites, copiesEverything: target.position!.copy?.ends === null };
 }

@@ -1,5 +1,7 @@
 /** Answers how the roles of two clusters relate, and makes the changes of roles that several commands share. */
 import { invalid } from '../../client/calls/index.ts';
+import { isReadOnly } from '../../common/cluster-role.ts';
+import { copiedPosition } from '../../common/link-history.ts';
 import type { LinkPosition } from '../../common/link-position.ts';
 import type { Member } from '../stream/index.ts';
 
@@ -32,9 +34,40 @@ export function isSuccessor(successor: Member, former: Member): boolean {
   return /^(standby|promoting)$/.test(successor.role.kind) && defersTo(successor, former);
 }
 
-/** Returns whether a position is one from which a standby follows the cluster with this id. */
-export function isFollowing(position: LinkPosition | null, source: string): position is LinkPosition {
-  return position?.source === source && position.promotion === undefined && position.rejoin === undefined;
+/** Returns whether two standbys of one primary have both been promoted. */
+export function areRivals({ role: one }: Member, { role: other }: Member): boolean {
+  const isShared = one.standbys.some((each) =>
+    other.standbys.some(({ clusterId }) => clusterId === each.clusterId),
+  );
+  return isShared && one.term === other.term && !isReadOnly(one) && !isReadOnly(other);
+}
+
+/** Returns a pair in both orders. */
+export function bothWays([one, other]: readonly [Member, Member]): [Member, Member][] {
+  return [
+    [one, other],
+    [other, one],
+  ];
+}
+
+/**
+ * Returns the primary and its standby, by their last known roles. A cluster that has never answered may be the primary. If
+ * a rollback has made each the standby of the other, the higher term has the later data, and is returned as the standby.
+ */
+export function findDirection(
+  pair: readonly [Member, Member],
+): [primary: Member, standby: Member] | undefined {
+  return bothWays(pair)
+    .filter(
+      ([primary, standby]) =>
+        standby.role.kind === 'standby' && (primary.id === '' || defersTo(standby, primary)),
+    )
+    .sort(([, one], [, other]) => other.role.term - one.role.term)[0];
+}
+
+/** Returns whether a position is one from which a standby follows its primary. */
+export function isFollowing({ role }: Member, position: LinkPosition | null): position is LinkPosition {
+  return copiedPosition({ role, position }) !== null && position!.rejoin === undefined;
 }
 
 /** Returns a clause such as "us is a standby of eu". */
@@ -53,11 +86,12 @@ export function describeRole({ name, role: { kind, primary, term } }: Member): s
 /** Makes a writable cluster keep its logs for a standby. Its term does not stay below that of the standby. */
 export async function register(primary: Member, standby: Member): Promise<void> {
   const { standbys, term } = primary.role;
-  if (lists(primary, standby)) return;
+  const isListed = lists(primary, standby);
+  if (isListed && term >= standby.role.term) return;
   await primary.changeRole({
     kind: 'primary',
     term: Math.max(term, standby.role.term, 1),
-    standbys: [...standbys, standby.entry],
+    standbys: isListed ? standbys : [...standbys, standby.entry],
   });
 }
 
@@ -73,7 +107,15 @@ export function becomeStandby(standby: Member, primary: Member): Promise<void> {
   return standby.changeRole({ kind: 'standby', term, primary: primary.entry, standbys: [] });
 }
 
-/** Makes a primary whose switch-over was not decided take writes again. */
+/** Makes a primary take writes again whose standby has not been promoted in a switch-over. */
 export function reopen(primary: Member): Promise<void> {
   return primary.changeRole({ kind: 'primary', primary: null });
+}
+
+/**
+ * Makes a standby follow again, whose role was last read as `standby` or `promoting`. Rejects with CONFLICT if it has been
+ * promoted since. Otherwise no promotion that is in flight can succeed any more.
+ */
+export function cancelPromotion(standby: Member): Promise<void> {
+  return standby.changeRole({ kind: 'standby' });
 }

@@ -8,14 +8,24 @@ import { LINK_SILENT_MS, SWITCH_OVER_WAIT_MS } from '../../common/limits.ts';
 import type { LinkPosition } from '../../common/link-position.ts';
 import type { Log } from '../../common/log.ts';
 import { compareValueLimits, describeError, LinkTask, type Member, Target } from '../stream/index.ts';
-import { checkDistinct, defersTo, isFollowing, lists, reopen } from './roles.ts';
+import { addCommand, adviseOnRoles } from './advice.ts';
+import {
+  bothWays,
+  cancelPromotion,
+  checkDistinct,
+  defersTo,
+  findDirection,
+  isFollowing,
+  isSuccessor,
+  lists,
+  reopen,
+} from './roles.ts';
 import { copySettings } from './settings.ts';
-import { adviseOnRoles, bothWays, findDirection } from './status.ts';
 import { raiseVersions } from './versions.ts';
 
 const TICK_MS = 500;
 const SETTINGS_INTERVAL_MS = 2_000;
-/** A switch-over that has not been decided after this time has lost its command. */
+/** A switch-over that has stayed in one step for this long has lost its command. */
 const ABANDONED_MS = SWITCH_OVER_WAIT_MS + 10_000;
 
 /** How the service runs. */
@@ -36,7 +46,7 @@ class StandbyService {
   /** What the upkeep of the standby has found. */
   readonly #notes = { limits: '', versions: '', settings: '' };
   #settingsCopiedAt = Number.NEGATIVE_INFINITY;
-  /** The revision of a role `switching`, and when it was first seen by `performance.now()`. */
+  /** The revision of the role of a primary that is handing over, and when it was first seen by `performance.now()`. */
   #switching = { revision: 0, since: 0 };
   #loggedAdvice = '';
   /** When a link last ran, by `performance.now()`. */
@@ -80,14 +90,25 @@ class StandbyService {
     const { log, abandonedMs = ABANDONED_MS } = this.#options;
     const { kind, term, revision } = member.role;
     const isOvertaken = other.role.kind === 'primary' && other.role.term > term;
+    const isUnsucceeded =
+      kind === 'deposed' &&
+      this.#unanswered === null &&
+      defersTo(member, other) &&
+      isSuccessor(other, member);
     if (/^(primary|switching)$/.test(kind) && isOvertaken && lists(member, other) && lists(other, member)) {
       await member.changeRole({ kind: 'deposed', primary: other.entry });
       log.warn('primary_fenced', { cluster: member.name, primary: other.name });
-    } else if (kind === 'standby' && isOvertaken && defersTo(member, other)) {
+    } else if (
+      kind === 'standby' &&
+      other.role.term > term &&
+      defersTo(member, other) &&
+      !defersTo(other, member)
+    ) {
       await member.changeRole({ term: other.role.term });
-    } else if (kind === 'switching') {
+    } else if (kind === 'switching' || isUnsucceeded) {
       if (this.#switching.revision !== revision) this.#switching = { revision, since: performance.now() };
       if (performance.now() - this.#switching.since < abandonedMs) return;
+      if (isUnsucceeded) await cancelPromotion(other);
       await reopen(member);
       log.warn('switch_over_abandoned', { cluster: member.name });
     }
@@ -103,8 +124,9 @@ class StandbyService {
     if (!isWanted) return;
     const findObstacle = (position: LinkPosition | null): string | null => {
       if (source.id === '') return this.#unanswered ?? `an answer from ${source.name}`;
-      if (isFollowing(position, source.id)) return null;
-      return `the copy has not begun; run \`ringkeep standby add ${standby.name} --of ${source.name}\``;
+      return isFollowing(standby, position)
+        ? null
+        : `the copy has not begun; run ${addCommand(source, standby)}`;
     };
     const { log, copyAgain = false } = this.#options;
     this.#task = new LinkTask({
@@ -118,7 +140,7 @@ class StandbyService {
   }
 
   async #maintain({ source, target: { member: standby, position } }: LinkTask): Promise<void> {
-    if (!isFollowing(position, source.id) || source.role.kind !== 'primary') return;
+    if (!isFollowing(standby, position) || source.role.kind !== 'primary') return;
     this.#notes.versions = (await raiseVersions(standby, position.indexes).catch(describeError)) ?? '';
     if (performance.now() - this.#settingsCopiedAt < SETTINGS_INTERVAL_MS) return;
     this.#settingsCopiedAt = performance.now();

@@ -1,9 +1,11 @@
 /** Describes a pair of clusters: their roles, and the state of the link or the next command that it needs. */
 import type { LinkState } from '../../admin/health/index.ts';
-import type { RoleKind } from '../../common/cluster-role.ts';
+import { isReadOnly, type RoleKind } from '../../common/cluster-role.ts';
 import { LINK_SILENT_MS } from '../../common/limits.ts';
-import { describeError, type Member, stateOf, Target } from '../stream/index.ts';
-import { checkDistinct, defersTo, describeRole, isFollowing, isSuccessor, lists } from './roles.ts';
+import { judgeCopy, type Relation } from '../../common/link-history.ts';
+import { compareWith, describeError, historyOf, type Member, Target } from '../stream/index.ts';
+import { addCommand, adviseOnHistory, adviseOnRoles } from './advice.ts';
+import { checkDistinct, findDirection, isFollowing } from './roles.ts';
 
 /** One cluster of a pair. Without an answer, it has only its name and the error. */
 export interface PairMember {
@@ -20,56 +22,15 @@ export interface PairStatus {
   /** The name of the cluster that is the other's standby, or null. */
   readonly standby: string | null;
   readonly state: LinkState;
+  /** How the standby's history relates to the primary's. Null unless both could be read. */
+  readonly relation: Relation | null;
+  /** At most this many entries of the primary's logs have not arrived. Null unless the relation is `same` or `behind`. */
+  readonly entriesBehind: number | null;
   readonly lagMs: number | null;
   /** The standby has all writes that were acknowledged before this time, in Unix ms. Null while it is not consistent. */
   readonly completeBefore: number | null;
   readonly isServiceRunning: boolean;
   readonly waitingFor: string;
-}
-
-/** Returns a pair in both orders. */
-export function bothWays([one, other]: readonly [Member, Member]): [Member, Member][] {
-  return [
-    [one, other],
-    [other, one],
-  ];
-}
-
-/** Returns the primary and its standby, by their last known roles. A cluster that has never answered may be the primary. */
-export function findDirection(
-  pair: readonly [Member, Member],
-): [primary: Member, standby: Member] | undefined {
-  return bothWays(pair).find(
-    ([primary, standby]) =>
-      standby.role.kind === 'standby' && (primary.id === '' || defersTo(standby, primary)),
-  );
-}
-
-/** Returns what an operator has to do about the roles of two clusters that have answered, or null if they are in order. */
-export function adviseOnRoles(pair: readonly [Member, Member]): string | null {
-  const [lower, higher] = pair.toSorted((a, b) => a.role.term - b.role.term) as [Member, Member];
-  const run = (command: string): string =>
-    `${describeRole(pair[0])}, and ${describeRole(pair[1])}; run \`ringkeep standby ${command}\``;
-  for (const [one, other] of bothWays(pair)) {
-    if (/^(switching|deposed)$/.test(one.role.kind) && defersTo(one, other) && isSuccessor(other, one))
-      return `${run(`switch-over ${one.name} ${other.name}`)} unless it is running`;
-  }
-  const promoting = pair.find(({ role }) => role.kind === 'promoting');
-  if (promoting) return `${run(`promote ${promoting.name}`)} unless it is running`;
-  const [primary, standby] = findDirection(pair) ?? [];
-  if (primary && standby) {
-    if (primary.role.primary)
-      return run(`rejoin ${standby.name} --of ${primary.role.primary.name} --lost FILE`);
-    return lists(primary, standby) ? null : run(`add ${standby.name} --of ${primary.name}`);
-  }
-  if (higher.role.kind === 'standby' && lower.role.term === 0)
-    return `${run(`promote ${higher.name}`)} if its primary is lost, because ${lower.name} is another cluster`;
-  const mayRejoin = lower.role.term > 0 && lower.role.term < higher.role.term;
-  return run(
-    mayRejoin
-      ? `rejoin ${lower.name} --of ${higher.role.primary?.name ?? higher.name} --lost FILE`
-      : 'add STANDBY --of PRIMARY',
-  );
 }
 
 async function describeMember(member: Member): Promise<PairMember> {
@@ -79,6 +40,63 @@ async function describeMember(member: Member): Promise<PairMember> {
   return { name, clusterId: member.id, role: member.role.kind, term: member.role.term, error };
 }
 
+const UNKNOWN = {
+  state: 'unknown',
+  relation: null,
+  entriesBehind: null,
+  lagMs: null,
+  completeBefore: null,
+  isServiceRunning: false,
+} as const;
+
+/** Judges the link to a standby. `trouble` is what is wrong with the roles, or why the primary has not answered. */
+async function describeLink(
+  primary: Member,
+  standby: Member,
+  { trouble, hasAnswered }: { readonly trouble: string; readonly hasAnswered: boolean },
+  signal: AbortSignal,
+): Promise<Omit<PairStatus, 'clusters' | 'standby'>> {
+  const [copy, { links }] = await Promise.all([
+    historyOf(new Target(standby), signal).catch(describeError),
+    standby.client.admin.status(),
+  ]);
+  if (typeof copy === 'string') return { ...UNKNOWN, waitingFor: copy };
+  const { position } = copy;
+  const hasBegun = isFollowing(standby, position);
+  const compared = hasAnswered ? await compareWith(copy, primary, signal).catch(describeError) : trouble;
+  const gap = (hasBegun && position.copy === undefined && position.gap) || null;
+  const loss = (hasBegun && position.isRolledBack && position.gap) || null;
+  const judgement =
+    typeof compared === 'string'
+      ? { ...judgeCopy(copy), relation: null, entriesBehind: null, gap, loss, isSuperseded: false }
+      : compared;
+  const { relation, entriesBehind, incomplete, completeBefore } = judgement;
+  const advice = adviseOnHistory(primary, standby, judgement);
+  // Advice on the history assumes a primary that takes writes.
+  const urgent =
+    typeof compared === 'string' ? compared : isReadOnly(primary.role) ? trouble : (advice ?? trouble);
+  if (!hasBegun) {
+    const begin = `${incomplete}; run ${addCommand(primary, standby)}`;
+    return { ...UNKNOWN, relation, waitingFor: urgent || begin };
+  }
+  const report = links?.links.find(
+    ({ state, silentMs }) => state !== 'unknown' && silentMs <= LINK_SILENT_MS,
+  );
+  const service = `the service; run \`ringkeep standby run ${primary.name} ${standby.name}\``;
+  const isBroken = incomplete !== null && position.copy === undefined;
+  const awaited = report?.waitingFor ?? service;
+  return {
+    state: advice !== null ? 'gap' : incomplete === null ? 'following' : 'copying',
+    relation,
+    entriesBehind,
+    lagMs: completeBefore && (report?.lagMs ?? Math.max(0, Date.now() - completeBefore)),
+    completeBefore,
+    isServiceRunning: report !== undefined,
+    waitingFor:
+      urgent || (isBroken ? `a new copy, because ${incomplete}${awaited && `; ${awaited}`}` : awaited),
+  };
+}
+
 /** Asks both clusters. One that does not answer is part of the result. */
 export async function readPairStatus(
   pair: readonly [Member, Member],
@@ -86,43 +104,10 @@ export async function readPairStatus(
 ): Promise<PairStatus> {
   const clusters = await Promise.all(pair.map(describeMember));
   checkDistinct(...pair);
-  const trouble = clusters.find(({ error }) => error !== null)?.error ?? adviseOnRoles(pair) ?? '';
+  const error = clusters.find(({ error }) => error !== null)?.error;
+  const trouble = error ?? adviseOnRoles(pair) ?? '';
   const [primary, standby] = findDirection(pair) ?? [];
-  const unknown = {
-    clusters,
-    state: 'unknown',
-    lagMs: null,
-    completeBefore: null,
-    isServiceRunning: false,
-  } as const;
-  if (!primary || !standby) return { ...unknown, standby: null, waitingFor: trouble };
-  const [position, { links }] = await Promise.all([
-    new Target(standby).read(signal),
-    standby.client.admin.status(),
-  ]);
-  const add = `ringkeep standby add ${standby.name} --of ${primary.name}`;
-  if (!isFollowing(position, standby.role.primary!.clusterId))
-    return { ...unknown, standby: standby.name, waitingFor: `the copy has not begun; run \`${add}\`` };
-  const report = links?.links.find(
-    ({ state, silentMs }) => state !== 'unknown' && silentMs <= LINK_SILENT_MS,
-  );
-  const completeBefore = position.copy ? null : position.time;
-  const state = stateOf(position);
-  const caution = position.isRolledBack
-    ? `promote or export ${standby.name} to keep those writes, or to give them up `
-    : '';
-  const service = `the service; run \`ringkeep standby run ${primary.name} ${standby.name}\``;
-  return {
-    clusters,
-    standby: standby.name,
-    state,
-    lagMs: completeBefore && (report?.lagMs ?? Math.max(0, Date.now() - completeBefore)),
-    completeBefore,
-    isServiceRunning: report !== undefined,
-    waitingFor:
-      trouble ||
-      (state === 'gap'
-        ? `${position.gap}; ${caution}run \`${add} --copy-again\``
-        : (report?.waitingFor ?? service)),
-  };
+  if (!primary || !standby) return { clusters, standby: null, ...UNKNOWN, waitingFor: trouble };
+  const link = await describeLink(primary, standby, { trouble, hasAnswered: error === undefined }, signal);
+  return { clusters, standby: standby.name, ...link };
 }

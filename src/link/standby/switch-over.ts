@@ -1,18 +1,30 @@
 /**
  * Exchanges the roles of a primary and its standby without losing a write. It can be repeated after an interruption.
- * INVARIANT: the primary's role decides the outcome. From `switching` it goes either back to `primary`, or to `deposed`,
- * and only then is the standby promoted.
+ * INVARIANT: the standby is promoted only while the primary is `deposed`, and has all its writes.
+ * INVARIANT: after a failure, the primary takes writes again, unless the standby may have been promoted.
  */
-import { checkSignal, pause } from '../../backup/index.ts';
+import { checkSignal, HistoryLostError, pause } from '../../backup/index.ts';
 import { invalid } from '../../client/calls/index.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { SWITCH_OVER_WAIT_MS } from '../../common/limits.ts';
 import { hasPassed } from '../../common/link-position.ts';
-import { describeError, indexesOf, type Member, stateOf, Target } from '../stream/index.ts';
+import { compareHistories, describeError, indexesOf, type Member, stateOf, Target } from '../stream/index.ts';
 import { checkPair } from './add.ts';
-import { promote } from './promote.ts';
+import type { CommandOptions } from './confirmation.ts';
+import { lostRows } from './lost-writes.ts';
+import { proveWritable } from './probe.ts';
+import { beginPromotion, endPromotion, promote } from './promote.ts';
 import { rejoin } from './rejoin.ts';
-import { defersTo, describeRole, isFollowing, isSuccessor, lists, readRoles, reopen } from './roles.ts';
+import {
+  cancelPromotion,
+  defersTo,
+  describeRole,
+  isFollowing,
+  isSuccessor,
+  lists,
+  readRoles,
+  reopen,
+} from './roles.ts';
 import { copySettings } from './settings.ts';
 import { raiseVersions } from './versions.ts';
 
@@ -21,6 +33,9 @@ const VERSIONS_POLL_MS = 200;
 /** Writes are stopped only once the standby has caught up within this time. */
 const CATCH_UP_MS = 2_000;
 
+/** Once the primary is deposed, an interruption would leave both clusters read-only. */
+const UNINTERRUPTED = new AbortController().signal;
+
 /** The result of a switch-over. */
 export interface SwitchedOver {
   readonly term: number;
@@ -28,10 +43,9 @@ export interface SwitchedOver {
   readonly pausedMs: number;
 }
 
-interface SwitchOverOptions {
+interface SwitchOverOptions extends CommandOptions {
   /** How long to wait for the standby before writes are stopped, and again afterwards. */
   readonly waitMs?: number;
-  readonly signal: AbortSignal;
 }
 
 function lateError(what: string): RingkeepError {
@@ -40,6 +54,18 @@ function lateError(what: string): RingkeepError {
 
 function behindError({ name }: Member): RingkeepError {
   return lateError(`${name} to catch up; check with \`ringkeep standby status\` that the service runs`);
+}
+
+function notFollowingError(primary: Member, standby: Member, reason?: string | null): RingkeepError {
+  const cause = reason ? `, because ${reason}` : '';
+  return invalid(`${standby.name} is not following ${primary.name}${cause}; see \`ringkeep standby status\``);
+}
+
+/** Rejects unless the standby is complete, and has nothing but the primary's history. The position alone does not show that. */
+async function checkHistory(primary: Member, standby: Member, signal: AbortSignal): Promise<void> {
+  const { relation, incomplete, loss } = await compareHistories(new Target(standby), primary, signal);
+  if (relation !== 'same' && relation !== 'behind')
+    throw notFollowingError(primary, standby, incomplete ?? loss);
 }
 
 async function awaitPosition(
@@ -51,8 +77,8 @@ async function awaitPosition(
 ): Promise<void> {
   for (const target = new Target(standby); ; await pause(POLL_MS, signal)) {
     const position = await target.read(signal);
-    if (!isFollowing(position, primary.id) || stateOf(position) === 'gap')
-      throw invalid(`${standby.name} is not following ${primary.name}; see \`ringkeep standby status\``);
+    if (!isFollowing(standby, position) || stateOf(position) === 'gap')
+      throw notFollowingError(primary, standby, position?.gap);
     if (stateOf(position) === 'following' && hasPassed(position, ends)) return;
     if (performance.now() >= deadline) throw behindError(standby);
   }
@@ -66,17 +92,30 @@ async function prepare(
   signal: AbortSignal,
 ): Promise<void> {
   await checkPair(primary, standby);
+  await standby.logEnds(signal);
+  await proveWritable(standby, signal);
   for (; ; await pause(VERSIONS_POLL_MS, signal)) {
     checkSignal(signal);
     const ends = indexesOf(await primary.logEnds(signal));
     const startedAt = performance.now();
     await awaitPosition(primary, standby, ends, deadline, signal);
     const isClose = performance.now() - startedAt < CATCH_UP_MS;
+    await checkHistory(primary, standby, signal);
     const unfinished = await raiseVersions(standby, ends);
     if (unfinished === null && isClose) return copySettings(primary, standby);
     if (performance.now() >= deadline)
       throw unfinished === null ? behindError(standby) : lateError(unfinished);
   }
+}
+
+/** Reopens the primary, and returns the error that says so. */
+async function reopenAfter(error: unknown, primary: Member): Promise<RingkeepError> {
+  await reopen(primary);
+  await primary.awaitRole(UNINTERRUPTED).catch(describeError);
+  return new RingkeepError(
+    (error as RingkeepError).code,
+    `${describeError(error)}; ${primary.name} takes writes again`,
+  );
 }
 
 /** Stops the primary's writes, and deposes it once the standby has them all. Otherwise reopens it. */
@@ -91,16 +130,58 @@ async function handOver(
     await primary.changeRole({ kind: 'switching', primary: standby.entry });
     await awaitPosition(primary, standby, indexesOf(await primary.fencedEnds(signal)), deadline, signal);
     // A token may have been revoked during the wait.
-    await copySettings(primary, standby);
+    await Promise.all([checkHistory(primary, standby, signal), copySettings(primary, standby)]);
     await primary.changeRole({ kind: 'deposed' });
   } catch (error) {
     const { kind } = await primary.readRole();
     if (kind === 'deposed' && defersTo(primary, standby)) return;
     if (kind !== 'switching') throw error;
-    await reopen(primary);
-    await primary.awaitRole(new AbortController().signal).catch(describeError);
-    const text = `${describeError(error)}; ${primary.name} takes writes again`;
-    throw new RingkeepError((error as RingkeepError).code, text);
+    throw await reopenAfter(error, primary);
+  }
+}
+
+/** Rejects if a rollback has cost the standby writes since an earlier run deposed the primary. */
+async function checkNothingLost(primary: Member, standby: Member): Promise<void> {
+  const position = await new Target(standby).read(UNINTERRUPTED);
+  if (!isFollowing(standby, position)) throw notFollowingError(primary, standby);
+  const ends = indexesOf(await primary.fencedEnds(UNINTERRUPTED));
+  const lacking = notFollowingError(primary, standby, 'it lacks the last writes');
+  try {
+    for await (const _ of lostRows(primary, position, ends, UNINTERRUPTED)) throw lacking;
+  } catch (error) {
+    throw error instanceof HistoryLostError ? lacking : error;
+  }
+}
+
+function unfinishedError(error: unknown): RingkeepError {
+  const text = `${describeError(error)}; the switch-over is unfinished, so repeat the command`;
+  return new RingkeepError((error as RingkeepError).code, text, 'unknown', { cause: error });
+}
+
+/** Promotes the standby of a deposed primary, and resolves with its term. If that fails, it reopens the primary. */
+async function takeOver(primary: Member, standby: Member, isRepeated: boolean): Promise<number> {
+  let mayBePromoted = isRepeated;
+  try {
+    if (isRepeated) {
+      // After this change, an earlier run can no longer reopen the primary.
+      await primary.changeRole({});
+      await checkNothingLost(primary, standby);
+    }
+    const promoted = await beginPromotion(standby, { signal: UNINTERRUPTED });
+    mayBePromoted = true;
+    return (await endPromotion(standby, promoted, UNINTERRUPTED)).term;
+  } catch (error) {
+    if (!(error instanceof RingkeepError)) throw error;
+    const holdBack = async (): Promise<void> => {
+      await standby.readRole();
+      if (!isSuccessor(standby, primary)) throw error;
+      await cancelPromotion(standby);
+    };
+    // A standby that this run has not tried to open need not answer.
+    await holdBack().catch(() => {
+      if (mayBePromoted || !isSuccessor(standby, primary)) throw unfinishedError(error);
+    });
+    throw await reopenAfter(error, primary).catch(() => unfinishedError(error));
   }
 }
 
@@ -135,26 +216,27 @@ export async function switchOver(
     'a switch-over promotes the standby only after the primary is deposed',
   );
 
-  // An interruption from here on would leave both clusters read-only.
-  const uninterrupted = new AbortController().signal;
+  const term = isPromoted
+    ? (
+        await promote(standby, { signal: UNINTERRUPTED }).catch((error: unknown) =>
+          Promise.reject(unfinishedError(error)),
+        )
+      ).term
+    : await takeOver(primary, standby, isDecided);
+  const pausedMs = Math.round(performance.now() - pausedAt);
   const refuse = (): Promise<never> =>
     Promise.reject(
-      invalid(`${primary.name} may have writes that ${standby.name} lacks; run \`ringkeep standby rejoin\``),
+      invalid(
+        `${standby.name} is the primary, but ${primary.name} may have writes that it lacks; run \`ringkeep standby rejoin ${primary.name} --of ${standby.name} --lost FILE\``,
+      ),
     );
-  try {
-    const { term } = await promote(standby, { signal: uninterrupted });
-    const pausedMs = Math.round(performance.now() - pausedAt);
-    await rejoin(primary, standby, {
-      save: async (writes) => {
-        for await (const _ of writes) await refuse();
-      },
-      giveUp: refuse,
-      signal: uninterrupted,
-    });
-    return { term, pausedMs };
-  } catch (error) {
-    if (!(error instanceof RingkeepError) || error.code === 'INVALID_ARGUMENT') throw error;
-    const text = `${describeError(error)}; the switch-over is unfinished, so repeat the command`;
-    throw new RingkeepError(error.code, text, 'unknown', { cause: error });
-  }
+  const save = async (writes: AsyncIterable<unknown>): Promise<void> => {
+    for await (const _ of writes) await refuse();
+  };
+  await rejoin(primary, standby, { save, giveUp: refuse, signal: UNINTERRUPTED }).catch((error: unknown) => {
+    throw error instanceof RingkeepError && error.code !== 'INVALID_ARGUMENT'
+      ? unfinishedError(error)
+      : error;
+  });
+  return { term, pausedMs };
 }

@@ -3,6 +3,7 @@
  * target's leftovers. It needs no snapshot, so it never pauses the source (docs/internals/links.md).
  * INVARIANT: a page waits for locks, and is read anew for every request.
  */
+import type { LogPage } from '../../backup/index.ts';
 import type { ScanRow } from '../../client/calls/index.ts';
 import { listKeyspaces, scanPages } from '../../client/features/index.ts';
 import {
@@ -12,6 +13,7 @@ import {
   type Pass,
   STANDBY_KEYSPACE,
 } from '../../common/link-position.ts';
+import { historyOf } from './histories.ts';
 import { positionAt } from './log-source.ts';
 import { indexesOf, type Member } from './member.ts';
 import { deleteOf, putOf, type Row, rowName } from './rows.ts';
@@ -44,13 +46,20 @@ export function copyUntil(ends: readonly number[] | null): Copy {
   return { tornUntil: [], pages: passOver(0), sweep: passOver(0), leftoversUntil: [], ends };
 }
 
-/** Replaces the target's position by the start of a copy. Rejects like `Target.write`. */
-export async function beginCopy(source: Member, target: Target, signal: AbortSignal): Promise<void> {
+/**
+ * Replaces the target's position by the start of a copy. `start` is a result of `source.awaitRole` from before the decision
+ * to copy, so that the link notices if the source has lost writes since. Rejects like `Target.write`.
+ */
+export async function beginCopy(
+  source: Member,
+  target: Target,
+  start: readonly LogPage[],
+  signal: AbortSignal,
+): Promise<void> {
   const { member, scope } = target;
-  const start = await source.awaitRole(signal);
   // A transaction that commits after this second reading has all its `finish` entries after the first.
   const tornUntil = indexesOf(await source.logEnds(signal));
-  await target.read(signal);
+  const { own } = await historyOf(target, signal);
   const ownEnds = indexesOf(await member.settledEnds(signal));
   const leftoversUntil = (await usedKeyspaces(member, scope, signal)).length > 0 ? ownEnds : [];
   const copy: Copy = {
@@ -61,14 +70,22 @@ export async function beginCopy(source: Member, target: Target, signal: AbortSig
     leftoversUntil,
   };
   const position = positionAt(source, start);
-  await target.write({ ...position, copy, copiedAt: position.time }, [], signal);
+  await target.write({ ...position, own, copy, copiedAt: position.time }, [], signal);
 }
 
-/** Makes the service begin a new copy. A distant caller could not get between its steps, so any version of the position will do. */
-export function orderCopy(target: Target, signal: AbortSignal): Promise<void> {
+/**
+ * Makes the service begin a new copy, unless the source has lost writes since `start`. A distant caller could not get between
+ * its steps, so any version of the position will do.
+ */
+export function orderCopy(
+  source: Member,
+  target: Target,
+  start: readonly LogPage[],
+  signal: AbortSignal,
+): Promise<void> {
   const gap = 'the service to begin the new copy';
   target.version = null;
-  return target.write({ ...target.position!, copy: copyUntil(null), gap, isRolledBack: false }, [], signal);
+  return target.write({ ...positionAt(source, start), copy: copyUntil(null), gap }, [], signal);
 }
 
 /** Reads the next pages of a pass. Resolves with the rest of the pass, and the rows that `convert` makes of them. */

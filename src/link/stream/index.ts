@@ -1,8 +1,9 @@
 /** Copies the writes of one cluster to another. Start reading at link.ts. */
 export { beginCopy, copyUntil, describeCopy, orderCopy, usedKeyspaces } from './copy.ts';
+export { type Comparison, compareHistories, compareWith, historyOf } from './histories.ts';
 export { compareValueLimits, describeError, LinkTask, stateOf } from './link-task.ts';
 export { checkMarks, LogSource, positionAt } from './log-source.ts';
 export { indexesOf, Member } from './member.ts';
-export { isCopied, type Row, readRow } from './rows.ts';
+export { isCopied, type Row, readRow, rowName } from './rows.ts';
 export { READS_AT_A_TIME, Steps } from './steps.ts';
 export { type Scope, STANDBY_SCOPE, Target } from './target.ts';

@@ -1,21 +1,28 @@
 /**
  * Keeps one link running through errors, stands by while another service runs it, and reports its state to both clusters.
- * INVARIANT: after a gap, a consistent target is left as it is unless `copiesAgain` is set and the source has lost nothing.
+ * INVARIANT: after a gap, a consistent target is left as it is unless `copiesAgain` is set. No copy begins by itself if the
+ * source may have lost writes.
  */
 import type { LinkState } from '../../admin/health/index.ts';
 import { HistoryLostError, pause } from '../../backup/index.ts';
+import { isReadOnly } from '../../common/cluster-role.ts';
 import { messageWithoutKeys, RingkeepError } from '../../common/errors.ts';
-import { LINK_SILENT_MS, TERM_VERSION_GAP } from '../../common/limits.ts';
+import { LINK_SILENT_MS } from '../../common/limits.ts';
+import { describeLogBreak, findBreak, type Relation } from '../../common/link-history.ts';
 import type { LinkPosition } from '../../common/link-position.ts';
 import type { Log } from '../../common/log.ts';
-import { beginCopy, describeCopy } from './copy.ts';
+import { beginCopy, copyUntil, describeCopy } from './copy.ts';
+import { compareHistories, historyOf } from './histories.ts';
 import { isGap, Link } from './link.ts';
 import type { Member } from './member.ts';
-import { PositionMovedError, type Target } from './target.ts';
+import { PositionMovedError, Target } from './target.ts';
 
 const RETRY_MS = 500;
 /** A service takes a link over when nobody has written its position for this long. */
 const TAKE_OVER_MS = 3_000;
+/** The time between two readings of a history. With many partitions, they stay below 200 requests a second. */
+const HISTORY_MS = 1_000;
+const HISTORY_MS_PER_PARTITION = 10;
 
 /** How a link runs. */
 export interface LinkTaskOptions {
@@ -29,8 +36,8 @@ export interface LinkTaskOptions {
 }
 
 /** Returns the state of a link that has a position. */
-export function stateOf({ copy, gap }: LinkPosition): LinkState {
-  if (copy !== undefined) return 'copying';
+export function stateOf({ copy, gap, isRolledBack }: LinkPosition): LinkState {
+  if (copy !== undefined && !isRolledBack) return 'copying';
   return gap === undefined ? 'following' : 'gap';
 }
 
@@ -47,29 +54,14 @@ export async function compareValueLimits(source: Member, target: Member): Promis
   return `${source.name} accepts values of ${needed} bytes, and ${target.name} only of ${accepted}; give both the same --value-bytes-max`;
 }
 
-async function describeGap(
-  error: Error,
-  source: Member,
-  { indexes }: LinkPosition,
-  signal: AbortSignal,
-): Promise<{ readonly gap: string; readonly isRolledBack: boolean }> {
-  if (!(error instanceof HistoryLostError)) return { gap: error.message, isRolledBack: true };
-  const { name } = source;
-  if (error.isRolledBack)
-    return {
-      gap: `${name} was rolled back, and its partition ${error.partition} lacks writes that were copied`,
-      isRolledBack: true,
-    };
-  const ends = await source.logEnds(signal);
-  if (indexes.some((index, partition) => ends[partition]!.index > index + TERM_VERSION_GAP))
-    return {
-      gap: `the versions of ${name} have jumped, as in a recovery, so it may lack writes that were copied`,
-      isRolledBack: true,
-    };
-  return {
-    gap: `partition ${error.partition} of ${name} no longer has the next entries of its log`,
-    isRolledBack: false,
-  };
+/** Returns what a position has recorded of the last judgement. Between two steps, a copy is always taken to be behind. */
+function relationOf({ copy, isRolledBack }: LinkPosition): Relation {
+  if (copy !== undefined) return 'incomplete';
+  return isRolledBack ? 'diverged' : 'behind';
+}
+
+function historyIntervalMs({ context }: Member): number {
+  return Math.max(HISTORY_MS, HISTORY_MS_PER_PARTITION * context.cluster.partitions);
 }
 
 /** A link that runs from its construction until `stop`. */
@@ -85,6 +77,10 @@ export class LinkTask {
   #link: Link | null = null;
   /** The last error, and when it happened by `performance.now()`. The next step makes it obsolete. */
   #problem = { text: '', at: 0 };
+  /** Why the target's own history could not be read the last time. */
+  #targetTrouble = '';
+  /** After a gap, the histories are not compared again before this time, by `performance.now()`. */
+  #judgeAgainAt = 0;
   /** An error that is a bug. */
   #failure: unknown;
   #logged = '';
@@ -128,15 +124,17 @@ export class LinkTask {
 
   /** Resolves with the reason why the link does not run. */
   async #runOnce(signal: AbortSignal): Promise<string> {
-    const { source, target, copiesAgain, findObstacle } = this.#options;
+    const { source, target, findObstacle } = this.#options;
     try {
       const position = await target.read(signal);
       const obstacle = findObstacle(position);
       if (obstacle !== null) return obstacle;
-      const { gap, copy, isRolledBack } = position ?? {};
-      const isForeign = position?.source !== source.id;
-      if (!isForeign && gap !== undefined && copy === undefined && (isRolledBack || !copiesAgain)) return gap;
-      if (isForeign || gap !== undefined) await beginCopy(source, target, signal);
+      if (position?.source !== source.id)
+        await beginCopy(source, target, await source.awaitRole(signal), signal);
+      else if (position.promotion !== undefined)
+        await target.write({ ...position, promotion: undefined }, [], signal);
+      if (target.position!.gap !== undefined && !(await this.#copyAgain(signal)))
+        return target.position!.gap!;
       return await this.#follow(signal);
     } catch (error) {
       if (!(error instanceof PositionMovedError)) throw error;
@@ -145,15 +143,73 @@ export class LinkTask {
     }
   }
 
+  /** Begins a new copy if that is allowed and destroys nothing. Resolves with whether it has. */
+  async #copyAgain(signal: AbortSignal): Promise<boolean> {
+    const { source, target, copiesAgain } = this.#options;
+    if (target.position!.isRolledBack || performance.now() < this.#judgeAgainAt) return false;
+    const { loss, incomplete, source: history } = await compareHistories(target, source, signal);
+    // A command may have ordered a copy since the position was first read.
+    if (target.position?.gap === undefined || target.position.source !== source.id) return false;
+    if (loss !== null) await this.#recordGap({ gap: loss, isRolledBack: true }, signal);
+    if (loss !== null || (incomplete === null && !copiesAgain)) {
+      this.#judgeAgainAt = performance.now() + historyIntervalMs(source);
+      return false;
+    }
+    await source.awaitRole(signal);
+    await beginCopy(source, target, history.logEnds, signal);
+    return true;
+  }
+
+  async #recordGap(
+    fields: Pick<LinkPosition, 'copy' | 'isRolledBack'> & { readonly gap: string },
+    signal: AbortSignal,
+  ): Promise<string> {
+    await this.target.write({ ...this.target.position!, ...fields }, [], signal);
+    this.#log.error('link_gap', { reason: fields.gap });
+    return fields.gap;
+  }
+
   async #follow(signal: AbortSignal): Promise<string> {
     const { source, target } = this;
-    this.#link = new Link(source, target, signal);
-    const error: unknown = await this.#link.run().catch((thrown: unknown) => thrown);
+    const ending = new AbortController();
+    const running = AbortSignal.any([signal, ending.signal]);
+    const link = new Link(source, target, running);
+    this.#link = link;
+    const [error, broken] = await Promise.all(
+      [link.run().catch((thrown: unknown) => thrown), this.#watchTarget(link, running)].map((work) =>
+        work.finally(() => ending.abort()),
+      ),
+    );
+    if (typeof broken === 'string') {
+      // A recovery may have taken the position back, and the last step may have been cancelled in flight.
+      if ((await target.read(signal)) === null) return broken;
+      return this.#recordGap({ gap: broken, copy: copyUntil(null) }, signal);
+    }
     if (!isGap(error)) throw error;
-    const { gap, isRolledBack } = await describeGap(error, source, target.position!, signal);
-    await target.write({ ...target.position!, gap, isRolledBack }, [], signal);
-    this.#log.error('link_gap', { reason: gap, error });
-    return gap;
+    if (!(error instanceof HistoryLostError))
+      return this.#recordGap({ gap: error.message, isRolledBack: true }, signal);
+    const gap = describeLogBreak(source.name, error);
+    const loss = error.isRolledBack
+      ? gap
+      : (await compareHistories(new Target(target.member, target.scope), source, signal)).loss;
+    return this.#recordGap({ gap: loss ?? gap, isRolledBack: loss !== null }, signal);
+  }
+
+  /** Makes the steps record the target's own history, until that breaks. Resolves with the cause, or with null at the end. */
+  async #watchTarget({ steps }: Link, signal: AbortSignal): Promise<string | null> {
+    const { member, scope } = this.target;
+    for (; !signal.aborted; await pause(historyIntervalMs(member), signal)) {
+      // The link's own `Target` must keep the version of its last step.
+      const history = await historyOf(new Target(member, scope), signal).catch(describeError);
+      this.#targetTrouble = typeof history === 'string' ? history : '';
+      if (typeof history === 'string') continue;
+      const broken = findBreak(history);
+      if (broken !== null) return broken;
+      const { kind, term } = this.source.role;
+      steps.recorded = { ...steps.recorded, own: history.own, ...(kind === 'primary' && { term }) };
+    }
+    this.#targetTrouble = '';
+    return null;
   }
 
   async #standBy(signal: AbortSignal): Promise<void> {
@@ -187,10 +243,15 @@ export class LinkTask {
     const writtenAt = link?.steps.writtenAt ?? Number.NEGATIVE_INFINITY;
     const state = position === null || position.promotion || position.rejoin ? 'unknown' : stateOf(position);
     const problem =
-      position?.gap || (this.#problem.at > writtenAt && this.#problem.text) || link?.logs.waitingFor || '';
+      position?.gap ||
+      (this.#problem.at > writtenAt && this.#problem.text) ||
+      link?.logs.waitingFor ||
+      this.#targetTrouble;
     const time = Math.max(position?.time ?? 0, link?.time ?? 0);
     const report = {
       state,
+      ...(state !== 'unknown' && { relation: relationOf(position!) }),
+      isSourceReadOnly: isReadOnly(source.role),
       lagMs: Math.max(0, Math.round((link?.logs.clusterTime ?? Date.now()) - time)),
       waitingFor: problem || (position && describeCopy(position)) || note,
       isAdvancing: performance.now() - writtenAt < LINK_SILENT_MS,

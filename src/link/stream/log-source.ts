@@ -4,20 +4,19 @@
  */
 import {
   ClusterReader,
-  checkPosition,
-  checkSplits,
   explainReadError,
-  LOG_REQUESTS_AT_A_TIME,
+  findLogBreak,
   LogFollower,
   type LogPage,
   type LogPosition,
+  marksOf,
 } from '../../backup/index.ts';
-import { mapBounded, unlessSplit } from '../../client/features/index.ts';
+import { unlessSplit } from '../../client/features/index.ts';
 import { minOf } from '../../common/arrays.ts';
 import { messageWithoutCode } from '../../common/errors.ts';
 import { SCAN_BYTES_MAX } from '../../common/limits.ts';
 import type { LinkPosition } from '../../common/link-position.ts';
-import { parentOf, sliceOf, slicesOf } from '../../common/partition-map.ts';
+import { parentOf, sliceOf } from '../../common/partition-map.ts';
 import { type BackupEntry, type BackupRow, unpackBackupEntries } from '../../wire/protocol/index.ts';
 import { hasLockUpTo, indexesOf, type Member } from './member.ts';
 import { type MissingFinish, Sequencer, type Unit } from './sequencer.ts';
@@ -46,7 +45,7 @@ export function positionAt(source: Member, ends: readonly LogPage[]): LinkPositi
   return {
     source: source.id,
     indexes: indexesOf(ends),
-    marks: ends.map(({ index, stamp }) => [index, stamp?.entryTime ?? 0]),
+    marks: marksOf(ends),
     time: minOf(ends.map(({ time }) => time)),
   };
 }
@@ -57,14 +56,8 @@ export async function checkMarks(
   marks: LinkPosition['marks'],
   signal: AbortSignal,
 ): Promise<void> {
-  const reader = new ClusterReader(source.context);
-  const map = { ...reader.map, partitions: marks.length };
-  await checkSplits(reader, map, source.limits(signal));
-  await mapBounded(
-    slicesOf(map),
-    (slice) => checkPosition(reader, slice, logPosition(...marks[slice.partition]!), source.limits(signal)),
-    LOG_REQUESTS_AT_A_TIME,
-  );
+  const broken = await findLogBreak(source.context, marks, source.limits(signal));
+  if (broken !== null) throw broken;
 }
 
 /** Follows the logs of a connected cluster. */

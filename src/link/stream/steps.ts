@@ -18,9 +18,10 @@ export const READS_AT_A_TIME = 64;
 
 /** Writes to a target that has a position. All methods reject like `Target.write`. */
 export class Steps {
-  /** These two fields go into the position of the next step. */
+  /** These three fields go into the position of the next step. */
   copy: Copy | undefined;
   marks: LinkPosition['marks'];
+  recorded: Partial<Pick<LinkPosition, 'own' | 'term'>> = {};
   readonly #target: Target;
   readonly #signal: AbortSignal;
   readonly #indexes: number[];
@@ -48,6 +49,7 @@ export class Steps {
     const { marks, copy } = this;
     return {
       ...this.#target.position!,
+      ...this.recorded,
       indexes: [...this.#indexes],
       marks,
       time: minOf(this.#times),

@@ -17,6 +17,7 @@ import {
 import { RingkeepError } from '../../common/errors.ts';
 import { isCount } from '../../common/json-shape.ts';
 import { LINK_SILENT_MS, LINK_TEXT_LENGTH_MAX, REGIONS_MAX, STANDBYS_MAX } from '../../common/limits.ts';
+import { RELATIONS } from '../../common/link-history.ts';
 import { LINK_PROTOCOL } from '../../common/protocol-versions.ts';
 import type { LinkReport, LinksCall, LinksReply } from '../../wire/protocol/index.ts';
 import type { PendingReply } from './replicas/index.ts';
@@ -131,7 +132,12 @@ export function linksStatus(context: Context, now: number): LinksStatus | undefi
     const silentMs = Math.round(now - at);
     const hasLag = state === 'following' || state === 'gap';
     const addedMs = silentMs > LINK_SILENT_MS ? silentMs : 0;
-    return { ...link, state, lagMs: hasLag ? lagMs + addedMs : null, silentMs, waitingFor };
+    const relation = RELATIONS.find((each) => each === report?.relation);
+    const judged = {
+      ...(relation && { relation }),
+      ...(report?.isSourceReadOnly && { isSourceReadOnly: true }),
+    };
+    return { ...link, state, ...judged, lagMs: hasLag ? lagMs + addedMs : null, silentMs, waitingFor };
   });
   return { role: role.kind, term: role.term, primary: role.primary?.name ?? null, links };
 }

@@ -941,6 +941,8 @@ export interface LinkReport {
   lagMs: number;
   waitingFor: string;
   isAdvancing: boolean; // True if the link has written a step in the last seconds.
+  relation?: string; // How the target's history relates to the source's, such as "behind". Since protocol 9.
+  isSourceReadOnly?: boolean; // True if the source's role refuses writes. Since protocol 9.
 }
 export interface LinksReply {
   role: ClusterRole | null; // The stored role.
