@@ -55,6 +55,11 @@ export function isReadOnly({ kind }: Pick<ClusterRole, 'kind'>): boolean {
   return kind !== 'none' && kind !== 'primary';
 }
 
+/** Returns whether a cluster takes writes or follows one that does, rather than being between the two. */
+export function isSettled(role: Pick<ClusterRole, 'kind'>): boolean {
+  return !isReadOnly(role) || role.kind === 'standby';
+}
+
 /** Returns whether a cluster takes part in any link, and so cannot be downgraded. */
 export function isLinked(role: ClusterRole | null | undefined): boolean {
   return Boolean(role && (role.kind !== 'none' || role.regions.length > 0));

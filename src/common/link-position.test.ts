@@ -10,7 +10,7 @@ it('reads and writes the positions of format 1', () => {
   const lines = readFileSync(SAMPLES, 'utf8').trimEnd().split('\n');
   const positions = lines.map(decode);
   expect(positions.map((position) => encodePosition(position).toString())).toEqual(lines);
-  const [copying, stopped, promoted, rejoining] = positions;
+  const [copying, stopped, promoted, rejoining, following] = positions;
   const { tornUntil, pages, sweep, leftoversUntil, ends } = copying!.copy!;
   expect([tornUntil, pages.cursors, sweep.partitions, leftoversUntil, ends]).toEqual([
     [11, 9],
@@ -26,6 +26,11 @@ it('reads and writes the positions of format 1', () => {
   ]);
   expect(promoted!.promotion!.start!.marks).toEqual(rejoining!.marks);
   expect([promoted!.promotion!.term, rejoining!.rejoin!.ends]).toEqual([2, [44, 31]]);
+  expect([following!.term, following!.own!.recoveries, following!.own!.marks.length]).toEqual([
+    1,
+    [[0, 7]],
+    1,
+  ]);
 });
 
 it('refuses a newer format and a foreign value', () => {

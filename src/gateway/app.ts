@@ -69,7 +69,7 @@ function addCommonRoutes(app: FastifyInstance, monitored: Monitored): void {
   app.addHook('onRequest', (request, reply, done) => {
     addDefaultHeaders(reply);
     refuseDivertedUrl(request);
-    if (isHealthCheck(request.raw)) sendHealth(reply, monitored.isDraining());
+    if (isHealthCheck(request.raw)) sendHealth(reply, monitored);
     else done();
   });
   app.setErrorHandler(sendError);

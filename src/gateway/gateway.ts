@@ -22,6 +22,7 @@ import { BodyBudget, ReceiveSlots, StreamSlots } from './http/index.ts';
 import { type Listener, listen } from './listener.ts';
 import { GatewayMetrics } from './metrics.ts';
 import { checkProxy, type GatewayOptions, normalizeHost, normalizeOrigin } from './options.ts';
+import { createRoleCheck } from './role-check.ts';
 import { loadClusterTls, loadMonitoringTls, loadServerTls } from './tls.ts';
 import { createUpRelay } from './up-relay.ts';
 
@@ -108,7 +109,18 @@ export async function startGateway(options: GatewayOptions): Promise<RunningGate
     exposeCertificate(metrics.registry, (moment) =>
       Math.min(tls.times()[moment], (monitoringTls ?? tls).times()[moment]),
     );
-  const context = { pool, streams, receives, bodies: new BodyBudget(), up, log, tracer, metrics, isDraining };
+  const context = {
+    pool,
+    streams,
+    receives,
+    bodies: new BodyBudget(),
+    up,
+    log,
+    tracer,
+    metrics,
+    isDraining,
+    isRoleSettled: createRoleCheck(access),
+  };
   const load = () => createApp(context, origins, proxies);
   let fail!: (error: Error) => void;
   const failed = new Promise<Error>((resolve) => {

@@ -1,7 +1,7 @@
 /**
  * Serves the gateway's health checks and metrics.
- * INVARIANT: health does not depend on the cluster. Otherwise a load balancer would drop all gateways in an outage,
- * and callers would get its errors instead of problems that state their outcome.
+ * INVARIANT: health does not depend on whether the cluster is up. Otherwise a load balancer would drop all gateways in an
+ * outage, and callers would get its errors instead of problems that state their outcome.
  */
 import type { IncomingMessage } from 'node:http';
 import type { TLSSocket } from 'node:tls';
@@ -17,6 +17,7 @@ export interface Monitored {
   readonly pool: ClientPool;
   readonly metrics: GatewayMetrics;
   isDraining(): boolean;
+  isRoleSettled(): Promise<boolean>;
 }
 
 const HEALTH_PATHS = ['/healthz', '/readyz', '/livez'];
@@ -36,10 +37,17 @@ export function isHealthCheck(request: IncomingMessage): boolean {
   return HEALTH_PATHS.includes(pathOf(request)) || (method === 'OPTIONS' && request.url === '/');
 }
 
-/** Answers a health check. Only `/livez` succeeds while the gateway drains. */
-export function sendHealth(reply: FastifyReply, isDraining: boolean): void {
-  if (isDraining && pathOf(reply.request.raw) !== '/livez') reply.code(503).send('draining\n');
-  else reply.send('ok\n');
+/** Answers a health check. Only `/livez` succeeds while the gateway drains, and only `/readyz` depends on the cluster's role. */
+export function sendHealth(reply: FastifyReply, { isDraining, isRoleSettled }: Monitored): void {
+  const path = pathOf(reply.request.raw);
+  const answer = (trouble: string | null): void =>
+    void reply.code(trouble ? 503 : 200).send(`${trouble ?? 'ok'}\n`);
+  if (isDraining() && path !== '/livez') answer('draining');
+  else if (path !== '/readyz') answer(null);
+  else
+    void isRoleSettled().then((isSettled) =>
+      answer(isSettled ? null : 'the cluster is neither the primary nor a standby'),
+    );
 }
 
 /** Only the port of `--http-listen` asks its callers for certificates. */
@@ -61,10 +69,11 @@ async function authenticate(request: FastifyRequest, pool: ClientPool): Promise<
 }
 
 /** Adds the routes of the health checks and of `/metrics`. */
-export function addMonitoring(app: FastifyInstance, { pool, metrics, isDraining }: Monitored): void {
+export function addMonitoring(app: FastifyInstance, monitored: Monitored): void {
+  const { pool, metrics } = monitored;
   const method = ['GET', 'HEAD'];
   for (const url of HEALTH_PATHS)
-    app.route({ method, url, handler: (_request, reply) => sendHealth(reply, isDraining()) });
+    app.route({ method, url, handler: (_request, reply) => sendHealth(reply, monitored) });
   app.route({
     method,
     url: '/metrics',

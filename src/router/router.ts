@@ -18,7 +18,7 @@ import { ProcessMeter } from '../admin/process-meter.ts';
 import { formatHotJson, toHotFigures } from '../admin/reports/index.ts';
 import { callCounters } from '../admin/samples/index.ts';
 import { systemClock } from '../common/clock.ts';
-import { isLinked } from '../common/cluster-role.ts';
+import { isLinked, isSettled } from '../common/cluster-role.ts';
 import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
 import * as limits from '../common/limits.ts';
 import { createLog, type Log } from '../common/log.ts';
@@ -414,6 +414,7 @@ class Router {
     }
     this.#proxy.applyTopology(topology);
     this.#server?.announceSplits();
+    this.#reportRole(topology);
     this.#watchers.broadcast(topology);
     this.#events.observe(topology, Date.now());
     this.#options.hooks?.onTopology(topology);
@@ -431,6 +432,10 @@ class Router {
       this.#applyTopology(makeTopologyChange(known, { access }));
   }
 
+  #reportRole({ role }: Topology): void {
+    if (role?.revision) this.#server?.setRoleSettled(isSettled(role));
+  }
+
   /**
    * Marks the router as serving for health checks once it is listening and the cluster is formed. Warns about
    * options that the existing cluster overrides.
@@ -438,6 +443,7 @@ class Router {
   #startServing(): void {
     const topology = this.#known.toTopology();
     if (topology === null || this.#server === undefined) return;
+    this.#reportRole(topology);
     this.#server.setServing(true);
     const { clusterId, partitions, replicationFactor } = topology;
     this.#log.info('cluster_known', { clusterId, partitions, replicationFactor });

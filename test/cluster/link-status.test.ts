@@ -41,8 +41,17 @@ it('shows a standby as healthy and read-only, and a former primary until it has 
   expect(await us.admin.events()).toContainEqual(
     expect.objectContaining({ kind: 'role_changed', message: 'The cluster is now the primary, in term 2.' }),
   );
+  const former = (await openGateway(clusters[0].url)).http;
+  const checks = (): Promise<number[]> =>
+    Promise.all(
+      [former.send('GET', '/readyz'), former.send('GET', '/healthz'), http.send('GET', '/readyz')].map(
+        async (sent) => (await sent).status,
+      ),
+    );
+  await soon(async () => expect(await checks()).toEqual([503, 200, 200]));
   await pair.rejoin();
   await soon(async () => expect(await kinds()).toEqual([[], []]));
+  await soon(async () => expect(await checks()).toEqual([200, 200, 200]));
 });
 
 it('reports broken links, which hinder neither restarts nor a first backup', async () => {

@@ -264,7 +264,7 @@ describe('a switch-over', () => {
     const stop = await pair.follow();
     await expect(dyingSwitchOver(pair, 'us', 'primary')).rejects.toThrow(/unfinished/);
     await stop();
-    for (const { admin } of [eu, us]) expect((await admin.health()).status).toBe('degraded');
+    for (const { admin } of [eu, us]) expect((await admin.health()).health).toBe('degraded');
     pair.serve({ abandonedMs: 100 });
     await soon(() => eu.put('a', 1));
     await pair.expectSame();

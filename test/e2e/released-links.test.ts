@@ -59,6 +59,22 @@ describe.each(WITH_SPLITS)('a cluster of $commit and a present one', (release) =
     expect(await eu.db.getMany([...'abcd'])).toEqual([4, 4, 4, 4]);
   });
 
+  it('continue their link with the present service, without a new copy', async () => {
+    const [eu, us] = await Promise.all([start('released'), start('present')]);
+    const pair = new Pair(eu.url, us.url);
+    await run('released', 'standby', 'add', us.url, '--of', eu.url);
+    const kill = serve('released', 'standby', 'run', eu.url, us.url);
+    const { copiedAt, own } = await pair.caughtUp();
+    await kill();
+    expect([own, (await pair.status()).state]).toEqual([undefined, 'following']);
+    serve('present', 'standby', 'run', eu.url, us.url);
+    await eu.db.put('after', 1);
+    await pair.expectSame();
+    await soon(async () =>
+      expect(await pair.position()).toMatchObject({ copiedAt, own: { recoveries: [] } }),
+    );
+  });
+
   it('share a keyspace, with the services of either build', async () => {
     const [eu, us] = await Promise.all([start('released'), start('present')]);
     const shops = [eu, us].map(({ db }) => db.shared('shop'));

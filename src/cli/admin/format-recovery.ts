@@ -1,4 +1,5 @@
 /** Formats what `ringkeep recover` is about to do, and what it has done. */
+import type { LinksStatus } from '../../admin/health/index.ts';
 import type { PartitionRecovery, RecoveryPlan } from '../../client/index.ts';
 import { escapeText, formatTable, plural, shellQuote } from '../shared/index.ts';
 
@@ -43,6 +44,19 @@ export function recoveryWarning(lostNodes: readonly string[]): string {
   if (lostNodes.length === 0) return warning;
   const names = escapeText(lostNodes.join(', '));
   return `${warning}\nMake sure that these nodes are stopped, and not just unreachable: ${names}.`;
+}
+
+/** Returns what a recovery means for the cluster's standbys or its primary. */
+export function linkNotes(links: LinksStatus | null): string[] {
+  return (links?.links ?? [])
+    .filter(({ kind }) => kind === 'standby')
+    .map(({ direction, peer }) =>
+      escapeText(
+        direction === 'out'
+          ? `The standby ${peer} may have those writes, so consider \`ringkeep standby promote ${shellQuote(peer)}\`. A recovery stops its link, and it keeps its data.`
+          : `This standby is then incomplete, until the service has copied ${peer} again.`,
+      ),
+    );
 }
 
 /** Formats the result of a recovery, and what the operator should do next. */

@@ -19,7 +19,7 @@ import {
   withClient,
   withCluster,
 } from '../shared/index.ts';
-import { planText, recoveryWarning, resultText } from './format-recovery.ts';
+import { linkNotes, planText, recoveryWarning, resultText } from './format-recovery.ts';
 
 interface RecoverFlags extends ClusterOptions {
   readonly allowEmpty: boolean;
@@ -45,12 +45,18 @@ async function recover({ admin }: RingkeepClient, lostNodes: string[], flags: Re
   const plan = await admin.planRecovery({ lostNodes, allowEmpty });
   const { partitions, refusals } = plan;
   if (partitions.length === 0 && refusals.length > 0) throw invalidArgument(refusals.join('; '));
+  const notes = partitions.length === 0 ? [] : linkNotes((await admin.status()).links);
   if (dryRun || partitions.length === 0 || refusals.length > 0) {
-    const lines = [planText(plan, lostNodes), ...refusals.map((text) => `Refused: ${escapeText(text)}.`)];
+    const lines = [
+      planText(plan, lostNodes),
+      ...notes,
+      ...refusals.map((text) => `Refused: ${escapeText(text)}.`),
+    ];
     await printResult(flags, { recovered: false, ...plan }, lines.join('\n'));
     return refusals.length > 0 ? EXIT.FAILED : EXIT.OK;
   }
-  if (!(json && yes)) printNote(`${planText(plan, lostNodes)}\n\n${recoveryWarning(lostNodes)}`);
+  if (!(json && yes))
+    printNote([planText(plan, lostNodes), '', recoveryWarning(lostNodes), ...notes].join('\n'));
   if (!yes && !(await confirmRecovery())) return EXIT.FAILED;
   // The flag covers only a plan in which the operator has seen a partition without a survivor.
   const hasEmpty = partitions.some(({ survivors }) => survivors.length === 0);

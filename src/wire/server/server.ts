@@ -26,6 +26,7 @@ import {
   destroyWhenSilent,
   formatAddress,
   GRPC_PING_TIMEOUT_MS,
+  ROLE_SERVICE,
   SERVER_KEEPALIVE_MS,
   type StreamName,
 } from '../dial/index.ts';
@@ -84,6 +85,8 @@ export interface WireServer {
   readonly address: string;
   /** Sets the status that the gRPC health service reports, which is initially not serving. */
   setServing(serving: boolean): void;
+  /** Sets the status that it reports for `ROLE_SERVICE`. Until the first call, it does not know that name. */
+  setRoleSettled(isSettled: boolean): void;
   stats(): ServerStats;
   /**
    * Tells clients if the identity's count of partitions has risen, and ends the streams that are too old for that. Call it
@@ -202,6 +205,10 @@ class ListeningServer implements WireServer {
 
   get address(): string {
     return formatAddress(this.#address);
+  }
+
+  setRoleSettled(isSettled: boolean): void {
+    this.#standard.setServing(isSettled, ROLE_SERVICE);
   }
 
   setServing(serving: boolean): void {

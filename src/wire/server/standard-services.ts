@@ -122,21 +122,22 @@ function createReflection(served: readonly string[]): ReflectionService {
 
 export class StandardServices {
   #health: HealthImplementation | undefined;
-  #status: 'SERVING' | 'NOT_SERVING' = 'NOT_SERVING';
+  readonly #statuses: Record<string, 'SERVING' | 'NOT_SERVING'> = { '': 'NOT_SERVING' };
 
   /** `served` has the paths of the server's other methods. Reflection lists only their services. */
   constructor(server: Server, context: ServerContext, served: readonly string[]) {
     addLazily(server, context, HEALTH, (target) => {
       const library: typeof import('grpc-health-check') = load('grpc-health-check');
-      this.#health = new library.HealthImplementation({ '': this.#status });
+      this.#health = new library.HealthImplementation(this.#statuses);
       this.#health.addToServer(target);
     });
     addLazily(server, context, REFLECTION, (target) => createReflection(served).addToServer(target));
   }
 
-  /** Sets the status that the gRPC health service reports, which is initially not serving. */
-  setServing(serving: boolean): void {
-    this.#status = serving ? 'SERVING' : 'NOT_SERVING';
-    this.#health?.setStatus('', this.#status);
+  /** Sets the status that the gRPC health service reports for a name. That of the server is initially not serving. */
+  setServing(serving: boolean, service = ''): void {
+    const status = serving ? 'SERVING' : 'NOT_SERVING';
+    this.#statuses[service] = status;
+    this.#health?.setStatus(service, status);
   }
 }

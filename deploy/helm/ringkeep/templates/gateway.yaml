@@ -86,7 +86,7 @@ spec:
             periodSeconds: 20
             timeoutSeconds: 5
           readinessProbe:
-            httpGet: { path: /healthz, port: api, scheme: {{ $scheme }} }
+            httpGet: { path: /readyz, port: api, scheme: {{ $scheme }} }
             periodSeconds: 2
             timeoutSeconds: 5
           {{- include "ringkeep.containerSettings" .Values.gateway | nindent 10 }}
