@@ -1,7 +1,5 @@
 /** Tests what a standby holds while it copies and follows. standby-roles.test.ts has the changes of roles. */
 
-import { cpSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { OperationSpec } from '../../src/client/calls/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
@@ -19,6 +17,7 @@ import {
   contentsOf,
   loseLog,
   Pair,
+  restartWithCopy,
   signal,
   startPair,
   temporaryCluster,
@@ -395,21 +394,12 @@ describe('a standby that falls behind', () => {
   it('does not mix in the writes of a primary that was rolled back', async () => {
     const primary = await clusterWithShortLog(2 ** 30);
     const pair = new Pair(primary.url('r1'), (await temporaryCluster()).url);
-    const restart = async (from: string, to: string): Promise<void> => {
-      for (const id of ['r1', 'n1']) {
-        await primary.kill(id);
-        rmSync(join(primary.directory, id + to), { recursive: true, force: true });
-        cpSync(join(primary.directory, id + from), join(primary.directory, id + to), { recursive: true });
-      }
-      await primary.router('r1');
-      await primary.startNodes(['r1'], ['n1']);
-    };
     const stop = await pair.follow();
-    await restart('', '.saved');
+    await restartWithCopy(primary, '', '.saved');
     await primary.client('r1').put(X, 'undone');
     await pair.caughtUp();
     await stop();
-    await restart('.saved', '');
+    await restartWithCopy(primary, '.saved', '');
     const eu = primary.client('r1');
     for (const partition of numbers(4))
       for (const at of numbers(10)) await eu.put(keyIn(partition, 'new'), at);

@@ -1,6 +1,4 @@
 /** Tests what linked clusters report and allow after one of them has lost data, or has been left behind. */
-import { cpSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { RingkeepError } from '../../src/common/errors.ts';
 import { promote, rejoin, switchOver, Target } from '../../src/link/index.ts';
@@ -11,6 +9,7 @@ import {
   contentsOf,
   memberOf,
   Pair,
+  restartWithCopy,
   signal,
   startPair,
   temporaryCluster,
@@ -97,17 +96,8 @@ describe('a standby that was recovered', () => {
 it('finds a standby incomplete whose data is older than its position', async () => {
   const standby = await clusterWithShortLog(2 ** 30);
   const pair = new Pair((await temporaryCluster()).url, standby.url('r1'));
-  const restart = async (from: string, to: string): Promise<void> => {
-    for (const id of ['r1', 'n1']) {
-      await standby.kill(id);
-      rmSync(join(standby.directory, id + to), { recursive: true, force: true });
-      cpSync(join(standby.directory, id + from), join(standby.directory, id + to), { recursive: true });
-    }
-    await standby.router('r1');
-    await standby.startNodes(['r1'], ['n1']);
-  };
   await (await pair.follow())();
-  await restart('', '.saved');
+  await restartWithCopy(standby, '', '.saved');
   const stop = pair.serve();
   await Promise.all(KEYS.map((key) => pair.eu.client.put(key, 1)));
   await pair.caughtUp();
@@ -117,7 +107,7 @@ it('finds a standby incomplete whose data is older than its position', async () 
   );
   await stop();
   const position = await pair.position();
-  await restart('.saved', '');
+  await restartWithCopy(standby, '.saved', '');
   // This is the state after the disk with the position row was saved later than the others.
   const us = memberOf('us', standby.url('r1'));
   await us.readRole();
@@ -131,6 +121,39 @@ it('finds a standby incomplete whose data is older than its position', async () 
   pair.serve();
   await soon(async () => expect((await pair.status()).state).toBe('following'));
   expect(await us.client.count()).toBe(KEYS.length);
+});
+
+it('lets a running service continue after a rollback has undone a split of the standby', async () => {
+  const standby = await clusterWithShortLog(2 ** 30);
+  const pair = new Pair((await temporaryCluster()).url, standby.url('r1'));
+  const fill = (value: number) => Promise.all(KEYS.map((key) => pair.eu.client.put(key, value)));
+  await pair.follow();
+  await restartWithCopy(standby, '', '.saved');
+  await soon(() => pair.us.client.admin.splitPartitions());
+  await fill(1);
+  await pair.caughtUp();
+  await restartWithCopy(standby, '.saved', '');
+  await fill(2);
+  await new Pair(pair.urls[0], pair.urls[1]).expectSame();
+});
+
+it('advises promoting the later copy if a rollback has made each cluster the standby of the other', async () => {
+  const standby = await clusterWithShortLog(2 ** 30);
+  const pair = new Pair((await temporaryCluster()).url, standby.url('r1'));
+  await pair.follow();
+  await restartWithCopy(standby, '', '.saved');
+  await soon(() => switchOver(pair.eu, pair.us, { signal }));
+  await pair.us.client.put('later', 1);
+  await pair.caughtUp(pair.eu);
+  await restartWithCopy(standby, '.saved', '');
+  await soon(async () =>
+    expect((await pair.status()).waitingFor).toContain('run `ringkeep standby promote eu`'),
+  );
+  await promote(pair.eu, { signal });
+  expect((await pair.status()).waitingFor).toContain('standby rejoin us --of eu');
+  await new Pair(pair.urls[1], pair.urls[0]).rejoin();
+  await pair.expectSame();
+  expect(await pair.us.client.get('later')).toBe(1);
 });
 
 describe('a primary that was recovered', () => {

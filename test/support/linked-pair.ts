@@ -1,4 +1,6 @@
 /** Gives a test two clusters with the commands and the service of a standby, each of which it runs by itself. */
+import { cpSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, onTestFailed, onTestFinished } from 'vitest';
 import { connect, type RingkeepClient } from '../../src/client/index.ts';
 import { hasPassed, type LinkPosition, STANDBY_KEYSPACE } from '../../src/common/link-position.ts';
@@ -54,6 +56,17 @@ export async function loseLog(cluster: InProcessCluster): Promise<void> {
   await db.count();
 }
 
+/** Stops a cluster of `clusterWithShortLog`, copies its directories with the suffix `from` to those with `to`, and starts it again. */
+export async function restartWithCopy(cluster: InProcessCluster, from: string, to: string): Promise<void> {
+  for (const id of ['r1', 'n1']) {
+    await cluster.kill(id);
+    rmSync(join(cluster.directory, id + to), { recursive: true, force: true });
+    cpSync(join(cluster.directory, id + from), join(cluster.directory, id + to), { recursive: true });
+  }
+  await cluster.router('r1');
+  await cluster.startNodes(['r1'], ['n1']);
+}
+
 /** Resolves with every stored row that a link copies, as sorted text. */
 export async function contentsOf(db: RingkeepClient): Promise<string[]> {
   const partitions = await db.partitions();
@@ -96,16 +109,16 @@ export class Pair {
   readonly us: Member;
   readonly lines: string[] = [];
   readonly #log = recordingLog(this.lines);
-  readonly #urls: readonly [string, string];
+  readonly urls: readonly [string, string];
 
   constructor(euUrl: string, usUrl: string) {
-    this.#urls = [euUrl, usUrl];
+    this.urls = [euUrl, usUrl];
     [this.eu, this.us] = this.connect();
   }
 
   /** Returns further connections to both clusters. */
   connect(): [eu: Member, us: Member] {
-    return [memberOf('eu', this.#urls[0]), memberOf('us', this.#urls[1])];
+    return [memberOf('eu', this.urls[0]), memberOf('us', this.urls[1])];
   }
 
   /** With `confirm`, the copy may erase writes that only us has. */

@@ -30,11 +30,18 @@ function adviseOnChange(pair: readonly [Member, Member]): string | null {
     : `run ${promote} unless it is running`;
 }
 
-function adviseOnStandby(primary: Member, standby: Member): string | null {
-  const { kind, primary: successor } = primary.role;
-  if (defersTo(primary, standby)) return `neither takes writes, so run ${command(`promote ${standby.name}`)}`;
+function adviseOnStandby(primary: Member, standby: Member, isComplete: boolean): string | null {
+  const { kind, term, primary: successor } = primary.role;
+  const promote = ({ name }: Member): string => command(`promote ${name}`);
+  if (defersTo(primary, standby))
+    return `neither takes writes, so run ${promote(isComplete ? standby : primary)}`;
   if (kind === 'switching') return 'wait for the end of that switch-over';
-  if (successor) return `run ${rejoinCommand(standby.name, successor.name)}`;
+  if (successor) {
+    const rejoin = rejoinCommand(standby.name, successor.name);
+    return term < standby.role.term && isComplete
+      ? `${primary.name} was rolled back, so run ${promote(standby)}, or give its later writes up with ${rejoin}`
+      : `run ${rejoin}`;
+  }
   const isKnown = lists(primary, standby) && primary.role.term >= standby.role.term;
   return isKnown ? null : `run ${addCommand(primary, standby)}`;
 }
@@ -47,6 +54,8 @@ function adviseOnStrangers(pair: readonly [Member, Member]): string {
     return `run ${command(`promote ${higher.name}`)} if its primary is lost, because ${lower.name} is another cluster`;
   if (defersTo(higher, lower))
     return `${lower.name} was rolled back, so run ${command(`promote ${higher.name} --force`)}`;
+  if (lower.role.kind === 'standby' && lower.role.primary!.clusterId === higher.role.primary?.clusterId)
+    return `compare each with ${command(`status ${lower.role.primary!.name} STANDBY`)}`;
   const rejoin = rejoinCommand(lower.name, higher.role.primary?.name ?? higher.name);
   if (areRivals(lower, higher)) return `both were promoted, so choose one, as with ${rejoin}`;
   const mayRejoin = isReadOnly(lower.role)
@@ -59,10 +68,11 @@ function adviseOnStrangers(pair: readonly [Member, Member]): string {
 }
 
 /** Returns what an operator has to do about the roles of two clusters that have answered, or null if they are in order. */
-export function adviseOnRoles(pair: readonly [Member, Member]): string | null {
+export function adviseOnRoles(pair: readonly [Member, Member], isStandbyComplete = true): string | null {
   const direction = findDirection(pair);
   const advice =
-    adviseOnChange(pair) ?? (direction ? adviseOnStandby(...direction) : adviseOnStrangers(pair));
+    adviseOnChange(pair) ??
+    (direction ? adviseOnStandby(...direction, isStandbyComplete) : adviseOnStrangers(pair));
   return advice && `${describeRole(pair[0])}, and ${describeRole(pair[1])}; ${advice}`;
 }
 

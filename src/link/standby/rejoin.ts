@@ -79,10 +79,8 @@ function checkRoles(former: Member, primary: Member): void {
     throw invalid(
       `${former.name} was never a primary or a standby; \`ringkeep standby add\` links an empty cluster`,
     );
-  const isEqual = former.role.term === primary.role.term;
-  if (
-    isEqual ? !isReadOnly(former.role) && !areRivals(former, primary) : former.role.term > primary.role.term
-  )
+  // A cluster that takes writes is never made the standby of an earlier primary.
+  if (!isReadOnly(former.role) && former.role.term >= primary.role.term && !areRivals(former, primary))
     throw invalid(
       `${former.name} has term ${former.role.term}, and ${primary.name} has term ${primary.role.term}; --of must name the cluster that was promoted last`,
     );

@@ -49,11 +49,11 @@ const UNKNOWN = {
   isServiceRunning: false,
 } as const;
 
-/** Judges the link to a standby. `trouble` is what is wrong with the roles, or why the primary has not answered. */
+/** Judges the link to a standby. `silence` is why the primary has not answered, or null. */
 async function describeLink(
   primary: Member,
   standby: Member,
-  { trouble, hasAnswered }: { readonly trouble: string; readonly hasAnswered: boolean },
+  silence: string | null,
   signal: AbortSignal,
 ): Promise<Omit<PairStatus, 'clusters' | 'standby'>> {
   const [copy, { links }] = await Promise.all([
@@ -63,7 +63,7 @@ async function describeLink(
   if (typeof copy === 'string') return { ...UNKNOWN, waitingFor: copy };
   const { position } = copy;
   const hasBegun = isFollowing(standby, position);
-  const compared = hasAnswered ? await compareWith(copy, primary, signal).catch(describeError) : trouble;
+  const compared = silence ?? (await compareWith(copy, primary, signal).catch(describeError));
   const gap = (hasBegun && position.copy === undefined && position.gap) || null;
   const loss = (hasBegun && position.isRolledBack && position.gap) || null;
   const judgement =
@@ -72,6 +72,7 @@ async function describeLink(
       : compared;
   const { relation, entriesBehind, incomplete, completeBefore } = judgement;
   const advice = adviseOnHistory(primary, standby, judgement);
+  const trouble = adviseOnRoles([primary, standby], incomplete === null) ?? '';
   // Advice on the history assumes a primary that takes writes.
   const urgent =
     typeof compared === 'string' ? compared : isReadOnly(primary.role) ? trouble : (advice ?? trouble);
@@ -104,10 +105,9 @@ export async function readPairStatus(
 ): Promise<PairStatus> {
   const clusters = await Promise.all(pair.map(describeMember));
   checkDistinct(...pair);
-  const error = clusters.find(({ error }) => error !== null)?.error;
-  const trouble = error ?? adviseOnRoles(pair) ?? '';
+  const error = clusters.find(({ error }) => error !== null)?.error ?? null;
   const [primary, standby] = findDirection(pair) ?? [];
-  if (!primary || !standby) return { clusters, standby: null, ...UNKNOWN, waitingFor: trouble };
-  const link = await describeLink(primary, standby, { trouble, hasAnswered: error === undefined }, signal);
-  return { clusters, standby: standby.name, ...link };
+  if (!primary || !standby)
+    return { clusters, standby: null, ...UNKNOWN, waitingFor: error ?? adviseOnRoles(pair) ?? '' };
+  return { clusters, standby: standby.name, ...(await describeLink(primary, standby, error, signal)) };
 }

@@ -1,16 +1,25 @@
 /** Represents one of the clusters that a link joins: its connection, its role, and the ends of its logs. */
-import { ClusterReader, checkSignal, type LogPage, pause, type RequestOptions } from '../../backup/index.ts';
+import {
+  ClusterReader,
+  checkSignal,
+  type LogPage,
+  pause,
+  type RequestOptions,
+  readCluster,
+} from '../../backup/index.ts';
 import { displayText, isControllerChange } from '../../client/api/index.ts';
 import type { KeyspaceContext } from '../../client/features/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import { type ClusterRole, followersOf, type LinkedCluster, NO_ROLE } from '../../common/cluster-role.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { CONNECT_TIMEOUT_MS, VALUE_BYTES_CEILING } from '../../common/limits.ts';
+import { partitionMapOf } from '../../common/partition-map.ts';
 import { connectionFailureReason, type LinkReport, type LinksCall } from '../../wire/protocol/index.ts';
 
 const RETRY_MS = 20;
 const CONTROLLER_RETRY_MS = 200;
 const VALUE_LIMIT_KEPT_MS = 10_000;
+const SPLITS_CHECK_MS = 5_000;
 
 /** Returns the indexes of the ends of logs. */
 export function indexesOf(ends: readonly LogPage[]): number[] {
@@ -36,6 +45,7 @@ export class Member {
   role: ClusterRole = NO_ROLE;
   readonly #connect: () => RingkeepClient;
   #valueLimit = { bytes: 0, readAt: Number.NEGATIVE_INFINITY };
+  #splitsCheckedAt = Number.NEGATIVE_INFINITY;
 
   constructor(name: string, connect: () => RingkeepClient) {
     this.name = name;
@@ -100,18 +110,39 @@ export class Member {
     }
   }
 
-  /** Reads the role once, for a service. If another cluster has taken over the address, the next call asks that one. */
+  /**
+   * Reads the role once, for a service. It replaces the client if another cluster has taken over the address, or if a rollback
+   * has undone a split, because a client forgets neither an id nor a partition.
+   */
   async pollRole(): Promise<void> {
     try {
       await this.#call({}, CONNECT_TIMEOUT_MS);
     } catch (error) {
       if (error instanceof RingkeepError && error.code === 'WRONG_CLUSTER') {
-        this.client.destroy();
-        this.client = this.#connect();
+        this.#reconnect();
         this.role = NO_ROLE;
       }
       throw error;
     }
+    if (!(await this.#hasUndoneSplit())) return;
+    this.#reconnect();
+    await this.#call({}, CONNECT_TIMEOUT_MS);
+  }
+
+  #reconnect(): void {
+    this.client.destroy();
+    this.client = this.#connect();
+  }
+
+  async #hasUndoneSplit(): Promise<boolean> {
+    const { partitions, basePartitions } = partitionMapOf(this.context.cluster);
+    if (partitions === basePartitions || performance.now() - this.#splitsCheckedAt < SPLITS_CHECK_MS)
+      return false;
+    this.#splitsCheckedAt = performance.now();
+    const { topology } = await readCluster(this.client).catch((error: unknown) =>
+      Promise.reject(this.blame(error)),
+    );
+    return topology.partitions < partitions;
   }
 
   /** Changes the role. Rejects with CONFLICT if somebody has made a different change since it was last read. */
