@@ -55,10 +55,8 @@ describe('a copy by itself', () => {
       expect(judgeCopy(history)).toEqual({ incomplete: null, completeBefore: 5_000 });
   });
 
-  it('is complete with a position of version 0.3.0, unless it was ever recovered', () => {
-    const old = { own: undefined, term: undefined };
-    expect(judgeCopy(standby(old)).incomplete).toBeNull();
-    expect(judgeCopy(standby(old, { recoveries: [[0, 3]] })).incomplete).toContain('recovery');
+  it('is complete with a position of version 0.3.0, which has recorded no recoveries', () => {
+    expect(judgeCopy(standby({ own: undefined }, { recoveries: [[0, 3]] })).incomplete).toBeNull();
   });
 
   it.each<[string, ClusterHistory]>([
@@ -166,12 +164,22 @@ describe('a promoted cluster', () => {
       expect(judgeHistories(EU, broken, null)).toMatchObject({ fork: position, loss: expect.any(String) });
   });
 
+  it('shows a recovery by its jump if version 0.3.0 has promoted it', () => {
+    const { own: _, ...old } = position;
+    const recovered = { ...US, position: old, recoveries: [[0, 4]] as const };
+    expect(judgeHistories(EU, recovered, null).loss).toBeNull();
+    expect(judgeHistories(EU, { ...recovered, ends: [INDEX_JUMP_GAP, 600] }, null).loss).toContain(
+      'recovery',
+    );
+  });
+
   it('has all that another standby has only if that one was not further in the same logs', () => {
     expect(judgeHistories(sibling([9, 20]), US, null)).toMatchObject({ relation: 'behind', loss: null });
     for (const other of [
       sibling([11, 19]),
       sibling([9, 20], { isRolledBack: true }),
-      sibling([9, 20], { time: 900 }),
+      sibling([9, 20], { time: 900, marks: [[9, 900]] }),
+      sibling([9, 20], { time: 6_000, marks: [[9, 6_000]] }),
     ])
       expect(judgeHistories(other, US, null)).toMatchObject({
         relation: 'diverged',

@@ -98,10 +98,10 @@ export function holdsCopy(history: Pick<History, 'role' | 'position'>): boolean 
 
 /**
  * Returns what has cost a cluster some of its data since its position was written, or null. A position of version 0.3.0 has
- * recorded no recoveries, so any of them may be a later one.
+ * recorded no recoveries. They count as earlier ones, because that version's manual asks for a new copy after each.
  */
 export function findBreak({ name, position, recoveries, rolledBack }: History): string | null {
-  const known = new Map(position?.own?.recoveries);
+  const known = new Map(position === null ? [] : (position.own?.recoveries ?? recoveries));
   const [recovered] = recoveries.find(([partition, epoch]) => known.get(partition) !== epoch) ?? [];
   if (recovered !== undefined)
     return `${name} may have lost keys in the recovery of its partition ${recovered}`;
@@ -180,9 +180,15 @@ function judgeAgainstSuccessor(
   promoted: LinkPosition,
 ): Judgement | null {
   const { term, start } = promoted.promotion!;
-  const loss = findBreak(successor);
+  const growth = growthOf(successor, start!.indexes);
+  // If version 0.3.0 has promoted the cluster, only a jump shows that a recovery came later.
+  const earlier = successor.recoveries.filter(([partition]) => growth[partition]! <= TERM_VERSION_GAP);
+  const loss = findBreak({
+    ...successor,
+    position: { own: { marks: [], recoveries: earlier }, ...promoted },
+  });
   const verdict = { ...NOTHING, incomplete: null, completeBefore: promoted.time, loss, isSuperseded: true };
-  const hasGoneOn = growthOf(successor, start!.indexes).some((entries) => entries > 1);
+  const hasGoneOn = growth.some((entries) => entries > 1);
   const ahead = hasGoneOn ? 'diverged' : 'ahead';
   if (promoted.source === copy.id && term === copy.role.term + 1) {
     const hasMore = loss !== null || !hasPassed(promoted, copy.ends);
@@ -190,8 +196,10 @@ function judgeAgainstSuccessor(
   }
   const own = copiedPosition(copy);
   if (own?.source !== promoted.source) return null;
-  // Indexes can be compared only if both standbys have followed the same logs.
-  const isComparable = own.term === term - 1 && !own.isRolledBack && (promoted.copiedAt ?? 0) <= own.time;
+  // Indexes can be compared only if the promoted standby has followed the same logs at the other one's moment.
+  const hasOverlapped = (promoted.copiedAt ?? 0) <= own.time && own.time <= promoted.time;
+  const isUnbroken = own.term === term - 1 && !own.isRolledBack && !promoted.isRolledBack;
+  const isComparable = isUnbroken && (hasOverlapped || `${own.marks}` === `${promoted.marks}`);
   const sibling = { ...verdict, ...judgeCopy(copy) };
   if (isComparable && hasPassed(promoted, own.indexes) && loss === null)
     return { ...sibling, relation: 'behind', gap: `${copy.name} has followed the former primary` };

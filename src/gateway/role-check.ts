@@ -1,6 +1,6 @@
 /**
  * Finds out for `GET /readyz` whether the cluster is between two roles, in which it takes no writes and may serve old values.
- * INVARIANT: only the answer of a router changes the result, so an outage of the cluster does not.
+ * INVARIANT: only a majority of the routers that answer changes the result, so neither an outage nor a router that is cut off does.
  */
 import { isRoleSettledAt } from '../wire/dial/index.ts';
 import type { ClusterAccess } from './clients/index.ts';
@@ -18,8 +18,9 @@ export function createRoleCheck({ endpoints, context }: ClusterAccess): () => Pr
     const answers = await Promise.allSettled(
       endpoints.map((at) => isRoleSettledAt(at, credentials, TIMEOUT_MS)),
     );
-    const known = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
-    return known.length === 0 ? previous : !known.includes(false);
+    const count = (value: boolean): number =>
+      answers.filter((answer) => answer.status === 'fulfilled' && answer.value === value).length;
+    return count(true) === count(false) ? previous : count(true) > count(false);
   };
   return () => {
     if (performance.now() >= expiresAt) [result, expiresAt] = [ask(result), performance.now() + KEPT_MS];

@@ -166,6 +166,9 @@ describe('a primary that was recovered', () => {
       waitingFor: expect.stringContaining('us may have the only copy'),
     });
     const add = ['standby', 'add', clusters[1].url, '--of', clusters[0].url, '--copy-again'];
+    await expect(new Pair(clusters[1].url, clusters[0].url).rejoin()).rejects.toThrow(
+      /already a standby.*only copy/,
+    );
     await expect(runInProcess(...add)).rejects.toThrow(/only copy.*--yes/);
     pair.serve({ copyAgain: true });
     await soon(async () =>

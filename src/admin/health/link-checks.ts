@@ -125,7 +125,10 @@ function roleProblems({ role, primary }: LinksStatus, isRoleNew: boolean): Healt
   const [change, remedy] =
     role === 'switching'
       ? [`switch-over to ${primary}`, `repeat ${switchOver}, or cancel it with ${promote}`]
-      : ['promotion', `repeat ${promote}. It needs a leader in every partition`];
+      : [
+          'promotion',
+          `\`ringkeep standby status ${other} THIS_CLUSTER\` names the next step. If ${primary} is lost, repeat ${promote}`,
+        ];
   return [
     {
       kind: 'role_changing',

@@ -45,7 +45,13 @@ async function recover({ admin }: RingkeepClient, lostNodes: string[], flags: Re
   const plan = await admin.planRecovery({ lostNodes, allowEmpty });
   const { partitions, refusals } = plan;
   if (partitions.length === 0 && refusals.length > 0) throw invalidArgument(refusals.join('; '));
-  const notes = partitions.length === 0 ? [] : linkNotes((await admin.status()).links);
+  const notes =
+    partitions.length === 0
+      ? []
+      : await admin.status().then(
+          ({ links }) => linkNotes(links),
+          () => [],
+        );
   if (dryRun || partitions.length === 0 || refusals.length > 0) {
     const lines = [
       planText(plan, lostNodes),

@@ -50,8 +50,8 @@ function includes(position: LinkPosition, wanted: ReadonlyMap<number, number>): 
 }
 
 /**
- * Returns why a cluster lacks the writes of a session, or null if it has them. Throws if it never will. Without a topology, and
- * for a position that has recorded no recoveries, only the position counts.
+ * Returns why a cluster lacks the writes of a session, or null if it has them. Throws if it never will. Without a topology, only
+ * the position counts.
  */
 function findLack(position: LinkPosition, hasAll: boolean, topology: Topology | null): string | null {
   const role = topology?.role;
@@ -60,7 +60,7 @@ function findLack(position: LinkPosition, hasAll: boolean, topology: Topology | 
         name: 'the standby',
         role,
         position,
-        recoveries: position.own ? recoveriesOf(topology) : [],
+        recoveries: recoveriesOf(topology),
         rolledBack: null,
       }
     : undefined;

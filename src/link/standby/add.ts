@@ -82,6 +82,9 @@ async function addAgain(primary: Member, standby: Member, options: AddOptions): 
   if (standby.role.kind === 'promoting') await cancelPromotion(standby);
   const target = new Target(standby);
   if (!copyAgain && isFollowing(standby, await target.read(signal))) {
+    // A service of version 0.3.0 does not follow from the position of a cancelled promotion.
+    if (target.position!.promotion)
+      await target.write({ ...target.position!, promotion: undefined }, [], signal);
     await register(primary, standby);
     return false;
   }

@@ -22,8 +22,9 @@ import {
   Target,
 } from '../stream/index.ts';
 import { checkPair } from './add.ts';
+import { adviseOnHistory } from './advice.ts';
 import { type LostWrite, lostRows, toLostWrites } from './lost-writes.ts';
-import { areRivals, becomeStandby, defersTo, describeRole, readRoles, register } from './roles.ts';
+import { areRivals, becomeStandby, defersTo, describeRole, lists, readRoles, register } from './roles.ts';
 
 /** What `rejoin` asks of its caller. */
 export interface RejoinOptions {
@@ -137,7 +138,11 @@ export async function rejoin(former: Member, primary: Member, options: RejoinOpt
   if (!isStandby) checkRoles(former, primary);
   let target = new Target(former);
   let comparison = await compareHistories(target, primary, signal);
-  const { loss } = comparison;
+  const { loss, isSuperseded } = comparison;
+  // A repeated command must not begin the copy that a later gap needs.
+  const advice =
+    isStandby && lists(primary, former) && !isSuperseded && adviseOnHistory(primary, former, comparison);
+  if (advice) throw invalid(`${former.name} is already a standby of ${primary.name}, but ${advice}`);
   if (loss !== null) await giveUp(loss);
   await register(primary, former);
   if (!isStandby) {
