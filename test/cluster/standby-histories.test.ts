@@ -190,6 +190,25 @@ describe('a primary that was recovered', () => {
     expect(await pair.us.client.count()).toBe(KEYS.length);
   });
 
+  it('stops a copy whose pages have waited for the recovery', async () => {
+    const { pair, clusters } = await fragilePair();
+    await pair.add(true);
+    const members = pair.connect();
+    const { runner } = members[0].context;
+    const submit = runner.submit.bind(runner);
+    let recovery: Promise<unknown> | undefined;
+    runner.submit = async (spec) => {
+      if (spec.scan) {
+        recovery ??= loseNode(clusters[0]);
+        await recovery;
+      }
+      return submit(spec);
+    };
+    pair.serve({}, members);
+    await soon(async () => expect((await pair.position()).isRolledBack).toBe(true));
+    expect(await pair.us.client.count()).toBe(KEYS.length);
+  });
+
   it('does not replace the data of its predecessor without a confirmation', async () => {
     const { pair, clusters } = await fragilePair();
     await promote(pair.us, { signal });

@@ -2,6 +2,7 @@
  * Runs a link from the target's stored position until its first error: reads the source, and meanwhile writes what the
  * previous reading has brought.
  * INVARIANT: log entries and pages are read one after the other, and written in that order.
+ * INVARIANT: a copy overwrites and deletes keys only on the word of a source that has lost no writes since the copy began.
  */
 
 import { checkSignal, HistoryLostError, pause } from '../../backup/index.ts';
@@ -9,7 +10,7 @@ import { parseFields } from '../../common/json-shape.ts';
 import { hasPassed, POSITION_KEY, STANDBY_KEYSPACE } from '../../common/link-position.ts';
 import type { BackupEntry } from '../../wire/protocol/index.ts';
 import { type CopiedRows, describeCopy, findLeftovers, readPages } from './copy.ts';
-import { LogSource } from './log-source.ts';
+import { checkMarks, LogSource } from './log-source.ts';
 import type { Member } from './member.ts';
 import { rowName } from './rows.ts';
 import type { Unit } from './sequencer.ts';
@@ -85,9 +86,15 @@ export class Link {
     }
   }
 
+  /** Only the logs up to the last page prove that the source has not lost the keys that the pages lack. */
+  get #isSweepDue(): boolean {
+    const { copy } = this.steps;
+    return Boolean(copy?.ends && copy.sweep.cursors.length > 0 && hasPassed(this.steps.position, copy.ends));
+  }
+
   #pauseMsAfter({ units, copied, startedAt }: Reading): number {
     const { logs, steps } = this;
-    if (copied !== null || logs.hasBacklog || steps.copy?.sweep.cursors.length) return 0;
+    if (copied !== null || logs.hasBacklog || this.#isSweepDue) return 0;
     const isBusy = logs.hasQueued || units.some(({ rows }) => rows.length > 0);
     const intervalMs = Math.max(isBusy ? POLL_MS : IDLE_POLL_MS, POLL_MS_PER_PARTITION * logs.marks.length);
     return startedAt + intervalMs - performance.now();
@@ -103,6 +110,8 @@ export class Link {
     // The log comes first, because the nodes keep only so much of it.
     const isPageDue = pages !== undefined && pages.cursors.length > 0 && !this.logs.hasBacklog;
     const copied = isPageDue ? await readPages(this.#source, this.#target.scope, pages, signal) : null;
+    // A page may have waited for a partition until it was recovered or rolled back.
+    if (copied !== null) await checkMarks(this.#source, this.logs.marks, signal);
     return { units, copied, startedAt };
   }
 
@@ -111,9 +120,9 @@ export class Link {
     steps.marks = this.logs.marks;
     await steps.addUnits(units);
     if (copied !== null) await this.#addCopied(copied);
-    if (steps.copy?.ends && steps.copy.sweep.cursors.length > 0) {
+    if (this.#isSweepDue) {
       if (steps.hasRows) await steps.flush();
-      await this.#addCopied(await findLeftovers(this.#target, steps.copy, this.#signal));
+      await this.#addCopied(await findLeftovers(this.#target, steps.copy!, this.#signal));
     }
     if (describeCopy(steps.position) === null) steps.copy = undefined;
     if (this.#isStepDue()) await steps.flush();
