@@ -16,6 +16,7 @@ import {
 import { exportCommand } from './advice.ts';
 import { askFirst, type CommandOptions } from './confirmation.ts';
 import {
+  adoptTerm,
   becomeStandby,
   cancelPromotion,
   defersTo,
@@ -80,6 +81,7 @@ interface AddOptions extends CommandOptions {
 async function addAgain(primary: Member, standby: Member, options: AddOptions): Promise<boolean> {
   const { copyAgain = false, signal } = options;
   if (standby.role.kind === 'promoting') await cancelPromotion(standby);
+  await adoptTerm(standby, primary);
   const target = new Target(standby);
   if (!copyAgain && isFollowing(standby, await target.read(signal))) {
     // A service of version 0.3.0 does not follow from the position of a cancelled promotion.

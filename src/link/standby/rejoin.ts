@@ -24,7 +24,16 @@ import {
 import { checkPair } from './add.ts';
 import { adviseOnHistory } from './advice.ts';
 import { type LostWrite, lostRows, toLostWrites } from './lost-writes.ts';
-import { areRivals, becomeStandby, defersTo, describeRole, lists, readRoles, register } from './roles.ts';
+import {
+  adoptTerm,
+  areRivals,
+  becomeStandby,
+  defersTo,
+  describeRole,
+  lists,
+  readRoles,
+  register,
+} from './roles.ts';
 
 /** What `rejoin` asks of its caller. */
 export interface RejoinOptions {
@@ -135,7 +144,8 @@ export async function rejoin(former: Member, primary: Member, options: RejoinOpt
   await readRoles(former, primary);
   await checkPair(primary, former);
   const isStandby = former.role.kind === 'standby' && defersTo(former, primary);
-  if (!isStandby) checkRoles(former, primary);
+  if (isStandby) await adoptTerm(former, primary);
+  else checkRoles(former, primary);
   let target = new Target(former);
   let comparison = await compareHistories(target, primary, signal);
   const { loss, isSuperseded } = comparison;

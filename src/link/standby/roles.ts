@@ -107,6 +107,11 @@ export function becomeStandby(standby: Member, primary: Member): Promise<void> {
   return standby.changeRole({ kind: 'standby', term, primary: primary.entry, standbys: [] });
 }
 
+/** Raises the term of a standby to that of its primary. A command does this first, or the service would do so in its midst. */
+export async function adoptTerm(standby: Member, { role: { term } }: Member): Promise<void> {
+  if (standby.role.term < term) await standby.changeRole({ term });
+}
+
 /** Makes a primary take writes again whose standby has not been promoted in a switch-over. */
 export function reopen(primary: Member): Promise<void> {
   return primary.changeRole({ kind: 'primary', primary: null });

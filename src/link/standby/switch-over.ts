@@ -16,6 +16,7 @@ import { proveWritable } from './probe.ts';
 import { beginPromotion, endPromotion, promote } from './promote.ts';
 import { rejoin } from './rejoin.ts';
 import {
+  adoptTerm,
   cancelPromotion,
   defersTo,
   describeRole,
@@ -206,9 +207,8 @@ export async function switchOver(
     throw invalid(
       `${describeRole(primary)}, and ${describeRole(standby)}; name the primary first, and then its standby`,
     );
+  if (!isDecided) await adoptTerm(standby, primary);
   if (primary.role.kind === 'primary') await prepare(primary, standby, performance.now() + waitMs, signal);
-  if (!isDecided && standby.role.term < primary.role.term)
-    await standby.changeRole({ term: primary.role.term });
   const pausedAt = performance.now();
   if (!isDecided) await handOver(primary, standby, waitMs, signal);
   assert(

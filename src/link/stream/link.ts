@@ -93,7 +93,7 @@ export class Link {
   }
 
   #pauseMsAfter({ units, copied, startedAt }: Reading): number {
-    const { logs, steps } = this;
+    const { logs } = this;
     if (copied !== null || logs.hasBacklog || this.#isSweepDue) return 0;
     const isBusy = logs.hasQueued || units.some(({ rows }) => rows.length > 0);
     const intervalMs = Math.max(isBusy ? POLL_MS : IDLE_POLL_MS, POLL_MS_PER_PARTITION * logs.marks.length);
