@@ -128,7 +128,15 @@ export interface NodeRecord {
   readonly protocol?: number;
   /** Why the controller avoids the node as sick. Absent or null if it does not. */
   readonly avoided?: Avoidance | null;
+  /** How the node's data directory stores values. Absent if the node or its controller is older than protocol 9. */
+  readonly encryption?: NodeEncryption;
 }
+
+/**
+ * How a node stores values. A node is `key_missing` if it has no master key although other nodes have, and nobody has
+ * allowed that. It gets no replicas then.
+ */
+export type NodeEncryption = 'encrypted' | 'plain' | 'key_missing';
 
 /** The reasons for which the controller avoids a node, those that stop writes first. */
 export const AVOIDANCE_REASONS = [

@@ -1,6 +1,8 @@
-/** What `status` and `doctor` say about a partly encrypted cluster. */
+/** What `status`, `doctor`, the SDK and `standby add` say about a partly encrypted cluster. */
 import { expect, it } from 'vitest';
 import { parseStatus } from '../../src/admin/model/index.ts';
+import { Member } from '../../src/link/index.ts';
+import { encryptionWarning } from '../../src/link/standby/encryption.ts';
 import { plainEndpoint } from '../../src/tools/shared/index.ts';
 import { makeHello } from '../../src/wire/protocol/index.ts';
 import { doctor } from '../support/doctor.ts';
@@ -19,7 +21,7 @@ it("shows each process's own encryption, and `unknown` once it has stopped", asy
   await site.router('r2', { topology: site.url('r1') });
   await site.startNodes(['r1'], ['n1'], { masterKeys: masterKeysOf('a') });
   await site.startNodes(['r1'], ['n2'], { masterKeys: masterKeysOf('b') });
-  await site.startNodes(['r1'], ['n3']);
+  await site.startNodes(['r1'], ['n3'], { allowUnencrypted: true });
   await site.waitUntilSettled('r1');
 
   const table = new RegExp(
@@ -46,4 +48,53 @@ it("shows each process's own encryption, and `unknown` once it has stopped", asy
   await expect.poll(() => statusAt('r1'), POLL).toMatch(/r2 +unknown.*\nn1 +encrypted.*\nn2 +unknown/);
   const after = await doctor('--url', site.url('r1'));
   expect(after.lines.match(/(?<=^not_checked encryption: The encryption of )\w+/gm)).toEqual(['r2', 'n2']);
+});
+
+async function startSite(options: {
+  masterKeys?: ReturnType<typeof masterKeysOf>;
+}): Promise<InProcessCluster> {
+  const site = new InProcessCluster();
+  await site.router('r1', { ...options, initialNodes: 1, replicationFactor: 1 });
+  await site.startNodes(['r1'], ['n1'], options);
+  await site.client('r1').count();
+  return site;
+}
+
+it('fails the health check for a node without its key, and gives it replicas only on purpose', async () => {
+  const site = await startSite({ masterKeys: masterKeysOf('a') });
+  const { admin } = site.client('r1');
+  const run = (...args: string[]) => runInProcess(...args, '--url', site.url('r1'));
+  await site.startNodes(['r1'], ['n2']);
+  await expect
+    .poll(() => admin.status(), POLL)
+    .toMatchObject({
+      health: 'degraded',
+      problems: [{ kind: 'node_not_encrypted', subject: 'n2' }],
+      nodes: [{ encryption: 'encrypted' }, { encryption: 'key_missing' }],
+      routers: [{ encryption: 'encrypted' }],
+    });
+  expect((await run('status', '--check')).status).toBe(1);
+  expect((await run('rebalance')).stdout).toContain('No replicas need to move');
+  expect((await run('status', '--explain', '0')).stdout).toMatch(
+    /n2 .*not encrypted, so it gets no replicas/,
+  );
+  const { lines } = await doctor('--url', site.url('r1'));
+  expect(lines.match(/^warning encryption: .*/gm)).toEqual([expect.stringContaining('n2 has no master key')]);
+
+  await site.kill('n2');
+  await site.startNodes(['r1'], ['n2'], { allowUnencrypted: true });
+  await expect.poll(async () => (await admin.status()).nodes[1]!.encryption, POLL).toBe('plain');
+  await run('rebalance');
+  expect((await admin.status()).nodes[1]!.votes).toBeGreaterThan(0);
+  await expect
+    .poll(() => admin.health(), POLL)
+    .toMatchObject({ health: 'healthy', problems: [{ kind: 'partly_encrypted' }] });
+});
+
+it('warns of a plain standby of an encrypted primary, but not the other way round', async () => {
+  const sites = await Promise.all([startSite({ masterKeys: masterKeysOf('a') }), startSite({})]);
+  const [eu, us] = ['eu', 'us'].map((name, at) => new Member(name, () => sites[at]!.client('r1')));
+  expect(await encryptionWarning(eu!, us!)).toMatch(/^eu is encrypted at rest, but us .* unencrypted on n1/);
+  expect(await encryptionWarning(us!, eu!)).toBeNull();
+  expect(await encryptionWarning(eu!, eu!)).toBeNull();
 });

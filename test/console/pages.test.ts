@@ -5,7 +5,9 @@ import type { Page } from 'playwright-core';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { openCluster } from '../support/cluster.ts';
 import { runCommand } from '../support/command.ts';
+import { masterKeysOf } from '../support/encryption.ts';
 import { HttpClient, openGateway } from '../support/gateway.ts';
+import { InProcessCluster } from '../support/in-process-cluster.ts';
 import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
 import { soon } from '../support/wait.ts';
 import { conflictOnce, FOUR_NODES, keyIn, stallTransaction } from '../support/waiting-transaction.ts';
@@ -43,6 +45,25 @@ function setHidden(page: Page, isHidden: boolean): Promise<void> {
   return page.evaluate(`Object.defineProperty(document, 'hidden', { value: ${isHidden}, configurable: true });
     void document.dispatchEvent(new Event('visibilitychange'))`);
 }
+
+it('shows which processes of a partly encrypted cluster have no key', async () => {
+  const site = new InProcessCluster();
+  const masterKeys = masterKeysOf('a');
+  await site.router('r1', { masterKeys, initialNodes: 1, replicationFactor: 1 });
+  await site.startNodes(['r1'], ['n1'], { masterKeys });
+  await site.client('r1').count();
+  await site.startNodes(['r1'], ['n2'], { allowUnencrypted: true });
+  await site.startNodes(['r1'], ['n3']);
+  const page = await openConsole((await openGateway(site.url('r1'))).url);
+  await expectText(page.getByRole('main'), /Degraded.*n3 has no master key/s);
+  await page.screenshot({ path: '/tmp/w/h/crypt-o.png' });
+  await goTo(page, 'Cluster');
+  await expectText(page.getByRole('main'), 'only partly encrypted: n2 has no master key');
+  await expectText(card(page, 'Nodes'), /n1.*encrypted.*n2.*not encrypted.*n3.*key missing/s);
+  await expectText(card(page, 'Routers'), /r1.*encrypted/s);
+  await page.screenshot({ path: '/tmp/w/h/crypt-c.png' });
+  await expectAccessible(page);
+});
 
 it('leads from the heat map to the hot key by keyboard, and salts and unsalts it', async () => {
   const { db, page } = await start();

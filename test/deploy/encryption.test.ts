@@ -63,6 +63,10 @@ it('switches one existing host at a time, and encrypts new hosts', async () => {
   encrypt(`${FILE}, plainHosts: [db2]`);
   edit('db3:', 'db4:');
   expect((await render()).warnings).toEqual([expect.stringContaining('encryption on for db1')]);
+  expect(holdersOf('RINGKEEP_ALLOW_UNENCRYPTED=1', 'hosts')).toEqual([
+    'hosts/db2/units/ringkeep-node-2.service',
+    'hosts/db2/units/ringkeep-node.service',
+  ]);
   edit(/^encryption:.*/m, '');
   await expect(render()).rejects.toThrow('on or off for db1, db4');
 });

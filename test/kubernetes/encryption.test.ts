@@ -28,7 +28,13 @@ it.each([true, false])(
       const names = Object.keys(pods).filter((name) => JSON.stringify(pods[name]).includes(text));
       expect(names.sort()).toEqual(['node-a', 'node-c', ...ROUTERS]);
     }
-    expect(pods['node-b']).toEqual(plain['node-b']);
+    const permission = '{"name":"RINGKEEP_ALLOW_UNENCRYPTED","value":"1"}';
+    expect(Object.keys(pods).filter((name) => JSON.stringify(pods[name]).includes(permission))).toEqual([
+      'node-b',
+    ]);
+    expect(JSON.stringify(pods['node-b']).replace(`,${permission}`, '')).toBe(
+      JSON.stringify(plain['node-b']),
+    );
   },
 );
 

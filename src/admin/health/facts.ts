@@ -3,7 +3,7 @@
  * contain no verdicts. src/admin/model/health-facts.ts extracts them from status replies.
  */
 import type { CertificateWarnings } from '../../common/certificate-warnings.ts';
-import type { Avoidance, PartitionRecord } from '../../common/topology.ts';
+import type { Avoidance, NodeEncryption, PartitionRecord } from '../../common/topology.ts';
 import type { LinksStatus } from './link-facts.ts';
 
 /** What a node measures about itself. See `NodeVitals` in proto/ringkeep.proto for the fields. */
@@ -59,6 +59,8 @@ export interface NodeFacts {
   readonly certificateExpiresAt: number | null;
   /** When to report that expiry, if the process has said so. */
   readonly certificateWarnings?: Partial<CertificateWarnings> | null;
+  /** How the node stores values. Absent if that is unknown. */
+  readonly encryption?: NodeEncryption | undefined;
   /** Null if the node is down, has not reported yet, or is too old to report. */
   readonly vitals: NodeVitalFacts | null;
 }
@@ -72,6 +74,8 @@ export interface RouterFacts {
   readonly certificateExpiresAt: number | null;
   /** When to report that expiry, if the process has said so. */
   readonly certificateWarnings?: Partial<CertificateWarnings> | null;
+  /** Whether the router's data directory is encrypted. Absent if it has none. */
+  readonly encryption?: 'encrypted' | 'plain' | undefined;
 }
 
 /** An access token, without its secret or hash. */

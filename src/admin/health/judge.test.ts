@@ -544,3 +544,28 @@ describe('links', () => {
     expect(problems[0]!.action).toContain(`\`ringkeep ${command}\``);
   });
 });
+
+describe('encryption', () => {
+  const [encrypted, plain] = [{ encryption: 'encrypted' }, { encryption: 'plain' }] as const;
+  const router = { id: 'r1', store: 'embedded', storeTrouble: '', certificateExpiresAt: null };
+
+  it('is no problem if it is on or off for all processes that report it', () => {
+    for (const all of [encrypted, plain])
+      expect(outline({ routers: [{ ...router, ...all }] }, { n1: all, n2: all })).toEqual(['healthy']);
+  });
+
+  it('is a notice while nodes or routers differ', () => {
+    expect(judge({ routers: [{ ...router, ...plain }] }, { n1: encrypted, n3: plain })).toMatchObject({
+      health: 'healthy',
+      problems: [{ kind: 'partly_encrypted', message: expect.stringContaining('n3, r1 have no master key') }],
+    });
+  });
+
+  it('is a warning if a node lacks its key, whose voters do not count', () => {
+    const missing = { encryption: 'key_missing' } as const;
+    expect(outline({}, { n1: encrypted, n4: missing })).toEqual(['degraded', 'node_not_encrypted n4']);
+    expect(judge({}, { n1: encrypted, n3: missing }).problems.map(({ message }) => message)).toContain(
+      '3 of 3 partitions have fewer than 3 working replicas: n3 has no master key.',
+    );
+  });
+});

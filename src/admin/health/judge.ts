@@ -5,6 +5,7 @@
  */
 import { backupProblems } from './backup-checks.ts';
 import { controlProblems, formationProblem } from './control-checks.ts';
+import { encryptionProblems } from './encryption-checks.ts';
 import type { ClusterFacts } from './facts.ts';
 import { linkProblems } from './link-checks.ts';
 import { nodeProblems } from './node-checks.ts';
@@ -19,6 +20,7 @@ export function judgeHealth(facts: ClusterFacts): HealthReport {
     ...nodeProblems(facts),
     ...controlProblems(facts),
     ...securityProblems(facts),
+    ...encryptionProblems(facts),
     ...backupProblems(facts),
     ...linkProblems(facts),
   ]);

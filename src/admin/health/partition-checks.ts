@@ -23,6 +23,7 @@ type Nodes = ReadonlyMap<string, NodeFacts>;
 function voterProblem(nodes: Nodes, record: PartitionRecord, { node: id }: Replica): string {
   const node = nodes.get(id);
   if (node === undefined || !node.isUp) return `${id} is down`;
+  if (node.encryption === 'key_missing') return `${id} has no master key`;
   if (node.vitals?.refusesWrites) return `the disk of ${id} is full`;
   if (isDiskStalled(node)) return `the disk of ${id} is stalled`;
   // A learner on the node of a voter is the replacement for that voter, whose data was damaged or deleted.

@@ -44,6 +44,13 @@ export type ProblemKind =
    * docs/operate/sick-nodes.md.
    */
   | 'node_avoided'
+  /**
+   * Warning. A node was started without a master key although other nodes are encrypted, so it gets no replicas. See
+   * docs/operate/encryption.md.
+   */
+  | 'node_not_encrypted'
+  /** Notice. Some nodes or routers are encrypted and others are not, as while encryption is turned on or off. */
+  | 'partly_encrypted'
   /** Warning. Partitions have fewer working replicas than the replication factor. */
   | 'partitions_under_replicated'
   /** Notice. Partitions have several voters on one host, because their nodes got the same `--host-id` later. */
@@ -167,6 +174,7 @@ const KIND_ORDER: Readonly<Record<ProblemKind, number>> = {
   no_controller: 5,
   node_down: 6,
   node_avoided: 7,
+  node_not_encrypted: 7.5,
   partitions_under_replicated: 8,
   router_missing: 9,
   router_address_unreachable: 10,
@@ -184,6 +192,7 @@ const KIND_ORDER: Readonly<Record<ProblemKind, number>> = {
   log_time_ahead: 22,
   replicas_damaged: 23,
   damage_repaired: 24,
+  partly_encrypted: 24.5,
   certificate_expiring: 25,
   token_expiring: 26,
   archive_lagging: 27,

@@ -15,6 +15,7 @@ import {
   judgeHealth,
   type LinksStatus,
 } from '../health/index.ts';
+import { knownEncryption } from './encryption.ts';
 import { healthFactsOf } from './health-facts.ts';
 import { describeNodes, type NodeModel } from './nodes.ts';
 import { describePartitions, type PartitionSummary } from './partitions.ts';
@@ -72,12 +73,13 @@ export function buildModel(status: StatusReply, direct: DirectReplies, now: numb
   const json = parseStatus(status);
   const routerFacts = routers
     .filter(({ answers }) => answers)
-    .map(({ id, store, storeTrouble, security }) => ({
+    .map(({ id, store, storeTrouble, security, encryption }) => ({
       id,
       store,
       storeTrouble,
       certificateExpiresAt: security?.expiresAt ?? null,
       certificateWarnings: security ?? null,
+      encryption: knownEncryption(encryption),
     }));
   const silentRouters = (direct.routers ?? []).filter(
     ({ answers, clientAddress }) => !answers && clientAddress !== '',

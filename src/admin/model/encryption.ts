@@ -39,6 +39,11 @@ export function summarizeEncryption({ encryption }: StatusJson, now: number): En
   };
 }
 
+/** Returns whether a process's data directory is encrypted, or undefined if it has none or has not answered. */
+export function knownEncryption({ state }: EncryptionSummary): 'encrypted' | 'plain' | undefined {
+  return state === 'encrypted' || state === 'plain' ? state : undefined;
+}
+
 /** Lists all routers and nodes. Missing routers are included, because their directories may still need an old key. */
 export function listEncryption(cluster: {
   readonly routers: readonly ProcessEncryption[];

@@ -9,7 +9,8 @@ import type { DamageReport } from '../../common/damage.ts';
 import type { NodeRecord } from '../../common/topology.ts';
 import type { NodeVitals, StatusReply } from '../../wire/protocol/index.ts';
 import type { AvoidanceStatus, ClusterFacts, NodeFacts, RouterFacts } from '../health/index.ts';
-import { parseStatus, type StatusJson, unavailableIn } from './status-json.ts';
+import { knownEncryption, summarizeEncryption } from './encryption.ts';
+import { isFromNode, parseStatus, type StatusJson, unavailableIn } from './status-json.ts';
 
 /** The replies that individual processes gave to the caller, in addition to the cluster's status. */
 export interface DirectStatuses {
@@ -51,7 +52,7 @@ export function nodesNeededForHealth(status: StatusReply): NodeRecord[] {
   return membersOf(status).filter(({ id, alive }) => !hasView || (alive && !reported.has(id)));
 }
 
-function ownRouterFacts(json: StatusJson): RouterFacts[] {
+function ownRouterFacts(json: StatusJson, now: number): RouterFacts[] {
   const { mode, id = 'router', store = '', storeTrouble = '', security } = json;
   if (mode === undefined) return [];
   return [
@@ -61,6 +62,7 @@ function ownRouterFacts(json: StatusJson): RouterFacts[] {
       storeTrouble,
       certificateExpiresAt: security?.expiresAt || null,
       certificateWarnings: security ?? null,
+      encryption: knownEncryption(summarizeEncryption(json, now)),
     },
   ];
 }
@@ -97,6 +99,17 @@ function avoidanceOf({ id, avoided }: NodeRecord, { nodes }: StatusJson): Avoida
   return avoided ? { ...avoided, forMs: null, trustedInMs: null } : null;
 }
 
+/** Returns how a node stores values. If the node or the controller is too old to record that, only its `reply` tells. */
+function encryptionOf(
+  record: NodeRecord,
+  reply: StatusReply | undefined,
+  status: StatusReply,
+): NodeFacts['encryption'] {
+  if (record.encryption !== undefined || !reply || !isFromNode(reply, record.id, status))
+    return record.encryption;
+  return parseStatus(reply).encryption ? 'encrypted' : 'plain';
+}
+
 function nodeFactsOf(status: StatusReply, json: StatusJson, direct: DirectStatuses): NodeFacts[] {
   const { nodes: replies = new Map<string, StatusReply>() } = direct;
   // The controller keeps the topology of an attached node up to date.
@@ -124,6 +137,7 @@ function nodeFactsOf(status: StatusReply, json: StatusJson, direct: DirectStatus
       isDiskLow: (relayed ?? own)?.diskFull ?? false,
       certificateExpiresAt: (own ?? relayed)?.security?.expiresAt || null,
       certificateWarnings: (own ?? relayed)?.security ?? null,
+      encryption: encryptionOf(record, reply, status),
       vitals: isUp ? (own?.vitals ?? relayed?.vitals ?? (reply ? vitalsOfOlderNode(reply) : null)) : null,
     };
   });
@@ -159,7 +173,7 @@ function noControllerReasonOf(json: StatusJson): string | null {
 export function healthFactsOf(status: StatusReply, direct: DirectStatuses, now: number): ClusterFacts {
   const json = parseStatus(status);
   const { clusterId = '', partitions = 0, replicationFactor = 0, records = [] } = status.topology ?? {};
-  const routers = [...(direct.routers ?? []), ...ownRouterFacts(json)];
+  const routers = [...(direct.routers ?? []), ...ownRouterFacts(json, now)];
   return {
     now,
     isFormed: clusterId !== '',

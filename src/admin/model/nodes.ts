@@ -11,7 +11,7 @@ import { byId, type DiskSample, type LagSample, worstLags } from '../samples/ind
 import { type ProcessEncryption, summarizeEncryption, UNKNOWN_ENCRYPTION } from './encryption.ts';
 import { membersOf } from './health-facts.ts';
 import { type ProcessSecurity, summarizeSecurity } from './security.ts';
-import { isRouterStatus, lacksController, parseStatus } from './status-json.ts';
+import { isFromNode, lacksController, parseStatus } from './status-json.ts';
 
 /** A node in the output of `status --json`. */
 export interface NodeSummary
@@ -95,13 +95,6 @@ function selfReportOf(id: string, reply: StatusReply | undefined): NodeSelfRepor
   const { version = null, protocol = null, controllerAttached = true } = parseStatus(reply);
   const { draining, diskFull } = reply.nodes[0];
   return { id, version, protocol, controllerAttached, draining, diskFull, replicas: reply.replicas };
-}
-
-/** Returns false if a router, another node, or a node of another cluster has answered at the node's address. */
-function isFromNode(reply: StatusReply, id: string, { topology }: StatusReply): boolean {
-  return (
-    !isRouterStatus(reply) && reply.nodes[0]?.id === id && reply.topology?.clusterId === topology?.clusterId
-  );
 }
 
 function observeNodes(status: StatusReply, { nodes }: ClusterFacts): Map<string, NodeModel['observed']> {

@@ -110,6 +110,13 @@ export function isRouterStatus(reply: StatusReply): boolean {
   return parseStatus(reply).mode !== undefined;
 }
 
+/** Returns false if a router, another node, or a node of another cluster has answered at the node's address. */
+export function isFromNode(reply: StatusReply, id: string, { topology }: StatusReply): boolean {
+  return (
+    !isRouterStatus(reply) && reply.nodes[0]?.id === id && reply.topology?.clusterId === topology?.clusterId
+  );
+}
+
 /**
  * Returns true if a router's status reply says that there is no controller. Such a reply has no node stats, and its
  * topology is the last one that the router knew.

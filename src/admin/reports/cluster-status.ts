@@ -1,5 +1,6 @@
 /** Presents the model of a cluster as the results of the SDK's `status()` and `partitions()`. */
 
+import type { NodeEncryption } from '../../common/topology.ts';
 import type { MovesReply } from '../../wire/protocol/index.ts';
 import {
   type AvoidanceStatus,
@@ -40,6 +41,11 @@ export interface StatusNode {
   readonly disk: DiskSample | null;
   /** The node's replication lag in its worst partition. Null if no leader reports on this node. */
   readonly lag: LagSample | null;
+  /**
+   * How the node stores values. `key_missing` means that it has no master key although other nodes have, and therefore
+   * gets no replicas. Absent if it is unknown.
+   */
+  readonly encryption?: 'encrypted' | 'plain' | 'key_missing';
 }
 
 /** A router in the result of `admin.status`. */
@@ -54,6 +60,8 @@ export interface StatusRouter {
   readonly state: 'up' | 'unreachable' | 'missing';
   /** True if the router is the controller. */
   readonly controller: boolean;
+  /** Whether the router's data directory is encrypted. Absent if it has none, or has not answered. */
+  readonly encryption?: 'encrypted' | 'plain';
 }
 
 /** An unfinished move of one replica. */
@@ -141,10 +149,31 @@ export interface PartitionStatus {
   readonly lag: Omit<PartitionLag, 'partition'> | null;
 }
 
-function toStatusNode(node: NodeModel): StatusNode {
+/** Returns the field `encryption` of the process with an id, or no field if that is unknown. */
+function encryptionField<State extends NodeEncryption>(
+  processes: readonly { readonly id: string; readonly encryption?: State | undefined }[],
+  id: string,
+): { encryption?: State } {
+  const encryption = processes.find((process) => process.id === id)?.encryption;
+  return encryption === undefined ? {} : { encryption };
+}
+
+function toStatusNode(node: NodeModel, { facts }: ClusterModel): StatusNode {
   const { id, zone, clientAddress: address, avoided, leads, votes, observed } = node;
   const { state, reason, disk, lag } = observed;
-  return { id, zone, address, state, reason, avoided, leads, votes, disk, lag };
+  return {
+    id,
+    zone,
+    address,
+    state,
+    reason,
+    avoided,
+    leads,
+    votes,
+    disk,
+    lag,
+    ...encryptionField(facts.nodes, id),
+  };
 }
 
 function routersOf({ routerRecords, facts }: ClusterModel): StatusRouter[] {
@@ -161,6 +190,7 @@ function routersOf({ routerRecords, facts }: ClusterModel): StatusRouter[] {
         address,
         state: isUp(id) ? 'up' : 'unreachable',
         controller,
+        ...encryptionField(facts.routers, id),
       }),
     ),
     ...facts.missingRouters.map(
@@ -189,7 +219,7 @@ export function toClusterStatus(model: ClusterModel, moves: MovesReply | null): 
     clusterId: model.clusterId,
     replicationFactor: model.replicationFactor,
     partitionCount: model.facts.partitionCount,
-    nodes: model.nodes.map(toStatusNode),
+    nodes: model.nodes.map((node) => toStatusNode(node, model)),
     routers: routersOf(model).sort(byId),
     moves: moves && progressOf(moves),
     links: model.links,

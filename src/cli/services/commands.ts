@@ -78,6 +78,7 @@ interface NodeFlags extends ServiceFlags, Pick<NodeOptions, CommonName | SizeNam
   readonly data: string;
   readonly router: readonly string[];
   readonly join?: readonly string[];
+  readonly allowUnencrypted?: boolean;
 }
 
 interface RouterFlags
@@ -149,6 +150,10 @@ export function addNodeCommand(program: Command, setStatus: SetStatus): void {
       'name of the machine; its nodes share no partition; default: --id',
       parseProcessId,
     )
+    .option(
+      '--allow-unencrypted',
+      'hold plain replicas in an encrypted cluster; or set RINGKEEP_ALLOW_UNENCRYPTED=1',
+    )
     .option('--value-bytes-max <bytes>', 'maximum value size in bytes', sizeParser(1, VALUE_BYTES_CEILING))
     .option('--checkpoint-bytes <bytes>', 'log growth between two checkpoints', bytes)
     .option('--wal-retention-bytes <bytes>', 'log retained for followers to catch up', bytes)
@@ -186,6 +191,7 @@ export function addNodeCommand(program: Command, setStatus: SetStatus): void {
         routers,
         peers: peer,
         ...(join && { joins: true }),
+        ...(process.env.RINGKEEP_ALLOW_UNENCRYPTED === '1' && { allowUnencrypted: true }),
         security: securityFromFlags(flags),
       };
       // Import the node's code only when it starts, so that `router` and the help do not load it.

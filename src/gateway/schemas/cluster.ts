@@ -217,34 +217,56 @@ export const STATUS = object('Status', {
   partitionCount: integer('The number of partitions. 0 if unknown.'),
   nodes: list(
     'The nodes, sorted by id.',
-    object('StatusNode', {
-      ...NODE_FIELDS,
-      address: ADDRESS,
-      state: choice('A `draining` node is shutting down or losing its replicas.', ['up', 'draining', 'down']),
-      reason: text('Why the node is down.'),
-      avoided: orNull(
-        object('AvoidanceStatus', {
-          ...AVOIDANCE_FIELDS,
-          forMs: orNull(number('How long the node has been avoided. Null without a controller.')),
-          trustedInMs: orNull(
-            number('The time until a node that is well again is trusted. Null while it is sick.'),
-          ),
-        }),
-      ),
-      votes: integer('The number of partitions in which the node is a voter.'),
-    }),
+    object(
+      'StatusNode',
+      {
+        ...NODE_FIELDS,
+        address: ADDRESS,
+        state: choice('A `draining` node is shutting down or losing its replicas.', [
+          'up',
+          'draining',
+          'down',
+        ]),
+        reason: text('Why the node is down.'),
+        avoided: orNull(
+          object('AvoidanceStatus', {
+            ...AVOIDANCE_FIELDS,
+            forMs: orNull(number('How long the node has been avoided. Null without a controller.')),
+            trustedInMs: orNull(
+              number('The time until a node that is well again is trusted. Null while it is sick.'),
+            ),
+          }),
+        ),
+        votes: integer('The number of partitions in which the node is a voter.'),
+      },
+      {
+        encryption: choice(
+          'How the node stores values. With `key_missing`, it has no master key although other nodes have, and gets no replicas. Absent if unknown.',
+          ['encrypted', 'plain', 'key_missing'],
+        ),
+      },
+    ),
   ),
   routers: list(
     'The routers, sorted by id.',
-    object('StatusRouter', {
-      ...PROCESS_FIELDS,
-      address: ADDRESS,
-      state: choice(
-        'An `unreachable` router did not answer the gateway. A `missing` one is not connected to the controller.',
-        ['up', 'unreachable', 'missing'],
-      ),
-      controller: CONTROLLER,
-    }),
+    object(
+      'StatusRouter',
+      {
+        ...PROCESS_FIELDS,
+        address: ADDRESS,
+        state: choice(
+          'An `unreachable` router did not answer the gateway. A `missing` one is not connected to the controller.',
+          ['up', 'unreachable', 'missing'],
+        ),
+        controller: CONTROLLER,
+      },
+      {
+        encryption: choice(
+          "Whether the router's data directory is encrypted. Absent if it has none, or did not answer.",
+          ['encrypted', 'plain'],
+        ),
+      },
+    ),
   ),
   moves: orNull(MOVES),
   splits: orNull(SPLITS),

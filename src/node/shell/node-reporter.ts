@@ -99,6 +99,8 @@ export class NodeReporter {
       runs: directory.format.runs,
       durableLsn: this.#reportedLogEnd(),
       joins: options.joins ?? false,
+      encrypted: Boolean(directory.encryption),
+      ...(options.allowUnencrypted && { allowUnencrypted: true }),
     };
   }
 

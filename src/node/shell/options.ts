@@ -60,6 +60,8 @@ export interface NodeOptions {
   readonly security?: SecurityOptions | undefined;
   /** The keys of an encrypted data directory. If absent, the directory must be plain or empty. */
   readonly masterKeys?: MasterKeys;
+  /** True if the node may get replicas without a master key, although other nodes are encrypted. */
+  readonly allowUnencrypted?: boolean;
   /** The address on which metrics and health checks are served over HTTP. If absent, they are not served. */
   readonly httpListen?: string;
   readonly valueBytesMax?: number;

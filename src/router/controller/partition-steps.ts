@@ -23,7 +23,7 @@ import {
   stepSealing,
 } from './leaders/index.ts';
 import { stepReconfiguration } from './replicas/index.ts';
-import { type Context, emit, hasReplica, type PartitionState } from './state/index.ts';
+import { type Context, emit, hasReplica, lacksKey, type PartitionState } from './state/index.ts';
 
 /** Performs the next step for a partition. No store request for its record may be outstanding. */
 export function stepPartition(context: Context, state: PartitionState, now: number): void {
@@ -56,7 +56,10 @@ export function stepPartition(context: Context, state: PartitionState, now: numb
   if (record.established) return stepPlanned(context, state, now);
   if (confirmWhenEstablished(context, state)) return;
   if (hasOneOfTwoVotersLeft(context, record)) {
-    state.unavailableReason = `one of two voters is lost; ${record.leader.node} is copying its data to a new replica`;
+    const keyless = record.voters.find(({ node }) => lacksKey(context, node));
+    state.unavailableReason = keyless
+      ? `one of two voters is lost, and ${keyless.node} gets no new replica without a master key`
+      : `one of two voters is lost; ${record.leader.node} is copying its data to a new replica`;
     stepPlanned(context, state, now);
   } else {
     state.unavailableReason = `waiting for ${record.leader.node} to commit in epoch ${record.epoch}`;

@@ -174,6 +174,8 @@ function serverService(
   const name = number === undefined ? role : (`node-${number}` as const);
   // A router keeps the topology in etcd, so it has no plain data that a key would conflict with.
   const source = role === 'router' || encryptedHosts(description).includes(host.name) ? keySource : null;
+  // Unlike a flag, the variable does not stop an earlier version. The first render with `encryption` restarts no node.
+  const isPlainOnPurpose = source === null && encryptedHosts(description).length > 0;
   return {
     name,
     role,
@@ -192,7 +194,10 @@ function serverService(
     program: 'ringkeep',
     ports: [port, metrics],
     readyUrl: `https://${addressOf(host, metrics)}/readyz`,
-    settings: ['OOMScoreAdjust=-500'],
+    settings: [
+      'OOMScoreAdjust=-500',
+      ...(isPlainOnPurpose ? ['Environment=RINGKEEP_ALLOW_UNENCRYPTED=1'] : []),
+    ],
   };
 }
 

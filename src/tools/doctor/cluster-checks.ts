@@ -51,6 +51,7 @@ const CHECKS: Partial<Record<ProblemKind, Check>> = {
   router_address_unreachable: 'address',
   node_address_unreachable: 'address',
   certificate_expiring: 'certificate',
+  node_not_encrypted: 'encryption',
   etcd_member_down: 'etcd',
   store_unreachable: 'etcd',
   disk_stalled: 'fsync',
@@ -248,13 +249,17 @@ function judgeLinks({ links }: ClusterObservations): Finding[] {
 
 /** Returns the findings about a cluster that has answered. */
 export function judgeCluster(observed: ClusterObservations): Finding[] {
-  // The check of the addresses says why a router does not answer.
-  const problems = observed.problems.filter(({ kind }) => kind !== 'router_not_answering').map(fromProblem);
+  // The check of the addresses says why a router does not answer, and that of the encryption names each plain process.
+  const problems = observed.problems
+    .filter(({ kind }) => kind !== 'router_not_answering' && kind !== 'partly_encrypted')
+    .map(fromProblem);
   if (observed.clusterId === '') return [...problems, ...judgeProcesses(observed.processes)];
   const own = [
     ...(problems.length === 0 ? [findingsFor('health').ok('The cluster is healthy.')] : []),
     judgeCertificates(observed),
-    ...judgeEncryption(observed.encryption),
+    ...judgeEncryption(observed.encryption).filter(
+      ({ subject }) => !problems.some((one) => one.check === 'encryption' && one.subject === subject),
+    ),
     judgeStore(observed),
     ...judgeZones(observed),
     ...judgePartitions(observed),

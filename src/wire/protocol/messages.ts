@@ -464,6 +464,8 @@ export interface Register {
   durableLsn: number; // The LSN up to which the node's WAL is durable. Until the controller admits a process start, this is the LSN that the first unadmitted start found. 2^53 - 1 means that the end of the WAL is lost, and the node's replicas, which have no other copies, refuse all keys.
   joins: boolean; // True if the node was started to join an existing cluster. It is then never used to form a new one.
   hostId?: string; // The node's machine, which gets at most one voter of each partition. If absent, it is the node's id. Since protocol 8.
+  encrypted?: boolean; // Whether the node's data directory is encrypted. Since protocol 9.
+  allowUnencrypted?: boolean; // True if the node may hold plain replicas although other nodes are encrypted. Since protocol 9.
 }
 export interface Heartbeat {
   sequence: number;

@@ -317,6 +317,7 @@ export function sizeOfTopology(topology: Topology): number {
     const texts = node.id + node.incarnation + node.address + node.clientAddress + node.zone + node.reason;
     size += 106 + 3 * texts.length;
     if (node.hostId !== undefined) size += text(node.hostId);
+    if (node.encryption !== undefined) size += 1 + text(node.encryption);
     if (node.avoided) size += NESTED + text(node.avoided.reason) + text(node.avoided.evidence);
   }
   for (const record of topology.records) {

@@ -181,6 +181,7 @@ export class ScriptedCluster {
         clientAddress: `${node.id}:2`,
         zone,
         hostId: node.hostId,
+        ...node.keys,
         pid: boot,
         admittedBoot: 0,
         runs: Array.from({ length: boot }, (_, at) => `${node.id}/${incarnation}/${at + 1}`),

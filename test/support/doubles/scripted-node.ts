@@ -48,6 +48,8 @@ export class ScriptedNode {
   readonly id: string;
   zone: string;
   hostId = '';
+  /** What it says about its encryption when it registers. Nothing, like a node before protocol 9, by default. */
+  keys: { encrypted?: boolean; allowUnencrypted?: boolean } = {};
   incarnation: string;
   boot = 1;
   /** The highest protocol version that it speaks. */

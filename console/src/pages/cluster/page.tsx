@@ -25,6 +25,11 @@ export function ClusterPage() {
   const { data, error } = statusPoll.use(events.at(-1));
   const status = data !== null && data.nodes.length + data.routers.length > 0 ? data : null;
   const figures = liveError === null ? frame : null;
+  const processes = status === null ? [] : [...status.nodes, ...status.routers];
+  const hasEncryption = processes.some(({ encryption }) => encryption === 'encrypted');
+  const mix = status?.problems.filter(
+    ({ kind }) => kind === 'node_not_encrypted' || kind === 'partly_encrypted',
+  );
   return (
     <>
       <PageHeader title="Cluster" summary={status ? summaryOf(status) : 'Nodes, routers and partitions.'} />
@@ -39,9 +44,18 @@ export function ClusterPage() {
               {liveError === null && asSentence(error.message)} This page shows the last known state.
             </Notice>
           )}
-          <NodesCard nodes={status.nodes} figures={figures?.nodes ?? []} />
+          {mix?.map(({ message, action }) => (
+            <Notice key={message} tone="warning">
+              {message} {action}
+            </Notice>
+          ))}
+          <NodesCard nodes={status.nodes} figures={figures?.nodes ?? []} hasEncryption={hasEncryption} />
           <div class="columns">
-            <RoutersCard routers={status.routers} figures={figures?.routers ?? []} />
+            <RoutersCard
+              routers={status.routers}
+              figures={figures?.routers ?? []}
+              hasEncryption={hasEncryption}
+            />
             <MovesCard moves={status.moves} />
           </div>
           <LinksCard status={status} />

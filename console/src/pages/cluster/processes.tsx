@@ -48,6 +48,25 @@ function NodeState({ node: { state, reason, avoided } }: { node: StatusNode }) {
   );
 }
 
+const ENCRYPTION_LOOKS = {
+  encrypted: { tone: 'good', label: 'encrypted' },
+  plain: { tone: 'warning', label: 'not encrypted' },
+  key_missing: { tone: 'bad', label: 'key missing' },
+} as const;
+
+function AtRest({ encryption }: Pick<StatusNode, 'encryption'>) {
+  if (encryption === undefined) return '–';
+  const { tone, label } = ENCRYPTION_LOOKS[encryption];
+  return (
+    <>
+      <Badge tone={tone}>{label}</Badge>
+      {encryption === 'key_missing' && <small class="reason">It gets no replicas.</small>}
+    </>
+  );
+}
+
+const AT_REST: Column<Pick<StatusNode, 'encryption'>> = { title: 'At rest', cell: AtRest };
+
 function loadColumns(figures: readonly LiveProcess[]): Column<{ id: string }>[] {
   const of = (id: string) => figures.find((process) => process.id === id);
   return [
@@ -61,8 +80,10 @@ function loadColumns(figures: readonly LiveProcess[]): Column<{ id: string }>[] 
 export function NodesCard({
   nodes,
   figures,
+  hasEncryption,
 }: {
   nodes: readonly StatusNode[];
+  hasEncryption: boolean;
   figures: readonly LiveProcess[];
 }) {
   const columns: Column<StatusNode>[] = [
@@ -79,6 +100,7 @@ export function NodesCard({
     ...(nodes.some(({ zone }) => zone !== '')
       ? [{ title: 'Zone', cell: ({ zone }: StatusNode) => zone }]
       : []),
+    ...(hasEncryption ? [AT_REST] : []),
     { title: 'Leads', kind: 'number', cell: ({ leads }) => formatNumber(leads) },
     { title: 'Replicas', kind: 'number', cell: ({ votes }) => formatNumber(votes) },
     ...loadColumns(figures),
@@ -97,8 +119,10 @@ export function NodesCard({
 export function RoutersCard({
   routers,
   figures,
+  hasEncryption,
 }: {
   routers: readonly StatusRouter[];
+  hasEncryption: boolean;
   figures: readonly LiveProcess[];
 }) {
   const columns: Column<StatusRouter>[] = [
@@ -117,6 +141,7 @@ export function RoutersCard({
         <Badge tone={TONES[state]}>{controller && state === 'up' ? 'controller' : state}</Badge>
       ),
     },
+    ...(hasEncryption ? [AT_REST] : []),
     ...loadColumns(figures),
   ];
   return (

@@ -208,6 +208,9 @@ spec:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
             - { name: RINGKEEP_URL, value: "{{ include "ringkeep.url" $ }}" }
+            {{- if and $routerKeys (not $nodeKeys) }}
+            - { name: RINGKEEP_ALLOW_UNENCRYPTED, value: "1" }
+            {{- end }}
             {{- include "ringkeep.items" (list 12 $.Values.node.extraEnv) }}
           ports:
             - { name: grpc, containerPort: 7401 }

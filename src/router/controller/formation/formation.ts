@@ -15,10 +15,12 @@ import { UNGATED_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { ACK_DEFAULTS, laterAccess, type StoredAccess } from '../../../common/topology.ts';
 import { countHosts, placePartitions } from '../replicas/index.ts';
 import {
+  allocateReplica,
   bootstrapRecord,
   type Context,
   checkTransition,
   emit,
+  lacksKey,
   type NodeState,
   rebuildBackups,
   type StoreEntry,
@@ -62,6 +64,8 @@ export function stepFormation(context: Context, newClusterId: string): Formation
   const [hosts, needed] = [countHosts(founders.map(locationOf)), Math.min(replicationFactor, initialNodes)];
   if (hosts < needed)
     return { mode: 'waiting', waitingFor: `nodes on ${needed - hosts} more of ${needed} hosts (--host-id)` };
+  if (founders.every(({ id }) => lacksKey(context, id)))
+    return { mode: 'waiting', waitingFor: 'a founding node with a master key, or with --allow-unencrypted' };
   return formCluster(context, founders, newClusterId);
 }
 
@@ -144,13 +148,13 @@ function formCluster(context: Context, nodes: readonly NodeState[], clusterId: s
   const placement = placePartitions({
     partitions,
     replicationFactor,
-    nodes: nodes.map(locationOf),
+    nodes: nodes.filter(({ id }) => !lacksKey(context, id)).map(locationOf),
   });
   const entries = missing.slice(0, bootstrapChunk).map((partition): StoreEntry => {
     const first = placement.leaders[partition]!;
     // List the intended first leader first, because the first election prefers that voter.
     const order = [first, ...placement.voters[partition]!.filter((node) => node !== first)];
-    const voters = order.map((node) => context.nodes.allocateReplica(node, context.random));
+    const voters = order.map((node) => allocateReplica(context, node));
     const record = bootstrapRecord(partition, voters);
     checkTransition(null, record);
     return { key: `partition/${partition}`, revision: 1, value: record };

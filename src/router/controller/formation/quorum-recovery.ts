@@ -23,12 +23,14 @@ import type {
 } from '../../../wire/protocol/index.ts';
 import { hasLostOneOfTwo } from '../leaders/index.ts';
 import {
+  allocateReplica,
   type Context,
   checkRecovered,
   emit,
   hasReplica,
   isAdmitted,
   isMember,
+  lacksKey,
   type NodeState,
   type PartitionState,
   replicasToSeal,
@@ -224,6 +226,7 @@ function hostsOfEmpty(context: Context): string[] {
   return runningNodes(context)
     .filter(({ id, protocol }) => protocol >= RECOVERY_PROTOCOL && isMember(context.store.node(id)!))
     .map(({ id }) => id)
+    .filter((id) => !lacksKey(context, id))
     .sort();
 }
 
@@ -296,8 +299,7 @@ function recover(context: Context, loss: Loss, declared: ReadonlySet<string>): v
   const { partition } = state;
   const hosts = hostsOfEmpty(context);
   const survivor = survivors[0];
-  const { id, node } =
-    survivor ?? context.nodes.allocateReplica(hosts[partition % hosts.length]!, context.random);
+  const { id, node } = survivor ?? allocateReplica(context, hosts[partition % hosts.length]!);
   const reports = allReports(context, loss);
   // Until a child has started, its parent's leaders may have issued versions for its keys, also after an earlier recovery.
   const parentFloor = state.splitAt === null ? 0 : (parentRecord(context, state)?.jump?.floor ?? 0);

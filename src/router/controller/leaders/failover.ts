@@ -17,6 +17,7 @@ import { type PartitionRecord, quorumSize, type Replica } from '../../../common/
 import type { ReplicaReport, SealReply } from '../../../wire/protocol/index.ts';
 import { FITNESS } from '../sickness/index.ts';
 import {
+  allocateReplica,
   type Context,
   confirmEstablished,
   emit,
@@ -24,6 +25,7 @@ import {
   isAdmitted,
   isResendDue,
   lacksArchiveLog,
+  lacksKey,
   neverHadLeader,
   type PartitionState,
   type PlannedChange,
@@ -243,9 +245,10 @@ export function stepSealing(context: Context, state: PartitionState, now: number
 function replaceLostInitialVoters(context: Context, record: PartitionRecord): Replica[] | null {
   let lost = false;
   const voters = record.voters.map((replica) => {
-    if (context.nodes.health(record.partition, replica) !== 'lost') return replica;
+    if (context.nodes.health(record.partition, replica) !== 'lost' || lacksKey(context, replica.node))
+      return replica;
     lost = true;
-    return context.nodes.allocateReplica(replica.node, context.random);
+    return allocateReplica(context, replica.node);
   });
   return lost ? voters : null;
 }

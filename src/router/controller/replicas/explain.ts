@@ -3,7 +3,7 @@
  * `placement-rule.ts`, and any move or repair in progress.
  */
 import type { NodeChoice } from '../../../wire/protocol/index.ts';
-import { type Context, isGone, isMember } from '../state/index.ts';
+import { type Context, isGone, isMember, lacksKey } from '../state/index.ts';
 import { currentGoal, knownVoters } from './move-plan.ts';
 import { type MoveStatus, planStatus } from './move-status.ts';
 import { type PlacementInput, ReplicaLayout } from './replica-layout.ts';
@@ -64,8 +64,8 @@ function explainVoters(context: Context, now: number, partition: number): VoterC
     .nodes()
     .filter(({ id }) => !goalNodes.has(id) && !current[partition]!.includes(id));
   const absent = others.map((node): VoterChoice => {
-    const reason = isMember(node) ? 'lost, so it gets no replicas' : 'drained, so it gets no replicas';
-    return { node: node.id, votes: false, reason };
+    const cause = !isMember(node) ? 'drained' : lacksKey(context, node.id) ? 'not encrypted' : 'lost';
+    return { node: node.id, votes: false, reason: `${cause}, so it gets no replicas` };
   });
   return [...choices, ...absent];
 }

@@ -15,6 +15,7 @@ import {
   type Context,
   emit,
   isMember,
+  lacksKey,
   type PartitionState,
   protocolGate,
   withJump,
@@ -84,6 +85,7 @@ export function nodesToRefill(context: Context, { jump, voters }: PartitionRecor
   const { nodes, store } = context;
   const canHold = (id: string): boolean => {
     const [node, stored] = [nodes.live(id), store.node(id)];
+    if (lacksKey(context, id)) return false;
     return node !== null && node.heartbeat?.diskFull !== true && stored !== null && isMember(stored);
   };
   const holders = voters.map(({ node }) => node);

@@ -11,6 +11,7 @@ import {
   type Context,
   emit,
   isMember,
+  lacksKey,
   type MovePlan,
   type PlacementGoal,
   type VoterMove,
@@ -34,7 +35,8 @@ import { isMovePossible } from './reconfiguration.ts';
  * Returns the placement goal: the replication factor and the member nodes that should hold voters. An
  * unreachable node stays in the goal until it has been dead for `lostAfterSeconds`, but only if it was in the
  * previous goal. That condition is for a new controller, which does not know how long each node has been
- * down: a node that the last plan excluded as lost stays excluded until it reconnects.
+ * down: a node that the last plan excluded as lost stays excluded until it reconnects. A node that lacks its
+ * master key is never in the goal.
  */
 export function currentGoal(context: Context, now: number): PlacementGoal {
   const before = new Set((context.store.movePlan()?.goal ?? inferGoal(context)).nodes.map(({ id }) => id));
@@ -42,7 +44,7 @@ export function currentGoal(context: Context, now: number): PlacementGoal {
     context.nodes.live(id) !== null || (before.has(id) && !isLost(context, now, id));
   const nodes = context.store
     .nodes()
-    .filter((node) => isMember(node) && isEligible(node))
+    .filter((node) => isMember(node) && isEligible(node) && !lacksKey(context, node.id))
     .map(goalNode)
     .sort((a, b) => (a.id < b.id ? -1 : 1));
   return { replicationFactor: context.store.cluster()!.replicationFactor, nodes };

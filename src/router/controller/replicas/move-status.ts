@@ -3,7 +3,7 @@
  * `transfer-progress.ts` measures the bytes copied and the rate.
  */
 import type { OverfullNode } from '../../../wire/protocol/index.ts';
-import { type Context, isMember, type MovePlan, type VoterMove } from '../state/index.ts';
+import { type Context, isMember, lacksKey, type MovePlan, type VoterMove } from '../state/index.ts';
 import { isLost } from './lost-nodes.ts';
 import { currentGoal, knownVoters, planningKey, previewMoves } from './move-plan.ts';
 import { isDone } from './move-steps.ts';
@@ -69,7 +69,9 @@ export function findOverfullNodes(
   moves: readonly VoterMove[],
 ): OverfullNode[] {
   const { store, partitions } = context;
-  const nodes = store.nodes().filter((node) => isMember(node) && !isLost(context, now, node.id));
+  const nodes = store
+    .nodes()
+    .filter((node) => isMember(node) && !isLost(context, now, node.id) && !lacksKey(context, node.id));
   if (nodes.length === 0 || [...partitions.values()].some(({ record }) => record === null)) return [];
   const known = knownVoters(context, moves);
   const { replicationFactor } = store.cluster()!;

@@ -7,11 +7,13 @@
 import type { PartitionRecord, Replica } from '../../../common/topology.ts';
 import { bestTarget, countChanges, findStrayReplica, startChange } from '../leaders/index.ts';
 import {
+  allocateReplica,
   archiveWaitMsMax,
   type Context,
   emit,
   hasReplica,
   lacksArchiveLog,
+  lacksKey,
   nextVoterSets,
   type PartitionState,
   type PlannedChange,
@@ -46,8 +48,8 @@ export function stepReconfiguration(context: Context, state: PartitionState, now
   if (stray !== null) return writeRecord(context, state, withLearners(record, [stray]));
   const learner = useful[0];
   if (learner === undefined) {
-    if (context.nodes.live(wanted.node) === null) return;
-    const fresh = context.nodes.allocateReplica(wanted.node, context.random);
+    if (context.nodes.live(wanted.node) === null || lacksKey(context, wanted.node)) return;
+    const fresh = allocateReplica(context, wanted.node);
     emit(context, 'info', 'learner_added', {
       partition: state.partition,
       replica: fresh.id,
@@ -187,9 +189,10 @@ export function unhealthyVoter(
 /**
  * Returns whether a voter on a live node is lost. A voter that its node has still not created after
  * `leadTimeoutMs` also counts as lost, because nodes create voters only before the partition's first leader.
+ * A node that lacks its master key cannot be refilled, so it is treated like one that is down.
  */
 function isLostVoter(context: Context, state: PartitionState, replica: Replica, now: number): boolean {
-  if (context.nodes.live(replica.node) === null) return false;
+  if (context.nodes.live(replica.node) === null || lacksKey(context, replica.node)) return false;
   const health = context.nodes.health(state.partition, replica);
   return (
     health === 'lost' || (health === 'pending' && now - state.recordSince >= context.options.leadTimeoutMs)

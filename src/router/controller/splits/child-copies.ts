@@ -7,8 +7,10 @@ import { modulusOf, parentOf } from '../../../common/partition-map.ts';
 import type { Replica } from '../../../common/topology.ts';
 import { avoidedNodes, copyingNodes, currentGoal, knownVoters, placeAdded } from '../replicas/index.ts';
 import {
+  allocateReplica,
   type Context,
   emit,
+  lacksKey,
   type PartitionState,
   type PlacementGoal,
   sameSet,
@@ -65,8 +67,10 @@ export function isSettled({ store }: Context, state: PartitionState): boolean {
 }
 
 /** Returns why a node cannot take part in a split now, or an empty string if it can. */
-export function nodeObstacle({ nodes, sickness }: Context, id: string): string {
+export function nodeObstacle(context: Context, id: string): string {
+  const { nodes, sickness } = context;
   if (nodes.live(id) === null) return `${id} does not answer`;
+  if (lacksKey(context, id)) return `${id} has no master key`;
   if (nodes.live(id)!.heartbeat?.diskFull === true) return `the disk of ${id} is full`;
   if (nodes.isDraining(id)) return `${id} is being stopped`;
   return sickness.isAvoided(id) ? `${id} is avoided as sick` : '';
@@ -106,10 +110,12 @@ function startObstacle(context: Context, parent: PartitionState, targets: readon
 
 /** Returns the replica of a child that a node holds or is about to create, or else a new one. */
 function copyOn(context: Context, child: number, id: string): Replica | undefined {
-  const { nodes, random } = context;
+  const { nodes } = context;
   const listed = listedCopies(context, child).filter((copy) => nodes.health(child, copy) !== 'lost');
   const known = [...nodes.healthyReplicas(child), ...listed].find(({ node }) => node === id);
-  return known ?? (nodes.live(id) === null ? undefined : nodes.allocateReplica(id, random));
+  return (
+    known ?? (nodes.live(id) === null || lacksKey(context, id) ? undefined : allocateReplica(context, id))
+  );
 }
 
 /**

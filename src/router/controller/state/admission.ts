@@ -5,6 +5,7 @@
 import { LOG_END_LOST } from '../../../common/damage.ts';
 import { type Membership, type NodeRecord, STOP_ANNOUNCED } from '../../../common/topology.ts';
 import { type Context, emit } from './context.ts';
+import { encryptionOf } from './encryption.ts';
 import { isAdmitted, isSupersededStart, nextFormerStarts, rollbackProblem } from './node-starts.ts';
 import type { NodeState } from './nodes.ts';
 import { replicasToSeal } from './record-rules.ts';
@@ -28,11 +29,19 @@ export function writeNodes(context: Context, now: number): void {
       stored !== null && !verdict.alive ? { ...stored, alive: false, reason: verdict.reason } : stored;
     const updated =
       present === null ? known : { ...present, formerRuns: nextFormerStarts(stored, present.incarnation) };
-    const next = updated === null ? null : { ...updated, membership, ...avoidanceField(context, id, stored) };
+    const encryption = encryptionOf(context, id);
+    const decisions = {
+      membership,
+      ...avoidanceField(context, id, stored),
+      ...(encryption && { encryption }),
+    };
+    const next = updated === null ? null : { ...updated, ...decisions };
     if (next === null || (stored !== null && sameNode(stored, next))) {
       pending.membership.delete(id);
       continue;
     }
+    if (encryption === 'key_missing' && stored?.encryption !== encryption)
+      emit(context, 'error', 'node_not_encrypted', { node: id });
     store.write([{ key, revision: store.revisionOf(key) + 1, value: next }]);
   }
 }
@@ -122,6 +131,7 @@ function sameNode(a: NodeRecord, b: NodeRecord): boolean {
     fields.every((field) => a[field] === b[field]) &&
     a.hostId === b.hostId &&
     a.protocol === b.protocol &&
+    a.encryption === b.encryption &&
     a.avoided?.reason === b.avoided?.reason &&
     a.avoided?.evidence === b.avoided?.evidence &&
     (a.reason === STOP_ANNOUNCED) === (b.reason === STOP_ANNOUNCED) &&

@@ -44,6 +44,7 @@ export const CONTROLLER_EVENTS = [
   'leader_chosen',
   'learner_added',
   'lost_node_refused',
+  'node_not_encrypted',
   'move_rolled_back',
   'move_settings_set',
   'node_alive',

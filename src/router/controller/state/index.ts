@@ -36,6 +36,7 @@ export {
   Outbox,
   type ReadEffect,
 } from './effects.ts';
+export { allocateReplica, lacksKey } from './encryption.ts';
 export { FIRST_CONTACT_MS } from './failure-detector.ts';
 export { isAdmitted } from './node-starts.ts';
 export type { NodeAttachment, NodeState } from './nodes.ts';
