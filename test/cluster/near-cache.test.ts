@@ -4,7 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { connect } from '../../src/client/index.ts';
+import { connect, type Keyspace, type Session } from '../../src/client/index.ts';
 import { openCluster } from '../support/cluster.ts';
 import { eventually } from '../support/wait.ts';
 
@@ -122,4 +122,36 @@ it('serves every repeated read of an unchanged key from the cache, while other k
   } finally {
     await db.close();
   }
+});
+
+it('advances the session with each kind of hit, like the same read from the cluster', async () => {
+  const cluster = await openCluster({ partitions: 4 });
+  const [writer, db] = [cluster.connect(), cluster.connect()];
+  await writer.keyspace('pages').putMany([
+    ['a', 1],
+    ['b', 2],
+    ['gone', 3],
+  ]);
+  await writer.keyspace('pages').delete('gone');
+  const cached = db.keyspace<number>('pages', { cache: { maxStalenessMs: 60_000 } });
+  const reads: ((pages: Keyspace<number>, session: Session) => Promise<unknown>)[] = [
+    (pages, session) => pages.get('a', { session }),
+    (pages, session) => pages.getEntry('b', { session }),
+    (pages, session) => pages.get('gone', { session }),
+    (pages, session) => pages.getMany(['a', 'b', 'gone'], { session }),
+    (pages, session) => pages.getOrLoad('a', () => 0, { session, ttlMs: 60_000 }),
+  ];
+  await eventually('three entries', async (missing) => {
+    await cached.getMany(['a', 'b', 'gone']);
+    return cached.cacheFigures!.entries === 3 ? true : missing('fewer');
+  });
+  const { misses } = cached.cacheFigures!;
+  for (const read of reads) {
+    const [near, far] = [db.session(), db.session()];
+    await read(cached, near);
+    await read(db.keyspace('pages'), far);
+    expect(far.committedIndexes().size).toBeGreaterThan(0);
+    expect(near.committedIndexes(), String(read)).toEqual(far.committedIndexes());
+  }
+  expect(cached.cacheFigures!.misses).toBe(misses);
 });

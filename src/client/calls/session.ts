@@ -170,7 +170,11 @@ export class Session {
    * @internal Records the log position that a read observed. For a read at level `session`, `request` is the
    * get that was sent; otherwise it is null.
    */
-  recordRead({ partition, seenIndex }: Value, request: GetOperation | null, basePartitions: number): void {
+  recordRead(
+    { partition, seenIndex }: Pick<Value, 'partition' | 'seenIndex'>,
+    request: GetOperation | null,
+    basePartitions: number,
+  ): void {
     const progress = this.#progressOf(partition);
     // `seenIndex` only has to be an upper bound of the log index at which the value was read. Nodes of every
     // Ringkeep version guarantee that much.

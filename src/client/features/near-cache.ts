@@ -6,6 +6,8 @@
  * INVARIANT: a get reflects every write that was acknowledged more than `maxStalenessMs` before it, as
  * measured only on this process's monotonic clock, and every write that was acknowledged through the same
  * cache. For a write with `ack: 'leader'`, the time of its commit counts instead of its acknowledgement.
+ * INVARIANT: a hit advances the call's session to the log index at which the result was read, like the get that has
+ * filled the entry.
  */
 
 import { RingkeepError } from '../../common/errors.ts';
@@ -111,7 +113,10 @@ export class NearCache {
     this.#leaps = leaps;
     const cached = this.#state.lookup(spec.key, performance.now());
     if (cached === undefined) this.#misses += 1;
-    else this.#hits += 1;
+    else {
+      this.#hits += 1;
+      spec.session?.recordRead(cached, null, this.#context.cluster.basePartitions);
+    }
     const entry = decodeEntry(cached ?? (await this.#fetch(spec)), spec.level);
     return (spec.resultOf === asEntry ? entry : entry?.value) as R;
   }
