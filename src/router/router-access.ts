@@ -7,7 +7,7 @@ import { REVOCATION_PROTOCOL } from '../common/protocol-versions.ts';
 import type { NodeRecord, StoredAccess } from '../common/topology.ts';
 import { AccessService, type ClusterGuard } from '../wire/auth/index.ts';
 import type { AdminHandler, Peer } from '../wire/protocol/index.ts';
-import { type AdminSources, COMMAND_TIMEOUT_MS, runOnController } from './router-admin.ts';
+import { type AdminSources, COMMAND_TIMEOUT_MS, readRole, runOnController } from './router-admin.ts';
 
 /** The dependencies of the access handlers, in addition to those of the admin handlers. */
 export interface AccessSources extends AdminSources {
@@ -71,6 +71,7 @@ export function createAccessHandlers(
     apply: applyAccess,
     broadcast,
     requireRevocationSupport: () => requireRevocationSupport(sources),
+    role: () => readRole(sources),
     isController: (router) =>
       sources.topology()?.routers?.some(({ id, controller }) => controller && id === router) ?? false,
   });

@@ -3,12 +3,16 @@
  * with at most one hop, so an operator can use any router.
  */
 
+import { refuseOverwritten, takesCopiedSettings } from '../access/policy/index.ts';
 import { recordCpuProfile } from '../admin/cpu-profile.ts';
 import type { TokenFacts } from '../admin/health/index.ts';
 import type { OwnRouterJson, RouterHealthStats, RouterJson } from '../admin/model/index.ts';
+import { type ClusterRole, isLinked, NO_ROLE } from '../common/cluster-role.ts';
 import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
-import type { NodeRecord, RouterRecord, Topology } from '../common/topology.ts';
+import { MARKED_COPY_PROTOCOL } from '../common/protocol-versions.ts';
+import { ACK_DEFAULTS, type NodeRecord, type RouterRecord, type Topology } from '../common/topology.ts';
 import type {
+  AckChange,
   AdminHandler,
   Connector,
   Hello,
@@ -207,19 +211,49 @@ export function surveyProcesses(sources: AdminSources): Promise<SplitSurvey> {
   });
 }
 
+/**
+ * Resolves with the cluster's role. In a cluster that is linked, it asks the controller, because this router may not
+ * have learned of the latest change. Rejects with RingkeepError.
+ */
+export async function readRole(sources: AdminSources): Promise<ClusterRole> {
+  if (!isLinked(sources.topology()?.role)) return NO_ROLE;
+  const { role } = await runOnController(
+    sources,
+    null,
+    (controller) => controller.updateLinks({}),
+    (at) => sources.connector.links(at, sources.hello(), {}, COMMAND_TIMEOUT_MS),
+  );
+  return role ?? NO_ROLE;
+}
+
+/** Rejects with READ_ONLY if the link would undo a client's change of a default acknowledgement level. */
+async function checkAckChange(sources: AdminSources, { hello }: Peer, change: AckChange): Promise<void> {
+  // A service of 0.3.0 does not mark its copies. Unlike `ringkeep ack` of that version, it names the cluster.
+  const isOlderService = hello.protocolMax < MARKED_COPY_PROTOCOL && hello.clusterId !== '';
+  if (change.isCopy || isOlderService) return;
+  const role = await readRole(sources);
+  if (!takesCopiedSettings(role)) return;
+  const { cluster, keyspaces } = sources.topology()?.acks ?? ACK_DEFAULTS;
+  const own = keyspaces.find(({ keyspace }) => keyspace === change.keyspace)?.ack ?? 'ACK_DEFAULT';
+  if (change.ack !== (change.keyspace === '' ? cluster : own)) refuseOverwritten(role);
+}
+
 /** Creates the handlers of the calls that change the cluster's record, which only the controller writes. */
 function createSettingHandlers(
   sources: AdminSources,
 ): Pick<AdminHandler, 'setAck' | 'moves' | 'split' | 'backups' | 'links'> {
   const { connector, hello } = sources;
   return {
-    setAck: (peer, change) =>
-      runOnController(
+    setAck: async (peer, change) => {
+      // The router that forwards a change has checked it, or is too old to say whether it is a copy.
+      if (peer.hello.role !== 'router') await checkAckChange(sources, peer, change);
+      return runOnController(
         sources,
         peer,
         (controller) => controller.setAck(change),
         (at) => connector.setAck(at, hello(), change, COMMAND_TIMEOUT_MS),
-      ),
+      );
+    },
     moves: (peer, request) =>
       runOnController(
         sources,

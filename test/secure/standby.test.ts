@@ -9,6 +9,7 @@ import { copySettings } from '../../src/link/standby/settings.ts';
 import { CLIENT } from '../support/in-process-cluster.ts';
 import { memberOf, Pair, signal, temporaryCluster } from '../support/linked-pair.ts';
 import { packageDefinition } from '../support/package-definition.ts';
+import { LAST_RELEASE } from '../support/releases.ts';
 import { outcomeOf, SecureCluster } from '../support/secure-cluster.ts';
 import { soon } from '../support/wait.ts';
 
@@ -157,6 +158,34 @@ it('copies passwords, rights, revocations and acknowledgement levels, and their 
   for (const each of [app, login]) expect(await tryLogin(us, each)).toMatch(UNKNOWN);
 });
 
+it('refuses on a standby, and on a former primary, what the link would undo', async () => {
+  const { eu, us, pair } = await startSites();
+  const setAck = (site: SecureCluster, ack: 'ACK_ALL' | 'ACK_LEADER', hello = CLIENT) =>
+    outcomeOf(site.connector().setAck(site.address('r1'), hello, { keyspace: 'shop', ack }, 15_000));
+  const shared = await adminToken(eu);
+  await setAck(eu, 'ACK_ALL');
+  await pair.add();
+  await copySettings(pair.eu, pair.us);
+  expect(await outcomeOf(revokeToken(us, shared))).toMatch(/^READ_ONLY.*is a standby.*the primary, eu$/);
+  expect(await tryLogin(us, shared)).toBe('allowed');
+  await revokeToken(us, await adminToken(us));
+  await us.accessCommand(
+    { order: 'logout' },
+    await logIn(us, await setPassword(us, 'admin', 'password of us')),
+  );
+
+  expect(await setAck(us, 'ACK_ALL')).toBe('allowed');
+  const oldCommand = { ...CLIENT, protocolMax: LAST_RELEASE.protocol };
+  for (const hello of [CLIENT, oldCommand])
+    expect(await setAck(us, 'ACK_LEADER', hello)).toMatch(/^READ_ONLY/);
+  const oldService = { ...oldCommand, clusterId: pair.us.id };
+  expect(await setAck(us, 'ACK_LEADER', oldService)).toBe('allowed');
+
+  await pair.eu.changeRole({ kind: 'deposed', primary: pair.us.entry });
+  expect(await outcomeOf(revokeToken(eu, shared))).toMatch(/^READ_ONLY.*no longer the primary.*, us$/);
+  expect(await setAck(eu, 'ACK_LEADER')).toMatch(/^READ_ONLY/);
+});
+
 it('lets services with different logins copy at once, and then neither writes nor audits', async () => {
   const { eu, us, pair } = await startSites();
   const app = await eu.user('app');
@@ -237,12 +266,12 @@ function unaryStep(site: SecureCluster, at: string, token: string, roleRevision:
 
 it('takes steps and calls of Admin/Links only from administrators', async () => {
   const { us, pair } = await startSites();
-  await pair.add();
   const app = await us.user(
     'app',
     { rights: ['read', 'write', 'watch'], keyspace: null, prefix: '' },
     { rights: ['administer'], keyspace: STANDBY_KEYSPACE, prefix: '' },
   );
+  await pair.add();
   const { role } = pair.us;
   const member = memberAt('us', us, app);
   member.role = role;

@@ -146,7 +146,7 @@ export interface Revocation {
 
 /** What a standby has last copied from its primary (src/link/standby/standby-policy.ts). It grants nothing. */
 export interface CopyRecord {
-  /** The id of the primary, and the revision of its policy. */
+  /** The id of the primary, and the revision of its policy. `outdateRecord` replaces the id. */
   readonly source: string;
   readonly revision: number;
   /** Digests of the users, passwords, tokens, providers and groups that both clusters have had. */

@@ -5,7 +5,7 @@
  */
 import { equalAt, NO_BYTES } from '../../common/bytes.ts';
 import { MEMBERSHIP_KEY, REGION_PREFIX, REGIONS_KEYSPACE } from '../../common/managed-keyspaces.ts';
-import { EVERY_REGION, RIGHTS, type Right, type Role } from './policy.ts';
+import { EVERY_REGION, type Policy, RIGHTS, type Right, type Role, rolesNamed } from './policy.ts';
 
 const MEMBERSHIP_BYTES = Buffer.from(MEMBERSHIP_KEY);
 
@@ -171,4 +171,9 @@ export function explain(
       : rights.roleForKey(right, keyspace, Buffer.from(key));
   const needs = OPERATION_RIGHTS[operation].map((right) => ({ right, role: roleOf(right) ?? null }));
   return { allowed: needs.every(({ role }) => role !== null), needs };
+}
+
+/** Returns whether these roles of a policy make a user an administrator of the cluster. */
+export function administers(policy: Policy, roles: readonly string[]): boolean {
+  return new Rights(rolesNamed(policy, roles)).isAdmin;
 }

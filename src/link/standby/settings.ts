@@ -54,7 +54,7 @@ function ackChanges(current: Topology, wanted: Topology): AckChange[] {
   const [from, to] = [acksOf(current), acksOf(wanted)];
   return [...new Set([...from.keys(), ...to.keys()])]
     .filter((keyspace) => to.get(keyspace) !== from.get(keyspace))
-    .map((keyspace) => ({ keyspace, ack: to.get(keyspace) ?? 'ACK_DEFAULT' }));
+    .map((keyspace) => ({ keyspace, ack: to.get(keyspace) ?? 'ACK_DEFAULT', isCopy: true }));
 }
 
 async function readRevision({ client }: Member): Promise<number> {

@@ -1,13 +1,15 @@
 import { readFileSync } from 'node:fs';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import {
   applyChange,
+  applyChangeInRole,
   findPolicyDefect,
   INITIAL_POLICY,
   type Policy,
   type PolicyChange,
   type Provider,
 } from '../../access/policy/index.ts';
+import { type ClusterRole, NO_ROLE } from '../../common/cluster-role.ts';
 import { LOGINS_MAX } from '../../common/limits.ts';
 import { type Login, standbyPolicy } from './standby-policy.ts';
 
@@ -162,4 +164,144 @@ it('reads and writes the golden record', () => {
   );
   expect(copy(eu, INITIAL_POLICY)).toEqual(golden);
   expect(copy(INITIAL_POLICY, golden)).toMatchObject(INITIAL_POLICY);
+});
+
+describe('a change on a standby', () => {
+  const CHANGED_AT = 100;
+  const roleOf = (kind: ClusterRole['kind'], term = 1): ClusterRole => ({
+    ...NO_ROLE,
+    revision: CHANGED_AT,
+    kind,
+    term,
+    primary: { clusterId: 'primary', name: 'eu' },
+  });
+  const grant = { role: 'reader', keyspace: '', prefix: '' };
+  const rate = (requests: number): PolicyChange => ({
+    order: 'setRate',
+    of: 'user',
+    name: 'app',
+    requests,
+    bytes: 0,
+  });
+  const [ops, readers] = [
+    { group: 'ops', role: 'admin' },
+    { group: 'readers', role: 'reader' },
+  ];
+  const local = { name: 'local', issuer: 'local' };
+  const eu = policyOf(
+    { order: 'addRole', name: 'reader' },
+    { order: 'allow', ...grant, rights: ['read'] },
+    user('app', 'reader'),
+    user('ops', 'admin'),
+    password('app', 'a'),
+    password('ops', 'b'),
+    token(1, 'app'),
+    token(2, 'ops'),
+    token(3, 'app', true),
+    provider({ groups: [ops, readers] }),
+    provider({ name: 'shop', issuer: 'shop', groups: [readers] }),
+    rate(5),
+  );
+  const own = policyOf(
+    user('link', 'admin'),
+    password('link', 'c'),
+    token(4, 'link'),
+    token(5, 'admin'),
+    provider(local),
+  );
+  const us = changed(copy(eu, own), token(6, 'app', true));
+  const CHANGES: PolicyChange[] = [
+    ...[1, 2, 3, 4, 5, 6].map(revoke),
+    ...['app', 'ops', 'link'].flatMap((name): PolicyChange[] => [
+      token(7, name),
+      token(7, name, true),
+      password(name, 'new'),
+      { order: 'setPassword', name, password: null },
+      { order: 'removeUser', name },
+      { order: 'grantRole', name, role: 'admin' },
+      { order: 'grantRole', name, role: 'reader' },
+    ]),
+    { order: 'revokeRole', name: 'app', role: 'reader' },
+    { order: 'revokeRole', name: 'ops', role: 'admin' },
+    user('new'),
+    user('new', 'reader'),
+    user('new', 'admin'),
+    user('sso:new', 'admin'),
+    { order: 'addRole', name: 'new' },
+    { order: 'removeRole', name: 'reader' },
+    { order: 'allow', ...grant, rights: ['read'] },
+    { order: 'allow', ...grant, rights: ['write'] },
+    { order: 'disallow', ...grant, rights: ['read'] },
+    ...[0, 5, 6].map(rate),
+    provider({ groups: [ops, readers], audience: 'us' }),
+    provider({ groups: [ops, readers, { group: 'night', role: 'admin' }] }),
+    provider({ groups: [ops, readers, { group: 'night', role: 'reader' }] }),
+    provider({ groups: [ops] }),
+    provider({ groups: [readers] }),
+    provider({ name: 'shop', issuer: 'shop', groups: [readers], audience: 'us' }),
+    provider({ ...local, audience: 'us' }),
+    provider({ ...local, groups: [{ group: 'night', role: 'admin' }] }),
+    provider({ name: 'new', issuer: 'new' }),
+    provider({ name: 'new', issuer: 'new', groups: [readers] }),
+    ...['sso', 'shop', 'local'].map((name): PolicyChange => ({ order: 'removeProvider', name })),
+    { order: 'revokeCertificate', fingerprint: 'a'.repeat(32), holder: '', note: '', force: false },
+    { order: 'replacePolicy', policy: own, basedOn: 0 },
+  ];
+
+  function outcomeOf(policy: Policy, change: PolicyChange, role: ClusterRole): string {
+    try {
+      applyChangeInRole(policy, change, role, 0);
+      return 'accepted';
+    } catch (error) {
+      return String(error);
+    }
+  }
+  const REFUSED = /READ_ONLY.* eu\b/;
+  const contentsOf = ({ copied: _, ...policy }: Policy): string[] =>
+    Object.values(policy)
+      .flatMap((list) => list.map((item: object) => JSON.stringify(Object.entries(item).sort())))
+      .sort();
+
+  it.each(CHANGES)('is refused exactly if the next copy would undo it: %j', (change) => {
+    const after = changed(us, change);
+    const isKept = contentsOf(copy(eu, after)).join() === contentsOf(after).join();
+    expect(outcomeOf(us, change, roleOf('standby'))).toMatch(isKept ? 'accepted' : REFUSED);
+    for (const kind of ['none', 'primary', 'promoting'] as const)
+      expect(outcomeOf(us, change, roleOf(kind))).toBe('accepted');
+  });
+
+  it.each([roleOf('switching'), roleOf('deposed'), roleOf('standby', 2)])(
+    'takes nothing away from a former primary that is $kind, but lets administrators in',
+    (role) => {
+      for (const change of [revoke(1), revoke(2), { order: 'removeUser', name: 'ops' } as const, rate(6)])
+        expect(outcomeOf(eu, change, role)).toMatch(REFUSED);
+      for (const change of [
+        token(7, 'app', true),
+        token(7, 'ops'),
+        password('ops', 'new'),
+        user('new', 'admin'),
+      ])
+        expect(outcomeOf(eu, change, role)).toBe('accepted');
+    },
+  );
+
+  it('ends a login that was made since the cluster was deposed', () => {
+    const login = { ...eu.tokens[2]!, id: idOf(7), createdAt: CHANGED_AT };
+    expect(outcomeOf(changed(eu, { order: 'addToken', token: login }), revoke(7), roleOf('deposed'))).toBe(
+      'accepted',
+    );
+  });
+
+  it("removes a new standby's own token before the first copy", () => {
+    expect(outcomeOf(own, revoke(4), roleOf('standby'))).toBe('accepted');
+  });
+
+  it('does not take what it has made as a primary for its own, when it is a standby again', () => {
+    const promoted = applyChangeInRole(us, token(7, 'ops'), roleOf('primary', 2), 0);
+    expect(findPolicyDefect(promoted)).toBeNull();
+    expect(outcomeOf(promoted, revoke(7), roleOf('standby', 3))).toMatch(REFUSED);
+    const copied = changed(copy(copy(promoted, eu), promoted), token(8, 'ops'));
+    expect(outcomeOf(copied, revoke(7), roleOf('standby', 3))).toMatch(REFUSED);
+    expect(outcomeOf(copied, revoke(8), roleOf('standby', 3))).toBe('accepted');
+  });
 });

@@ -3,23 +3,27 @@
  * An item that only the standby has was either removed on the primary, or is the standby's own. To tell which, the
  * standby's policy records the items that both have had. A promoted cluster keeps its record, which then tells the same
  * about the former primary's items.
+ * The standby's routers refuse the changes that this would undo (src/access/policy/standby-changes.ts).
  * INVARIANT: the result depends on the caller only if the primary has withdrawn the caller's login. What is kept for
  * that reason stays in the record, so another caller removes it, and nobody brings it back.
  * INVARIANT: no password or token of the primary gets a right that it lacks there.
  */
-import { createHash } from 'node:crypto';
 import {
   ADMIN,
+  administers,
   type CopyRecord,
   type ExportedPolicy,
+  groupItem,
   type Identity,
   type Policy,
   type Provider,
+  passwordItem,
+  providerItem,
   providerOf,
-  Rights,
-  rolesNamed,
   type Token,
+  tokenItem,
   type User,
+  userItem,
 } from '../../access/policy/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { LOGINS_MAX } from '../../common/limits.ts';
@@ -35,19 +39,6 @@ interface Inputs {
   readonly shared: ReadonlySet<string>;
 }
 
-/** Digests are stored, so their inputs must never change. */
-const digest = (...parts: unknown[]): string =>
-  createHash('sha256').update(JSON.stringify(parts)).digest('base64url').slice(0, 11);
-const userItem = (name: string): string => digest('user', name);
-const passwordItem = (hash: string): string => digest('password', hash);
-const tokenItem = (id: string): string => digest('token', id);
-const groupItem = (provider: string, group: string): string => digest('group', provider, group);
-const providerItem = ({ groups: _, ...settings }: Provider): string =>
-  digest(
-    'provider',
-    Object.entries(settings).sort(([one], [other]) => (one < other ? -1 : 1)),
-  );
-
 function itemsOf({ users, tokens, providers }: Policy): Set<string> {
   return new Set([
     ...users.map(({ name }) => userItem(name)),
@@ -60,9 +51,6 @@ function itemsOf({ users, tokens, providers }: Policy): Set<string> {
 
 const byName = <T extends { readonly name: string }>(items: readonly T[]): Map<string, T> =>
   new Map(items.map((item) => [item.name, item]));
-
-const administers = (policy: Policy, roles: readonly string[]): boolean =>
-  new Rights(rolesNamed(policy, roles)).isAdmin;
 
 const administratorsOf = (policy: Policy): Map<string, User> =>
   byName(policy.users.filter(({ roles }) => administers(policy, roles)));

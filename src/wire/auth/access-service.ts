@@ -6,7 +6,7 @@
  * INVARIANT: the caller's rights are checked against the same policy revision that the change is applied to.
  */
 import {
-  applyChange,
+  applyChangeInRole,
   type ChangeResult,
   type ExportedPolicy,
   explain,
@@ -22,6 +22,7 @@ import {
   summarizePolicy,
 } from '../../access/policy/index.ts';
 import { getOrCreate, TokenBucket } from '../../common/buckets.ts';
+import type { ClusterRole } from '../../common/cluster-role.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { StoredAccess } from '../../common/topology.ts';
 import type { Peer } from '../protocol/index.ts';
@@ -44,6 +45,8 @@ export interface PolicyStore {
   broadcast(access: StoredAccess): Promise<string[]>;
   /** @throws RingkeepError VERSION_MISMATCH if a node or router would ignore a revocation */
   requireRevocationSupport(): void;
+  /** Resolves with the cluster's role among linked clusters. */
+  role(): Promise<ClusterRole>;
   /** Returns whether the router with this id is the controller. */
   isController(router: string): boolean;
 }
@@ -272,6 +275,7 @@ export class AccessService {
 
   async #commit(peer: Peer, command: PolicyRequest, change: PolicyChange): Promise<StoredAccess> {
     for (let attempt = 0; attempt < STORE_ATTEMPTS_MAX; attempt++) {
+      const role = await this.#store.role();
       this.#authorize(peer, command);
       const { policy, revision } = this.#guard.currentPolicy;
       if (command.order === 'replacePolicy' && command.basedOn !== revision)
@@ -279,7 +283,7 @@ export class AccessService {
       const now = Date.now();
       const next = {
         revision: Math.max(revision + 1, now),
-        policy: serializePolicy(applyChange(policy, change, now)),
+        policy: serializePolicy(applyChangeInRole(policy, change, role, now)),
       };
       const newer = await this.#store.store(next, revision);
       this.#store.apply(newer ?? next);

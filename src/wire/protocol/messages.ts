@@ -1195,6 +1195,7 @@ export interface SetAckRequest {
   hello: Hello | null;
   keyspace: string; // The keyspace whose default is set. Empty sets the cluster's default.
   ack: AckName; // The new default. ACK_DEFAULT removes a keyspace's override, or resets the cluster's default to ACK_QUORUM.
+  isCopy?: boolean; // True if a link copies the primary's level. A standby refuses other changes. Since protocol 9.
 }
 export type MovesOrder = 'MOVES_TELL' | 'MOVES_PREVIEW' | 'MOVES_RUN' | 'MOVES_ABORT' | 'MOVES_CONFIGURE' | 'MOVES_MEMBERSHIP' | 'MOVES_EXPLAIN' | 'MOVES_FORGET';
 /** A partial update of MoveSettings. Absent fields keep their values. */

@@ -51,7 +51,8 @@
  *         Also Admin.Profile; and Heartbeat.profiling, which earlier versions ignore
  *     9   PutOperation.keep_ttl, which is never sent under an earlier version; and its log entries. Leaders append
  *         them only once all nodes and the controller speak version 9
- *         Also Register.encrypted, Register.allow_unencrypted and NodeRecord.encryption, which earlier versions ignore
+ *         Also Register.encrypted, Register.allow_unencrypted, NodeRecord.encryption and SetAckRequest.is_copy,
+ *         which earlier versions ignore
  *
  * A new version gets a constant in common/protocol-versions.ts, and its predecessor remains available through `--protocol-max`
  * (docs/reference/compatibility.md).

@@ -8,6 +8,7 @@ import {
   type PolicyResponse,
   UP_LOGIN_NOTE,
 } from '../../../access/policy/index.ts';
+import type { RingkeepError } from '../../../common/errors.ts';
 import { PLAYGROUND_LOGIN_MS } from '../../../common/limits.ts';
 import type { PlaygroundLogin } from '../../../gateway/index.ts';
 import { type Connector, makeHello } from '../../../wire/protocol/index.ts';
@@ -36,6 +37,11 @@ export function policySender(
   };
 }
 
+/** A standby also has the token of its primary's link, and refuses to revoke it. */
+function ignoreCopied(error: RingkeepError): void {
+  if (error.code !== 'READ_ONLY') throw error;
+}
+
 /** Creates the administrator's token on demand, and hands it out again while it is valid. */
 export class AdminLogin {
   readonly #send: SendPolicyRequest;
@@ -62,7 +68,8 @@ export class AdminLogin {
     if (latest === null || isRevoked || latest.expiresAt < Date.now() + REUSE_MS_MIN) {
       // Any change removes the expired tokens, after which revoking one of them would fail.
       for (const { id, expiresAt } of earlier)
-        if (expiresAt === null || expiresAt > Date.now()) await this.#send({ order: 'revokeToken', id });
+        if (expiresAt === null || expiresAt > Date.now())
+          await this.#send({ order: 'revokeToken', id }).catch(ignoreCopied);
       const request = {
         order: 'createToken',
         user: ADMIN,
