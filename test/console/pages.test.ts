@@ -56,12 +56,10 @@ it('shows which processes of a partly encrypted cluster have no key', async () =
   await site.startNodes(['r1'], ['n3']);
   const page = await openConsole((await openGateway(site.url('r1'))).url);
   await expectText(page.getByRole('main'), /Degraded.*n3 has no master key/s);
-  await page.screenshot({ path: '/tmp/w/h/crypt-o.png' });
   await goTo(page, 'Cluster');
   await expectText(page.getByRole('main'), 'only partly encrypted: n2 has no master key');
   await expectText(card(page, 'Nodes'), /n1.*encrypted.*n2.*not encrypted.*n3.*key missing/s);
   await expectText(card(page, 'Routers'), /r1.*encrypted/s);
-  await page.screenshot({ path: '/tmp/w/h/crypt-c.png' });
   await expectAccessible(page);
 });
 

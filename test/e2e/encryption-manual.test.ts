@@ -160,3 +160,38 @@ it('encrypts a running cluster and rotates its key without losing a write', {
   for (const [key, value] of writer.acknowledged) expect(await db.get(key), key).toBe(value);
   await reader.ok('scrub');
 });
+
+it('turns encryption off only with the flag or the variable', { timeout: 300_000 }, async () => {
+  const address = `127.0.0.1:${await freePort()}`;
+  const reader = new ManualReader({});
+  reader.env.RINGKEEP_URL = `ringkeep://${address}`;
+  reader.write('master.keys', randomBytes(32).toString('hex'));
+  const servers = new Servers(reader);
+  const startNode = (id: string, more = '') =>
+    servers.start(id, `ringkeep node --id ${id} --data ./${id} --router ${address} ${more}`);
+  const expectStates = (...states: string[]) =>
+    soon(
+      async () => expect((await db.admin.status()).nodes.map((node) => node.encryption)).toEqual(states),
+      POLLING,
+    );
+  await servers.start(
+    'router',
+    `ringkeep router --data ./router --listen ${address} --initial-nodes 1 --replication-factor 1 --partitions 6`,
+  );
+  await startNode('n1', '--master-key-file master.keys');
+  const db = connect(reader.env.RINGKEEP_URL, { requestTimeoutMs: HEALTHY_TIMEOUT_MS });
+  onTestFinished(() => db.close());
+  await db.put('key', MARKER);
+  await Promise.all([startNode('n2'), startNode('n3', '--allow-unencrypted')]);
+  await expectStates('encrypted', 'key_missing', 'plain');
+  await reader.ok('drain n1');
+  expect(filesWith(join(reader.home, 'n2'), MARKER)).toEqual([]);
+  expect(filesWith(join(reader.home, 'n3'), MARKER)).not.toEqual([]);
+
+  await servers.stop('n2');
+  reader.env.RINGKEEP_ALLOW_UNENCRYPTED = '1';
+  await servers.start('n2');
+  await expectStates('encrypted', 'plain', 'plain');
+  await soon(() => reader.ok('status --check'), POLLING);
+  expect(await db.get('key')).toBe(MARKER);
+});

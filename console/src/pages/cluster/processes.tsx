@@ -65,7 +65,7 @@ function AtRest({ encryption }: Pick<StatusNode, 'encryption'>) {
   );
 }
 
-const AT_REST: Column<Pick<StatusNode, 'encryption'>> = { title: 'At rest', cell: AtRest };
+const AT_REST: Column<StatusNode> = { title: 'At rest', cell: AtRest };
 
 function loadColumns(figures: readonly LiveProcess[]): Column<{ id: string }>[] {
   const of = (id: string) => figures.find((process) => process.id === id);
@@ -137,11 +137,14 @@ export function RoutersCard({
     },
     {
       title: 'State',
-      cell: ({ state, controller }) => (
-        <Badge tone={TONES[state]}>{controller && state === 'up' ? 'controller' : state}</Badge>
+      // This card is too narrow for another column.
+      cell: ({ state, controller, encryption }) => (
+        <>
+          <Badge tone={TONES[state]}>{controller && state === 'up' ? 'controller' : state}</Badge>
+          {hasEncryption && encryption && <small>{ENCRYPTION_LOOKS[encryption].label}</small>}
+        </>
       ),
     },
-    ...(hasEncryption ? [AT_REST] : []),
     ...loadColumns(figures),
   ];
   return (
