@@ -2,6 +2,7 @@
 import { formatElapsed, plural } from '../../common/format.ts';
 import {
   addStandby,
+  encryptionWarning,
   type Member,
   type PairStatus,
   promote,
@@ -61,9 +62,16 @@ export async function add(
   flags: OfFlags & YesFlags & { readonly copyAgain: boolean },
 ): Promise<void> {
   const [primary, standby] = pairOf(flags.of, name, flags);
-  const isCopying = await using([primary, standby], (signal) =>
-    addStandby(primary, standby, { copyAgain: flags.copyAgain, confirm: confirmerOf(flags), signal }),
-  );
+  const isCopying = await using([primary, standby], async (signal) => {
+    const hasBegun = await addStandby(primary, standby, {
+      copyAgain: flags.copyAgain,
+      confirm: confirmerOf(flags),
+      signal,
+    });
+    const warning = flags.json ? null : await encryptionWarning(primary, standby);
+    if (warning !== null) printNote(`warning: ${escapeText(warning)}`);
+    return hasBegun;
+  });
   const text = isCopying
     ? `${standby.name} is a read-only standby of ${primary.name}. The service copies the data, and then follows:\n  ringkeep standby run ${shellQuote(primary.name)} ${shellQuote(standby.name)}`
     : `${standby.name} is already a standby of ${primary.name}.`;
