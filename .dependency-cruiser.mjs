@@ -37,6 +37,7 @@ const DIRECTIONS = {
       'common',
     ],
   },
+  'src/access': { policy: [], credentials: [], standby: ['policy'] },
 
   'src/admin': {
     health: [],

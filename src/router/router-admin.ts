@@ -3,7 +3,7 @@
  * with at most one hop, so an operator can use any router.
  */
 
-import { refuseOverwritten, takesCopiedSettings } from '../access/policy/index.ts';
+import { refuseOverwritten, takesCopiedSettings } from '../access/standby/index.ts';
 import { recordCpuProfile } from '../admin/cpu-profile.ts';
 import type { TokenFacts } from '../admin/health/index.ts';
 import type { OwnRouterJson, RouterHealthStats, RouterJson } from '../admin/model/index.ts';

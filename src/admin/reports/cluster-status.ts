@@ -154,7 +154,7 @@ function encryptionField<State extends NodeEncryption>(
   processes: readonly { readonly id: string; readonly encryption?: State | undefined }[],
   id: string,
 ): { encryption?: State } {
-  const encryption = processes.find((process) => process.id === id)?.encryption;
+  const encryption = processes.find((one) => one.id === id)?.encryption;
   return encryption === undefined ? {} : { encryption };
 }
 

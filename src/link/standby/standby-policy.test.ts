@@ -2,13 +2,13 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import {
   applyChange,
-  applyChangeInRole,
   findPolicyDefect,
   INITIAL_POLICY,
   type Policy,
   type PolicyChange,
   type Provider,
 } from '../../access/policy/index.ts';
+import { applyChangeInRole } from '../../access/standby/index.ts';
 import { type ClusterRole, NO_ROLE } from '../../common/cluster-role.ts';
 import { LOGINS_MAX } from '../../common/limits.ts';
 import { type Login, standbyPolicy } from './standby-policy.ts';

@@ -3,7 +3,7 @@
  * An item that only the standby has was either removed on the primary, or is the standby's own. To tell which, the
  * standby's policy records the items that both have had. A promoted cluster keeps its record, which then tells the same
  * about the former primary's items.
- * The standby's routers refuse the changes that this would undo (src/access/policy/standby-changes.ts).
+ * The standby's routers refuse the changes that this would undo (src/access/standby/changes.ts).
  * INVARIANT: the result depends on the caller only if the primary has withdrawn the caller's login. What is kept for
  * that reason stays in the record, so another caller removes it, and nobody brings it back.
  * INVARIANT: no password or token of the primary gets a right that it lacks there.
@@ -13,18 +13,14 @@ import {
   administers,
   type CopyRecord,
   type ExportedPolicy,
-  groupItem,
   type Identity,
   type Policy,
   type Provider,
-  passwordItem,
-  providerItem,
   providerOf,
   type Token,
-  tokenItem,
   type User,
-  userItem,
 } from '../../access/policy/index.ts';
+import { groupItem, passwordItem, providerItem, tokenItem, userItem } from '../../access/standby/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { LOGINS_MAX } from '../../common/limits.ts';
 

@@ -6,7 +6,6 @@
  * INVARIANT: the caller's rights are checked against the same policy revision that the change is applied to.
  */
 import {
-  applyChangeInRole,
   type ChangeResult,
   type ExportedPolicy,
   explain,
@@ -21,6 +20,7 @@ import {
   serializePolicy,
   summarizePolicy,
 } from '../../access/policy/index.ts';
+import { applyChangeInRole } from '../../access/standby/index.ts';
 import { getOrCreate, TokenBucket } from '../../common/buckets.ts';
 import type { ClusterRole } from '../../common/cluster-role.ts';
 import { RingkeepError } from '../../common/errors.ts';

@@ -3,7 +3,7 @@
  * INVARIANT: digests are stored, so their inputs never change.
  */
 import { createHash } from 'node:crypto';
-import type { Policy, Provider } from './policy.ts';
+import type { Policy, Provider } from '../policy/index.ts';
 
 /** Replaces a record's `source` once the record may lack items. It is no cluster's id. */
 const NO_SOURCE = 'outdated';

@@ -7,10 +7,17 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { ClusterRole } from '../../common/cluster-role.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { applyChange, type PolicyChange, providerOf } from './changes.ts';
+import {
+  ADMIN,
+  administers,
+  applyChange,
+  type Policy,
+  type PolicyChange,
+  type Provider,
+  providerOf,
+  type Token,
+} from '../policy/index.ts';
 import { groupItem, outdateRecord, passwordItem, providerItem, tokenItem, userItem } from './copy-record.ts';
-import { ADMIN, type Policy, type Provider, type Token } from './policy.ts';
-import { administers } from './rights.ts';
 
 /** A change, with the policies before and after it. */
 interface Step {
