@@ -203,8 +203,7 @@ function judgeAgainstSuccessor(
   const sibling = { ...verdict, ...judgeCopy(copy) };
   if (isComparable && hasPassed(promoted, own.indexes) && loss === null)
     return { ...sibling, relation: 'behind', gap: `${copy.name} has followed the former primary` };
-  const after = new Date(promoted.time).toISOString();
-  const text = `${copy.name} may have writes of the former primary from after ${after} that ${successor.name} lacks`;
+  const text = `${copy.name} may have the last writes of the former primary, which ${successor.name} lacks`;
   return { ...sibling, relation: ahead, loss: loss ?? text };
 }
 
