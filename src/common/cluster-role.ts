@@ -38,6 +38,11 @@ export interface ClusterRole {
   readonly standbys: readonly LinkedCluster[];
   /** The other regions that share keyspaces with this cluster. */
   readonly regions: readonly LinkedCluster[];
+  /**
+   * True in the first phase of `switching`, in which consumer groups may still write, so that they can handle their last
+   * changes. The controller clears it for every other kind, and while a node is too old to obey it.
+   */
+  readonly isDraining?: boolean;
 }
 
 /** The role of a cluster that was never linked. */

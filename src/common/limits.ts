@@ -628,6 +628,8 @@ export const LINK_SILENT_MS = 5_000;
 export const LINK_ORDER_WAIT_MS = 5_000;
 /** A switch-over reopens the primary if the standby has not caught up within this time. */
 export const SWITCH_OVER_WAIT_MS = 30_000;
+/** Consumer groups get this long to handle their last changes in a switch-over, while nobody else can write. */
+export const GROUP_DRAIN_MS = 10_000;
 /** A link that is further behind than this, or whose service is silent for longer, makes the cluster degraded. */
 export const LINK_LAG_WARNING_MS = 60_000;
 /** A change of roles counts as stuck after this long. By then, a switch-over has ended or was cancelled. */

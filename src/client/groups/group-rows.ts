@@ -25,6 +25,10 @@ export const GROUP_TAG = '{group}';
 export const MEMBER_PREFIX = '{group}:member:';
 /** The keys of the leases that mark members as closing begin with this prefix. */
 export const CLOSING_PREFIX = '{group}:closing:';
+/** The keys of the rows that name the owners of partitions begin with this prefix. */
+export const OWNER_PREFIX = 'owner:';
+/** The keys of the offsets begin with this prefix. */
+export const OFFSET_PREFIX = 'offset:';
 /** The number of shards of the queue of dead letters. */
 export const DEAD_LETTER_SHARDS = 1;
 
@@ -66,6 +70,12 @@ export interface Offset {
   readonly modulus: number;
 }
 
+/** Returns the error of the last attempt if the change after an offset is being retried, and otherwise null. */
+export function lastErrorOf({ attempts }: Offset): string | null {
+  // An attempt that is stored before it begins has no time for a retry until it fails.
+  return attempts?.retryAt ? attempts.error : null;
+}
+
 /**
  * Returns the keys of a partition's rows, which never change. They lie in that partition, so that no other one can
  * stop it, until a split moves them to its child.
@@ -76,7 +86,7 @@ export function partitionKeys(
 ): { owner: string; offset: string } {
   const modulus = firstModulusOf(partition, context.cluster.basePartitions);
   const suffix = `${partition}:${partitionTags(modulus)[partition]}`;
-  return { owner: `owner:${suffix}`, offset: `offset:${suffix}` };
+  return { owner: OWNER_PREFIX + suffix, offset: OFFSET_PREFIX + suffix };
 }
 
 /** Resolves with the decoded value of a row and its version, which is 0 if it is absent. */

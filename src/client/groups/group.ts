@@ -1,27 +1,19 @@
 /** Inspects and administers a consumer group from outside its members. */
 
 import { asBuffer } from '../../common/bytes.ts';
-import { RingkeepError } from '../../common/errors.ts';
 import { GROUP_LAG_COUNTED_MAX } from '../../common/limits.ts';
-import type { Slice } from '../../common/partition-map.ts';
 import { checkOptionNames, invalid, type Key, type WriteOptions, writeSpec } from '../calls/index.ts';
 import { warnOnce } from '../engine/index.ts';
-import {
-  clearPrefix,
-  type KeyspaceContext,
-  mapBounded,
-  type Position,
-  unlessSplit,
-  WatchFeed,
-} from '../features/index.ts';
+import { clearPrefix, type KeyspaceContext, mapBounded } from '../features/index.ts';
 import { checkNoFilter, checkNoSelector, DeadLetters, readStats } from '../queues/index.ts';
+import { PARTITIONS_AT_A_TIME, readBacklog } from './backlog.ts';
 import { resetOffsets } from './first-offsets.ts';
 import {
   DEAD_LETTER_SHARDS,
   type Definition,
+  lastErrorOf,
   partitionKeys,
   readDefinition,
-  readOffset,
   readRow,
 } from './group-rows.ts';
 import { type ActiveOffset, readActiveOffsets } from './lineage.ts';
@@ -73,57 +65,6 @@ export interface GroupStats {
 /** What a setting that is off can look like in a program without types. */
 const FALSE_SPELLINGS: ReadonlySet<unknown> = new Set([null, 0, '', '0', 'false']);
 const RESET_NAMES: ReadonlySet<string> = new Set(['snapshot']);
-/** Counting a lag reads the node's log, which other watches need too. */
-const PARTITIONS_AT_A_TIME = 16;
-
-/** Counts the changes after a position, up to the limit. Resolves with null if it is no longer in the log. */
-async function countLag(
-  context: KeyspaceContext,
-  { source, range, origin }: Definition,
-  slice: Slice,
-  from: Position,
-): Promise<number | null> {
-  const controller = new AbortController();
-  const options = { context: source, range, keysOnly: true, waitMs: 0, signal: controller.signal };
-  // The feed of a slice that has been split ends by itself.
-  const endOf = async (part: Slice): Promise<number> =>
-    (await unlessSplit(WatchFeed.fromNow(part, options)))?.position.index ?? Number.POSITIVE_INFINITY;
-  // After a reset, a child has its own offset before its parent's has passed the split.
-  const childFeed = async (half: WatchFeed): Promise<WatchFeed> => {
-    const { offset } = await readOffset(context, half.slice.partition);
-    return offset.origin === origin ? new WatchFeed(half.slice, options, offset.position) : half;
-  };
-  let count = 0;
-  const countUntil = async (feed: WatchFeed, end: number): Promise<void> => {
-    while (count < GROUP_LAG_COUNTED_MAX && (feed.position.cursor !== null || feed.position.index < end)) {
-      const items = await unlessSplit(feed.next());
-      if (items === null) {
-        for (const half of feed.fork()) {
-          const isChild = half.slice.partition !== feed.slice.partition;
-          await countUntil(isChild ? await childFeed(half) : half, await endOf(half.slice));
-        }
-        return;
-      }
-      count += items.length;
-    }
-  };
-  const end = await endOf(slice);
-  // A feed retries for ever, so it needs a deadline of its own.
-  const timer = setTimeout(() => controller.abort(), source.requestTimeoutMs);
-  try {
-    await countUntil(new WatchFeed(slice, options, from), end);
-    return Math.min(count, GROUP_LAG_COUNTED_MAX);
-  } catch (error) {
-    if (error instanceof RingkeepError && error.code === 'TOO_OLD') return null;
-    if (!controller.signal.aborted) throw error;
-    throw new RingkeepError(
-      'DEADLINE_EXCEEDED',
-      `the lag of partition ${slice.partition} was not counted in time`,
-    );
-  } finally {
-    clearTimeout(timer);
-  }
-}
 
 /**
  * A consumer group, for inspection and repair. `db.consume` creates and runs a group.
@@ -189,14 +130,11 @@ export class ConsumerGroup {
     const context = this.#context;
     const { value } = await readRow(context, partitionKeys(context, partition).owner);
     const owner = members.find((member) => member === value) ?? null;
-    const { gaps, modulus } = offset;
-    const lag =
-      offset.origin === definition.origin
-        ? await countLag(context, definition, { partition, modulus }, offset.position)
-        : null;
-    if (lag === null) return { partition, owner, state: 'gap', lag, error: null, gaps };
-    // An attempt that is stored before it begins has no time for a retry until it fails.
-    const error = offset.attempts?.retryAt ? offset.attempts.error : null;
+    const { gaps } = offset;
+    const backlog = await readBacklog(context, definition, { partition, offset });
+    if (backlog === null) return { partition, owner, state: 'gap', lag: null, error: null, gaps };
+    const lag = backlog.count;
+    const error = lastErrorOf(offset);
     const state = error !== null ? 'retrying' : offset.position.cursor === null ? 'following' : 'snapshot';
     return { partition, owner, state, lag, error, gaps };
   }

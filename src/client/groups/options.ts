@@ -43,8 +43,8 @@ export interface Gap {
   /** The partition. */
   readonly partition: number;
   /**
-   * `too_old`: the log no longer reaches back to the group's offset. `restored`: the offset comes from a backup, or
-   * is missing.
+   * `too_old`: the log no longer reaches back to the group's offset. `restored`: the offset comes from a backup, was
+   * lost in the promotion of a standby, or is missing.
    */
   readonly reason: 'too_old' | 'restored';
 }

@@ -112,6 +112,8 @@ export class PartitionReader {
     try {
       if (ownership.offset.origin !== origin) await this.#restart(ownership, origin, 'restored');
       while (!(await this.#read(ownership))) {
+        // A cluster that has become a standby discards its log. That is no gap of the group, and this write fails there.
+        await ownership.store(ownership.offset);
         await this.#restart(ownership, origin, 'too_old');
         await pause(RETRY_PAUSE_MS, this.#signal);
       }
@@ -358,7 +360,7 @@ function gapError(group: string, { partition, reason }: Gap): RingkeepError {
   const cause =
     reason === 'too_old'
       ? 'the log no longer reaches back to its offset'
-      : 'its offset was restored from a backup, or is missing';
+      : 'its offset was restored from a backup, was lost in the promotion of a standby, or is missing';
   const text =
     `the group ${JSON.stringify(group)} cannot continue in partition ${partition}, because ${cause}; ` +
     'pass the option onGap to start again from the current entries, or run `ringkeep group reset`';

@@ -53,6 +53,7 @@
  *         them only once all nodes and the controller speak version 9
  *         Also Register.encrypted, Register.allow_unencrypted, NodeRecord.encryption and SetAckRequest.is_copy,
  *         which earlier versions ignore
+ *         Also ClusterRole.is_draining, which the controller stores only from then on
  *
  * A new version gets a constant in common/protocol-versions.ts, and its predecessor remains available through `--protocol-max`
  * (docs/reference/compatibility.md).

@@ -25,6 +25,8 @@ export interface Proposal {
   readonly commitGate?: CommitGate;
   /** Present if that transaction is the step of a link. */
   readonly link?: LinkStep | null | undefined;
+  /** True if the write, or any item of its transaction, is in the keyspace of a consumer group. */
+  readonly isOfGroup?: boolean;
 }
 
 /** The result of a write that has been decided and was not refused. */

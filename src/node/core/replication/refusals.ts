@@ -53,13 +53,10 @@ export function checkReadiness(leader: Leader, handle: RequestHandle): boolean {
 }
 
 /** Returns true if a new write may be made at all. Otherwise rejects it. */
-export function checkAllowed(
-  leader: Leader,
-  { handle, command, link }: Proposal,
-  hindrances: Hindrances,
-): boolean {
+export function checkAllowed(leader: Leader, proposal: Proposal, hindrances: Hindrances): boolean {
+  const { handle, command, link } = proposal;
   const { host, meta, partition } = leader.replica;
-  const refusal = hindrances & HINDRANCE.readOnly || link ? findRoleRefusal(host.role, link) : null;
+  const refusal = hindrances & HINDRANCE.readOnly || link ? findRoleRefusal(host.role, proposal) : null;
   if (hindrances & HINDRANCE.lostSession)
     refuse(leader, handle, 'SESSION_EXPIRED', 'the state of this session was lost because of data damage');
   else if (refusal !== null) refuse(leader, handle, ...refusal);

@@ -5,15 +5,24 @@
  */
 import { type ClusterRole, describeReadOnly, isReadOnly } from '../../../common/cluster-role.ts';
 import type { ErrorCode } from '../../../common/errors.ts';
-import type { LinkStep } from '../../../wire/protocol/index.ts';
+import { MANAGED_PREFIXES } from '../../../common/managed-keyspaces.ts';
+import type { Proposal } from './gates.ts';
 import type { Replica } from './replica.ts';
 
-/** Returns why a role refuses a client's write or the `step` of a link, or null if it does not. */
+/** Returns whether a request, or an item of a transaction, is in the keyspace of a consumer group. */
+export function isInGroup({ keyspace }: { readonly keyspace: string }): boolean {
+  return keyspace.startsWith(MANAGED_PREFIXES.group);
+}
+
+/** Returns why a role refuses a client's write or the step of a link, or null if it does not. */
 export function findRoleRefusal(
   role: ClusterRole,
-  step: LinkStep | null | undefined,
+  { link: step, isOfGroup }: Pick<Proposal, 'link' | 'isOfGroup'>,
 ): readonly [ErrorCode, string] | null {
-  if (!step) return isReadOnly(role) ? ['READ_ONLY', describeReadOnly(role)] : null;
+  if (!step) {
+    const isAllowed = !isReadOnly(role) || (isOfGroup && role.kind === 'switching' && role.isDraining);
+    return isAllowed ? null : ['READ_ONLY', describeReadOnly(role)];
+  }
   if (step.roleRevision > role.revision)
     return ['NOT_READY', "the leader has not learned the cluster's role yet"];
   return step.roleRevision < role.revision ? ['READ_ONLY', "the cluster's role has changed"] : null;

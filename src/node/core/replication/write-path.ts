@@ -37,6 +37,7 @@ import type { Leader } from './leader.ts';
 import { hashOfId, hashOfPlainId, PlainWaiters } from './plain-waiters.ts';
 import { checkAllowed, checkCapacity, REFUSAL_MESSAGES, refuse, refuseTableFull } from './refusals.ts';
 import type { Replica } from './replica.ts';
+import { isInGroup } from './role-rules.ts';
 import { SessionArchiver } from './session-archiver.ts';
 import { UndecidedRequests } from './undecided-requests.ts';
 
@@ -160,6 +161,7 @@ export class WritePath {
       command,
       resultlessIncrementKey,
       isCoalesced: request.batch?.run === true,
+      isOfGroup: isInGroup(request),
     });
   }
 

@@ -31,6 +31,7 @@ import type { RequestHandle } from '../host/index.ts';
 import {
   type CommitGate,
   type DecidedWrite,
+  isInGroup,
   type Proposal,
   REFUSAL_MESSAGES,
   resolveAck,
@@ -186,6 +187,7 @@ export class Coordinator {
       resultlessIncrementKey: null,
       commitGate,
       link: request.transact!.link,
+      isOfGroup: request.transact!.items.some(isInGroup),
     };
     const deadline = Math.min(host.now + PART_WAIT_MS, handle.deadline - REPLY_MARGIN_MS);
     const attempt: CommitAttempt = {
