@@ -25,7 +25,10 @@ export interface TestStandbyLink extends AsyncDisposable {
   heal(): Promise<void>;
   /** Waits until the standby has all writes that the primary has committed, and is ready to be promoted. */
   settle(): Promise<void>;
-  /** Exchanges the roles without losing a write, as `ringkeep standby switch-over` does. */
+  /**
+   * Exchanges the roles without losing a write, as `ringkeep standby switch-over --yes` does. A consumer group that cannot
+   * drain gets a gap.
+   */
   switchOver(): Promise<void>;
   /** Promotes the standby, as `ringkeep standby promote` does. While the link is cut, both clusters then take writes. */
   promote(): Promise<void>;

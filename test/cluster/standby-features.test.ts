@@ -95,7 +95,7 @@ describe('a switch-over', () => {
     const expectWork = async (name: string, db: RingkeepClient, round: number): Promise<void> => {
       const keys = Array.from({ length: 12 }, (_, n) => `order-${round}-${n}`);
       await Promise.all([db.queue('mail').send(round), ...keys.map((key) => db.put(key, 1))]);
-      const expected = [`message ${round}`, ...keys, ...(round > 0 ? ['gap'] : [])];
+      const expected = [`message ${round}`, ...keys];
       await soon(() => expect(expected.filter((each) => !seen.has(`${name} ${each}`))).toEqual([]));
     };
     const [inEu, inUs] = [start('eu', eu), start('us', us)];
@@ -104,6 +104,7 @@ describe('a switch-over', () => {
     await expectWork('us', us, 1);
     await link.switchOver();
     await expectWork('eu', eu, 2);
+    expect([...seen].filter((each) => each.endsWith('gap'))).toEqual([]);
     await Promise.all([...inEu, ...inUs].map((each) => each.close()));
   });
 

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { RingkeepClient } from '../../src/client/index.ts';
+import type { GroupChange, RingkeepClient } from '../../src/client/index.ts';
 import {
   BUILDS,
   type Build,
@@ -13,6 +13,7 @@ import {
   useRelease,
 } from '../support/installed-release.ts';
 import { Pair } from '../support/linked-pair.ts';
+import { OrderLedger } from '../support/order-ledger.ts';
 import { WITH_SPLITS } from '../support/releases.ts';
 import { soon } from '../support/wait.ts';
 
@@ -73,6 +74,26 @@ describe.each(WITH_SPLITS)('a cluster of $commit and a present one', (release) =
     await soon(async () =>
       expect(await pair.position()).toMatchObject({ copiedAt, own: { recoveries: [] } }),
     );
+  });
+
+  it('pass a group of released consumers on, under load from the present cluster and idle from the released one', async () => {
+    const [eu, us] = await Promise.all([start('present'), start('released')]);
+    const [pair, ledger] = [new Pair(eu.url, us.url), new OrderLedger()];
+    await pair.follow();
+    const sell = (change: GroupChange): Promise<void> => change.complete((tx) => void tx.increment('sold'));
+    for (const { url } of [eu, us]) {
+      await ledger.consume(clientOf('released', url), 'totals', sell).ready();
+      await pair.caughtUp();
+    }
+    const stop = ledger.load(eu.db, us.db);
+    await run('present', 'standby', 'switch-over', eu.url, us.url);
+    await stop();
+    await ledger.write(us.db, 10);
+    await ledger.expectOnce('totals');
+    await run('present', 'standby', 'switch-over', us.url, eu.url);
+    await ledger.write(eu.db, 10);
+    await ledger.expectOnce('totals');
+    expect(await eu.db.get('sold')).toBe(ledger.orders.length);
   });
 
   it('share a keyspace, with the services of either build', async () => {

@@ -26,9 +26,6 @@ import { groupContext } from './options.ts';
 /** The number of groups that are read at a time. */
 export const GROUPS_AT_A_TIME = 8;
 
-/** The prefixes of the rows that belong to running consumers. */
-const CONSUMER_PREFIXES = [MEMBER_PREFIX, CLOSING_PREFIX, OWNER_PREFIX];
-
 /** Resolves with the names of a cluster's groups, in ascending order. */
 export async function listGroups(context: KeyspaceContext): Promise<string[]> {
   const managed = (await listKeyspaces(context, {})).map(managedIn);
@@ -68,15 +65,12 @@ async function offsetsAt(context: KeyspaceContext, indexes: readonly number[]): 
 }
 
 /**
- * Resolves with the writes that end the memberships of all consumers in these groups. A consumer notices that at once, stops
- * reading, and joins again when its cluster takes writes.
+ * Resolves with the writes that end the memberships of all consumers. A consumer notices that at once, stops reading, and joins
+ * again when its cluster takes writes.
  */
-export async function writesOfEviction(
-  client: KeyspaceContext,
-  groups: readonly string[],
-): Promise<TransactionItem[]> {
-  const evict = (name: string) => deletionsOf(groupContext(client, name), CONSUMER_PREFIXES);
-  return (await mapBounded(groups, evict, GROUPS_AT_A_TIME)).flat();
+export async function writesOfEviction(client: KeyspaceContext): Promise<TransactionItem[]> {
+  const evict = (name: string) => deletionsOf(groupContext(client, name), [MEMBER_PREFIX]);
+  return (await mapBounded(await listGroups(client), evict, GROUPS_AT_A_TIME)).flat();
 }
 
 /**
@@ -91,7 +85,7 @@ export async function writesOfPromotion(
   const promote = async (name: string): Promise<TransactionItem[]> => {
     const context = groupContext(client, name);
     const [deletions, puts] = await Promise.all([
-      deletionsOf(context, [...CONSUMER_PREFIXES, OFFSET_PREFIX]),
+      deletionsOf(context, [MEMBER_PREFIX, CLOSING_PREFIX, OWNER_PREFIX, OFFSET_PREFIX]),
       drained.includes(name) ? offsetsAt(context, indexes) : [],
     ]);
     const byKey = new Map(

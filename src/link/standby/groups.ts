@@ -62,6 +62,26 @@ async function writeSteps(member: Member, items: TransactionItem[], signal: Abor
   }
 }
 
+/** Writes deletions. Rows that damage has destroyed must not block a change of roles, so that error is ignored. */
+async function clearRows(
+  member: Member,
+  writes: Promise<TransactionItem[]>,
+  signal: AbortSignal,
+): Promise<void> {
+  try {
+    await writeSteps(member, await writes, signal);
+  } catch (error) {
+    if (!(error instanceof RingkeepError && isPermanentDataLoss(error))) throw member.blame(error);
+  }
+}
+
+/**
+ * Stops the consumers of a read-only cluster, so that they do not handle what a link will write to it. Rejects with RingkeepError.
+ */
+export function evictConsumers(former: Member, signal: AbortSignal): Promise<void> {
+  return clearRows(former, writesOfEviction(former.context), signal);
+}
+
 /** Drains the consumer groups of a primary, for one run of a switch-over. All methods reject with RingkeepError. */
 export class GroupDrain {
   /** When this object last stopped the primary's writes, by `performance.now()`. */
@@ -147,13 +167,11 @@ export class GroupDrain {
     }
   }
 
-  /** Keeps the consumers from reading what the link will write to this cluster. Resolves with the groups that lag. */
+  /** Resolves with the groups that lag under the fence. If there are none, it has evicted the consumers. */
   async #evictIfDrained(): Promise<GroupProgress[]> {
     const groups = await this.#readFenced();
     if (this.#laggingOf(groups).length > 0) return this.#laggingOf(groups);
-    const names = groups.filter(({ isRunning }) => isRunning).map(({ name }) => name);
-    const primary = this.#primary;
-    await writeSteps(primary, await writesOfEviction(primary.context, names), this.#options.signal);
+    if (groups.some(({ isRunning }) => isRunning)) await evictConsumers(this.#primary, this.#options.signal);
     // The eviction is itself a change for a group that consumes the rows of another.
     const seesEviction = groups.some(({ keyspace }) => managedIn(keyspace)?.kind === 'group');
     return seesEviction ? this.#laggingOf(await this.#readFenced()) : [];
@@ -213,11 +231,6 @@ export async function promoteGroups(
   signal: AbortSignal,
 ): Promise<void> {
   assert(standby.role.kind === 'promoting', 'offsets are replaced while no consumer can write');
-  try {
-    await writeSteps(standby, await writesOfPromotion(standby.context, drained, start), signal);
-  } catch (error) {
-    // Rows that damage has destroyed must not keep the last cluster from taking writes.
-    if (drained.length === 0 && error instanceof RingkeepError && isPermanentDataLoss(error)) return;
-    throw standby.blame(error);
-  }
+  const writes = writesOfPromotion(standby.context, drained, start);
+  await (drained.length > 0 ? writeSteps(standby, await writes, signal) : clearRows(standby, writes, signal));
 }

@@ -64,6 +64,7 @@ function topology(revision: number, full: boolean, reason = ''): Topology {
     role: {
       revision: 2 ** 40,
       kind: 'standby',
+      isDraining: false,
       term: 2,
       primary: { clusterId: 'cluster-2', name: 'eu' },
       standbys: [{ clusterId: 'cluster-3', name: 'us' }],
