@@ -116,7 +116,7 @@ export class StandbyLink implements TestStandbyLink {
 
   async switchOver(): Promise<void> {
     await this.settle();
-    await switchOver(...this.#members, { signal: this.#services.signal });
+    await switchOver(...this.#members, { confirm: async () => {}, signal: this.#services.signal });
     this.#sides.reverse();
     this.#setFaults(this.#isCut, this.#roundTripMs);
     await this.settle();

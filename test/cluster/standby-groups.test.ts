@@ -13,6 +13,7 @@ import { gate } from '../support/consumers.ts';
 import { MOVING_TAG } from '../support/fixtures/splittable.ts';
 import { hang } from '../support/groups.ts';
 import { InProcessCluster } from '../support/in-process-cluster.ts';
+import { runInProcess } from '../support/in-process-command.ts';
 import { Pair, signal, startPair, temporaryCluster } from '../support/linked-pair.ts';
 import { OrderLedger } from '../support/order-ledger.ts';
 import { soon } from '../support/wait.ts';
@@ -42,6 +43,19 @@ function beforeRole(member: Member, matches: (change: RoleChange) => boolean, ac
 
 const isSwitching = ({ kind }: RoleChange): boolean => kind === 'switching';
 const interrupt = (): Promise<never> => Promise.reject(new RingkeepError('UNAVAILABLE', 'interrupted'));
+
+/** Runs a switch-over that stops for ever, just before it gives the first or the second cluster the role `kind`. */
+function dieBefore(pair: Pair, side: 0 | 1, kind: string): Promise<unknown> {
+  const members = pair.connect();
+  return new Promise((resolve, reject) => {
+    const die = (): Promise<never> => {
+      resolve(null);
+      return hang();
+    };
+    beforeRole(members[side], (change) => change.kind === kind, die);
+    switchOver(...members, { signal }).catch(reject);
+  });
+}
 
 describe('a primary that drains', () => {
   it('takes only the writes of groups, and none once that phase has ended', async () => {
@@ -190,6 +204,16 @@ describe('a switch-over', () => {
     });
   });
 
+  it('needs --yes on the command line for a group that lags, and names the group', async () => {
+    const { eu, clusters, ledger } = await startFollowed();
+    await ledger.catchUp(eu, 'closed');
+    await ledger.write(eu, 1);
+    const args = ['standby', 'switch-over', ...clusters.map(({ url }) => url)];
+    await expect(runInProcess(...args)).rejects.toThrow(/"closed" .*--yes/);
+    await eu.put('still writable', 1);
+    expect((await runInProcess(...args, '--yes')).stdout).toContain('have a gap there: closed.');
+  });
+
   it('does not ask about a closed group that has a gap already', async () => {
     const { pair, eu, ledger } = await startFollowed();
     await ledger.catchUp(eu, 'closed');
@@ -237,36 +261,59 @@ describe('a switch-over', () => {
     await ledger.catchUp(us, 'late');
   });
 
-  it('continues the groups when it is repeated after an interruption at each step', async () => {
+  it.each([
+    [0, 'deposed'],
+    [1, 'promoting'],
+    [1, 'primary'],
+  ] as const)(
+    'lets the groups go on when cluster %i fails to become %s, and passes them on next time',
+    async (side, kind) => {
+      const { pair, eu, us, ledger } = await startFollowed();
+      await ledger.consume(eu, 'totals').ready();
+      await ledger.write(eu, 12);
+      const members = pair.connect();
+      beforeRole(members[side], (change) => change.kind === kind, interrupt);
+      await expect(switchOver(...members, { signal })).rejects.toThrow(/interrupted; eu takes writes again/);
+      await ledger.write(eu, 12);
+      await ledger.expectOnce('totals');
+      expect(await switchOver(...pair.connect(), { signal })).toMatchObject(NO_GAP);
+      await ledger.write(us, 12);
+      await ledger.catchUp(us, 'totals');
+      expect(ledger.orders).toHaveLength(36);
+      await pair.expectSame(pair.eu);
+    },
+  );
+
+  it('continues the groups when it is repeated after its command has died at each later step', async () => {
     const { pair, eu, us, ledger } = await startFollowed();
     await ledger.consume(eu, 'totals').ready();
     await ledger.write(eu, 12);
     for (const [side, kind] of [
-      [0, 'deposed'],
       [1, 'promoting'],
       [1, 'primary'],
       [0, 'standby'],
-    ] as const) {
-      const members = pair.connect();
-      beforeRole(members[side], (change) => change.kind === kind, interrupt);
-      await expect(switchOver(...members, { signal })).rejects.toThrow('interrupted');
-      await ledger.write(eu, 3);
-    }
-    await ledger.write(us, 5);
+    ] as const)
+      await dieBefore(pair, side, kind);
+    await ledger.write(us, 12);
     await switchOver(...pair.connect(), { signal });
     await ledger.catchUp(us, 'totals');
-    expect(ledger.orders).toHaveLength(20);
+    expect(ledger.orders).toHaveLength(24);
     await pair.expectSame(pair.eu);
   });
 
-  it('continues the groups when `promote` completes it', async () => {
+  it('leaves no offsets behind that a later promotion would take for valid', async () => {
     const { pair, eu, us, ledger } = await startFollowed();
     await ledger.catchUp(eu, 'totals');
-    beforeRole(pair.us, ({ kind }) => kind === 'primary', interrupt);
-    await expect(switchOver(pair.eu, pair.us, { signal })).rejects.toThrow('interrupted');
+    await dieBefore(pair, 1, 'primary');
+    const stop = pair.serve({ abandonedMs: 100 });
+    await soon(() => eu.put('reopened', 1));
+    await stop();
+    await ledger.write(eu, 12);
+    await ledger.catchUp(eu, 'totals');
+    await pair.caughtUp();
     await promote(pair.us, { signal });
-    await ledger.write(us, 5);
-    await ledger.catchUp(us, 'totals');
+    ledger.consume(us, 'totals', hang);
+    await soon(() => expect(ledger.gaps).toHaveLength(3));
   });
 
   it('continues from a command that has died while groups were draining, or is cancelled by the service', async () => {

@@ -129,13 +129,17 @@ export async function switchRoles(from: string, to: string, flags: YesFlags): Pr
   const result = await using([former, primary], (signal) => {
     const note = `still waiting for ${primary.name} to take over; \`ringkeep standby status\` shows why`;
     const timer = flags.json ? undefined : setTimeout(() => printNote(note), SILENCE_MS);
-    return switchOver(former, primary, { confirm: confirmerOf(flags), signal }).finally(() =>
-      clearTimeout(timer),
-    );
+    const ask = (warning: string): Promise<void> => {
+      clearTimeout(timer);
+      return confirmerOf(flags)(warning);
+    };
+    return switchOver(former, primary, { confirm: ask, signal }).finally(() => clearTimeout(timer));
   });
+  const gaps = escapeText(result.groupsWithGap.join(', '));
   const text =
     `${primary.name} is the primary in term ${result.term}, and ${former.name} is its standby. ` +
     `Writes stopped for ${formatElapsed(result.pausedMs)}, and none was lost.\nPrograms must connect to ${primary.name} now.\n` +
+    (gaps && `These consumer groups have a gap there: ${gaps}.\n`) +
     `${former.name} is rebuilding its followers. It can take over again once this exits with 0:\n  ringkeep standby status ${shellQuote(primary.name)} ${shellQuote(former.name)}`;
   await printResult(flags, { primary: primary.name, standby: former.name, ...result }, text);
 }

@@ -71,7 +71,7 @@ function addRoleCommands(standby: Command, setStatus: SetStatus): void {
   declare(standby, 'switch-over', 'exchange the roles without losing a write', 'eu us', switchHelp)
     .argument('<primary>', 'the current primary')
     .argument('<standby>', 'the cluster that takes over')
-    .option('--yes', 'do not ask for confirmation', false)
+    .option('--yes', 'do not ask before a consumer group that cannot drain gets a gap', false)
     .action(repeatable(switchRoles, setStatus));
 
   const promoteHelp =

@@ -5,7 +5,6 @@
  * INVARIANT: the primary takes writes while the operator is asked.
  */
 import { checkSignal, pause } from '../../backup/index.ts';
-import { invalid } from '../../client/calls/index.ts';
 import { isPermanentDataLoss } from '../../client/engine/index.ts';
 import {
   type GroupProgress,
@@ -20,6 +19,7 @@ import { GROUP_DRAIN_MS, LINK_STEP_ROWS_MAX } from '../../common/limits.ts';
 import { managedIn } from '../../common/managed-keyspaces.ts';
 import { conflictError, type TransactionItem } from '../../wire/protocol/index.ts';
 import { indexesOf, type Member } from '../stream/index.ts';
+import { askFirst, type CommandOptions } from './confirmation.ts';
 import { describeLagging, isDrained, isHopeless, isLagging } from './group-lag.ts';
 import { reopen } from './roles.ts';
 
@@ -31,19 +31,9 @@ const REJOIN_MS = 2_000;
 /** Writes are stopped only once the running groups have caught up within this time, or the wait for that is over. */
 const CATCH_UP_MS = 2_000;
 
-/** What a switch-over does to the consumer groups. Both lists have names, in ascending order. */
-export interface GroupOutcome {
-  /** These groups continue with the first change on the new primary. */
-  readonly drained: readonly string[];
-  readonly withGap: readonly string[];
-}
-
-interface DrainOptions {
+interface DrainOptions extends CommandOptions {
   /** How long to wait for running groups before writes are stopped. Afterwards they get at most `GROUP_DRAIN_MS`. */
   readonly waitMs: number;
-  /** Rejects to refuse that groups get a gap. If it is absent, that is refused. */
-  readonly confirm?: ((warning: string) => Promise<void>) | undefined;
-  readonly signal: AbortSignal;
 }
 
 /** Writes to a read-only cluster, under the role that was last read. Rejects with READ_ONLY if that has changed. */
@@ -76,10 +66,11 @@ async function clearRows(
 }
 
 /**
- * Stops the consumers of a read-only cluster, so that they do not handle what a link will write to it. Rejects with RingkeepError.
+ * Deletes the members, owners and offsets in a former primary, as the promotion has done in its successor. Its consumers then
+ * stop, and do not handle what the link will write. Rejects with RingkeepError.
  */
-export function evictConsumers(former: Member, signal: AbortSignal): Promise<void> {
-  return clearRows(former, writesOfEviction(former.context), signal);
+export function clearGroups(former: Member, signal: AbortSignal): Promise<void> {
+  return clearRows(former, writesOfPromotion(former.context, [], []), signal);
 }
 
 /** Drains the consumer groups of a primary, for one run of a switch-over. All methods reject with RingkeepError. */
@@ -136,15 +127,18 @@ export class GroupDrain {
   }
 
   /**
-   * Resolves with what becomes of the groups. The primary must be deposed, and still have its logs. After an interruption,
-   * this finds what the first run has found.
+   * Resolves with the names of the groups that can continue on the standby. The primary must be deposed, and still have its
+   * logs. After an interruption, this finds what the first run has found.
    */
-  async outcome(): Promise<GroupOutcome> {
-    assert(this.#primary.role.kind === 'deposed', 'the outcome for the groups follows the decision');
-    const groups = this.#isFinal ? this.#groups! : await this.#readFenced();
-    const namesOf = (drained: boolean): string[] =>
-      groups.filter((group) => isDrained(group) === drained).map(({ name }) => name);
-    return { drained: namesOf(true), withGap: namesOf(false) };
+  async findDrained(signal: AbortSignal): Promise<string[]> {
+    assert(this.#primary.role.kind === 'deposed', 'groups are passed on only after the decision');
+    const groups = this.#isFinal ? this.#groups! : await this.#readFenced(signal);
+    return groups.filter(isDrained).map(({ name }) => name);
+  }
+
+  /** The names of the groups that had not drained at the last reading. */
+  get withGap(): string[] {
+    return (this.#groups ?? []).filter((group) => !isDrained(group)).map(({ name }) => name);
   }
 
   /** Resolves with the groups that have not drained in time. The primary is `switching` then. */
@@ -171,7 +165,8 @@ export class GroupDrain {
   async #evictIfDrained(): Promise<GroupProgress[]> {
     const groups = await this.#readFenced();
     if (this.#laggingOf(groups).length > 0) return this.#laggingOf(groups);
-    if (groups.some(({ isRunning }) => isRunning)) await evictConsumers(this.#primary, this.#options.signal);
+    if (groups.some(({ isRunning }) => isRunning))
+      await clearRows(this.#primary, writesOfEviction(this.#primary.context), this.#options.signal);
     // The eviction is itself a change for a group that consumes the rows of another.
     const seesEviction = groups.some(({ keyspace }) => managedIn(keyspace)?.kind === 'group');
     return seesEviction ? this.#laggingOf(await this.#readFenced()) : [];
@@ -193,36 +188,33 @@ export class GroupDrain {
     return groups.filter((group) => !this.#givenUp.has(group.name) && isLagging(group, ends));
   }
 
-  async #read(): Promise<readonly GroupProgress[]> {
-    const { signal } = this.#options;
+  async #read(signal = this.#options.signal): Promise<readonly GroupProgress[]> {
     checkSignal(signal);
     this.#isFinal = false;
     this.#groups = await this.#reader.read(() => this.#primary.settledEnds(signal));
     return this.#groups;
   }
 
-  async #readFenced(): Promise<readonly GroupProgress[]> {
+  async #readFenced(signal = this.#options.signal): Promise<readonly GroupProgress[]> {
     const primary = this.#primary;
     if (primary.role.isDraining)
       throw new RingkeepError('CONFLICT', `another command is switching ${primary.name} over`);
-    await primary.fencedEnds(this.#options.signal);
-    const groups = await this.#read();
+    await primary.fencedEnds(signal);
+    const groups = await this.#read(signal);
     this.#isFinal = true;
     return groups;
   }
 
   async #ask(lagging: readonly GroupProgress[]): Promise<void> {
-    const { confirm } = this.#options;
-    const warning = describeLagging(lagging, this.#canDrain);
-    if (confirm === undefined) throw invalid(warning);
-    await confirm(warning);
+    await askFirst(this.#options, describeLagging(lagging, this.#canDrain));
     for (const { name } of lagging) this.#givenUp.add(name);
   }
 }
 
 /**
  * Replaces the offsets of all groups in a cluster that is `promoting`. The groups in `drained` continue after `start`, the ends of
- * its logs, and the others have a gap. It can be repeated. Rejects with RingkeepError.
+ * its logs, and the others have a gap. If the promotion is cancelled, these rows differ from the primary's, which is harmless: a
+ * standby does not use them, and the next promotion replaces them again. Rejects with RingkeepError.
  */
 export async function promoteGroups(
   standby: Member,

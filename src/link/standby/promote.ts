@@ -10,6 +10,7 @@ import { copiedPosition, hasMissedTerm, judgeCopy } from '../../common/link-hist
 import type { LinkPosition } from '../../common/link-position.ts';
 import { historyOf, type Member, positionAt, Target } from '../stream/index.ts';
 import { askFirst, type CommandOptions } from './confirmation.ts';
+import { promoteGroups } from './groups.ts';
 import { cancelPromotion, describeRole, reopen } from './roles.ts';
 
 /** The result of a promotion. */
@@ -24,6 +25,8 @@ export interface Promotion {
 interface PromoteOptions extends CommandOptions {
   /** Also promotes a cluster that is not consistent, or that was deposed. */
   readonly force?: boolean;
+  /** The consumer groups that have handled all changes that the cluster has. The others get a gap. */
+  readonly drainedGroups?: readonly string[];
 }
 
 function resultOf({ promotion, indexes, time }: LinkPosition): Promotion {
@@ -76,7 +79,7 @@ async function reinstate(member: Member, { force, signal }: PromoteOptions): Pro
  */
 export async function beginPromotion(
   standby: Member,
-  { force, signal }: PromoteOptions,
+  { force, drainedGroups = [], signal }: PromoteOptions,
 ): Promise<LinkPosition> {
   const term = standby.role.term + 1;
   await standby.changeRole({ kind: 'promoting' });
@@ -93,6 +96,7 @@ export async function beginPromotion(
       ? { ...history.position!, own: history.own, promotion: { term, start } }
       : forcedPosition(standby, term);
   await target.write(promoted, [], signal);
+  await promoteGroups(standby, drainedGroups, start.indexes, signal);
   return promoted;
 }
 

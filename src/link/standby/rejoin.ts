@@ -23,6 +23,7 @@ import {
 } from '../stream/index.ts';
 import { checkPair } from './add.ts';
 import { adviseOnHistory } from './advice.ts';
+import { clearGroups } from './groups.ts';
 import { type LostWrite, lostRows, toLostWrites } from './lost-writes.ts';
 import {
   adoptTerm,
@@ -71,6 +72,7 @@ async function undoLostWrites(
   const saved = target.position?.rejoin;
   assert(saved?.term === promoted.promotion!.term, 'lost writes are saved before they are undone');
   await checkMarks(primary, start.marks, signal);
+  await clearGroups(target.member, signal);
   const steps = new Steps(target, signal);
   let hasUndone = false;
   for await (const rows of lostRows(target.member, promoted, saved.ends, signal)) {
@@ -163,8 +165,10 @@ export async function rejoin(former: Member, primary: Member, options: RejoinOpt
     if (comparison.loss !== null && comparison.loss !== loss) await giveUp(comparison.loss);
   }
   const lostWrites = await saveLostWrites(target, comparison, options);
-  if (!(await repair(target, primary, comparison, signal)))
+  if (!(await repair(target, primary, comparison, signal))) {
+    if (!isStandby) await clearGroups(former, signal);
     await orderCopy(primary, target, comparison.source.logEnds, signal);
+  }
   if (!isStandby) await becomeStandby(former, primary);
   return { lostWrites, copiesEverything: target.position!.copy?.ends === null };
 }

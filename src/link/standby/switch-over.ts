@@ -11,6 +11,7 @@ import { hasPassed } from '../../common/link-position.ts';
 import { compareHistories, describeError, indexesOf, type Member, stateOf, Target } from '../stream/index.ts';
 import { checkPair } from './add.ts';
 import type { CommandOptions } from './confirmation.ts';
+import { GroupDrain } from './groups.ts';
 import { lostRows } from './lost-writes.ts';
 import { proveWritable } from './probe.ts';
 import { beginPromotion, endPromotion, promote } from './promote.ts';
@@ -42,6 +43,8 @@ export interface SwitchedOver {
   readonly term: number;
   /** For how long this run has left both clusters read-only, in ms. */
   readonly pausedMs: number;
+  /** The consumer groups that have a gap on the new primary. It is empty if an earlier run has promoted that cluster. */
+  readonly groupsWithGap: readonly string[];
 }
 
 interface SwitchOverOptions extends CommandOptions {
@@ -123,12 +126,13 @@ async function reopenAfter(error: unknown, primary: Member): Promise<RingkeepErr
 async function handOver(
   primary: Member,
   standby: Member,
+  groups: GroupDrain,
   waitMs: number,
   signal: AbortSignal,
 ): Promise<void> {
-  const deadline = performance.now() + waitMs;
   try {
-    await primary.changeRole({ kind: 'switching', primary: standby.entry });
+    await groups.stopWrites(standby.entry);
+    const deadline = performance.now() + waitMs;
     await awaitPosition(primary, standby, indexesOf(await primary.fencedEnds(signal)), deadline, signal);
     // A token may have been revoked during the wait.
     await Promise.all([checkHistory(primary, standby, signal), copySettings(primary, standby)]);
@@ -160,7 +164,12 @@ function unfinishedError(error: unknown): RingkeepError {
 }
 
 /** Promotes the standby of a deposed primary, and resolves with its term. If that fails, it reopens the primary. */
-async function takeOver(primary: Member, standby: Member, isRepeated: boolean): Promise<number> {
+async function takeOver(
+  primary: Member,
+  standby: Member,
+  groups: GroupDrain,
+  isRepeated: boolean,
+): Promise<number> {
   let mayBePromoted = isRepeated;
   try {
     if (isRepeated) {
@@ -168,7 +177,8 @@ async function takeOver(primary: Member, standby: Member, isRepeated: boolean): 
       await primary.changeRole({});
       await checkNothingLost(primary, standby);
     }
-    const promoted = await beginPromotion(standby, { signal: UNINTERRUPTED });
+    const drainedGroups = await groups.findDrained(UNINTERRUPTED);
+    const promoted = await beginPromotion(standby, { drainedGroups, signal: UNINTERRUPTED });
     mayBePromoted = true;
     return (await endPromotion(standby, promoted, UNINTERRUPTED)).term;
   } catch (error) {
@@ -190,7 +200,7 @@ async function takeOver(primary: Member, standby: Member, isRepeated: boolean): 
 export async function switchOver(
   primary: Member,
   standby: Member,
-  { waitMs = SWITCH_OVER_WAIT_MS, signal }: SwitchOverOptions,
+  { waitMs = SWITCH_OVER_WAIT_MS, confirm, signal }: SwitchOverOptions,
 ): Promise<SwitchedOver> {
   await readRoles(primary, standby);
   const isPromoted = standby.role.kind === 'primary' && standby.role.term === primary.role.term + 1;
@@ -208,9 +218,15 @@ export async function switchOver(
       `${describeRole(primary)}, and ${describeRole(standby)}; name the primary first, and then its standby`,
     );
   if (!isDecided) await adoptTerm(standby, primary);
-  if (primary.role.kind === 'primary') await prepare(primary, standby, performance.now() + waitMs, signal);
-  const pausedAt = performance.now();
-  if (!isDecided) await handOver(primary, standby, waitMs, signal);
+  const groups = new GroupDrain(primary, { waitMs, confirm, signal });
+  if (primary.role.kind === 'primary') {
+    await prepare(primary, standby, performance.now() + waitMs, signal);
+    const preparedAt = performance.now();
+    await groups.prepare();
+    if (performance.now() - preparedAt >= CATCH_UP_MS)
+      await prepare(primary, standby, performance.now() + waitMs, signal);
+  }
+  if (!isDecided) await handOver(primary, standby, groups, waitMs, signal);
   assert(
     primary.role.kind === 'deposed',
     'a switch-over promotes the standby only after the primary is deposed',
@@ -222,8 +238,8 @@ export async function switchOver(
           Promise.reject(unfinishedError(error)),
         )
       ).term
-    : await takeOver(primary, standby, isDecided);
-  const pausedMs = Math.round(performance.now() - pausedAt);
+    : await takeOver(primary, standby, groups, isDecided);
+  const pausedMs = Math.round(performance.now() - groups.stoppedAt);
   const refuse = (): Promise<never> =>
     Promise.reject(
       invalid(
@@ -238,5 +254,5 @@ export async function switchOver(
       ? unfinishedError(error)
       : error;
   });
-  return { term, pausedMs };
+  return { term, pausedMs, groupsWithGap: groups.withGap };
 }
