@@ -97,9 +97,10 @@ function protectAdmin(admin: AdminHandler, context: AuthContext): AdminHandler {
         const work = links(peer, request);
         const { role } = request;
         if (!role) return work;
-        // A reply with another role means that the offer was ignored, or has already been replaced.
+        const decided = { revision: 0, isDraining: false };
+        // The controller decides those fields. Any other difference means that the offer was ignored, or has been replaced.
         return auditChange(audit, actorOf(peer, 'Admin/Links'), { role }, work, (reply) =>
-          isDeepStrictEqual({ ...reply.role, revision: role.revision }, { ...role }) ? 'applied' : 'unknown',
+          isDeepStrictEqual({ ...reply.role, ...decided }, { ...role, ...decided }) ? 'applied' : 'unknown',
         );
       },
     }),
