@@ -47,6 +47,19 @@ export interface OwnHistory {
   readonly recoveries: Recoveries;
 }
 
+/** A partition with its modulus, and the cursor of its next page in base64. */
+export type SliceCursor = readonly [partition: number, modulus: number, cursor: string];
+
+/** What remains of the copy of a standby's idempotency records, in the order in which it is done. */
+export interface RecordCopy {
+  /** The target's records that are yet to be deleted. */
+  readonly sweep: readonly SliceCursor[];
+  /** The source's logs have all records after these indexes. The pages are read once the position has passed them. */
+  readonly after: readonly number[];
+  /** The source's records that are yet to be copied. */
+  readonly pages: readonly SliceCursor[];
+}
+
 /** How much of its source a target has. */
 export interface LinkPosition {
   /** The id of the source. */
@@ -61,6 +74,8 @@ export interface LinkPosition {
   readonly term?: number | undefined;
   readonly own?: OwnHistory | undefined;
   readonly copy?: Copy | undefined;
+  /** Absent if the target may lack any idempotency record. Use it through link/stream/record-state.ts. */
+  readonly records?: (RecordCopy & { readonly checksum: number }) | undefined;
   /** When the last full copy began, by the source's clock. */
   readonly copiedAt?: number | undefined;
   /** Why the source's logs cannot be followed any further. */

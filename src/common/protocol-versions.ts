@@ -81,5 +81,7 @@ export const LINK_PROTOCOL = 8;
 export const KEEP_TTL_PROTOCOL = 9;
 /** The first protocol version in which a standby's service marks the acknowledgement levels that it copies. */
 export const MARKED_COPY_PROTOCOL = 9;
+/** The first protocol version in which links copy idempotency records. Leaders refuse their steps below this gate. */
+export const RECORD_PROTOCOL = 9;
 /** The first protocol version in which consumer groups may write during a switch-over (`ClusterRole.isDraining`). */
 export const DRAIN_PROTOCOL = 9;

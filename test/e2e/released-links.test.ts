@@ -1,8 +1,10 @@
 /** Links a cluster of a release to one of the present build, as while one region is upgraded before the other. */
 import { spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { GroupChange, RingkeepClient } from '../../src/client/index.ts';
+import { stateOfRecords } from '../../src/link/stream/index.ts';
 import {
   BUILDS,
   type Build,
@@ -43,7 +45,7 @@ describe.each(WITH_SPLITS)('a cluster of $commit and a present one', (release) =
     const write = async (db: RingkeepClient): Promise<void> => {
       await db.transaction((tx) => [...'abcd'].forEach((key) => void tx.increment(key)));
       await db.put('session', 'large '.repeat(1_000), { ttlMs: 3_600_000 });
-      await db.expire('session', 7_200_000);
+      await db.expire('session', 7_200_000, { idempotencyKey: randomUUID() });
     };
     await run('released', 'standby', 'add', us.url, '--of', eu.url);
     for (const build of BUILDS) {
@@ -74,6 +76,25 @@ describe.each(WITH_SPLITS)('a cluster of $commit and a present one', (release) =
     await soon(async () =>
       expect(await pair.position()).toMatchObject({ copiedAt, own: { recoveries: [] } }),
     );
+  });
+
+  it('leave a standby without idempotency keys, until its service is a present one', async () => {
+    const [eu, us] = await Promise.all([start('present'), start('present')]);
+    const pair = new Pair(eu.url, us.url);
+    const pay = (db: RingkeepClient, key: string) => db.increment(key, 100, { idempotencyKey: 'payment' });
+    await pay(eu.db, 'copied');
+    await run('released', 'standby', 'add', us.url, '--of', eu.url);
+    for (const [round, build] of (['released', 'present', 'released', 'present'] as const).entries()) {
+      const kill = serve(build, 'standby', 'run', eu.url, us.url);
+      await pay(eu.db, `logged${round}`);
+      await pair.expectSame();
+      const state = build === 'present' ? 'complete' : 'missing';
+      await soon(async () => expect(stateOfRecords(await pair.position())).toBe(state));
+      if (round === 3) await run('present', 'standby', 'switch-over', eu.url, us.url);
+      await kill();
+    }
+    for (const key of ['copied', 'logged0', 'logged1', 'logged2', 'logged3'])
+      expect(await pay(us.db, key)).toMatchObject({ value: 100, repeated: true });
   });
 
   it('pass a group of released consumers on, under load from the present cluster and idle from the released one', async () => {

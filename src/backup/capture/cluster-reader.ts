@@ -62,9 +62,13 @@ function tooOldForBackups(partition: number): RingkeepError {
 export class ClusterReader {
   readonly #context: KeyspaceContext;
   readonly #keyspace: string | undefined;
+  readonly #records: boolean;
+  /** The number of log pages so far in which an older server may have left idempotency records out. */
+  pagesWithoutRecords = 0;
 
-  /** With `keyspace`, log entries have only the rows of that keyspace. */
-  constructor(context: KeyspaceContext, keyspace?: string) {
+  /** With `keyspace`, log entries have only the rows of that keyspace. With `records`, they also have idempotency records. */
+  constructor(context: KeyspaceContext, keyspace?: string, records = false) {
+    this.#records = records;
     this.#context = context;
     this.#keyspace = keyspace;
   }
@@ -116,6 +120,7 @@ export class ClusterReader {
       to: NO_BYTES,
       allKeyspaces: this.#keyspace === undefined,
       keysOnly: false,
+      ...(this.#records && { records: true }),
     };
     spec.watch = { after: 0, now: false, bytesMax: 0, waitMs: 0, archive: true, ...everything, ...watch };
     spec.modulus = modulus;
@@ -129,6 +134,7 @@ export class ClusterReader {
       stamp = null,
     } = await this.#context.runner.submit(spec);
     if (time === 0) throw tooOldForBackups(watch.partition);
+    if (!stamp?.hasRecords) this.pagesWithoutRecords++;
     return { entries: archive, index, time, more, clock, stamp };
   }
 

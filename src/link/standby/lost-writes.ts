@@ -7,6 +7,7 @@ import { type BackupRow, EXPIRED } from '../../wire/protocol/index.ts';
 import {
   checkMarks,
   isCopied,
+  isRecord,
   LogSource,
   type Member,
   READS_AT_A_TIME,
@@ -40,7 +41,7 @@ export async function* lostRows(
   signal: AbortSignal,
 ): AsyncGenerator<BackupRow[]> {
   await checkMarks(former, promoted.marks, signal);
-  const logs = new LogSource(former, promoted);
+  const logs = new LogSource(former, promoted, { records: true });
   const indexes = [...promoted.indexes];
   for (let movedAt = performance.now(); !hasPassed({ indexes }, ends); ) {
     const units = await logs.poll(signal);
@@ -70,6 +71,7 @@ export async function* toLostWrites(
   const resolve = async (row: BackupRow): Promise<Row[]> => {
     // Nobody has asked for this deletion, and the new primary may have renewed the value.
     if (row.fingerprint === EXPIRED) return [];
+    if (isRecord(row)) return [];
     if (row.kind !== 'touch') return [row];
     const last = await readRow(former.context, row.name, signal);
     return last.kind === 'put' ? [{ ...last, expiresAt: row.expiresAt }] : [];

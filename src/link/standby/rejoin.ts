@@ -17,7 +17,7 @@ import {
   indexesOf,
   type Member,
   orderCopy,
-  readRow,
+  readUndoingRow,
   Steps,
   Target,
 } from '../stream/index.ts';
@@ -77,7 +77,9 @@ async function undoLostWrites(
   let hasUndone = false;
   for await (const rows of lostRows(target.member, promoted, saved.ends, signal)) {
     const names = [...new Set(rows.map(({ name }) => name))];
-    await steps.addRows(await Promise.all(names.map((name) => readRow(primary.context, name, signal))));
+    await steps.addRows(
+      await Promise.all(names.map((name) => readUndoingRow(primary.context, name, signal))),
+    );
     hasUndone = true;
   }
   if (steps.hasRows) await steps.flush();

@@ -8,7 +8,15 @@ import { invalid } from '../../client/calls/index.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { SWITCH_OVER_WAIT_MS } from '../../common/limits.ts';
 import { hasPassed } from '../../common/link-position.ts';
-import { compareHistories, describeError, indexesOf, type Member, stateOf, Target } from '../stream/index.ts';
+import {
+  compareHistories,
+  describeError,
+  indexesOf,
+  type Member,
+  stateOf,
+  stateOfRecords,
+  Target,
+} from '../stream/index.ts';
 import { checkPair } from './add.ts';
 import type { CommandOptions } from './confirmation.ts';
 import { GroupDrain } from './groups.ts';
@@ -83,7 +91,12 @@ async function awaitPosition(
     const position = await target.read(signal);
     if (!isFollowing(standby, position) || stateOf(position) === 'gap')
       throw notFollowingError(primary, standby, position?.gap);
-    if (stateOf(position) === 'following' && hasPassed(position, ends)) return;
+    if (
+      stateOf(position) === 'following' &&
+      stateOfRecords(position) !== 'copying' &&
+      hasPassed(position, ends)
+    )
+      return;
     if (performance.now() >= deadline) throw behindError(standby);
   }
 }

@@ -16,6 +16,7 @@ import {
 import { historyOf } from './histories.ts';
 import { positionAt } from './log-source.ts';
 import { indexesOf, type Member } from './member.ts';
+import { stateOfRecords } from './record-state.ts';
 import { deleteOf, putOf, type Row, rowName } from './rows.ts';
 import type { Scope, Target } from './target.ts';
 
@@ -70,7 +71,7 @@ export async function beginCopy(
     leftoversUntil,
   };
   const position = positionAt(source, start);
-  await target.write({ ...position, own, copy, copiedAt: position.time }, [], signal);
+  await target.write({ ...position, own, copy, records: undefined, copiedAt: position.time }, [], signal);
 }
 
 /**
@@ -85,7 +86,11 @@ export function orderCopy(
 ): Promise<void> {
   const gap = 'the service to begin the new copy';
   target.version = null;
-  return target.write({ ...positionAt(source, start), copy: copyUntil(null), gap }, [], signal);
+  return target.write(
+    { ...positionAt(source, start), copy: copyUntil(null), records: undefined, gap },
+    [],
+    signal,
+  );
 }
 
 /** Reads the next pages of a pass. Resolves with the rest of the pass, and the rows that `convert` makes of them. */
@@ -145,5 +150,6 @@ export function describeCopy(position: LinkPosition): string | null {
   const { pages, sweep, ends } = position.copy;
   if (ends === null) return `the copy of ${pages.cursors.length} of ${pages.partitions} partitions`;
   if (sweep.cursors.length > 0) return 'the removal of keys that the source no longer has';
+  if (stateOfRecords(position) === 'copying') return 'the copy of idempotency keys';
   return hasPassed(position, ends) ? null : 'the writes that were made during the copy';
 }

@@ -4,6 +4,7 @@ export { type Comparison, compareHistories, compareWith, historyOf } from './his
 export { compareValueLimits, describeError, LinkTask, stateOf } from './link-task.ts';
 export { checkMarks, LogSource, positionAt } from './log-source.ts';
 export { indexesOf, Member } from './member.ts';
-export { isCopied, type Row, readRow, rowName } from './rows.ts';
+export { stateOfRecords } from './record-state.ts';
+export { isCopied, isRecord, type Row, readRow, readUndoingRow, rowName } from './rows.ts';
 export { READS_AT_A_TIME, Steps } from './steps.ts';
 export { type Scope, STANDBY_SCOPE, Target } from './target.ts';

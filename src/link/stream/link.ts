@@ -12,6 +12,8 @@ import type { BackupEntry } from '../../wire/protocol/index.ts';
 import { type CopiedRows, describeCopy, findLeftovers, readPages } from './copy.ts';
 import { checkMarks, LogSource } from './log-source.ts';
 import type { Member } from './member.ts';
+import { RecordCopier } from './record-copy.ts';
+import { RecordExpiry } from './record-expiry.ts';
 import { rowName } from './rows.ts';
 import type { Unit } from './sequencer.ts';
 import { Steps } from './steps.ts';
@@ -42,6 +44,7 @@ export function isGap(error: unknown): error is Error {
 interface Reading {
   readonly units: readonly Unit[];
   readonly copied: CopiedRows | null;
+  readonly lacksRecords: boolean;
   readonly startedAt: number;
 }
 
@@ -54,6 +57,9 @@ export class Link {
   readonly #source: Member;
   readonly #target: Target;
   readonly #signal: AbortSignal;
+  /** These two are null between regions, whose idempotency keys are ordinary keys. */
+  readonly #records: RecordCopier | null;
+  readonly #recordExpiry: RecordExpiry | null;
 
   constructor(source: Member, target: Target, signal: AbortSignal) {
     const position = target.position!;
@@ -62,8 +68,12 @@ export class Link {
     this.#signal = signal;
     this.time = position.time;
     this.steps = new Steps(target, signal);
+    const records = target.scope.keyspace === undefined;
+    this.#records = records ? new RecordCopier(source, target.member, this.steps, signal) : null;
+    this.#recordExpiry = records ? new RecordExpiry(target) : null;
     this.logs = new LogSource(source, position, {
       keyspace: target.scope.keyspace,
+      records,
       follower: { id: target.member.id, storedIndexes: () => target.position!.indexes },
       inspect: (entry) => this.#checkIsOfPrimary(entry),
     });
@@ -79,9 +89,14 @@ export class Link {
   /** Rejects with the first error, or with CANCELLED. No request is pending by then. */
   async run(): Promise<never> {
     for (let reading = await this.#read(null); ; ) {
-      const [written, next] = await Promise.allSettled([this.#write(reading), this.#read(reading)]);
+      const [written, next, told] = await Promise.allSettled([
+        this.#write(reading),
+        this.#read(reading),
+        this.#recordExpiry?.tick(this.#signal),
+      ]);
       if (written.status === 'rejected') throw written.reason;
       if (next.status === 'rejected') throw next.reason;
+      if (told.status === 'rejected') throw told.reason;
       reading = next.value;
     }
   }
@@ -94,7 +109,7 @@ export class Link {
 
   #pauseMsAfter({ units, copied, startedAt }: Reading): number {
     const { logs } = this;
-    if (copied !== null || logs.hasBacklog || this.#isSweepDue) return 0;
+    if (copied !== null || logs.hasBacklog || this.#isSweepDue || this.#records?.isBusy) return 0;
     const isBusy = logs.hasQueued || units.some(({ rows }) => rows.length > 0);
     const intervalMs = Math.max(isBusy ? POLL_MS : IDLE_POLL_MS, POLL_MS_PER_PARTITION * logs.marks.length);
     return startedAt + intervalMs - performance.now();
@@ -106,24 +121,28 @@ export class Link {
     await pause(previous === null ? 0 : this.#pauseMsAfter(previous), signal);
     checkSignal(signal);
     const startedAt = performance.now();
+    const { pagesWithoutRecords } = this.logs;
     const units = await this.logs.poll(signal);
+    const lacksRecords = this.logs.pagesWithoutRecords > pagesWithoutRecords;
     // The log comes first, because the nodes keep only so much of it.
     const isPageDue = pages !== undefined && pages.cursors.length > 0 && !this.logs.hasBacklog;
     const copied = isPageDue ? await readPages(this.#source, this.#target.scope, pages, signal) : null;
     // A page may have waited for a partition until it was recovered or rolled back.
     if (copied !== null) await checkMarks(this.#source, this.logs.marks, signal);
-    return { units, copied, startedAt };
+    return { units, copied, lacksRecords, startedAt };
   }
 
-  async #write({ units, copied }: Reading): Promise<void> {
+  async #write({ units, copied, lacksRecords }: Reading): Promise<void> {
     const { steps } = this;
     steps.marks = this.logs.marks;
+    if (lacksRecords) steps.missRecords();
     await steps.addUnits(units);
     if (copied !== null) await this.#addCopied(copied);
     if (this.#isSweepDue) {
       if (steps.hasRows) await steps.flush();
       await this.#addCopied(await findLeftovers(this.#target, steps.copy!, this.#signal));
     }
+    if (!lacksRecords) await this.#records?.advance(this.logs);
     if (describeCopy(steps.position) === null) steps.copy = undefined;
     if (this.#isStepDue()) await steps.flush();
     this.time = steps.position.time;

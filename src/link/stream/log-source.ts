@@ -19,6 +19,7 @@ import type { LinkPosition } from '../../common/link-position.ts';
 import { parentOf, sliceOf } from '../../common/partition-map.ts';
 import { type BackupEntry, type BackupRow, unpackBackupEntries } from '../../wire/protocol/index.ts';
 import { hasLockUpTo, indexesOf, type Member } from './member.ts';
+import { ALL_RECORDS, carryRecords, withRecords } from './record-state.ts';
 import { type MissingFinish, Sequencer, type Unit } from './sequencer.ts';
 
 /** The size of the waiting entries of all partitions. Each queue can exceed its share by one poll. */
@@ -29,6 +30,8 @@ const FINISH_WAIT_MS = 2_000;
 /** What a `LogSource` reads, and for whom. */
 export interface LogSourceOptions {
   readonly keyspace?: string | undefined;
+  /** True if each write brings its idempotency record. Not allowed with `keyspace`. */
+  readonly records?: boolean;
   /** The cluster for which the nodes keep their logs, and the indexes that it has stored. */
   readonly follower?: { readonly id: string; storedIndexes(): readonly number[] };
   /** Is called with each entry before it can become a unit, and may throw. */
@@ -40,14 +43,15 @@ function logPosition(index: number, entryTime: number): LogPosition {
   return { index, entryTime, lastChange: null, time: Number.POSITIVE_INFINITY };
 }
 
-/** Returns the position at the ends of a cluster's logs. */
+/** Returns the position of a target that has everything up to the ends of a cluster's logs. */
 export function positionAt(source: Member, ends: readonly LogPage[]): LinkPosition {
-  return {
+  const position: LinkPosition = {
     source: source.id,
     indexes: indexesOf(ends),
     marks: marksOf(ends),
     time: minOf(ends.map(({ time }) => time)),
   };
+  return withRecords(position, carryRecords(ends) ? ALL_RECORDS : undefined);
 }
 
 /** Checks that a cluster's logs still continue from the entries that were read. @throws HistoryLostError */
@@ -73,11 +77,11 @@ export class LogSource {
   #sought = new Map<string, number>();
 
   constructor(source: Member, { indexes, marks, time, copy }: LinkPosition, options: LogSourceOptions = {}) {
-    const { keyspace, follower } = options;
+    const { keyspace, records, follower } = options;
     this.marks = marks;
     this.#source = source;
     this.#options = options;
-    this.#reader = new ClusterReader(source.context, keyspace);
+    this.#reader = new ClusterReader(source.context, keyspace, records);
     this.#sequencer = new Sequencer(indexes, copy?.tornUntil);
     const positions = indexes.map((index) => logPosition(index, 0));
     this.#follower = new LogFollower(this.#reader, positions, { until: time }, follower?.id, {
@@ -98,6 +102,11 @@ export class LogSource {
   /** True if entries have been read that are not in a unit yet. */
   get hasQueued(): boolean {
     return this.marks.some((_, partition) => this.#sequencer.queuedBytes(partition) > 0);
+  }
+
+  /** The number of pages so far in which an older server may have left idempotency records out. */
+  get pagesWithoutRecords(): number {
+    return this.#reader.pagesWithoutRecords;
   }
 
   /** The source's current time in Unix ms, or null before its first answer. */

@@ -2,9 +2,15 @@
 import { splitName } from '../../backup/index.ts';
 import type { ScanRow } from '../../client/calls/index.ts';
 import { getStored, type KeyspaceContext } from '../../client/features/index.ts';
-import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
+import { fromLatin1, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { STANDBY_KEYSPACE } from '../../common/link-position.ts';
-import { type BackupRow, keyspaceStart } from '../../wire/protocol/index.ts';
+import {
+  type BackupRow,
+  isRecordKey,
+  keyspaceStart,
+  splitRecordKey,
+  type TransactionItem,
+} from '../../wire/protocol/index.ts';
 
 const STANDBY_PREFIX = toLatin1(keyspaceStart(STANDBY_KEYSPACE));
 
@@ -14,6 +20,18 @@ export type Row = Pick<BackupRow, 'kind' | 'name' | 'codec' | 'value' | 'expires
 /** Returns whether links copy a row. A cluster's own state as a standby stays where it is. */
 export function isCopied({ name }: Pick<Row, 'name'>): boolean {
   return !name.startsWith(STANDBY_PREFIX);
+}
+
+/** Returns whether a row is an idempotency record. */
+export function isRecord({ name }: Pick<Row, 'name'>): boolean {
+  return name.startsWith('\xff') && isRecordKey(fromLatin1(name));
+}
+
+/** Returns the fields by which an item of a step names a row. */
+export function addressOf(name: string): Pick<TransactionItem, 'keyspace' | 'key' | 'idempotencyKey'> {
+  if (!isRecord({ name })) return splitName(name);
+  const { idempotencyKey, scope } = splitRecordKey(fromLatin1(name));
+  return { ...splitName(toLatin1(scope)), idempotencyKey };
 }
 
 /** Returns the name of a key's rows. */
@@ -36,4 +54,16 @@ export async function readRow(context: KeyspaceContext, name: string, signal: Ab
   const { keyspace, key } = splitName(name);
   const { found, codec, value, expiresAt } = await getStored({ ...context, name: keyspace }, key, { signal });
   return found ? { kind: 'put', name, codec, value, expiresAt } : deleteOf(name);
+}
+
+/**
+ * Resolves with the row that undoes a former primary's lost write. An idempotency record is deleted. If the new primary has
+ * one of that name, it is from a retry after the promotion, and its log brings it.
+ */
+export async function readUndoingRow(
+  primary: KeyspaceContext,
+  name: string,
+  signal: AbortSignal,
+): Promise<Row> {
+  return isRecord({ name }) ? deleteOf(name) : readRow(primary, name, signal);
 }

@@ -4,10 +4,11 @@
  */
 
 import { minOf } from '../../common/arrays.ts';
-import { assert } from '../../common/errors.ts';
+import { assert, RingkeepError } from '../../common/errors.ts';
 import { LINK_STEP_ROWS_MAX, TRANSACTION_KEY_BYTES_MAX } from '../../common/limits.ts';
-import type { Copy, LinkPosition } from '../../common/link-position.ts';
-import { isCopied, type Row, readRow } from './rows.ts';
+import type { Copy, LinkPosition, RecordCopy } from '../../common/link-position.ts';
+import { recordsOf, withRecords } from './record-state.ts';
+import { isCopied, isRecord, type Row, readRow } from './rows.ts';
 import type { Unit } from './sequencer.ts';
 import type { Target } from './target.ts';
 
@@ -18,10 +19,11 @@ export const READS_AT_A_TIME = 64;
 
 /** Writes to a target that has a position. All methods reject like `Target.write`. */
 export class Steps {
-  /** These three fields go into the position of the next step. */
+  /** These fields go into the position of the next step. */
   copy: Copy | undefined;
   marks: LinkPosition['marks'];
   recorded: Partial<Pick<LinkPosition, 'own' | 'term'>> = {};
+  records: RecordCopy | undefined;
   readonly #target: Target;
   readonly #signal: AbortSignal;
   readonly #indexes: number[];
@@ -42,12 +44,13 @@ export class Steps {
     this.#times = indexes.map(() => time);
     this.marks = marks;
     this.copy = copy;
+    this.records = recordsOf(target.position!);
   }
 
   /** The position after all that has been added. */
   get position(): LinkPosition {
     const { marks, copy } = this;
-    return {
+    const position = {
       ...this.#target.position!,
       ...this.recorded,
       indexes: [...this.#indexes],
@@ -55,6 +58,7 @@ export class Steps {
       time: minOf(this.#times),
       copy,
     };
+    return withRecords(position, this.records);
   }
 
   get hasRows(): boolean {
@@ -72,8 +76,11 @@ export class Steps {
         unit.index >= (this.#indexes[unit.partition] ?? 0),
         'the units of a partition keep the order of its log',
       );
-      // Only a write of a single key can be a touch.
-      const rows = unit.rows[0]?.kind === 'touch' ? await this.#renew(units, at) : unit.rows;
+      // Only a write of a single key can be a touch. Its idempotency record may follow.
+      const rows =
+        unit.rows[0]?.kind === 'touch'
+          ? [...(await this.#renew(units, at)), ...unit.rows.slice(1)]
+          : unit.rows;
       if (!this.#fits(rows)) await this.flush();
       for (const row of rows) this.#add(row);
       this.#indexes[unit.partition] = unit.index;
@@ -92,12 +99,29 @@ export class Steps {
   /** Writes a step, even if it has no rows. */
   async flush(): Promise<void> {
     const keyBytes = this.#keyBytes;
-    await this.#target.write(this.position, this.#rows.values(), this.#signal);
+    await this.#write([...this.#rows.values()]);
     assert(this.#keyBytes === keyBytes, 'no row is added while a step is written');
     this.writtenAt = performance.now();
     this.#rows.clear();
     this.#bytes = 0;
     this.#keyBytes = 0;
+  }
+
+  /** Notes that the target will lack some idempotency records, so that all are copied again after an upgrade. */
+  missRecords(): void {
+    this.records = undefined;
+  }
+
+  /** A target that is too old for idempotency records gets the other rows. */
+  async #write(rows: readonly Row[]): Promise<void> {
+    try {
+      await this.#target.write(this.position, rows, this.#signal);
+    } catch (error) {
+      if (!(error instanceof RingkeepError && error.code === 'VERSION_MISMATCH' && rows.some(isRecord)))
+        throw error;
+      this.missRecords();
+      await this.#write(rows.filter((row) => !isRecord(row)));
+    }
   }
 
   #fits(rows: readonly Row[]): boolean {

@@ -3,7 +3,7 @@
  * INVARIANT: a step requires the version of the position row and the revision of the target's role. So each entry takes effect
  * once, however many services run, and none after a promotion.
  */
-import { checkSignal, pause, splitName } from '../../backup/index.ts';
+import { checkSignal, pause } from '../../backup/index.ts';
 import { CODEC_TAGS } from '../../client/calls/index.ts';
 import { getStored } from '../../client/features/index.ts';
 import { commitSpec } from '../../client/transactions/index.ts';
@@ -17,7 +17,7 @@ import {
 } from '../../common/link-position.ts';
 import { conflictError, type TransactionItem } from '../../wire/protocol/index.ts';
 import type { Member } from './member.ts';
-import type { Row } from './rows.ts';
+import { addressOf, type Row } from './rows.ts';
 
 /** A step conflicts with readers that have waited for its predecessor, and with the steps of another service. */
 const CONFLICT_PAUSE_MS_MAX = 20;
@@ -53,10 +53,12 @@ function explainStepError(error: unknown): unknown {
 }
 
 function itemOf({ kind, name, codec, value, expiresAt }: Row): TransactionItem {
-  const { keyspace, key } = splitName(name);
-  return kind === 'delete'
-    ? { keyspace, key, operation: 'delete', delete: {} }
-    : { keyspace, key, operation: 'put', put: { codec, value, ttlMs: 0 }, expiresAt };
+  const { keyspace, key, idempotencyKey } = addressOf(name);
+  const item: TransactionItem =
+    kind === 'delete'
+      ? { keyspace, key, operation: 'delete', delete: {} }
+      : { keyspace, key, operation: 'put', put: { codec, value, ttlMs: 0 }, expiresAt };
+  return idempotencyKey === undefined ? item : { ...item, idempotencyKey };
 }
 
 /** The target of a link, under the role that it had when this object was created. */

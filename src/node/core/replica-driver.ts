@@ -135,6 +135,8 @@ export class ReplicaDriver {
     if (operation === 'validate') return transactions.validate(handle, request.validate!);
     if (!checkReadiness(leader, handle)) return;
     if (operation === 'watch') {
+      const { archive, recordsExpiredAt } = request.watch!;
+      if (archive && recordsExpiredAt) leadership.expiry.expireRecords(recordsExpiredAt);
       const arrivalTime = leader.clock;
       const fence = fenceOf(this.replica, salting.counters.size);
       return readIndex.read(handle, () => watches.add(handle, request, arrivalTime, fence));

@@ -30,6 +30,7 @@ import {
   type TransactionItem,
   type TransactionRead,
 } from '../../wire/protocol/index.ts';
+import { encodeRecord } from './state/idempotency.ts';
 import { checkPartitions, checkRequest } from './validation.ts';
 
 const PARTITIONS = 3;
@@ -184,3 +185,37 @@ it.each<[string, Fields, string?]>([
     { operation: 'scan', scan: { ...SCAN, allKeyspaces: true }, tracked: true },
   ],
 ])('refuses %s', (...[, fields, code = 'INVALID_ARGUMENT']) => expect(codeOf(fields)).toBe(code));
+
+describe('an idempotency record', () => {
+  const value = encodeRecord(Buffer.alloc(8), { kind: 'applied', index: 5, epoch: 1, counter: null });
+  const put = { codec: 0, ttlMs: 0, value };
+  const record: TransactionItem = { ...PUT, put, expiresAt: 1, idempotencyKey: Buffer.from('i') };
+  const step = (...items: TransactionItem[]): Fields => ({
+    ...transact(items),
+    transact: { items, reads: [], reservation: '', link: { roleRevision: 1 } },
+  });
+
+  it('is written only by the step of a link, where it differs from the key that names it', () => {
+    const deletion: TransactionItem = { ...record, operation: 'delete', put: null, expiresAt: 0 };
+    expect([codeOf(step(PUT, record)), codeOf(step(PUT, deletion))]).toEqual([undefined, undefined]);
+    for (const fields of [transact([PUT, deletion]), step(record), step(PUT, record, deletion)])
+      expect(codeOf(fields)).toBe('INVALID_ARGUMENT');
+  });
+
+  it.each<[string, Partial<TransactionItem>]>([
+    ['no expiry', { expiresAt: 0 }],
+    ['a truncated result', { put: { ...put, value: value.subarray(0, -2) } }],
+    ['a codec', { put: { ...put, codec: 1 } }],
+    ['too long an idempotency key', { idempotencyKey: Buffer.alloc(65) }],
+  ])('is refused with %s', (_, change) => {
+    expect(codeOf(step(PUT, { ...record, ...change }))).toBe('INVALID_ARGUMENT');
+  });
+
+  it('is read only like a backup', () => {
+    const scan = { ...SCAN, allKeyspaces: true, backup: true, records: true };
+    const codes = [{}, { backup: false }, { allKeyspaces: false }].map((change) =>
+      codeOf({ operation: 'scan', scan: { ...scan, ...change } }),
+    );
+    expect(codes).toEqual([undefined, 'INVALID_ARGUMENT', 'INVALID_ARGUMENT']);
+  });
+});

@@ -8,6 +8,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import {
   CLUSTER_SNAPSHOT_HOLD_MS_MAX,
+  IDEMPOTENCY_KEY_BYTES_MAX,
   KEY_BYTES_MAX,
   LINK_STEP_BYTES_MAX,
   LINK_STEP_ROWS_MAX,
@@ -19,11 +20,13 @@ import {
   batchBytes,
   checkTransactionSize,
   dependsOnValue,
+  isRecordItem,
   type Request,
+  type TransactionItem,
   type TransactionRead,
   type TransactOperation,
 } from '../../wire/protocol/index.ts';
-import { userKey } from './state/index.ts';
+import { adoptRecord, recordKey, userKey } from './state/index.ts';
 import {
   checkItem,
   checkKey,
@@ -73,12 +76,37 @@ export function checkTransact(
     if (item.operation === undefined) return invalidArgument('the transaction contains an empty operation');
     if (item.expiresAt && !(link && item.expiresAt <= EXPIRES_AT_MAX))
       return invalidArgument('only the step of a link may set expires_at, which must be a date; use ttl_ms');
-    const bytesMax = link && item === first ? LINK_STEP_BYTES_MAX : valueBytesMax;
-    const problem = checkKey(item.key) ?? checkKeyspace(item.keyspace) ?? checkItem(item, bytesMax);
+    const isRecord = isRecordItem(item);
+    if (isRecord && (!link || item === first))
+      return invalidArgument('only the step of a link may write an idempotency record, after its position');
+    const bytesMax = link && (item === first || isRecord) ? LINK_STEP_BYTES_MAX : valueBytesMax;
+    const problem =
+      checkKey(item.key) ??
+      checkKeyspace(item.keyspace) ??
+      checkItem(item, bytesMax) ??
+      (isRecord ? checkRecord(item) : null);
     if (problem !== null) return problem;
-    names.add(toLatin1(userKey(item.keyspace, item.key)));
+    names.add(
+      toLatin1(
+        isRecord
+          ? recordKey(item.idempotencyKey!, item.keyspace, item.key)
+          : userKey(item.keyspace, item.key),
+      ),
+    );
   }
   return names.size < items.length ? invalidArgument('the transaction contains the same key twice') : null;
+}
+
+/** A malformed record would stop every replica at the next write with its idempotency key. */
+function checkRecord({ idempotencyKey, operation, put, expiresAt }: TransactionItem): RingkeepError | null {
+  if (idempotencyKey!.length > IDEMPOTENCY_KEY_BYTES_MAX)
+    return invalidArgument(`an idempotency key has at most ${IDEMPOTENCY_KEY_BYTES_MAX} bytes`);
+  if (
+    operation === 'delete' ||
+    (operation === 'put' && expiresAt && put!.codec === 0 && adoptRecord(put!.value) !== null)
+  )
+    return null;
+  return invalidArgument('an idempotency record must be one that a cluster has stored, with its expiry');
 }
 
 /** A step has the position row, and then the effects of whole transactions and batches. */

@@ -24,6 +24,7 @@ import {
   batchBytes,
   dependsOnValue,
   isDeduplicatedOperation,
+  RECORD_HEADER_BYTES_MAX,
   type Request,
   type SessionMark,
 } from '../../wire/protocol/index.ts';
@@ -125,7 +126,9 @@ function checkRange({ scan, watch, keyspace }: Request): RingkeepError | null {
   if (problem !== null) return problem;
   const { from = NO_BYTES, to = NO_BYTES } = range;
   const isTooLong = Math.max(from.length, to.length) > KEY_BYTES_MAX + 1;
-  if (isTooLong || (scan?.cursor.length ?? 0) > KEY_BYTES_MAX + KEYSPACE_BYTES_MAX + 2)
+  const cursorBytesMax =
+    KEY_BYTES_MAX + KEYSPACE_BYTES_MAX + 2 + (scan?.records ? RECORD_HEADER_BYTES_MAX : 0);
+  if (isTooLong || (scan?.cursor.length ?? 0) > cursorBytesMax)
     return invalidArgument('a range bound or cursor exceeds the maximum key length');
   if (range.allKeyspaces && from.length + to.length > 0)
     return invalidArgument('a key range cannot be combined with all keyspaces');
@@ -138,6 +141,8 @@ function checkRange({ scan, watch, keyspace }: Request): RingkeepError | null {
       scan.content === 'SCAN_COUNT')
   )
     return invalidArgument('a page for a backup cannot be reversed, counted, or read in a read view');
+  if (range.records && !(range.allKeyspaces && (scan ? scan.backup : watch!.archive)))
+    return invalidArgument('idempotency records can be read only like a backup, and for all keyspaces');
   if (scan?.keyspacesOnly) return checkKeyspaceListing(scan);
   return watch && !isNonNegativeInteger(watch.after)
     ? invalidArgument('the log index after which a watch starts must be a non-negative integer')

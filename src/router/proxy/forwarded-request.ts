@@ -242,6 +242,8 @@ export function copyBuffers(forward: ForwardedRequest): void {
     item.key = Buffer.from(item.key);
     if (item.put) item.put.value = Buffer.from(item.put.value);
   }
+  for (const item of transact?.items ?? [])
+    if (item.idempotencyKey?.length) item.idempotencyKey = Buffer.from(item.idempotencyKey);
 }
 
 /**

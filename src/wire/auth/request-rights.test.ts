@@ -139,6 +139,17 @@ it.each([{ archive: true }, { archiveTarget: 'target' }])(
   },
 );
 
+it('lets only an administrator read and write idempotency records', () => {
+  const items = [{ keyspace: '', key: Buffer.from('a'), delete: {}, idempotencyKey: Buffer.from('i') }];
+  for (const fields of [
+    { scan: { allKeyspaces: true, backup: true, records: true } },
+    { transact: { items, reads: [], link: { roleRevision: 1 } } },
+  ]) {
+    expect(missingRight(only(ALL, '', null), request(fields))).toBeNull();
+    expect(missingRight(only(['read', 'write', 'watch'], '', null), request(fields))).toBe('administer');
+  }
+});
+
 it('gives a page for a backup only to a user who may read all keys', () => {
   const page = request({ scan: { allKeyspaces: true, backup: true } });
   expect(missingRight(only(['read'], '', null), page)).toBeNull();

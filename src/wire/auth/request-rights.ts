@@ -32,7 +32,8 @@ export const REQUEST_RIGHTS: Readonly<Record<Operation, string>> = {
   gets: '`read` on each key',
   scan:
     '`read` on the whole range, from a single grant; to open, renew or close a read view, `read` on any ' +
-    'key of the keyspace; a list of keyspaces needs no right, and shows those with a `read` grant',
+    'key of the keyspace; a list of keyspaces needs no right, and shows those with a `read` grant; ' +
+    'for idempotency records, also `administer` on the cluster',
   watch: '`watch` on the whole range, from a single grant; for a backup, also `administer` on the cluster',
   put: '`write` on the key; also `read` if the request has a condition',
   delete: '`write` on the key; also `read` if the request has a condition',
@@ -98,7 +99,7 @@ function missingRangeRight(rights: Rights, { keyspace, scan, watch }: Request): 
       ? rights.roleForRange(right, null)
       : rights.roleForRange(right, keyspace, range.from, range.to);
   if (watch && !covered('watch', watch)) return 'watch';
-  if ((watch?.archive || watch?.archiveTarget) && !rights.isAdmin) return 'administer';
+  if ((watch?.archive || watch?.archiveTarget || scan?.records) && !rights.isAdmin) return 'administer';
   if (!scan) return null;
   if (scan.keyspacesOnly) return isFilterAllowed(rights, scan) ? null : 'read';
   return (readsNoKeys(scan) ? rights.roleForAnyKey('read', keyspace) : covered('read', scan)) ? null : 'read';

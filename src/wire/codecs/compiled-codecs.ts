@@ -509,9 +509,10 @@ function writeScanOperation(writer: ProtoWriter, message: wire.ScanOperation, by
   if (message.readable) { const max = bytesMax, mark = writer.begin(14, max); writeKeyspaceFilter(writer, message.readable); writer.end(mark); }
   if (message.backup) writer.bool(15, message.backup);
   if (message.valuesAfter) writer.uint(16, message.valuesAfter);
+  if (message.records) writer.bool(17, message.records);
 }
 function readScanOperation(reader: ProtoReader, outer: number): wire.ScanOperation {
-  const message: Writable<wire.ScanOperation> = { partition: 0, cursor: EMPTY_BYTES, bytesMax: 0, allKeyspaces: false, from: EMPTY_BYTES, to: EMPTY_BYTES, reverse: false, rowsMax: 0, content: 'SCAN_ROWS', view: '', viewUse: 'VIEW_NONE', packed: false, keyspacesOnly: false, readable: null, backup: false, valuesAfter: 0 };
+  const message: Writable<wire.ScanOperation> = { partition: 0, cursor: EMPTY_BYTES, bytesMax: 0, allKeyspaces: false, from: EMPTY_BYTES, to: EMPTY_BYTES, reverse: false, rowsMax: 0, content: 'SCAN_ROWS', view: '', viewUse: 'VIEW_NONE', packed: false, keyspacesOnly: false, readable: null, backup: false, valuesAfter: 0, records: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.partition = reader.uint();
     else if (field === 2) message.cursor = reader.bytes();
@@ -529,6 +530,7 @@ function readScanOperation(reader: ProtoReader, outer: number): wire.ScanOperati
     else if (field === 14) message.readable = readKeyspaceFilter(reader, reader.enter());
     else if (field === 15) message.backup = reader.bool();
     else if (field === 16) message.valuesAfter = reader.uint();
+    else if (field === 17) message.records = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -592,9 +594,11 @@ function writeWatchOperation(writer: ProtoWriter, message: wire.WatchOperation):
   if (message.archiveTarget) writer.text(11, message.archiveTarget);
   if (message.archivedIndex) writer.uint(12, message.archivedIndex);
   if (message.oneEntry) writer.bool(13, message.oneEntry);
+  if (message.records) writer.bool(14, message.records);
+  if (message.recordsExpiredAt) writer.uint(15, message.recordsExpiredAt);
 }
 function readWatchOperation(reader: ProtoReader, outer: number): wire.WatchOperation {
-  const message: Writable<wire.WatchOperation> = { partition: 0, after: 0, now: false, from: EMPTY_BYTES, to: EMPTY_BYTES, allKeyspaces: false, keysOnly: false, bytesMax: 0, waitMs: 0, archive: false, archiveTarget: '', archivedIndex: 0, oneEntry: false };
+  const message: Writable<wire.WatchOperation> = { partition: 0, after: 0, now: false, from: EMPTY_BYTES, to: EMPTY_BYTES, allKeyspaces: false, keysOnly: false, bytesMax: 0, waitMs: 0, archive: false, archiveTarget: '', archivedIndex: 0, oneEntry: false, records: false, recordsExpiredAt: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.partition = reader.uint();
     else if (field === 2) message.after = reader.uint();
@@ -609,6 +613,8 @@ function readWatchOperation(reader: ProtoReader, outer: number): wire.WatchOpera
     else if (field === 11) message.archiveTarget = reader.text();
     else if (field === 12) message.archivedIndex = reader.uint();
     else if (field === 13) message.oneEntry = reader.bool();
+    else if (field === 14) message.records = reader.bool();
+    else if (field === 15) message.recordsExpiredAt = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -740,9 +746,10 @@ function writeRows(writer: ProtoWriter, message: wire.Rows): void {
   if (message.view) writer.text(5, message.view);
   if (message.packed) writer.bytes(6, message.packed);
   if (message.backup) writer.bytes(7, message.backup);
+  if (message.hasRecords) writer.bool(8, message.hasRecords);
 }
 function readRows(reader: ProtoReader, outer: number): wire.Rows {
-  const message: Writable<wire.Rows> = { rows: [], cursor: EMPTY_BYTES, index: 0, count: 0, view: '', packed: EMPTY_BYTES, backup: EMPTY_BYTES };
+  const message: Writable<wire.Rows> = { rows: [], cursor: EMPTY_BYTES, index: 0, count: 0, view: '', packed: EMPTY_BYTES, backup: EMPTY_BYTES, hasRecords: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.rows.push(readRow(reader, reader.enter(), message.rows.at(-1)));
     else if (field === 2) message.cursor = reader.bytes();
@@ -751,6 +758,7 @@ function readRows(reader: ProtoReader, outer: number): wire.Rows {
     else if (field === 5) message.view = reader.text();
     else if (field === 6) message.packed = reader.bytes();
     else if (field === 7) message.backup = reader.bytes();
+    else if (field === 8) message.hasRecords = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -763,7 +771,7 @@ function writeChanges(writer: ProtoWriter, message: wire.Changes): void {
   if (message.archive) writer.bytes(4, message.archive);
   if (message.time) writer.uint(5, message.time);
   if (message.clock) { const max = 24, mark = writer.begin(6, max); writeLeaderClock(writer, message.clock); writer.end(mark); }
-  if (message.stamp) { const max = 48, mark = writer.begin(7, max); writeLogStamp(writer, message.stamp); writer.end(mark); }
+  if (message.stamp) { const max = 60, mark = writer.begin(7, max); writeLogStamp(writer, message.stamp); writer.end(mark); }
 }
 function readChanges(reader: ProtoReader, outer: number): wire.Changes {
   const message: Writable<wire.Changes> = { changes: [], index: 0, more: false, archive: EMPTY_BYTES, time: 0, clock: null, stamp: null };
@@ -1325,9 +1333,10 @@ function writeTransactionItem(writer: ProtoWriter, message: wire.TransactionItem
   if (message.check) writer.element(6, EMPTY_BYTES);
   writer.text(7, message.keyspace);
   if (message.expiresAt) writer.uint(8, message.expiresAt);
+  if (message.idempotencyKey) writer.bytes(9, message.idempotencyKey);
 }
 function readTransactionItem(reader: ProtoReader, outer: number): wire.TransactionItem {
-  const message: Writable<wire.TransactionItem> = { key: EMPTY_BYTES, condition: null, operation: undefined as never, put: null, delete: null, increment: null, check: null, keyspace: '', expiresAt: 0 };
+  const message: Writable<wire.TransactionItem> = { key: EMPTY_BYTES, condition: null, operation: undefined as never, put: null, delete: null, increment: null, check: null, keyspace: '', expiresAt: 0, idempotencyKey: EMPTY_BYTES };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.key = reader.bytes();
     else if (field === 2) message.condition = readCondition(reader, reader.enter());
@@ -1337,6 +1346,7 @@ function readTransactionItem(reader: ProtoReader, outer: number): wire.Transacti
     else if (field === 6) { if (message.operation) message[message.operation] = null; message.check = readCheckOperation(reader, reader.enter()); message.operation = 'check'; }
     else if (field === 7) message.keyspace = reader.text();
     else if (field === 8) message.expiresAt = reader.uint();
+    else if (field === 9) message.idempotencyKey = reader.bytes();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -1464,14 +1474,16 @@ function writeLogStamp(writer: ProtoWriter, message: wire.LogStamp): void {
   writer.uint(2, message.leadership);
   if (message.fence) writer.uint(3, message.fence);
   if (message.oldestLock) writer.uint(4, message.oldestLock);
+  if (message.hasRecords) writer.bool(5, message.hasRecords);
 }
 function readLogStamp(reader: ProtoReader, outer: number): wire.LogStamp {
-  const message: Writable<wire.LogStamp> = { entryTime: 0, leadership: 0, fence: 0, oldestLock: 0 };
+  const message: Writable<wire.LogStamp> = { entryTime: 0, leadership: 0, fence: 0, oldestLock: 0, hasRecords: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.entryTime = reader.uint();
     else if (field === 2) message.leadership = reader.uint();
     else if (field === 3) message.fence = reader.uint();
     else if (field === 4) message.oldestLock = reader.uint();
+    else if (field === 5) message.hasRecords = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;

@@ -8,6 +8,7 @@ export * from './batch-items.ts';
 export * from './contract.ts';
 export * from './failure.ts';
 export * from './handshake.ts';
+export * from './idempotency-records.ts';
 export * from './keyspace-cursor.ts';
 export * from './messages.ts';
 export * from './operations.ts';

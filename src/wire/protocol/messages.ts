@@ -192,6 +192,7 @@ export interface TransactionItem {
   check?: CheckOperation | null;
   keyspace: string;
   expiresAt?: number; // For a put in the step of a link: the expiry in ms since 1970, or 0.
+  idempotencyKey?: Uint8Array; // In the step of a link: the item puts or deletes the record of this idempotency key for the hash tag of `key`, and not `key` itself. Since protocol 9.
 }
 /** A key, or a range of keys in one partition, that a transaction has read. */
 export interface TransactionRead {
@@ -284,6 +285,7 @@ export interface ScanOperation {
   readable?: KeyspaceFilter | null; // With keyspaces_only: the keyspaces that the caller may see. The server that authenticates a user sets it. Since protocol 6.
   backup?: boolean; // Returns the page in Rows.backup. It does not wait for locks, and has only the home partition's part of a salted counter. Not allowed with `reverse` or a read view. Since protocol 7.
   valuesAfter?: number; // With `backup`: omits the values whose version is at most this.
+  records?: boolean; // With `backup`: returns the partition's idempotency records instead of its keys. It needs the right `administer`. Since protocol 9; see Rows.has_records.
 }
 export interface KeyspaceFilter {
   all: boolean; // If true, every keyspace is listed, and `names` is ignored.
@@ -307,6 +309,8 @@ export interface WatchOperation {
   archiveTarget?: string; // With `archive`: id of the backup target for which the nodes keep their log.
   archivedIndex?: number; // The index up to which that target has stored this partition's changes.
   oneEntry?: boolean; // With `archive`: the reply ends at the entry that follows `after`, even if that has changed nothing. Since protocol 8.
+  records?: boolean; // With `archive`: the entries also have the idempotency records that they have stored. Since protocol 9; see LogStamp.has_records.
+  recordsExpiredAt?: number; // With `archive`, on a standby: the primary's time in ms since 1970. The leader removes the idempotency records that have expired by then. Since protocol 9.
 }
 export interface Reply {
   id: number;
@@ -361,7 +365,7 @@ export interface Receipt {
   duplicate: boolean; // True if an earlier attempt had already applied the write.
   counter: number | bigint; // For increments: the counter's new value. 0 if the increment had `unread` set.
   conditionFailed: boolean; // True if the condition failed and nothing was written. `version` is then that of the current value, or 0 if there is none. For an increment of a sub-counter, it means that the sub-counter is permanently closed.
-  index: number; // Index of the log entry that produced this result, or 0 if unknown. Equals `version` unless a condition failed.
+  index: number; // Index of the log entry that produced this result, or 0 if unknown. Equals `version` unless a condition failed, or a repeated result is from another cluster.
   items: ReceiptItem[]; // Results per item, in batch order. Set only for a batch whose result depends on the stored values.
   repeated: boolean; // True if this is the stored result of an earlier request with the same idempotency key.
   salts?: Salts | null; // For a SaltOperation: the partitions that now hold the key's copies or sub-counters. For an increment with `unread` set: the sub-counters to which the next increments may be sent.
@@ -396,6 +400,7 @@ export interface Rows {
   view?: string; // For VIEW_OPEN: id of the opened view, to be sent in ScanOperation.view.
   packed?: Uint8Array;
   backup?: Uint8Array; // For ScanOperation.backup: the rows, as in docs/internals/backup.md.
+  hasRecords?: boolean; // True unless ScanOperation.records was unset, or an older server has ignored it.
 }
 export interface Row {
   keyspace: string;
@@ -420,6 +425,7 @@ export interface LogStamp {
   leadership: number; // A number that stays the same for as long as the leader does, and then changes.
   fence?: number; // With WatchOperation.now: the revision of the cluster's role, if no write that the role forbids can follow Changes.index. Otherwise 0.
   oldestLock?: number; // With WatchOperation.now: the lowest index of a `prepare` entry whose written keys are still locked, or 0.
+  hasRecords?: boolean; // True if all nodes can send and store idempotency records. Since protocol 9.
 }
 /** The clock of a partition's leader when a request arrived. */
 export interface LeaderClock {

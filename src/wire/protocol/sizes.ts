@@ -54,8 +54,14 @@ interface TransactionLists {
 
 function sizeOfTransaction({ items = [], reads, writes = [], reservation }: TransactionLists): number {
   let size = 2 * NESTED + 3 * NUMBER + text(reservation);
-  for (const { keyspace, key, put } of items)
-    size += text(keyspace) + bytes(key) + 3 * NESTED + 7 * NUMBER + bytes(put?.value ?? NO_BYTES);
+  for (const { keyspace, key, put, idempotencyKey = NO_BYTES } of items)
+    size +=
+      text(keyspace) +
+      bytes(key) +
+      bytes(idempotencyKey) +
+      3 * NESTED +
+      7 * NUMBER +
+      bytes(put?.value ?? NO_BYTES);
   for (const list of [reads, writes])
     for (const { keyspace, key, to = NO_BYTES } of list)
       size += text(keyspace) + bytes(key) + bytes(to) + NESTED + 4 * NUMBER;
@@ -93,14 +99,14 @@ export function sizeOfRequest(request: Request): number {
   if (request.put) size += bytes(request.put.value) + 2 * NUMBER;
   if (request.scan) {
     const { cursor, from = NO_BYTES, to = NO_BYTES, view = '' } = request.scan;
-    size += bytes(cursor) + bytes(from) + bytes(to) + text(view) + 10 * NUMBER;
+    size += bytes(cursor) + bytes(from) + bytes(to) + text(view) + 11 * NUMBER;
     // The names are overestimated for the same reason as the keys of coalesced gets below.
     for (const name of request.scan.readable?.names ?? []) size += text(name) + NESTED + 2 * NUMBER;
     if (request.scan.readable) size += NESTED + NUMBER;
   }
   if (request.watch) {
     const { from, to, archiveTarget = '' } = request.watch;
-    size += bytes(from) + bytes(to) + text(archiveTarget) + 10 * NUMBER;
+    size += bytes(from) + bytes(to) + text(archiveTarget) + 12 * NUMBER;
   }
   if (request.batch) {
     for (const { key, put } of request.batch.items)
@@ -183,7 +189,7 @@ export function countCalls({ batch, gets }: Request): number {
 
 function sizeOfRows(rows: Rows): number {
   let size = bytes(rows.cursor) + 2 * NUMBER + text(rows.view ?? '') + (rows.packed ? bytes(rows.packed) : 0);
-  if (rows.backup) size += bytes(rows.backup);
+  if (rows.backup) size += bytes(rows.backup) + NUMBER;
   for (const row of rows.rows) {
     size += NESTED + 3 * NUMBER + text(row.keyspace) + bytes(row.key) + bytes(row.value);
   }
@@ -192,7 +198,7 @@ function sizeOfRows(rows: Rows): number {
 
 function sizeOfChanges({ changes, archive, clock, stamp }: Changes): number {
   let size = 3 * NUMBER + (archive ? bytes(archive) : 0) + (clock ? NESTED + 2 * NUMBER : 0);
-  if (stamp) size += NESTED + 4 * NUMBER;
+  if (stamp) size += NESTED + 5 * NUMBER;
   for (const change of changes) {
     size +=
       NESTED +

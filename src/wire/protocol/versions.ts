@@ -51,6 +51,8 @@
  *         Also Admin.Profile; and Heartbeat.profiling, which earlier versions ignore
  *     9   PutOperation.keep_ttl, which is never sent under an earlier version; and its log entries. Leaders append
  *         them only once all nodes and the controller speak version 9
+ *         Also TransactionItem.idempotency_key, under the same conditions; and ScanOperation.records, WatchOperation.records
+ *         and records_expired_at, which earlier versions ignore. They omit `has_records` from their replies
  *         Also Register.encrypted, Register.allow_unencrypted, NodeRecord.encryption and SetAckRequest.is_copy,
  *         which earlier versions ignore
  *         Also ClusterRole.is_draining, which the controller stores only from then on
@@ -72,11 +74,13 @@ import {
   PLAIN_PROTOCOL,
   PROTOCOL_MIN,
   RANGE_PROTOCOL,
+  RECORD_PROTOCOL,
   SALT_PROTOCOL,
   SCRUB_PROTOCOL,
   TRANSACTION_PROTOCOL,
 } from '../../common/protocol-versions.ts';
 import { keepsTtl } from './batch-items.ts';
+import { isRecordItem } from './idempotency-records.ts';
 import type { PeerMessage, Request, ScanOperation } from './messages.ts';
 
 /** The message of the error for a put with `keepTtl` that reaches an older server, or a leader below that gate. */
@@ -94,6 +98,7 @@ export function downgradeMessage(protocol: number, message: PeerMessage): PeerMe
   if (SALT_BODIES.has(message.body) && protocol < SALT_PROTOCOL) return null;
   // A coordinator may not have learned yet that the gate has fallen. Without this vote, it aborts the transaction.
   if (protocol < KEEP_TTL_PROTOCOL && message.transactionRequest?.part?.items.some(keepsTtl)) return null;
+  if (protocol < RECORD_PROTOCOL && message.transactionRequest?.part?.items.some(isRecordItem)) return null;
   if (protocol < PLAIN_PROTOCOL && message.append?.packedEntries?.length) {
     const entries = unpackEntries(message.append.packedEntries);
     return { ...message, append: { ...message.append, entries, packedEntries: NO_BYTES } };
@@ -136,7 +141,8 @@ export function requiredProtocol(
 ): number {
   const { scan, watch, saltSet, gets, batch } = request;
   if (keepsTtl(request) || (batch ?? request.transact)?.items.some(keepsTtl)) return KEEP_TTL_PROTOCOL;
-  if (request.transact?.link) return LINK_PROTOCOL;
+  if (request.transact?.link)
+    return request.transact.items.some(isRecordItem) ? RECORD_PROTOCOL : LINK_PROTOCOL;
   if (request.tracked || (request.transact ?? request.validate ?? request.reserve ?? request.snapshot))
     return TRANSACTION_PROTOCOL;
   if (scan?.backup || watch?.archive) return BACKUP_PROTOCOL;

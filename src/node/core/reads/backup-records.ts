@@ -5,6 +5,7 @@ import {
   type BackupEntry,
   type BackupRow,
   EXPIRED,
+  isRecordKey,
   packBackupEntry,
   packBackupRows,
 } from '../../../wire/protocol/index.ts';
@@ -54,16 +55,19 @@ function describe(partition: number, { command }: Entry): Pick<BackupEntry, 'kin
   return { kind: 'finish', links: [prepare, { partition: home, index: command.commitIndex, writes: true }] };
 }
 
-/** Encodes an entry for the archive. Returns null unless it has changed a key in `range`, or is part of a commit. */
+/**
+ * Encodes an entry for the archive, with its idempotency record if `records` is set. Returns null if it has neither such a
+ * record nor a key in `range`, unless it is part of a commit.
+ */
 export function packArchiveEntry(
   partition: number,
   { entry, effects, isCommitted }: DecidedEntry,
-  range: KeyRange,
+  { range, records }: { readonly range: KeyRange; readonly records: boolean },
 ): Uint8Array | null {
   const { index, timestamp } = entry;
   const fingerprint = entry.command.kind === 'expireKeys' ? EXPIRED : 0;
   const rows = effects
-    .filter(({ key }) => isWithin(key, range))
+    .filter(({ key }) => isWithin(key, range) || (records && isRecordKey(key)))
     .map(({ key, stored, touched }) =>
       toRow(stored === null ? 'delete' : touched ? 'touch' : 'put', key, index, stored, fingerprint),
     );

@@ -13,12 +13,13 @@ import { SCAN_BYTES_MAX, SCAN_ROWS_MAX } from '../../../common/limits.ts';
 import type { DiskError } from '../../../disk/disk.ts';
 import {
   packRows,
+  RECORD_RANGE,
   type Request,
   type Row,
   type Rows,
   type ScanOperation,
 } from '../../../wire/protocol/index.ts';
-import type { Page } from '../../store/index.ts';
+import type { Page, StoreRow } from '../../store/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
 import type { Replica } from '../replication/index.ts';
 import {
@@ -28,6 +29,8 @@ import {
   hasLostKeys,
   isSubCounterSet,
   lostKeyError,
+  ownsKey,
+  placingKey,
   readError,
   rowKey,
   type SaltSets,
@@ -281,7 +284,8 @@ function readPage(
   const { partition } = replica;
   const scan = request.scan!;
   const { reverse = false, rowsMax = 0, content = 'SCAN_ROWS' } = scan;
-  const { from, to } = unlocked ?? remainingRange(rangeOf(request.keyspace, scan), scan);
+  const requested = scan.records ? RECORD_RANGE : rangeOf(request.keyspace, scan);
+  const { from, to } = unlocked ?? remainingRange(requested, scan);
   const cursorAtEnd = unlocked === undefined ? NO_BYTES : reverse ? from : to;
   const onPage = (error: DiskError | null, page?: OwnedPage): void => {
     if (error?.code === 'EIO') replica.onReadError('a page of a scan', error);
@@ -289,7 +293,8 @@ function readPage(
     let rows: Row[] = [];
     let backup: Uint8Array | undefined;
     try {
-      if (scan.backup) backup = packBackupPage(page.rows, scan.valuesAfter ?? 0);
+      if (scan.backup)
+        backup = packBackupPage(scan.records ? ownRecords(state, page) : page.rows, scan.valuesAfter ?? 0);
       else rows = decodeRows(page, content === 'SCAN_ROWS');
     } catch (failure) {
       if (!(failure instanceof DamagedRowError)) throw failure;
@@ -303,7 +308,14 @@ function readPage(
     const scannedRange = !page.more ? { from, to } : reverse ? { from: next, to } : { from, to: next };
     if (hasLostKeys(replica.meta, scannedRange)) return done(lostKeyError(partition), null);
     const count = content === 'SCAN_COUNT' ? (page.count ?? rows.length) : 0;
-    done(null, { rows: count > 0 ? [] : rows, cursor, index, count, ...(backup && { backup }) });
+    done(null, {
+      rows: count > 0 ? [] : rows,
+      cursor,
+      index,
+      count,
+      ...(backup && { backup }),
+      ...(scan.records && { hasRecords: true }),
+    });
   };
   if (Buffer.compare(from, to) >= 0) return onPage(null, { rows: [], more: false });
   const range = {
@@ -315,6 +327,11 @@ function readPage(
     lastOnly: content === 'SCAN_COUNT',
   };
   readOwnedPage(state, range, onPage);
+}
+
+/** Returns the idempotency records that the partition uses. After a split, both halves keep all until they expire. */
+function ownRecords({ replica, ownership }: StateView, { rows }: Page): StoreRow[] {
+  return rows.filter(({ key }) => ownsKey(replica.partition, ownership.modulus, placingKey(rowKey(key))));
 }
 
 /**

@@ -17,6 +17,7 @@
  */
 
 import { SCAN_BYTES_MAX, WATCH_PROGRESS_MS, WATCH_WAIT_MS_MAX } from '../../../common/limits.ts';
+import { RECORD_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { DiskError } from '../../../disk/disk.ts';
 import type { Change, Changes, LeaderClock, LogStamp, Request } from '../../../wire/protocol/index.ts';
 import type { Page, StoreRow } from '../../store/index.ts';
@@ -31,6 +32,7 @@ import {
   type Machine,
   outcomeRow,
   ownsKey,
+  placingKey,
   readError,
   rowKey,
   stripRowChecksum,
@@ -77,6 +79,8 @@ interface Watcher extends WatchFilter {
   readonly changes: Change[];
   /** The entries for a backup, which receives them instead of `changes`. Null for other watches. */
   readonly archive: Uint8Array[] | null;
+  /** True if those entries include their idempotency records. */
+  readonly records: boolean;
   /** True if the reply ends after one entry of the log, whatever it has changed. */
   readonly isOneEntry: boolean;
   /** The leader's clock when the request arrived, in Unix ms. */
@@ -169,6 +173,7 @@ export class Watches {
       scannedIndex: after,
       changes: [],
       archive: archive ? [] : null,
+      records: watch!.records === true,
       isOneEntry: oneEntry,
       arrivalTime,
       scannedTime: 0,
@@ -292,7 +297,7 @@ export class Watches {
         watcher.bytes += change.key.byteLength + change.value.byteLength + 64;
       }
     } else {
-      const packed = packArchiveEntry(this.#replica.partition, decided, watcher.range);
+      const packed = packArchiveEntry(this.#replica.partition, decided, watcher);
       if (packed !== null) watcher.archive.push(packed);
       watcher.bytes += watcher.isOneEntry ? watcher.bytesMax : (packed?.length ?? 0);
     }
@@ -305,7 +310,10 @@ export class Watches {
   #withinModulus(decided: DecidedEntry, modulus: number): DecidedEntry {
     const { partition, ownership } = this.#machine;
     if (modulus === 0 || decided.entry.index > endOfModulus(ownership, modulus / 2)) return decided;
-    return { ...decided, effects: decided.effects.filter(({ key }) => ownsKey(partition, modulus, key)) };
+    return {
+      ...decided,
+      effects: decided.effects.filter(({ key }) => ownsKey(partition, modulus, placingKey(key))),
+    };
   }
 
   #reply(watcher: Watcher): void {
@@ -327,7 +335,11 @@ export class Watches {
   #stamp(index: number, scannedTime: number, arrivalTime: number): LogStamp {
     const { mark } = this.#machine;
     this.#firstStampAt ||= arrivalTime;
-    return { entryTime: index === mark.index ? mark.logTime : scannedTime, leadership: this.#firstStampAt };
+    return {
+      entryTime: index === mark.index ? mark.logTime : scannedTime,
+      leadership: this.#firstStampAt,
+      hasRecords: this.#host.protocolGate >= RECORD_PROTOCOL,
+    };
   }
 
   /** Returns the lowest vote of the parts that may still write, or 0 if there are none. */

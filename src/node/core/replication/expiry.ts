@@ -17,13 +17,15 @@
  * timestamp.
  * INVARIANT: every row before `#cursor` is listed in an entry of this leader, is counted in the machine's
  * `newExpiries`, or is left to the purge because a split has moved its key.
- * INVARIANT: a read-only cluster removes nothing, because the primary may have renewed a value.
+ * INVARIANT: a read-only cluster removes nothing, because the primary may have renewed a value. Only the idempotency
+ * records of a standby are removed, once its link has said that the primary's time has passed their expiry.
  */
 
 import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
 import { isReadOnly } from '../../../common/cluster-role.ts';
 import { LOG_AHEAD_TICK_MS } from '../../../common/limits.ts';
 import { IDLE_HEARTBEAT_MS } from '../../../common/ticks.ts';
+import { isRecordKey } from '../../../wire/protocol/index.ts';
 import type { PageRange } from '../../store/index.ts';
 import type { Host } from '../host/index.ts';
 import {
@@ -52,6 +54,9 @@ const EXPIRY_INTERVAL_MS = 100;
  * expiry also removes these newest ones, so that the backlog does not delay them.
  */
 const NEWEST_ROWS_RANGE = { rowsMax: EXPIRY_KEYS_MAX / 4, bytesMax: EXPIRY_BYTES_MAX / 4, reverse: true };
+
+/** Limits one read of a standby's search for expired idempotency records. */
+const RECORD_ROWS_RANGE = { rowsMax: 4 * EXPIRY_KEYS_MAX, bytesMax: 4 * EXPIRY_BYTES_MAX };
 
 /**
  * The minimum and maximum of how far into the future the leader searches the expiry table for the next key to
@@ -123,6 +128,10 @@ export class Expiry {
    * expire close together share one log entry.
    */
   #nextRoundAt = 0;
+  /** On a standby: the position in the expiry table before which no idempotency record is left. */
+  #recordCursor = startOf(0);
+  /** On a standby: the time up to which records are yet to be removed, or 0. */
+  #recordsDueAt = 0;
 
   constructor(replica: Replica, leader: Leader) {
     this.#host = replica.host;
@@ -159,7 +168,9 @@ export class Expiry {
    * `IDLE_HEARTBEAT_MS`, the interval at which a quiescent replica is ticked.
    */
   get isIdle(): boolean {
-    return !this.#reading && this.#dueAt > this.#leader.clock + 2 * IDLE_HEARTBEAT_MS;
+    return (
+      !this.#reading && this.#recordsDueAt === 0 && this.#dueAt > this.#leader.clock + 2 * IDLE_HEARTBEAT_MS
+    );
   }
 
   /**
@@ -169,6 +180,35 @@ export class Expiry {
     if (!this.#leader.serving || !this.#leader.mayAppend || this.#host.overloaded || this.#reading) return;
     if (this.#host.now < this.#nextRoundAt || this.#machine.decidedIndex < this.#proposedIndex) return;
     if (this.#dueAt <= this.#leader.clock) this.#startRound(this.#machine.newExpiries.take());
+    else if (this.#recordsDueAt > 0) this.#removeRecords();
+  }
+
+  /** Makes a standby remove the idempotency records that have expired at `primaryTime`, in Unix ms. */
+  expireRecords(primaryTime: number): void {
+    this.#recordsDueAt = Math.min(primaryTime, this.#leader.clock);
+    // The primary's clock has been set back.
+    if (primaryTime < this.#recordCursor.expiresAt) this.#recordCursor = startOf(primaryTime);
+  }
+
+  /** Reads the next due rows of the expiry table, and proposes the removal of the records among them. */
+  #removeRecords(): void {
+    const until = this.#recordsDueAt;
+    this.#recordsDueAt = 0;
+    if (until <= this.#recordCursor.expiresAt) return;
+    const range = { from: this.#keyOf(this.#recordCursor), to: this.#keyOf(startOf(until)) };
+    this.#read({ ...range, ...RECORD_ROWS_RANGE }, (rows, more) => {
+      const { clock, gates, mayAppend } = this.#leader;
+      const due = rows.filter(({ key }) => isRecordKey(key));
+      const mayRemove = mayAppend && until <= clock && this.#host.role.kind === 'standby';
+      // The link's next order finds these rows again.
+      if (!mayRemove || !due.every(({ key }) => gates.mayExpire(key))) return;
+      const last = rows.at(-1)!;
+      this.#recordCursor = more ? { expiresAt: last.expiresAt, key: keyAfter(last.key) } : startOf(until);
+      if (more) this.#recordsDueAt ||= until;
+      this.#proposedDueAt = 0;
+      for (const group of splitIntoEntries(due))
+        this.#proposedIndex = this.#leader.append({ kind: 'expireKeys', due: group });
+    });
   }
 
   /**

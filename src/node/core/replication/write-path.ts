@@ -25,6 +25,7 @@ import {
   type EntryReader,
   type ItemResult,
   isBlind,
+  locateResult,
   type RequestId,
   userKey,
   type WriteResult,
@@ -445,7 +446,8 @@ export class WritePath {
     });
   }
 
-  #finish(waiter: Waiter, result: WriteResult, duplicate: boolean): void {
+  #finish(waiter: Waiter, decided: WriteResult, duplicate: boolean): void {
+    const result = locateResult(decided, this.#replica.machine.decidedIndex);
     const { handle, ack } = waiter;
     if (result.kind === 'refused')
       return this.#refuse(handle, result.code, REFUSAL_MESSAGES[result.code] ?? 'the write had no effect');
@@ -480,7 +482,7 @@ export class WritePath {
     const receipt: Receipt = {
       partition: this.#replica.partition,
       epoch: result.kind === 'applied' ? result.epoch : this.#leader.epoch,
-      version: result.kind === 'applied' ? result.index : result.version,
+      version: result.kind === 'applied' ? (result.firstVersion ?? result.index) : result.version,
       durability,
       logTime: this.#replica.machine.logTime,
       duplicate,

@@ -1,6 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import type { Request } from '../../../wire/protocol/messages.ts';
-import { encodeRecord, fingerprintOf, recordKey, replayRecord } from './idempotency.ts';
+import {
+  adoptRecord,
+  encodeRecord,
+  fingerprintOf,
+  locateResult,
+  recordKey,
+  replayRecord,
+} from './idempotency.ts';
 import type { WriteResult } from './result.ts';
 
 const put: Request = {
@@ -89,5 +96,25 @@ describe('an idempotency record', () => {
     });
     const other = fingerprintOf({ ...put, key: Buffer.from('b') });
     expect(replayRecord(record, other)).toEqual({ kind: 'refused', code: 'IDEMPOTENCY_CONFLICT' });
+  });
+});
+
+describe('a repeated result', () => {
+  const fingerprint = fingerprintOf(put);
+  const first: WriteResult = { kind: 'applied', index: 50, epoch: 3, counter: 7n };
+  const record = encodeRecord(fingerprint, first);
+  const repeat = (stored: Uint8Array, decidedIndex: number) =>
+    locateResult(replayRecord(stored, fingerprint), decidedIndex);
+
+  it('keeps its position in the log that has decided it', () => {
+    expect(repeat(record, 60)).toEqual({ ...first, repeated: true });
+  });
+
+  it.each([
+    ['in another cluster with lower versions', adoptRecord(record)!, 10],
+    ['in another cluster with similar versions', adoptRecord(record)!, 60],
+    ['after a jump of the log', record, 2 ** 40],
+  ])('gets a position of the present log %s', (_, stored, index) => {
+    expect(repeat(stored, index)).toEqual({ ...first, repeated: true, index, epoch: 0, firstVersion: 50 });
   });
 });

@@ -2,26 +2,33 @@
  * Implements application-supplied idempotency keys. The first write that is decided with a key stores a
  * record of its result. While the record is retained, a later write with the same key receives that result
  * and has no effect. Records are ordinary values under internal keys that clients cannot access, so they are
- * stored, expired and transferred like all other values.
- * INVARIANT: a record is written by the same log entry as the effects that it describes.
+ * stored, expired and transferred like all other values. A link copies them to a standby (docs/internals/links.md).
+ * INVARIANT: a record is written by the same log entry, or the same step of a link, as the effects that it describes.
+ * INVARIANT: a receipt's `index` is always a position in the present log, whichever log the recorded result is from.
  */
 
 import { asBuffer } from '../../../common/bytes.ts';
 import { hashTag } from '../../../common/hash.ts';
+import { isCount } from '../../../common/json-shape.ts';
+import { TERM_VERSION_GAP } from '../../../common/limits.ts';
 import { hashBytes } from '../../../common/native-hash.ts';
-import type { Request } from '../../../wire/protocol/index.ts';
+import { isInt64 } from '../../../common/text.ts';
+import { isRecordKey, joinRecordKey, type Request, splitRecordKey } from '../../../wire/protocol/index.ts';
 import { FINGERPRINT_BYTES } from './entry.ts';
-import { INTERNAL_KEY_PREFIX, userKey } from './layout.ts';
+import { userKey } from './layout.ts';
 import { decodeResult, encodeResult, type WriteResult } from './result.ts';
 
 /**
  * Returns the user key of an idempotency record. An idempotency key is scoped to the keyspace and the hash
  * tag of the written keys, or to the whole key if it has no tag. `key` is any key that the request writes.
- * Layout: u8 0xff, u8 idempotency key length, idempotency key, u8 keyspace length, keyspace, hash tag.
  */
 export function recordKey(idempotencyKey: Uint8Array, keyspace: string, key: Uint8Array): Buffer {
-  const header = Buffer.of(INTERNAL_KEY_PREFIX, idempotencyKey.byteLength);
-  return Buffer.concat([header, idempotencyKey, userKey(keyspace, hashTag(key))]);
+  return joinRecordKey(idempotencyKey, userKey(keyspace, hashTag(key)));
+}
+
+/** Returns the client key that decides the partition of a key: the hash tag of a record, and any other key itself. */
+export function placingKey(key: Uint8Array): Uint8Array {
+  return isRecordKey(key) ? splitRecordKey(key).scope : key;
 }
 
 /**
@@ -73,4 +80,36 @@ export function replayRecord(record: Uint8Array, fingerprint: Uint8Array): Write
   }
   const result = decodeResult(bytes.subarray(FINGERPRINT_BYTES));
   return result.kind === 'applied' || result.kind === 'condition' ? { ...result, repeated: true } : result;
+}
+
+/**
+ * Returns another cluster's record in the form in which this one stores it, or null if it is malformed. Its result gets the
+ * epoch 0, which marks its index as one of another log.
+ */
+export function adoptRecord(record: Uint8Array): Buffer | null {
+  try {
+    const result = decodeResult(record.subarray(FINGERPRINT_BYTES));
+    if (result.kind === 'refused' || result.kind === 'duplicate' || result.transaction) return null;
+    const [version, epoch] = result.kind === 'applied' ? [0, result.epoch] : [result.version, 0];
+    const numbers = [result.index, version, epoch, ...(result.items ?? []).map((item) => item.version)];
+    const counters = [result.kind === 'applied' ? result : null, ...(result.items ?? [])];
+    if (!numbers.every(isCount) || !counters.every((item) => isInt64(item?.counter ?? 0n))) return null;
+    const adopted = result.kind === 'applied' ? { ...result, epoch: 0 } : result;
+    return encodeRecord(record.subarray(0, FINGERPRINT_BYTES), adopted);
+  } catch {
+    // MessagePack and BigInt throw plain errors.
+    return null;
+  }
+}
+
+/**
+ * Returns a result as a leader reports it whose last decided entry is `decidedIndex`. A repeated result may be from another
+ * cluster, or from before a jump of this log. Sessions and the level `all` cannot wait for its index then. It therefore gets
+ * `decidedIndex`, which includes the write, and keeps its version in `firstVersion`.
+ */
+export function locateResult<Result extends WriteResult>(result: Result, decidedIndex: number): Result {
+  if (!('repeated' in result)) return result;
+  if (result.kind === 'condition') return { ...result, index: decidedIndex };
+  if (result.epoch > 0 && decidedIndex - result.index <= TERM_VERSION_GAP) return result;
+  return { ...result, index: decidedIndex, epoch: 0, firstVersion: result.index };
 }

@@ -56,7 +56,7 @@ export {
   type NameRange,
   type Overlap,
 } from './footprint-index.ts';
-export { fingerprintOf, recordKey } from './idempotency.ts';
+export { adoptRecord, fingerprintOf, locateResult, placingKey, recordKey } from './idempotency.ts';
 export {
   type AppliedMark,
   absoluteKey,

@@ -1,7 +1,7 @@
 /**
  * An outcome records the effects of a log entry that its command does not imply, such as whether a condition
  * held, the new value of a counter, or which keys expired. Watches combine the log and the outcomes into a
- * partition's change history (changes.ts).
+ * partition's change history (changes.ts). Since protocol 9, the effects include a new idempotency record.
  * Outcomes are a table in the store, written in the same batch as the effects. Snapshots and scrubs exclude
  * that table, because replicas differ in how far back their outcomes reach. This file has the row codec and
  * `Outcomes`, which tracks the range of entries that a replica has outcomes for and keeps the recent rows in
@@ -67,12 +67,14 @@ export function outcomeRow(index: number): Buffer {
  */
 export function encodeOutcome(entry: Entry, effects: readonly KeyEffect[]): Buffer | null {
   const commands = keyCommands(entry.command);
+  const record = entry.command.kind === 'once' ? entry.command.record : null;
   // Each part is the position of a command, or an encoded effect.
   const parts: (number | Buffer)[] = [];
   let bytes = 0;
   let at = 0;
   for (const { key, stored } of effects) {
-    if (key[0] === INTERNAL_KEY_PREFIX) continue;
+    // Of the internal keys, only a new idempotency record is kept, for links. No range of a watch includes it.
+    if (key[0] === INTERNAL_KEY_PREFIX && (key !== record || stored === null)) continue;
     // The effects are in the order of the commands, and use the same key objects as the commands, so keys are
     // compared by identity.
     let position = at;

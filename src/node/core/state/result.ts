@@ -60,6 +60,8 @@ interface DecidedResult {
   readonly items?: readonly ItemResult[];
   /** Set if this is the recorded result of an earlier request with the same idempotency key. */
   readonly repeated?: true;
+  /** The version of a repeated write, if `index` has been replaced (`locateResult`). It is never stored. */
+  readonly firstVersion?: number;
   /** Present for a transaction. One that has conflicted has the kind `condition`. */
   readonly transaction?: TransactionResult;
 }

@@ -5,7 +5,7 @@
 
 import { keyAfter, NO_BYTES } from '../../../common/bytes.ts';
 import type { DiskError } from '../../../disk/disk.ts';
-import type { Change, SnapshotOperation } from '../../../wire/protocol/index.ts';
+import { type Change, isRecordKey, type SnapshotOperation } from '../../../wire/protocol/index.ts';
 import type { Page } from '../../store/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
 import { type ReadViews, viewGoneError } from '../reads/index.ts';
@@ -78,7 +78,8 @@ export function readPreparedPart(
 ): void {
   readRow(host, views, handle, operation, preparedRowKey(operation.transaction ?? ''), (stored) => {
     if (stored === null) return host.fail(handle, viewGoneError(operation.partition));
-    const changes = decodeItems(stored.value).map((item): Change => {
+    const items = decodeItems(stored.value).filter(({ key }) => !isRecordKey(key));
+    const changes = items.map((item): Change => {
       const { value = NO_BYTES, codec = 0, expiresAt = 0 } = item.kind === 'put' ? item : {};
       return {
         ...splitUserKey(item.key),

@@ -183,6 +183,8 @@ export class ConcurrencyControl implements Gate {
     // The coordinator checks a commit itself, with `checkCommit`.
     if (command.kind === 'commit' || this.passesPlainWrites) return command;
     const footprint = { writes: keyCommands(command).map(({ key }) => toLatin1(key)), reads: [], ranges: [] };
+    // The last step of a link may still have locked the record.
+    if (command.kind === 'once') footprint.writes.push(toLatin1(command.record));
     const blocker = this.#findBlocker(footprint, footprint)?.blocker;
     if (!blocker) return command;
     const { replica, writes } = this.#context;

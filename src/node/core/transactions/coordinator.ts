@@ -16,10 +16,15 @@
 import { assert, type ErrorCode } from '../../../common/errors.ts';
 import { OVERLOADED_RETRY_AFTER_MS, PARTITION_LOCK_BYTES_MAX } from '../../../common/limits.ts';
 import type { PartitionMap } from '../../../common/partition-map.ts';
-import { KEEP_TTL_PROTOCOL, TRANSACTION_PROTOCOL } from '../../../common/protocol-versions.ts';
+import {
+  KEEP_TTL_PROTOCOL,
+  RECORD_PROTOCOL,
+  TRANSACTION_PROTOCOL,
+} from '../../../common/protocol-versions.ts';
 import {
   batchBytes,
   isErrorCode,
+  isRecordItem,
   KEEP_TTL_UNSUPPORTED,
   keepsTtl,
   type Receipt,
@@ -70,6 +75,7 @@ const VOTE_MS = 1_000;
 const SPLIT_RETRY_MS = 40;
 const SPLIT_WAIT_MS_MAX = 5_000;
 
+const RECORDS_UNSUPPORTED = `idempotency records need protocol ${RECORD_PROTOCOL} on all nodes and routers`;
 const NOT_PREPARED = 'the transaction could not be prepared in time';
 
 /** The messages of the errors with which a part is refused before it is appended. */
@@ -217,6 +223,11 @@ export class Coordinator {
     if (this.#context.host.protocolGate < TRANSACTION_PROTOCOL)
       return this.#fail(attempt, 'VERSION_MISMATCH');
     if (attempt.phase === 'refused') return this.#report(attempt, command as Commit);
+    if (
+      this.#context.host.protocolGate < RECORD_PROTOCOL &&
+      attempt.request.transact!.items.some(isRecordItem)
+    )
+      return this.#fail(attempt, 'VERSION_MISMATCH', undefined, RECORDS_UNSUPPORTED);
     if (this.#control.coversSaltedCounter(attempt.own.footprint))
       return this.#fail(attempt, 'COUNTER_SALTED');
     const obstacle = this.#control.checkCommit(attempt.own);

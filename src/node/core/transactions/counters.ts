@@ -10,7 +10,7 @@ import { fromLatin1, toLatin1 } from '../../../common/bytes.ts';
 import { CONFLICT_KEYS_MAX } from '../../../common/limits.ts';
 import { ownerOf, type PartitionMap } from '../../../common/partition-map.ts';
 import { HALF_LIFE_MS, TopKeys } from '../hot-keys/index.ts';
-import { type Conflict, splitUserKey } from '../state/index.ts';
+import { type Conflict, placingKey, splitUserKey } from '../state/index.ts';
 
 /** A recent count below this is reported as 0. A single conflict falls below it within 40 seconds. */
 const FADED_COUNT = 0.1;
@@ -60,7 +60,7 @@ export class TransactionCounters {
     const seconds = (HALF_LIFE_MS + (now % HALF_LIFE_MS)) / 1_000;
     const rate = (count: number): number => (count < FADED_COUNT ? 0 : count / seconds);
     const keys = this.#keys.top(limit).map(({ key: name, writes }) => {
-      const { keyspace, key } = splitUserKey(fromLatin1(name));
+      const { keyspace, key } = splitUserKey(placingKey(fromLatin1(name)));
       return { keyspace, key, partition: ownerOf(key, map), conflictsPerSecond: rate(writes) };
     });
     return {

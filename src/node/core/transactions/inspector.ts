@@ -21,7 +21,13 @@ import type {
 } from '../../../wire/protocol/index.ts';
 import type { Host } from '../host/index.ts';
 import type { Leader, Replica } from '../replication/index.ts';
-import { type CommitDecision, type Lock, parseTransactionId, splitUserKey } from '../state/index.ts';
+import {
+  type CommitDecision,
+  type Lock,
+  parseTransactionId,
+  placingKey,
+  splitUserKey,
+} from '../state/index.ts';
 import type { TransactionCounters } from './counters.ts';
 import type { Transactions } from './transactions.ts';
 
@@ -57,7 +63,7 @@ function toLocalLock({ replica, leadership }: InspectedReplica, lock: Lock, ageM
     index,
     ageMs,
     written: [...written],
-    keys: names.map((name) => ({ ...splitUserKey(fromLatin1(name)), partition })),
+    keys: names.map((name) => ({ ...splitUserKey(placingKey(fromLatin1(name))), partition })),
     isHomeLost: leadership?.transactions.participant.isHomeLost(id) ?? false,
   };
 }

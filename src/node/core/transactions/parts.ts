@@ -6,13 +6,22 @@
 import { toLatin1 } from '../../../common/bytes.ts';
 import { ownerOf, type PartitionMap } from '../../../common/partition-map.ts';
 import {
+  isRecordItem,
   partitionOfRead,
+  type TransactionItem,
   type TransactionRead,
   type TransactOperation,
 } from '../../../wire/protocol/index.ts';
 import { rangeOf, toNameRange } from '../reads/index.ts';
 import { buildKeyCommand } from '../replication/index.ts';
-import { type Footprint, type KeyCommand, type NameRange, userKey } from '../state/index.ts';
+import {
+  adoptRecord,
+  type Footprint,
+  type KeyCommand,
+  type NameRange,
+  recordKey,
+  userKey,
+} from '../state/index.ts';
 
 /** A range that was read as of the log index `index`. */
 export interface ReadRange extends NameRange {
@@ -101,10 +110,19 @@ export function toFootprint(
   return { writes, reads: [...onlyRead], ranges: reads.ranges };
 }
 
+/** Converts a validated put or deletion of an idempotency record. Replicas apply it like that of any other key. */
+function toRecordCommand(item: TransactionItem, timestamp: number): KeyCommand {
+  const key = recordKey(item.idempotencyKey!, item.keyspace, item.key);
+  const command = { ...buildKeyCommand(item, item.keyspace, timestamp), key };
+  return command.kind === 'put' ? { ...command, value: adoptRecord(command.value)! } : command;
+}
+
 /** Converts one partition's operations. Times to live count from the log time `timestamp`. */
 export function toPart(operation: TransactOperation, timestamp: number, logAheadMs = 0): Part {
   const items = operation.items.map((item): KeyCommand => {
-    const command = buildKeyCommand(item, item.keyspace, timestamp);
+    const command = isRecordItem(item)
+      ? toRecordCommand(item, timestamp)
+      : buildKeyCommand(item, item.keyspace, timestamp);
     if (!item.expiresAt || command.kind !== 'put') return command;
     return { ...command, expiresAt: item.expiresAt + Math.round(logAheadMs) };
   });

@@ -8,7 +8,14 @@ import type {
   TransactionItem,
 } from '../../../wire/protocol/index.ts';
 import { toReceiptItem } from '../replication/index.ts';
-import { type Conflict, type ItemResult, splitUserKey, userKey, type Vote } from '../state/index.ts';
+import {
+  type Conflict,
+  type ItemResult,
+  placingKey,
+  splitUserKey,
+  userKey,
+  type Vote,
+} from '../state/index.ts';
 import type { TransactionContext } from './context.ts';
 
 /** A request that waits is answered this long before its deadline, so that the reason reaches the client. */
@@ -40,7 +47,7 @@ export function emptyReceipt(
 
 /** Converts a conflict to the form in which it is sent. */
 export function toSentConflict({ key, reason }: Conflict): TransactionConflict {
-  return { ...splitUserKey(key), reason };
+  return { ...splitUserKey(placingKey(key)), reason };
 }
 
 /** Reverses `toSentConflict`. */

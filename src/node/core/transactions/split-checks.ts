@@ -6,7 +6,7 @@
 
 import { fromLatin1 } from '../../../common/bytes.ts';
 import { impliedCount, modulusOf, type PartitionMap, parentOf } from '../../../common/partition-map.ts';
-import type { Conflict } from '../state/index.ts';
+import { type Conflict, placingKey } from '../state/index.ts';
 import type { TransactionContext } from './context.ts';
 import type { Part, ReadSet } from './parts.ts';
 
@@ -41,7 +41,7 @@ export function mayBeSplitting({ host }: TransactionContext, partition: number):
 /** Returns whether a participant cannot lock a part, because a split is in progress or has moved one of its keys. */
 export function isHinderedBySplit({ leader }: TransactionContext, { footprint }: Part): boolean {
   if (leader.isSplitting || leader.hasUndecidedSplit) return true;
-  const hasMoved = (name: string): boolean => !leader.owns(fromLatin1(name));
+  const hasMoved = (name: string): boolean => !leader.owns(placingKey(fromLatin1(name)));
   return leader.isSplit && (footprint.writes.some(hasMoved) || footprint.reads.some(hasMoved));
 }
 

@@ -1,0 +1,94 @@
+/**
+ * Brings a standby the idempotency records that the logs do not: those from before its copy, and those from a time when a
+ * server or the service was too old to carry them (docs/internals/links.md).
+ * INVARIANT: a record never arrives before its write, so a standby stays consistent while it gets them.
+ */
+import { hasPassed, type RecordCopy } from '../../common/link-position.ts';
+import { ownerOf, type PartitionMap, partitionMapOf } from '../../common/partition-map.ts';
+import type { BackupRow } from '../../wire/protocol/index.ts';
+import type { LogSource } from './log-source.ts';
+import { indexesOf, type Member } from './member.ts';
+import { firstCursors, readRecords } from './record-pages.ts';
+import { carryRecords } from './record-state.ts';
+import { addressOf, deleteOf } from './rows.ts';
+import type { Steps } from './steps.ts';
+
+/** How often a link without records asks whether both clusters have been upgraded. */
+const UPGRADE_POLL_MS = 2_000;
+
+function mapOf({ context }: Member): PartitionMap {
+  return partitionMapOf(context.cluster);
+}
+
+/** Copies the records for one run of a link. All methods reject like `Target.write`. */
+export class RecordCopier {
+  readonly #source: Member;
+  readonly #target: Member;
+  readonly #steps: Steps;
+  readonly #signal: AbortSignal;
+  /** When the clusters are asked next, by `performance.now()`. */
+  #askAt = 0;
+  /** True if the last call of `advance` has done something. */
+  isBusy = false;
+
+  constructor(source: Member, target: Member, steps: Steps, signal: AbortSignal) {
+    this.#source = source;
+    this.#target = target;
+    this.#steps = steps;
+    this.#signal = signal;
+  }
+
+  /** Does the next piece of work, if there is any, and writes it. */
+  async advance({ hasBacklog, waitingFor }: Pick<LogSource, 'hasBacklog' | 'waitingFor'>): Promise<void> {
+    const steps = this.#steps;
+    const before = steps.records;
+    this.isBusy = false;
+    // The logs come first. But a copy must not end before that of the records has begun.
+    if ((hasBacklog || waitingFor !== '') && (before !== undefined || steps.copy === undefined)) return;
+    if (before === undefined ? performance.now() < this.#askAt : before.pages.length === 0) return;
+    // A request that keeps failing must not keep these rows from the target.
+    if (steps.hasRows) await steps.flush();
+    if (steps.records !== before) return;
+    if (before === undefined) await this.#begin();
+    else if (before.sweep.length > 0) await this.#sweep(before);
+    else if (hasPassed(steps.position, before.after)) await this.#copy(before);
+    this.isBusy = steps.records !== before;
+    if (this.isBusy) await steps.flush();
+  }
+
+  async #begin(): Promise<void> {
+    this.#askAt = performance.now() + UPGRADE_POLL_MS;
+    const ends = await this.#source.logEnds(this.#signal);
+    if (!carryRecords(ends) || !carryRecords(await this.#target.logEnds(this.#signal))) return;
+    this.#steps.records = {
+      // Before a copy, the target may have had writes that the source lacks.
+      sweep: this.#steps.copy === undefined ? [] : firstCursors(mapOf(this.#target)),
+      after: indexesOf(ends),
+      pages: firstCursors(mapOf(this.#source)),
+    };
+  }
+
+  /** Also deletes the records that the logs have just brought. The pages bring them again. */
+  async #sweep(progress: RecordCopy): Promise<void> {
+    const read = await readRecords(this.#target, progress.sweep, this.#signal);
+    if (read === null) return this.#steps.missRecords();
+    await this.#steps.addRows(read.rows.map(({ name }) => deleteOf(name)));
+    this.#steps.records &&= { ...progress, sweep: read.rest };
+  }
+
+  async #copy(progress: RecordCopy): Promise<void> {
+    const read = await readRecords(this.#source, progress.pages, this.#signal);
+    if (read === null) return this.#steps.missRecords();
+    const { indexes, time } = this.#steps.position;
+    const map = { ...mapOf(this.#source), partitions: indexes.length };
+    // The logs bring the later records, each with its write.
+    const isDue = ({ name, version, expiresAt }: BackupRow): boolean =>
+      expiresAt > time && version <= indexes[ownerOf(addressOf(name).key, map)]!;
+    await this.#steps.addRows(read.rows.filter(isDue));
+    this.#steps.records &&= {
+      ...progress,
+      after: read.rest.length > 0 ? progress.after : [],
+      pages: read.rest,
+    };
+  }
+}

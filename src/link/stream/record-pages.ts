@@ -1,0 +1,75 @@
+/**
+ * Reads the idempotency records of a cluster page by page, across splits. A page does not wait for locks, because only the
+ * steps of a link lock records.
+ */
+import { createSpec, throwUnexpectedReply } from '../../client/calls/index.ts';
+import { unlessSplit } from '../../client/features/index.ts';
+import { NO_BYTES } from '../../common/bytes.ts';
+import { SCAN_BYTES_MAX } from '../../common/limits.ts';
+import type { SliceCursor } from '../../common/link-position.ts';
+import { halvesOf, type PartitionMap, slicesOf } from '../../common/partition-map.ts';
+import { type BackupRow, RECORD_RANGE, unpackBackupRows } from '../../wire/protocol/index.ts';
+import type { Member } from './member.ts';
+
+const PAGES_AT_A_TIME = 4;
+/** Small pages keep the lag of a following standby low. */
+const PAGE_BYTES = SCAN_BYTES_MAX / 4;
+/** A server that ignores the request for records finds no key from here on. */
+const FIRST_CURSOR = Buffer.from(RECORD_RANGE.from).toString('base64');
+
+/** Some records, and what remains to be read. */
+export interface RecordPages {
+  readonly rows: readonly BackupRow[];
+  readonly rest: readonly SliceCursor[];
+}
+
+/** Returns the start of a pass over all records of a cluster. */
+export function firstCursors(map: PartitionMap): SliceCursor[] {
+  return slicesOf(map).map(({ partition, modulus }) => [partition, modulus, FIRST_CURSOR]);
+}
+
+async function readPage(
+  { context }: Member,
+  [partition, modulus, from]: SliceCursor,
+  signal: AbortSignal,
+): Promise<RecordPages | null> {
+  const spec = createSpec(
+    'scan',
+    (reply, operation) => reply.rows ?? throwUnexpectedReply(reply, operation),
+    '',
+    NO_BYTES,
+    performance.now() + context.requestTimeoutMs,
+  );
+  const cursor = Buffer.from(from, 'base64');
+  spec.scan = { partition, cursor, bytesMax: PAGE_BYTES, allKeyspaces: true, backup: true, records: true };
+  spec.modulus = modulus;
+  spec.signal = signal;
+  const page = await unlessSplit(context.runner.submit(spec));
+  if (page === null)
+    return {
+      rows: [],
+      rest: halvesOf({ partition, modulus }).map((half) => [half.partition, half.modulus, from]),
+    };
+  if (!page.hasRecords) return null;
+  const next = Buffer.from(page.cursor).toString('base64');
+  return {
+    rows: unpackBackupRows(page.backup ?? NO_BYTES),
+    rest: next === '' ? [] : [[partition, modulus, next]],
+  };
+}
+
+/** Reads the next pages of a pass. Resolves with null if a server is too old for that. Rejects with RingkeepError. */
+export async function readRecords(
+  member: Member,
+  cursors: readonly SliceCursor[],
+  signal: AbortSignal,
+): Promise<RecordPages | null> {
+  const pages = await Promise.all(
+    cursors.slice(0, PAGES_AT_A_TIME).map((cursor) => readPage(member, cursor, signal)),
+  ).catch((error: unknown) => Promise.reject(member.blame(error)));
+  if (!pages.every((page) => page !== null)) return null;
+  return {
+    rows: pages.flatMap(({ rows }) => rows),
+    rest: [...pages.flatMap(({ rest }) => rest), ...cursors.slice(PAGES_AT_A_TIME)],
+  };
+}
