@@ -157,7 +157,7 @@ describe('after a promotion', () => {
     expect([await pay(eu, ['arrived', 'retried']), await pay(eu, ['lost'])]).toEqual([2, 0]);
   });
 
-  it('a repeat waits for the step that has locked its record, and a snapshot skips that record', async () => {
+  it('a repeat waits for the step that has locked its record, and a backup gets that step without it', async () => {
     const { pair, eu, us } = await startPair();
     const key = keyIn(1, 'k', await us.partitions());
     await pay(eu, [key]);
@@ -177,6 +177,12 @@ describe('after a promotion', () => {
     await expect(us.increment(key, 100, { ...ONCE, timeoutMs: 300 })).rejects.toThrow();
     onCommit.mockRestore();
     await step;
+    // A restore looks for the `finish` of every part that writes.
+    const log = await new ClusterReader(pair.us.context).log(
+      { partition: 1, after: cut[1]!.index, bytesMax: 2 ** 20 },
+      pair.us.limits(signal),
+    );
+    expect([...unpackBackupEntries(log.entries)]).toMatchObject([{ kind: 'finish', rows: [] }]);
     expect(await pay(us, [key])).toBe(1);
   });
 });

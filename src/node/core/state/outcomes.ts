@@ -1,7 +1,7 @@
 /**
  * An outcome records the effects of a log entry that its command does not imply, such as whether a condition
  * held, the new value of a counter, or which keys expired. Watches combine the log and the outcomes into a
- * partition's change history (changes.ts). Since protocol 9, the effects include a new idempotency record.
+ * partition's change history (changes.ts). Since protocol 9, the effects include idempotency records.
  * Outcomes are a table in the store, written in the same batch as the effects. Snapshots and scrubs exclude
  * that table, because replicas differ in how far back their outcomes reach. This file has the row codec and
  * `Outcomes`, which tracks the range of entries that a replica has outcomes for and keeps the recent rows in
@@ -23,6 +23,7 @@
 import { asBuffer, NO_BYTES, readU64, writeU64 } from '../../../common/bytes.ts';
 import { VALUE_LOG_BYTES_MIN } from '../../../common/limits.ts';
 import type { RowBatch } from '../../../common/row-batch.ts';
+import { isRecordKey } from '../../../wire/protocol/index.ts';
 import { hasImplicitOutcome, valueOfPut } from './apply.ts';
 import { type Entry, type KeyCommand, keepsExpiry, keyCommands } from './entry.ts';
 import {
@@ -67,14 +68,14 @@ export function outcomeRow(index: number): Buffer {
  */
 export function encodeOutcome(entry: Entry, effects: readonly KeyEffect[]): Buffer | null {
   const commands = keyCommands(entry.command);
-  const record = entry.command.kind === 'once' ? entry.command.record : null;
   // Each part is the position of a command, or an encoded effect.
   const parts: (number | Buffer)[] = [];
   let bytes = 0;
   let at = 0;
   for (const { key, stored } of effects) {
-    // Of the internal keys, only a new idempotency record is kept, for links. No range of a watch includes it.
-    if (key[0] === INTERNAL_KEY_PREFIX && (key !== record || stored === null)) continue;
+    // Of the internal keys, only the writes of idempotency records are kept, for links. No range of a watch includes them.
+    if (key[0] === INTERNAL_KEY_PREFIX && (!isRecordKey(key) || entry.command.kind === 'expireKeys'))
+      continue;
     // The effects are in the order of the commands, and use the same key objects as the commands, so keys are
     // compared by identity.
     let position = at;
