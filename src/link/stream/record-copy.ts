@@ -6,7 +6,7 @@
 import { hasPassed, type RecordCopy } from '../../common/link-position.ts';
 import { ownerOf, type PartitionMap, partitionMapOf } from '../../common/partition-map.ts';
 import type { BackupRow } from '../../wire/protocol/index.ts';
-import type { LogSource } from './log-source.ts';
+import { checkMarks, type LogSource } from './log-source.ts';
 import { indexesOf, type Member } from './member.ts';
 import { firstCursors, readRecords } from './record-pages.ts';
 import { carryRecords } from './record-state.ts';
@@ -43,6 +43,8 @@ export class RecordCopier {
     const steps = this.#steps;
     const before = steps.records;
     this.isBusy = false;
+    // Like keys, records are deleted only once the logs have shown that the source has lost no writes during the copy.
+    if (steps.copy !== undefined && !(steps.copy.ends && hasPassed(steps.position, steps.copy.ends))) return;
     // The logs come first. But a copy must not end before that of the records has begun.
     if ((hasBacklog || waitingFor !== '') && (before !== undefined || steps.copy === undefined)) return;
     if (before === undefined ? performance.now() < this.#askAt : before.pages.length === 0) return;
@@ -79,6 +81,8 @@ export class RecordCopier {
   async #copy(progress: RecordCopy): Promise<void> {
     const read = await readRecords(this.#source, progress.pages, this.#signal);
     if (read === null) return this.#steps.missRecords();
+    // After a rollback of the source, a version would say nothing about the position.
+    await checkMarks(this.#source, this.#steps.marks, this.#signal);
     const { indexes, time } = this.#steps.position;
     const map = { ...mapOf(this.#source), partitions: indexes.length };
     // The logs bring the later records, each with its write.
