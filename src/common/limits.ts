@@ -656,6 +656,8 @@ export const IMPORT_LINE_BYTES_MAX = VALUE_BYTES_CEILING + 1024;
  * `--key key`. An exported row holds the value as JSON, at worst 7.5 times its size, and also in base64.
  */
 export const IMPORT_ROW_BYTES_MAX = 9 * VALUE_BYTES_CEILING;
+/** A cluster remembers for this long which lost transactions it has imported, so that a repeated import skips them. */
+export const LOST_RECEIPT_MS = 30 * 24 * 3_600_000;
 /**
  * Maximum number of keys that an import remembers in order to count overwritten records. Their hashes take
  * 32 MB. A larger input is imported completely, but the count is then a lower bound.

@@ -55,6 +55,7 @@ export const imports = oneOf([
   files([`{"_id":{"n":[7,${RECORD}]}}`], { key: '_id.n.1.id', codec: 'json' }),
   files([golden(1)], { codec: 'json', oldExport: true }),
   files([golden(4), golden(4).replaceAll(/,"crc":\d+/g, '')], { codec: 'json' }),
+  files([golden(5), golden(5).replaceAll(/,"crc":\d+/g, '')], { codec: 'json' }),
   files([golden(2), golden(2).replaceAll(/,"crc":\d+/g, '')], { codec: 'json' }),
   { samples: () => [Buffer.from(RECORD)], read: (bytes) => encodeInput(bytes, 'msgpack') },
 ]);

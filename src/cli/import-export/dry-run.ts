@@ -5,9 +5,11 @@
 import { CODEC_TAGS } from '../../client/calls/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CODEC_COUNTER, keyJson } from '../../common/text.ts';
-import { badLineOf, formatBadLine } from '../../tools/import-export/bad-line.ts';
+import { type BadLine, badLineOf, formatBadLine } from '../../tools/import-export/bad-line.ts';
 import { deleteIfExpired, formatRowValue, type Row } from '../../tools/import-export/export-row.ts';
 import type { Input } from '../../tools/import-export/input.ts';
+import { readTransactions } from '../../tools/import-export/lost-input.ts';
+import { CAUSES, whyUnsafe } from '../../tools/import-export/lost-rules.ts';
 import type { RunFlags } from '../../tools/import-export/run.ts';
 import { SecondHeaderError } from '../../tools/import-export/table.ts';
 import {
@@ -67,4 +69,45 @@ export async function dryRun(input: Input, flags: RunFlags & { readonly json: bo
       `nothing was written${good + bad === RECORDS ? `; only the first ${RECORDS} records were read` : ''}`,
     );
   return bad > 0 ? EXIT.FAILED : EXIT.OK;
+}
+
+/**
+ * Prints the first lost writes that an import would apply, unless the cluster's values forbid it, and warns of all that it would
+ * leave out in any case. Resolves with the exit status, which is 1 if a line is invalid.
+ */
+export async function dryRunLost(
+  input: Input,
+  flags: RunFlags & { readonly json: boolean },
+): Promise<number> {
+  const { json } = flags;
+  const bad: BadLine[] = [];
+  const accepted = new Set<string | undefined>([undefined]);
+  let [shown, selected, excluded] = [0, 0, 0];
+  for await (const transaction of readTransactions(input, (line) => void bad.push(line))) {
+    const rows = transaction.rows.map((row) => retarget(row, flags));
+    if (rows.every((row) => row === null)) {
+      excluded++;
+      continue;
+    }
+    selected++;
+    const isDependent = transaction.rows.some(({ origin }) => !accepted.has(origin.follows));
+    const cause = whyUnsafe(transaction, flags, Date.now()) ?? (isDependent ? 'dependent' : null);
+    if (cause !== null) {
+      flags.warn(`warning: transactions are left out, because ${CAUSES[cause]}`);
+      continue;
+    }
+    accepted.add(transaction.id);
+    for (const [at, row] of rows.entries())
+      if (shown++ < RECORDS)
+        await print(
+          escapeJsonControls(rowText(transaction.lines[at]!.number, deleteIfExpired(row!, Date.now()), json)),
+        );
+  }
+  for (const line of bad.slice(0, RECORDS))
+    if (json) await printJson(line);
+    else printNote(formatBadLine(line));
+  if (excluded > 0 && selected === 0) throw missingKeyspaceError(input.name, flags);
+  if (!json)
+    printNote(`nothing was written${shown > RECORDS ? `; only the first ${RECORDS} records are shown` : ''}`);
+  return bad.length > 0 ? EXIT.FAILED : EXIT.OK;
 }

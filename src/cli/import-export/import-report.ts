@@ -1,7 +1,7 @@
 /** Prints the warnings, the progress and the summary of `ringkeep import`. */
 
 import { formatBadLine } from '../../tools/import-export/bad-line.ts';
-import type { ImportReporter, ImportSummary } from '../../tools/import-export/run.ts';
+import type { ImportReporter, ImportSummary, LeftOut } from '../../tools/import-export/run.ts';
 import { plural, print, printJson, printNote, showProgress } from '../shared/index.ts';
 
 /** Returns a function that prints non-fatal warnings to stderr, each distinct message only once. */
@@ -19,15 +19,29 @@ function overwritesText({ overwritten, overwrittenIsLowerBound }: ImportSummary)
   return `, ${count} overwrote an earlier record with the same key`;
 }
 
+function leftOutText({ transactions, firstLines, message }: LeftOut): string {
+  const more = transactions > firstLines.length ? ' and later' : '';
+  const place = `${transactions === 1 ? 'line' : 'lines'} ${firstLines.join(', ')}${more}`;
+  return `\n  ${plural(transactions, 'transaction')} (${place}): ${message}.`;
+}
+
+/** Returns the lines that say which lost transactions were left out, and where their lines are. */
+function causesText(leftOut: readonly LeftOut[], rejected: string | undefined): string {
+  const causes = leftOut.length === 0 ? '' : `\nLeft out whole:${leftOut.map(leftOutText).join('')}`;
+  return rejected === undefined ? causes : `${causes}\nThe lines that were left out are in ${rejected}.`;
+}
+
 function summaryText(summary: ImportSummary, isTable: boolean, isResumable: boolean): string {
   const { imported, deleted, withheld, linkRows, expired, bad, ms, lines, complete, rejected } = summary;
-  const { blank, excluded, badInputLines } = summary;
+  const { blank, excluded, badInputLines, leftOut, importedEarlier } = summary;
   const rate = Math.round(imported / Math.max(ms / 1_000, 0.001)).toLocaleString('en');
   let text = `imported ${imported.toLocaleString('en')} records in ${(ms / 1_000).toFixed(1)} s (${rate}/s)`;
   if (deleted !== undefined) text += `, ${deleted.toLocaleString('en')} of them deletions`;
   text += overwritesText(summary);
+  if (importedEarlier !== undefined)
+    text += `, ${importedEarlier.toLocaleString('en')} were imported earlier`;
   if (withheld !== undefined)
-    text += `, ${withheld.toLocaleString('en')} of locks, queues or groups left out`;
+    text += `, ${withheld.toLocaleString('en')}${leftOut ? '' : ' of locks, queues or groups'} left out`;
   if (linkRows !== undefined) text += `, ${linkRows.toLocaleString('en')} of standbys or regions left out`;
   if (expired !== undefined) text += `, ${expired} left out because they have expired`;
   if (excluded !== undefined) text += `, ${excluded.toLocaleString('en')} of other keyspaces left out`;
@@ -36,6 +50,7 @@ function summaryText(summary: ImportSummary, isTable: boolean, isResumable: bool
   if (badInputLines !== undefined) text += `, which were read as ${plural(bad, 'record')}`;
   if (!complete)
     text += `; stopped after line ${lines}${isResumable ? ', the same command continues from there' : ''}`;
+  if (leftOut !== undefined) return text + causesText(leftOut, rejected);
   return rejected === undefined ? text : `${text}; fix the bad lines in ${rejected}, and import that file`;
 }
 

@@ -5,20 +5,22 @@
 
 import { existsSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { writeSpec } from '../../client/calls/index.ts';
 import { BulkLoader } from '../../client/features/index.ts';
 import type { Ack } from '../../client/index.ts';
 import { isJson } from '../../common/json-source.ts';
 import { Checkpoint, NO_PROGRESS } from '../../tools/import-export/checkpoint.ts';
 import { isEncoding } from '../../tools/import-export/decoding.ts';
-import { EXPORT_MARKER } from '../../tools/import-export/export-row.ts';
+import { EXPORT_MARKER, LOST_FORMAT } from '../../tools/import-export/export-row.ts';
 import { FORMATS, type ReaderOptions } from '../../tools/import-export/formats.ts';
 import type { ImporterOptions } from '../../tools/import-export/importer.ts';
 import { firstLines, type Input, isInputFile, openInput, skipTo } from '../../tools/import-export/input.ts';
 import { refuseLinkedKeyspace } from '../../tools/import-export/link-state.ts';
+import { lostFormatOf, replayable } from '../../tools/import-export/lost-input.ts';
+import { LostRun } from '../../tools/import-export/lost-run.ts';
 import { withMergeWarnings } from '../../tools/import-export/merge-warnings.ts';
 import { ImportRun, type ImportStart, type RunFlags } from '../../tools/import-export/run.ts';
 import { fieldNamesOf, formatNames } from '../../tools/import-export/table.ts';
+import { findOmissions, withLostWrites } from '../../tools/import-export/withheld-rows.ts';
 import {
   ackOption,
   declareCommand,
@@ -34,7 +36,7 @@ import {
   withClient,
   withKeyspace,
 } from '../shared/index.ts';
-import { dryRun } from './dry-run.ts';
+import { dryRun, dryRunLost } from './dry-run.ts';
 import { createImportReporter, createWarnOnce } from './import-report.ts';
 
 interface ImportFlags extends KeyspaceFlags, Omit<ReaderOptions, 'warn'>, RunFlags {
@@ -68,11 +70,7 @@ Examples:
 /** Returns a function that writes each row to its own keyspace, or to that of `keys` if it names none. */
 function createWriter({ context }: KeyOperations, { ack }: ImportFlags): ImporterOptions['put'] {
   const loaders = new Map<string, BulkLoader>();
-  const remove = async (name: string, key: Uint8Array): Promise<void> => {
-    await context.runner.submit(writeSpec({ ...context, name }, 'delete', key, { ack }));
-  };
-  return ({ keyspace: name = context.name, key, value, codec, lost }, ttlMs, onDone) => {
-    if (lost === 'delete') return void remove(name, key).then(onDone, onDone);
+  return ({ keyspace: name = context.name, key, value, codec }, ttlMs, onDone) => {
     if (!loaders.has(name)) {
       // A loader that is dropped here still finishes its pending writes.
       if (loaders.size === LOADERS_MAX) loaders.clear();
@@ -139,6 +137,26 @@ async function findStart(input: Input, flags: ImportFlags): Promise<ImportStart>
   return { input: await openInput(input.name, flags), done: NO_PROGRESS, checkpoint };
 }
 
+async function importRows(input: Input, flags: ImportFlags): Promise<number> {
+  if (flags.dryRun) return dryRun(input, flags);
+  const start = await findStart(input, flags);
+  return inKeyspace(flags, async (keys) => {
+    const { context } = keys;
+    await refuseLinkedKeyspace(context, flags.toKeyspace ?? flags.fromKeyspace ?? flags.keyspace);
+    const put = withMergeWarnings(withLostWrites(createWriter(keys, flags), context, flags), context, flags);
+    const reporter = createImportReporter(flags.json, input.header !== null);
+    return STATUSES[await new ImportRun(put, context, start, flags, reporter).run()];
+  });
+}
+
+async function importTransactions(open: () => Promise<Input>, flags: ImportFlags): Promise<number> {
+  if (flags.dryRun) return dryRunLost(await open(), flags);
+  return inKeyspace(flags, async ({ context }) => {
+    await refuseLinkedKeyspace(context, flags.toKeyspace ?? flags.fromKeyspace ?? flags.keyspace);
+    return STATUSES[await new LostRun(context, open, flags, createImportReporter(flags.json, false)).run()];
+  });
+}
+
 async function runImport(file: string, flags: ImportFlags, command: Command): Promise<number> {
   const { key, oldExport, rejected, warn } = flags;
   if (flags.escapes && flags.quotes)
@@ -150,15 +168,14 @@ async function runImport(file: string, flags: ImportFlags, command: Command): Pr
     command.error('error: --rejected would overwrite the input; name another file');
   const headerAt = input.header?.line.number ?? 1;
   if (headerAt > 1) warn(`line ${headerAt} is the header; the lines above it are skipped`);
-  if (flags.dryRun) return dryRun(input, flags);
-  const start = await findStart(input, flags);
-  return inKeyspace(flags, async (keys) => {
-    await refuseLinkedKeyspace(keys.context, flags.toKeyspace ?? flags.fromKeyspace ?? flags.keyspace);
-    const put = withMergeWarnings(createWriter(keys, flags), keys.context, flags);
-    const reporter = createImportReporter(flags.json, input.header !== null);
-    const run = new ImportRun(put, keys.context, start, flags, reporter);
-    return STATUSES[await run.run()];
-  });
+  if (key !== undefined || oldExport) return importRows(input, flags);
+  const [lines, whole] = await firstLines(input);
+  const lostFormat = lostFormatOf(lines);
+  if (lostFormat === null) return importRows(whole, flags);
+  const open = await replayable(whole, flags);
+  if (lostFormat === LOST_FORMAT) return importTransactions(open, flags);
+  const omissions = await findOmissions(await open(), flags);
+  return importRows(await open(), { ...flags, omissions });
 }
 
 function parseEncoding(text: string): string {

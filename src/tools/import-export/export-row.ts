@@ -8,9 +8,11 @@
  * An export of all keyspaces has format 3, whose rows begin with the further field `keyspace`. It has its own
  * format number so that earlier builds refuse it instead of merging the keyspaces.
  *
- * The lost writes of `standby rejoin` have format 4. It is format 3 without `version` and `rows`, and with deletions:
+ * The lost writes of `standby rejoin` have format 5. It is format 3 without `version` and `rows`, and with deletions and the
+ * fields of common/lost-origin.ts. Format 4 lacks those fields.
  *
- *   {"keyspace":S,"key":K,"deleted":true,"$ringkeep":{"format":4,"crc":N}}
+ *   {"keyspace":S,"key":K,"deleted":true,"transaction":ID,
+ *    "$ringkeep":{"format":5,"promotion":P,"keys":N,"follows":ID,"kind":"once","onceUntil":MS,"crc":N}}
  *
  * People filter these rows with tools such as jq, which round numbers and rewrite JSON. JSON values and counters
  * therefore have `bytes` too, and the checksum covers the meaning of `value` instead of its text.
@@ -29,6 +31,7 @@ import { asBuffer, NO_BYTES } from '../../common/bytes.ts';
 import { crc32c } from '../../common/crc32c.ts';
 import { type Fields, isCount } from '../../common/json-shape.ts';
 import { fieldSource, isJson, parseExact } from '../../common/json-source.ts';
+import { LOST_KINDS, type LostOrigin } from '../../common/lost-origin.ts';
 import { CODEC_COUNTER, keyJson, textOf, toJson } from '../../common/text.ts';
 import { invalidArgument } from '../shared/index.ts';
 import { fingerprintOf } from './json-fingerprint.ts';
@@ -37,7 +40,10 @@ import { fingerprintOf } from './json-fingerprint.ts';
 export const EXPORT_MARKER = '$ringkeep';
 const ONE_KEYSPACE_FORMAT = 2;
 const ALL_KEYSPACES_FORMAT = 3;
-const LOST_FORMAT = 4;
+/** The format of lost writes that do not name their transactions. */
+export const UNMARKED_LOST_FORMAT = 4;
+/** The format of lost writes. */
+export const LOST_FORMAT = 5;
 /** The fields of a row that deletes its key. */
 const DELETION = { value: NO_BYTES, codec: 0, expiresAt: 0, lost: 'delete' } as const;
 /** Takes the place of the value's text in the checksum of a deletion. */
@@ -51,10 +57,12 @@ export interface Row extends Pick<ScanRow, 'key' | 'value' | 'codec' | 'expiresA
   readonly rows?: number;
   /** The kind of a lost write. Absent in all other rows. A deletion has an empty value. */
   readonly lost?: 'put' | 'delete';
+  /** Present in a lost write of format 5. */
+  readonly origin?: LostOrigin;
 }
 
 /** A write that the promotion of a standby has lost. */
-export interface LostRow extends Pick<Row, 'key' | 'codec' | 'expiresAt'> {
+export interface LostRow extends Pick<Row, 'key' | 'codec' | 'expiresAt' | 'origin'> {
   readonly keyspace: string;
   /** Null for a deletion. */
   readonly value: Uint8Array | null;
@@ -130,6 +138,13 @@ function crcOf({ key, value, codec, expiresAt }: Row, source: string, keyspace: 
   return keyspace === undefined ? crc : crc32c(Buffer.from(keyspace), crc);
 }
 
+/** Extends the checksum of a lost write to its origin. */
+function withOrigin(crc: number, origin: LostOrigin | undefined): number {
+  if (origin === undefined) return crc;
+  const { promotion, transaction, keys, follows, kind, onceUntil } = origin;
+  return crc32c(Buffer.from(JSON.stringify([promotion, transaction, keys, follows, kind, onceUntil])), crc);
+}
+
 /** Formats a row as one export line, without a newline. With `withKeyspace`, the line has format 3. */
 export function rowLine(row: Row & { readonly version: number }, withKeyspace = false): string {
   const keyspace = withKeyspace ? (row.keyspace ?? '') : undefined;
@@ -144,11 +159,14 @@ export function rowLine(row: Row & { readonly version: number }, withKeyspace = 
   return `${head}"key":${keyJson(row.key)},"value":${source},"version":${row.version},"${EXPORT_MARKER}":${mark}}`;
 }
 
-/** Formats a lost write as one line of format 4, without a newline. */
-export function lostLine({ keyspace, key, value, codec, expiresAt }: LostRow): string {
-  const lineWith = (field: string, mark: object): string =>
-    `{"keyspace":${JSON.stringify(keyspace)},"key":${keyJson(key)},${field},` +
-    `"${EXPORT_MARKER}":${JSON.stringify({ format: LOST_FORMAT, ...mark })}}`;
+/** Formats a lost write as one line, without a newline. Without an origin, it has format 4. */
+export function lostLine({ keyspace, key, value, codec, expiresAt, origin }: LostRow): string {
+  const { transaction, ...place } = origin ?? {};
+  const format = origin === undefined ? UNMARKED_LOST_FORMAT : LOST_FORMAT;
+  const id = origin === undefined ? '' : `"transaction":${JSON.stringify(transaction)},`;
+  const lineWith = (field: string, { crc, ...mark }: Fields & { readonly crc: number }): string =>
+    `{"keyspace":${JSON.stringify(keyspace)},"key":${keyJson(key)},${field},${id}` +
+    `"${EXPORT_MARKER}":${JSON.stringify({ format, ...place, ...mark, crc: withOrigin(crc, origin) })}}`;
   if (value === null)
     return lineWith('"deleted":true', { crc: crcOf({ key, ...DELETION }, DELETION_SOURCE, keyspace) });
   const row = { key, value, codec, expiresAt };
@@ -201,16 +219,29 @@ function encodeRowValue(codec: number, value: unknown, source: string): Uint8Arr
 }
 
 function verifyCrc(row: Row, source: string, crc: unknown): void {
-  if (crc !== undefined && crc !== crcOf(row, source, row.keyspace))
+  if (crc !== undefined && crc !== withOrigin(crcOf(row, source, row.keyspace), row.origin))
     refuse(
       'the row fails its checksum; if you have edited it, remove "crc", and for a new value "bytes" too',
     );
 }
 
-function parseDeletion(fields: Fields, crc: unknown): Row {
+/** Divides the marker of a row into the origin, if its format has one, and the other fields. */
+function splitMarker({ [EXPORT_MARKER]: marker, transaction }: Fields): [Pick<Row, 'origin'>, Fields] {
+  const all = (marker ?? {}) as Fields;
+  if (all.format !== LOST_FORMAT) return [{}, all];
+  const { promotion, keys, follows, kind, onceUntil, ...others } = all;
+  const isValid =
+    [promotion, transaction, follows ?? ''].every((text) => typeof text === 'string') &&
+    [keys, onceUntil ?? 0].every(isCount) &&
+    (kind === undefined || LOST_KINDS.some((each) => each === kind));
+  if (!isValid) refuse('the row does not describe its transaction as `standby rejoin` does');
+  return [{ origin: { promotion, transaction, keys, follows, kind, onceUntil } as LostOrigin }, others];
+}
+
+function parseDeletion(fields: Fields, crc: unknown, place: Pick<Row, 'origin'>): Row {
   if (fields.deleted !== true || 'value' in fields)
     refuse('the row must have either a field "value" or "deleted":true');
-  const row = { keyspace: keyspaceOf(fields), key: keyOf(fields), ...DELETION };
+  const row = { keyspace: keyspaceOf(fields), key: keyOf(fields), ...DELETION, ...place };
   verifyCrc(row, DELETION_SOURCE, crc);
   return row;
 }
@@ -220,19 +251,12 @@ function parseDeletion(fields: Fields, crc: unknown): Row {
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function parseMarkedRow(fields: Fields, line: string): Row {
-  const {
-    format,
-    codec,
-    expiresAt = 0,
-    bytes,
-    crc,
-    rows,
-    ...others
-  } = (fields[EXPORT_MARKER] ?? {}) as Fields;
+  const [place, { format, codec, expiresAt = 0, bytes, crc, rows, ...others }] = splitMarker(fields);
   if (isCount(format) && format > LOST_FORMAT)
     refuse(`the row has format ${format}, which needs a later Ringkeep`);
-  const isLost = format === LOST_FORMAT;
-  if (isLost && 'deleted' in fields && Object.keys(others).length === 0) return parseDeletion(fields, crc);
+  const isLost = format === LOST_FORMAT || format === UNMARKED_LOST_FORMAT;
+  if (isLost && 'deleted' in fields && Object.keys(others).length === 0)
+    return parseDeletion(fields, crc, place);
   const isKnown = isLost || format === ONE_KEYSPACE_FORMAT || format === ALL_KEYSPACES_FORMAT;
   if (!isKnown || !isCount(codec) || !isCount(expiresAt) || Object.keys(others).length > 0)
     refuse(`field "${EXPORT_MARKER}" does not have the format that export writes`);
@@ -243,7 +267,7 @@ export function parseMarkedRow(fields: Fields, line: string): Row {
       ? encodeRowValue(codec, fields.value, source)
       : (bytesOf({ $base64: bytes }) ?? refuse('"bytes" is not base64'));
   const keyspace = format === ONE_KEYSPACE_FORMAT ? undefined : keyspaceOf(fields);
-  const row = { key, value, codec, expiresAt, ...(keyspace !== undefined && { keyspace }) };
+  const row = { key, value, codec, expiresAt, ...(keyspace !== undefined && { keyspace }), ...place };
   if (bytes === undefined) verifyCrc(row, '', crc);
   else verifyCrc(row, isLost ? fingerprintOf(fields.value) : source, crc);
   if (isLost) return { ...row, lost: 'put' };

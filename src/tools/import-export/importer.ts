@@ -54,6 +54,9 @@ export interface ImporterOptions {
   readonly onStopping: () => void;
 }
 
+/** What `put` passes to `onDone` if it has left the row out. The importer counts such a row as a blank line. */
+export const WITHHELD = Symbol('withheld');
+
 /** The line counts of one import run. */
 export interface ImportCounts {
   readonly imported: number;
@@ -73,7 +76,7 @@ export interface ImportCounts {
 const READ_AHEAD_LINES_MAX = 65_536;
 
 /** The error codes that indicate a problem with one line, so that the import can continue with the next. */
-const LINE_ERROR_CODES: ReadonlySet<ErrorCode> = new Set([
+export const LINE_ERROR_CODES: ReadonlySet<ErrorCode> = new Set([
   'INVALID_ARGUMENT',
   'KEY_TOO_LARGE',
   'VALUE_TOO_LARGE',
@@ -209,7 +212,10 @@ export class Importer {
     this.#window.start(bytes);
     const startedAt = performance.now();
     this.#options.put(row, ttlMs, (error) => {
-      if (error !== undefined) this.#reject(line, error, done);
+      if (error === WITHHELD) {
+        this.#blank++;
+        done();
+      } else if (error !== undefined) this.#reject(line, error, done);
       else {
         this.#imported++;
         if (row.lost === 'delete') this.#deleted++;

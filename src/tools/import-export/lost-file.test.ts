@@ -18,7 +18,9 @@ import { type LostRow, lostLine } from './export-row.ts';
 import { openReader } from './formats.ts';
 import { saveLostWrites } from './lost-file.ts';
 
-const GOLDEN = readFileSync(new URL('../../../test/golden/exports/format-4.jsonl', import.meta.url), 'utf8');
+const goldenOf = (format: number): string =>
+  readFileSync(new URL(`../../../test/golden/exports/format-${format}.jsonl`, import.meta.url), 'utf8');
+const GOLDEN = goldenOf(5);
 
 const write = (
   keyspace: string,
@@ -34,8 +36,8 @@ const write = (
   expiresAt,
 });
 
-/** The content of the golden sample. */
-const WRITES = [
+/** The content of the golden sample of format 4. */
+const UNMARKED = [
   write('orders', 'order:7', '{"tea":2}', 3),
   write('orders', 'order:6', null),
   write('', 'exact', '{"z": 1.10, "id": 12345678901234567890, "a": ["\\u00e9", 7e12345, -0, null]}', 3),
@@ -45,6 +47,20 @@ const WRITES = [
   write('', Buffer.of(0, 255), Buffer.of(0, 1, 255), 1),
   write('', Buffer.of(0, 255), null),
 ];
+
+const PLACES = [
+  { transaction: '3:17', keys: 2 },
+  { transaction: '3:17', keys: 2 },
+  { transaction: '0:9:0', keys: 1 },
+  { transaction: '1:4', keys: 1, kind: 'once', onceUntil: 1_700_000_000_000 },
+  { transaction: '1:5', keys: 1, kind: 'lease' },
+  { transaction: '2:8', keys: 1, kind: 'touch' },
+  { transaction: '0:10', keys: 1 },
+  { transaction: '0:11', keys: 1, follows: '0:10' },
+] as const;
+
+/** The content of the golden sample of format 5. */
+const WRITES = UNMARKED.map((row, at) => ({ ...row, origin: { promotion: 'c0ffee:2', ...PLACES[at]! } }));
 
 // The msgpack decoder adds a property to the buffers that it reads.
 expect.addEqualityTesters([(a, b) => (Buffer.isBuffer(a) && Buffer.isBuffer(b) ? a.equals(b) : undefined)]);
@@ -63,10 +79,12 @@ async function read(text: string | Buffer): Promise<LostRow[]> {
   const { lines, rowOf } = await openReader(Readable.from([Buffer.from(text)]), { codec: 'json' });
   const writes: LostRow[] = [];
   for await (const line of lines) {
-    const { keyspace, key, value, codec, expiresAt, lost } = rowOf(line)!;
-    writes.push(
-      write(keyspace!, Buffer.from(key), lost === 'put' ? Buffer.from(value) : null, codec, expiresAt),
-    );
+    const { keyspace, key, value, codec, expiresAt, lost, origin } = rowOf(line)!;
+    const content = lost === 'put' ? Buffer.from(value) : null;
+    writes.push({
+      ...write(keyspace!, Buffer.from(key), content, codec, expiresAt),
+      ...(origin && { origin }),
+    });
   }
   return writes;
 }
@@ -76,6 +94,10 @@ it('writes the golden sample to a private file, and reads it back', async () => 
   expect(readFileSync(file, 'utf8')).toBe(GOLDEN);
   expect(statSync(file).mode & 0o777).toBe(0o600);
   expect(await read(GOLDEN)).toEqual(WRITES);
+});
+
+it('reads the golden sample of format 4', async () => {
+  expect(await read(goldenOf(4))).toEqual(UNMARKED);
 });
 
 it('syncs the data before it has its name, and the directory last', async () => {
@@ -154,7 +176,10 @@ it.each([
   ['"deleted":true', '"deleted":false', 'either'],
   ['"deleted":true', '"deleted":true,"value":1', 'either'],
   ['"value":{"tea":2},', '', 'no field "value"'],
-  ['"format":4', '"format":5', 'later Ringkeep'],
+  ['"keys":2', '"keys":1', 'fails its checksum'],
+  ['"follows":"0:10",', '', 'fails its checksum'],
+  ['"transaction":"3:17",', '', 'does not describe its transaction'],
+  ['"format":5', '"format":6', 'later Ringkeep'],
 ])('rejects a row in which %s has become %s', async (from, to, message) => {
   await expect(read(GOLDEN.replace(from, to))).rejects.toThrow(message);
 });

@@ -28,7 +28,8 @@ function mergeWarning({ kind, name }: Managed): string {
   );
 }
 
-function lostWarning({ kind, name }: Managed): string {
+/** Returns the warning for lost writes that are applied to a managed keyspace. */
+export function lostWarning({ kind, name }: Managed): string {
   return `warning: this applies lost writes to ${describeManaged(kind, [name])}, which may have changed since. ${MIXED_KEYS_EFFECTS[kind]}`;
 }
 

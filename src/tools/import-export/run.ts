@@ -4,24 +4,21 @@
  * kept or updated.
  */
 import type { KeyspaceContext } from '../../client/features/index.ts';
+import { invalidArgument } from '../shared/index.ts';
 import { type BadLine, countFurtherLines, formatBadLine } from './bad-line.ts';
 import { BAD_LINES_KEPT, type Checkpoint, type ImportProgress } from './checkpoint.ts';
 import type { Row } from './export-row.ts';
-import { type ImportCounts, Importer, type ImporterOptions } from './importer.ts';
+import { type ImportCounts, Importer, type ImporterOptions, WITHHELD } from './importer.ts';
 import type { Input } from './input.ts';
 import { withoutLinkRows } from './link-rows.ts';
+import type { Cause } from './lost-rules.ts';
 import { RejectedLines } from './rejected-lines.ts';
 import { SecondHeaderError } from './table.ts';
-import {
-  KeyspaceMismatchError,
-  missingKeyspaceError,
-  retarget,
-  type TargetFlags,
-} from './target-keyspace.ts';
-import { whyWithheld } from './withheld-rows.ts';
+import { KeyspaceMismatchError, missingKeyspaceError, retarget } from './target-keyspace.ts';
+import { type WithholdingFlags, whyWithheld } from './withheld-rows.ts';
 
 /** The options of `ringkeep import` that affect an import run. */
-export interface RunFlags extends TargetFlags {
+export interface RunFlags extends WithholdingFlags {
   readonly concurrency: number;
   readonly maxErrors: number;
   /** The path of the checkpoint file, true for the default path, or false for no checkpoint. */
@@ -44,6 +41,17 @@ export interface ImportStart {
 
 const CHECKPOINT_MS = 1_000;
 
+/** The lost transactions that were left out for one cause. */
+export interface LeftOut {
+  readonly cause: Cause;
+  readonly transactions: number;
+  readonly records: number;
+  /** The lines in which the first few begin. */
+  readonly firstLines: readonly number[];
+  /** Explains the cause, and what to do. */
+  readonly message: string;
+}
+
 /** The result of an import run, as reported at its end. */
 export interface ImportSummary extends ImportCounts {
   /** The number of imported records that overwrote an earlier record of the same input. Absent if 0. */
@@ -53,8 +61,12 @@ export interface ImportSummary extends ImportCounts {
    * IMPORT_KEYS_TRACKED_MAX keys.
    */
   readonly overwrittenIsLowerBound?: true;
-  /** The number of lost writes of locks, queues and consumer groups that were left out. Absent if 0. */
+  /** The number of lost writes that were left out. Absent if 0. */
   readonly withheld?: number;
+  /** Their causes. Present exactly if the lost writes name their transactions. */
+  readonly leftOut?: readonly LeftOut[];
+  /** The number of lost writes that an earlier run has imported. Absent if 0. */
+  readonly importedEarlier?: number;
   /** The number of rows of `@standby`, `@regions` and `@region:NAME` that were left out. Absent if 0. */
   readonly linkRows?: number;
   /** The number of rows of other keyspaces that `--from-keyspace` left out. Absent if 0. */
@@ -134,12 +146,19 @@ export class ImportRun {
       this.#linkRows++;
       flags.warn(`warning: ${reason}`);
     };
+    const putCounted: ImporterOptions['put'] = (row, ttlMs, onDone) => {
+      if (row.lost === undefined) return put(row, ttlMs, onDone);
+      put(row, ttlMs, (error) => {
+        if (error === WITHHELD) this.#withheld++;
+        onDone(error);
+      });
+    };
     this.#importer = new Importer({
       rowOf: (line) => this.#select(input.rowOf(line)),
       concurrency: flags.concurrency,
       errorsMax: flags.maxErrors,
       done,
-      put: flags.fromKeyspace === undefined ? withoutLinkRows(put, context, onSkipped) : put,
+      put: flags.fromKeyspace === undefined ? withoutLinkRows(putCounted, context, onSkipped) : putCounted,
       onBadLine: (line, rejectedBytes) => this.#onBadLine(line, rejectedBytes),
       onStopping: () => input.close(),
     });
@@ -148,6 +167,8 @@ export class ImportRun {
   /** Returns the row to write for a row of the input, or null if there is none. */
   #select(row: Row | null): Row | null {
     if (row === null) return null;
+    if (row.origin !== undefined)
+      throw invalidArgument('the row is a lost write; import its file by itself, and without --key');
     if (row.rows !== undefined) this.#exportedRows = (this.#exportedRows ?? 0) + row.rows;
     if (row.lost !== undefined) this.#hasLostWrites = true;
     const target = retarget(row, this.#flags);

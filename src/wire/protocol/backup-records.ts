@@ -18,6 +18,8 @@ const ENTRY_KINDS = ['write', 'commit', 'finish', 'fold'] as const;
 
 /** The fingerprint of a deletion with which a leader has removed an expired value. Version 0.2.0 neither sets nor reads it. */
 export const EXPIRED = 1;
+/** The fingerprint of a put that may have acquired a lease. Nodes before protocol 9 do not set it. */
+export const ACQUIRED = 2;
 
 /** The content of one key, or a change of it. */
 export interface BackupRow {
@@ -30,7 +32,7 @@ export interface BackupRow {
   readonly name: string;
   readonly codec: number;
   readonly value: Uint8Array;
-  /** A checksum of the stored row, which tells apart rows of equal version. In a change, 0 or `EXPIRED`. */
+  /** A checksum of the stored row, which tells apart rows of equal version. In a change, 0, `EXPIRED` or `ACQUIRED`. */
   readonly fingerprint: number;
   /** The index of the log entry that wrote the row or made the change. */
   readonly version: number;

@@ -1,7 +1,9 @@
 /** Converts stored rows and log entries to the records that a backup receives (wire/protocol/backup-records.ts). */
 
 import { NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
+import { LEASE_TTL_MS_MAX } from '../../../common/limits.ts';
 import {
+  ACQUIRED,
   type BackupEntry,
   type BackupRow,
   EXPIRED,
@@ -55,6 +57,12 @@ function describe(partition: number, { command }: Entry): Pick<BackupEntry, 'kin
   return { kind: 'finish', links: [prepare, { partition: home, index: command.commitIndex, writes: true }] };
 }
 
+function changeFingerprint({ command, timestamp }: Entry): number {
+  if (command.kind === 'expireKeys') return EXPIRED;
+  if (command.kind !== 'put' || command.condition.kind !== 'absent' || command.expiresAt === 0) return 0;
+  return command.expiresAt - timestamp <= LEASE_TTL_MS_MAX ? ACQUIRED : 0;
+}
+
 /**
  * Encodes an entry for the archive, with its idempotency record if `records` is set. Returns null if it has neither such a
  * record nor a key in `range`, unless it is part of a commit.
@@ -65,7 +73,7 @@ export function packArchiveEntry(
   { range, records }: { readonly range: KeyRange; readonly records: boolean },
 ): Uint8Array | null {
   const { index, timestamp } = entry;
-  const fingerprint = entry.command.kind === 'expireKeys' ? EXPIRED : 0;
+  const fingerprint = changeFingerprint(entry);
   const rows = effects
     .filter(({ key }) => isWithin(key, range) || (records && isRecordKey(key)))
     .map(({ key, stored, touched }) =>

@@ -1,0 +1,154 @@
+/**
+ * Decides which lost transactions an import leaves out (docs/reference/standby.md#lost-writes). The new primary is in use:
+ * its leases have other holders, it delivers messages again, and programs have repeated their calls there.
+ * INVARIANT: a transaction is accepted only if it is whole, and all transactions that it follows were imported.
+ */
+import { nameOf } from '../../client/features/index.ts';
+import { toLatin1 } from '../../common/bytes.ts';
+import { crc32c } from '../../common/crc32c.ts';
+import { LOAD_LEASE_PREFIX, managedIn } from '../../common/managed-keyspaces.ts';
+import { CODEC_COUNTER } from '../../common/text.ts';
+import { TRANSACTION_MARKER_PREFIX } from '../../wire/protocol/index.ts';
+import type { Row } from './export-row.ts';
+import type { LostTransaction, MarkedRow } from './lost-input.ts';
+import type { TargetFlags } from './target-keyspace.ts';
+
+const LOCK_PREFIXES = ['@lock:', '@fence:', LOAD_LEASE_PREFIX];
+
+/** Why transactions are left out, and what the user can do. */
+export const CAUSES = {
+  incomplete: 'some of their lines were removed, damaged or moved. To import them, use the original lines',
+  selector: 'they also wrote to other keyspaces. To import them, omit --from-keyspace',
+  lease:
+    'they took, renewed or released locks, leases or similar short-lived keys, which may have other holders by now. Nothing is to be done',
+  queue:
+    'they changed queues, which have moved on. Messages whose completion was lost are delivered again. Repeat the calls that sent messages',
+  group: "they changed consumer groups, whose offsets belong to the former primary. Handle each group's gap",
+  repeated: 'programs have repeated them here with the same idempotency key. Nothing is to be done',
+  retry:
+    'they are increments with idempotency keys, and a retry would count twice. Repeat the calls, or import the file again 24 hours after them',
+  changed:
+    'their keys have changed here since the promotion, and are counters, expire, or may hold the result of a retry. Compare the values, and write what is missing',
+  dependent:
+    'they overwrote keys of transactions that were left out or removed, and may contain their effects. Compare the values, and write what is missing',
+  refused: 'the cluster has refused them, for the reasons above. Write them in smaller parts',
+} as const;
+
+/** Why a transaction is left out. */
+export type Cause = keyof typeof CAUSES;
+
+/** What the cluster has under a key. */
+export interface Present extends Pick<Row, 'value' | 'codec' | 'expiresAt'> {
+  /** False only if the value is certainly from before the promotion. */
+  readonly mayBeNew: boolean;
+}
+
+function hasPrefix({ key }: Row, prefix: string): boolean {
+  return toLatin1(key.subarray(0, prefix.length)) === prefix;
+}
+
+/** Returns whether a row belongs to a lock, or to the lease of a load. */
+export function isLockRow(row: Row): boolean {
+  return LOCK_PREFIXES.some((prefix) => hasPrefix(row, prefix));
+}
+
+/** Returns whether a row records the idempotency key of a transaction. */
+export function isMarker(row: Row): boolean {
+  return row.lost === 'put' && hasPrefix(row, TRANSACTION_MARKER_PREFIX);
+}
+
+/** Returns a number that tells apart the contents of a key. A deletion has -1. */
+export function digestOf({ value, codec, lost }: Pick<Row, 'value' | 'codec' | 'lost'>): number {
+  return lost === 'delete' ? -1 : crc32c(value, codec);
+}
+
+function nameOfRow({ keyspace, key }: MarkedRow): string {
+  return nameOf(keyspace, key);
+}
+
+function messagingKindOf({ keyspace }: MarkedRow): 'queue' | 'group' | null {
+  const kind = managedIn(keyspace)?.kind ?? null;
+  return kind === 'collection' ? null : kind;
+}
+
+/** Returns why a transaction is left out whatever the cluster has, or null. */
+export function whyUnsafe(
+  { rows, isWhole }: LostTransaction,
+  { fromKeyspace }: TargetFlags,
+  now: number,
+): Cause | null {
+  if (!isWhole) return 'incomplete';
+  if (rows.some((row) => row.origin.kind === 'lease' || isLockRow(row))) return 'lease';
+  const messaging = rows.find((row) => row.keyspace !== fromKeyspace && messagingKindOf(row) !== null);
+  if (messaging !== undefined) return messagingKindOf(messaging);
+  if (fromKeyspace !== undefined && rows.some(({ keyspace }) => keyspace !== fromKeyspace)) return 'selector';
+  const countsAgain = ({ codec, origin }: MarkedRow): boolean =>
+    codec === CODEC_COUNTER && (origin.onceUntil ?? 0) > now;
+  return rows.some(countsAgain) ? 'retry' : null;
+}
+
+/** Judges the transactions of one file. Call `survey` with all of them, and then `whyLeftOut` with each in its order. */
+export class LostRules {
+  /** The keys that a retry or a redelivery may have written on the new primary. */
+  readonly #contested = new Set<string>();
+  /** The ids of the transactions that this run or an earlier one has imported. */
+  readonly #imported = new Set<string>();
+  /** The digests of what the import has last written to each key. */
+  readonly #written = new Map<string, number>();
+
+  /** Notes the ids of the transactions that earlier runs have imported. */
+  noteReceipts(ids: Iterable<string>): void {
+    for (const id of ids) this.#imported.add(id);
+  }
+
+  /** Notes the keys of a transaction that can take effect on the new primary without the import. */
+  survey({ rows, isWhole }: LostTransaction): void {
+    const mayRecur = (row: MarkedRow): boolean =>
+      row.origin.kind === 'once' || isMarker(row) || messagingKindOf(row) !== null;
+    if (!isWhole || rows.some(mayRecur)) for (const row of rows) this.#contested.add(nameOfRow(row));
+  }
+
+  isImported({ id }: LostTransaction): boolean {
+    return this.#imported.has(id);
+  }
+
+  /** Notes that the cluster has a transaction, from this run or an earlier one. */
+  noteImported({ id, rows }: LostTransaction): void {
+    this.#imported.add(id);
+    for (const row of rows) this.#written.set(nameOfRow(row), digestOf(row));
+  }
+
+  /**
+   * Returns why each of some transactions is left out, or null if it is to be imported with the others. They have passed
+   * `whyUnsafe`. `presentOf` returns what the cluster has before them. This method changes nothing.
+   */
+  whyLeftOut(
+    transactions: readonly LostTransaction[],
+    presentOf: (row: MarkedRow) => Present | null,
+  ): (Cause | null)[] {
+    const [accepted, ownKeys] = [new Set<string>(), new Set<string>()];
+    const isMissing = (id: string | undefined): boolean =>
+      id !== undefined && !accepted.has(id) && !this.#imported.has(id);
+    return transactions.map(({ id, rows }) => {
+      const others = rows.filter((row) => !ownKeys.has(nameOfRow(row)));
+      if (others.some((row) => isMarker(row) && presentOf(row) !== null)) return 'repeated';
+      if (rows.some(({ origin }) => isMissing(origin.follows))) return 'dependent';
+      if (others.some((row) => this.#mustKeep(row, presentOf(row)))) return 'changed';
+      accepted.add(id);
+      for (const row of rows) ownKeys.add(nameOfRow(row));
+      return null;
+    });
+  }
+
+  /** Returns whether a row would overwrite a newer value that is more than a plain one. */
+  #mustKeep(row: MarkedRow, present: Present | null): boolean {
+    const name = nameOfRow(row);
+    const written = this.#written.get(name);
+    const isTouch = row.origin.kind === 'touch';
+    if (present === null) return isTouch && written === undefined;
+    if (written === undefined ? !present.mayBeNew : written === digestOf(present)) return false;
+    // Any value that expires may be a lease.
+    if (isTouch || present.expiresAt !== 0 || present.codec === CODEC_COUNTER) return true;
+    return this.#contested.has(name) || managedIn(row.keyspace) !== null;
+  }
+}
