@@ -17,6 +17,7 @@ export {
   type ReadHistory,
   type RequestOptions,
   readCluster,
+  readHeldMoment,
   readHistory,
 } from './capture/index.ts';
 export * from './changes/index.ts';
@@ -27,6 +28,7 @@ export {
   DamagedFileError,
   DESCRIPTOR_FILE,
   filesOf,
+  joinPeriods,
   type Manifest,
   mapOfList,
   openForReading,

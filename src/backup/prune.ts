@@ -103,7 +103,9 @@ export async function prune(
   const segments = catalog.segments
     .slice(0, -1)
     .filter(({ until }) => !archive.some((period) => period.from <= until && until <= period.until));
-  const clockChanges = catalog.clockChanges.filter(({ until }) => archive.every(({ from }) => until < from));
+  const clockChanges = [...catalog.clockChanges, ...catalog.lapses].filter(({ until }) =>
+    archive.every(({ from }) => until < from),
+  );
   const files = [...data, ...segments, ...clockChanges];
   const namesOf = (list: readonly { name: string }[]): string[] => list.map(({ name }) => name);
   if (!isDryRun) {

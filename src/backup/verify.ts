@@ -35,6 +35,8 @@ export interface Verification {
   readonly backups: { readonly backup: Manifest; readonly isRestorable: boolean }[];
   /** The periods in which every moment can be restored. */
   readonly periods: Period[];
+  /** The periods in which a standby did not hold its primary's moments. */
+  readonly lapses: readonly Period[];
   /** The backup and the time of the latest state that can be restored. Undefined if no backup is intact. */
   readonly latest: Pick<Span, 'backup' | 'until'> | undefined;
   /** The latest time of which the target has a trace. */
@@ -86,6 +88,7 @@ export async function verify(repository: Repository, options: VerifyOptions = {}
       isRestorable: inspection.isIntact(backup),
     })),
     periods,
+    lapses: catalog.lapses,
     latest,
     newestTime,
   };

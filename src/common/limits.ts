@@ -580,6 +580,8 @@ export const BACKUP_LAYERS_MAX = 30;
 export const BACKUP_REQUEST_TIMEOUT_MS = 60_000;
 /** How often the service stores the changes that it has read. With the upload, it keeps the lag below 10 s. */
 export const BACKUP_ARCHIVE_INTERVAL_MS = 5_000;
+/** The archive of a standby that is further behind its primary does not count as having that moment. A link needs about 1 s. */
+export const BACKUP_STANDBY_LAG_MS = 5_000;
 /** How often the service stores a segment while nothing changes. It stays well below ARCHIVE_LAG_WARNING_MS. */
 export const BACKUP_IDLE_INTERVAL_MS = 30_000;
 /** How long a stopping service archives the last writes. Docker kills a process after 10 s, and `deploy`'s units after 15 s. */

@@ -8,6 +8,7 @@
 import { randomBytes } from 'node:crypto';
 import { minOf } from '../../common/arrays.ts';
 import { assert, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import type { Holding } from '../../common/link-history.ts';
 import {
   DESCRIPTOR_FILE,
   decodeSegment,
@@ -15,6 +16,7 @@ import {
   formatOf,
   listSegments,
   nameClockChange,
+  nameLapse,
   nameSegment,
   orDamage,
   type Period,
@@ -27,6 +29,7 @@ import type { ClusterReader, RequestOptions } from './cluster-reader.ts';
 import { LogFollower } from './log-follower.ts';
 import { HistoryLostError, positionsAfter } from './log-position.ts';
 import { type SettledCut, settledCut } from './settled-cut.ts';
+import { LapseFinder } from './standby.ts';
 
 /** How long a segment waits for the settings, which cannot be read while there is no controller. */
 const SETTINGS_WAIT_MS = 500;
@@ -43,6 +46,8 @@ export interface ArchiverOptions extends RequestOptions {
   /** How often a segment is stored while nothing changes. By default, `intervalMs`. */
   readonly idleIntervalMs?: number;
   readSettings(): Promise<unknown>;
+  /** Resolves with what the cluster holds as a standby, or with null. Without it, the archive's steps alone tell that. */
+  readHolding?(): Promise<Holding | null>;
   /** Is called when no moment after `until` can be restored before the next backup. */
   onHistoryLost(reason: string, until: number): void;
   /** Is called when the target has lost the newest segment, and so may have lost backups too. */
@@ -51,7 +56,7 @@ export interface ArchiverOptions extends RequestOptions {
   onClockChanged?(period: Period): void;
 }
 
-/** A segment that has been encoded and is not yet stored, with the clock change that must be recorded before it. */
+/** A segment that has been encoded and is not yet stored, with the periods that must be recorded before it. */
 interface PendingSegment {
   readonly name: SegmentName;
   readonly previous: string | null;
@@ -59,6 +64,7 @@ interface PendingSegment {
   readonly format: number;
   readonly until: number;
   readonly clockChange: Period | null;
+  readonly lapse: Period | null;
 }
 
 /** Why the archive cannot be continued, and the time up to which it is complete. */
@@ -91,6 +97,9 @@ export class Archiver {
   #settingsProblem: RingkeepError | null = null;
   /** Why the newest stored segment cannot be continued. A poll has shown it for the segment `last`. */
   #loss: HistoryLostError | null = null;
+  #lapses = new LapseFinder(null, 0);
+  /** The last lapse that this process has recorded. */
+  #lapse: Period | null = null;
   /** The newest stored segment of this process's chain. Null before the first step. */
   last: SegmentName | null = null;
   /** The cluster's time up to which that segment is complete. */
@@ -107,6 +116,14 @@ export class Archiver {
   /** The cluster's time in Unix ms, or null while it is unknown. */
   get clusterTime(): number | null {
     return this.#follower?.clusterTime ?? null;
+  }
+
+  /** If the archive ends in a lapse of a standby: when that began, and what the standby holds. */
+  get openLapse(): { readonly from: number; readonly holding: Holding } | null {
+    const { holding } = this.#lapses;
+    return holding && this.#lapse && this.#lapse.until >= this.until
+      ? { from: this.#lapse.from, holding }
+      : null;
   }
 
   /** What has kept the last step from reading a partition or the settings. */
@@ -186,7 +203,11 @@ export class Archiver {
 
   /** Reads the new changes. Resolves with null if the chain has ended. */
   async #poll(signal: AbortSignal, spreadMs: number): Promise<LogFollower | null> {
-    this.#follower ??= await this.#open(signal);
+    if (this.#follower === null) {
+      const holding = (await this.#options.readHolding?.()) ?? null;
+      this.#follower = await this.#open(signal);
+      this.#lapses = new LapseFinder(holding, this.#pending?.until ?? this.until);
+    }
     const follower = this.#follower;
     await this.#storePending();
     assert(this.last !== null, 'a chain has a stored segment before a poll releases entries');
@@ -239,7 +260,15 @@ export class Archiver {
     const name = nameSegment(until, 1, randomId(), this.#writer);
     const segment = follower.take();
     const bytes = encodeSegment(segment);
-    this.#pending = { name, previous: null, bytes, format: formatOf(segment), until, clockChange: null };
+    this.#pending = {
+      name,
+      previous: null,
+      bytes,
+      format: formatOf(segment),
+      until,
+      clockChange: null,
+      lapse: null,
+    };
     this.last = null;
     this.#beganAt ??= until;
     this.#loss = null;
@@ -256,7 +285,8 @@ export class Archiver {
     if (clockChange !== null) this.#options.onClockChanged?.(clockChange);
     const name = nameSegment(Math.max(until, namedUntil), sequence + 1, chain, this.#writer);
     const bytes = encodeSegment({ ...segment, previous, settings });
-    this.#pending = { name, previous, bytes, format: formatOf(segment), until, clockChange };
+    const lapse = this.#lapses.add(segment);
+    this.#pending = { name, previous, bytes, format: formatOf(segment), until, clockChange, lapse };
     await this.#storePending();
   }
 
@@ -284,15 +314,30 @@ export class Archiver {
 
   async #storePending(): Promise<void> {
     if (this.#pending === null) return;
-    const { name, previous, bytes, format, until, clockChange } = this.#pending;
+    const { name, previous, bytes, format, until, clockChange, lapse } = this.#pending;
     await this.#checkTargetHas(previous);
     if (clockChange !== null) await this.#repository.writeJson(nameClockChange(clockChange), {});
+    if (lapse !== null) await this.#recordLapse(lapse);
     await this.#repository.write(name.name, bytes, format);
     // The target may have been unmounted during the write.
     await this.#checkTargetHas(previous);
     this.last = name;
     this.until = until;
     this.#pending = null;
+  }
+
+  /** Stores the record of a lapse. If that continues the last one, it replaces that record. */
+  async #recordLapse({ from, until }: Period): Promise<void> {
+    const last = this.#lapse !== null && from <= this.#lapse.until ? this.#lapse : null;
+    if (last !== null && until <= last.until) return;
+    const lapse = { from: Math.min(from, last?.from ?? from), until };
+    await this.#repository.writeJson(nameLapse(lapse), {});
+    this.#lapse = lapse;
+    if (last === null) return;
+    // A target that refuses deletions keeps both records, which does no harm.
+    await this.#repository.target.delete([nameLapse(last)]).catch((error: unknown) => {
+      if (!(error instanceof RingkeepError)) throw error;
+    });
   }
 
   /** Rejects if the target has lost the segment `previous`. The next step then continues after the newest one that is left. */

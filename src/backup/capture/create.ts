@@ -37,6 +37,7 @@ import { type ClusterReader, clusterTimeOf, type LogPage, type RequestOptions } 
 import { LogFollower } from './log-follower.ts';
 import { HistoryLostError, isRolledBackSince } from './log-position.ts';
 import { type CopyContext, PartitionCopy } from './partition-copy.ts';
+import type { HeldMoment } from './standby.ts';
 
 /** How often a backup starts again from its own progress, because the log that it followed was lost. */
 const ATTEMPTS_MAX = 5;
@@ -60,6 +61,8 @@ export interface CreateOptions extends RequestOptions {
   readonly bytesPerSecond?: number;
   /** Reads the users, roles and settings. */
   readSettings(): Promise<unknown>;
+  /** Works like `readHeldMoment`. Without it, the cluster is taken to hold its own writes. */
+  readHeldMoment?(options: RequestOptions): Promise<HeldMoment | null>;
   /** Returns the newest stored segment of the caller's own chain. By default, the archive is listed. */
   anchor?(): string | null;
   /** Receives a function that tells the progress, at the start of each attempt. */
@@ -304,10 +307,14 @@ class Attempt {
     const anchor = await this.#chooseAnchor(options);
     let settings = await this.#options.readSettings();
     for (;;) {
+      const held = await this.#options.readHeldMoment?.(options);
       const { cut, time } = await reader.cut(options);
+      // A new copy or a change of roles may have come between that reading and the cut.
+      const isSameCopy = (await this.#options.readHeldMoment?.(options))?.copy === held?.copy;
       const before = settings;
       settings = await this.#options.readSettings();
-      if (JSON.stringify(before) === JSON.stringify(settings)) return { cut, time, anchor, settings };
+      if (isSameCopy && JSON.stringify(before) === JSON.stringify(settings))
+        return { cut, time, ...(held && { primaryTime: held.time }), anchor, settings };
     }
   }
 
@@ -350,7 +357,7 @@ class Attempt {
   }
 }
 
-type Moment = Pick<Manifest, 'cut' | 'time' | 'anchor' | 'settings'>;
+type Moment = Pick<Manifest, 'cut' | 'time' | 'primaryTime' | 'anchor' | 'settings'>;
 
 /**
  * Takes a backup of the cluster, or resumes an interrupted one. It rejects with the errors of the cluster and of the
@@ -362,6 +369,8 @@ export async function createBackup(
   options: CreateOptions,
 ): Promise<Manifest> {
   for (let attempts = 1; ; attempts++) {
+    // An incomplete standby is refused before anything is copied.
+    await options.readHeldMoment?.(options);
     const found = await readBackups(repository);
     const attempt = new Attempt(reader, repository, options, found, await reader.logEnds(options));
     options.onStart?.(() => attempt.progress);

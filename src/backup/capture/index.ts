@@ -15,3 +15,4 @@ export {
   HistoryLostError,
   type LogPosition,
 } from './log-position.ts';
+export { readHeldMoment, readHolding } from './standby.ts';

@@ -5,11 +5,12 @@
  */
 import { mapBounded } from '../../client/features/index.ts';
 import type { Target } from '../targets/index.ts';
-import { type ClockChange, listClockChanges } from './clock-changes.ts';
+import { type ClockChange, clockChangesIn } from './clock-changes.ts';
 import { DamagedFileError } from './envelope.ts';
 import { backupIdOf, filesOf, type Manifest, manifestName, type Unfinished } from './manifest.ts';
 import { type FileRef, isMissing, missingFile, orDamage, type Repository } from './repository.ts';
 import { type Period, parseSegmentName, type SegmentName } from './segment.ts';
+import { type Lapse, lapsesIn } from './standby.ts';
 import { fetchJson } from './unreadable.ts';
 
 /** The file in which `prune` notes `archiveFrom`. */
@@ -46,6 +47,8 @@ export interface Catalog extends Backups {
   readonly archiveFrom: number;
   /** The periods that cannot be restored because the cluster's clock has changed. */
   readonly clockChanges: readonly ClockChange[];
+  /** The periods in which a standby did not hold its primary's moments, sorted by their start. */
+  readonly lapses: readonly Lapse[];
 }
 
 /** Reads the JSON files of a folder. A file that has been deleted since the listing is left out. */
@@ -116,8 +119,9 @@ export async function readCatalog(repository: Repository): Promise<Catalog> {
   const segments = await listSegments(repository.target, backups.backups);
   const pruned = await orDamage(fetchJson<Pick<Catalog, 'archiveFrom'>>(repository, PRUNED_FILE));
   const archiveFrom = pruned instanceof DamagedFileError ? 0 : pruned.archiveFrom;
-  const clockChanges = await listClockChanges(repository.target, segments);
-  return { ...backups, segments, archiveFrom, clockChanges };
+  const records = await repository.target.list('clock-changes/');
+  const clockChanges = clockChangesIn(records, segments);
+  return { ...backups, segments, archiveFrom, clockChanges, lapses: lapsesIn(records) };
 }
 
 /** Returns the chain of the archive that continues a backup, or null. */

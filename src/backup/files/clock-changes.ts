@@ -4,7 +4,6 @@
  * restored. The record is in the file's name, so that a listing is enough.
  * INVARIANT: a record is stored before the segment that has the first change after it.
  */
-import type { Target } from '../targets/index.ts';
 import type { FileRef } from './repository.ts';
 import type { Period, SegmentName } from './segment.ts';
 
@@ -16,12 +15,9 @@ export function nameClockChange({ from, until }: Period): string {
   return `clock-changes/${[from, until].map((time) => String(time).padStart(14, '0')).join('-')}`;
 }
 
-/** Lists the records of a target, sorted by their start. `segments` must be sorted by name. */
-export async function listClockChanges(
-  target: Target,
-  segments: readonly SegmentName[],
-): Promise<ClockChange[]> {
-  return (await target.list('clock-changes/')).flatMap(({ name, bytes }) => {
+/** Returns the records among the files of the folder `clock-changes`. Both lists must be sorted by name. */
+export function clockChangesIn(files: readonly FileRef[], segments: readonly SegmentName[]): ClockChange[] {
+  return files.flatMap(({ name, bytes }) => {
     const [, from, until] = /^clock-changes\/(\d{14})-(\d{14})$/.exec(name) ?? [];
     if (from === undefined) return [];
     // A clock that is set back may have jumped forward before. The doubt begins at that jump.

@@ -9,4 +9,5 @@ export * from './repository.ts';
 export * from './rows.ts';
 export * from './segment.ts';
 export * from './splits.ts';
+export * from './standby.ts';
 export * from './unreadable.ts';

@@ -60,6 +60,8 @@ export interface PartitionCut {
 export interface Manifest extends Copy {
   /** The cluster's time at the cut, in Unix ms. */
   readonly time: number;
+  /** Only for a standby: the backup has all writes that the primary acknowledged before this time, by the primary's clock. */
+  readonly primaryTime?: number;
   /** The ids of backups that were taken earlier, but have a later `time` because the clock was ahead. */
   readonly follows?: readonly string[];
   /** By partition. */

@@ -197,7 +197,8 @@ export class Inspection {
   /** The periods in which every moment can be restored. */
   get periods(): Period[] {
     const periods = this.spans.flatMap((span) => span.periods).sort((a, b) => a.from - b.from);
-    return withoutUncertain(joinPeriods(periods), this.catalog.clockChanges);
+    const { clockChanges, lapses } = this.catalog;
+    return withoutUncertain(joinPeriods(periods), [...clockChanges, ...lapses]);
   }
 
   /** The span that gives the latest state that can be restored. Undefined if no backup is intact. */

@@ -128,6 +128,9 @@ function chooseLatest(inspection: Inspection): RestorePoint {
 
 function chooseUntil(inspection: Inspection, until: number): RestorePoint {
   const { backups, clockChanges } = inspection.catalog;
+  // That time is the one which `list` shows for the backup of a standby.
+  const named = backups.findLast((each) => each.primaryTime === until && inspection.isIntact(each));
+  if (named !== undefined) return chooseBackup(inspection, named.id);
   const change = clockChanges.find((period) => period.from < until && until <= period.until);
   if (change !== undefined) {
     const cause = `the cluster's clock was changed, so the archive cannot tell what came before this moment (${change.name})`;

@@ -7,6 +7,7 @@
  */
 
 import { maxOf } from '../../common/arrays.ts';
+import type { Holding } from '../../common/link-history.ts';
 import { type PartitionMap, parentOf } from '../../common/partition-map.ts';
 import { type BackupEntry, type BackupRow, unpackBackupRows } from '../../wire/protocol/index.ts';
 import {
@@ -25,6 +26,7 @@ import {
 import type { Inspection, ReadSegment } from '../restorable/index.ts';
 import { ChangeSorter, sourceOf } from './change-sorter.ts';
 import { Frontier } from './frontier.ts';
+import { PositionFinder } from './held-moment.ts';
 import { notRestorable, type RestorePoint } from './point.ts';
 import type { Selection } from './selection.ts';
 
@@ -65,6 +67,7 @@ export class RestoredState {
   readonly #options: StateOptions;
   readonly #sorter: ChangeSorter;
   readonly #frontier: Frontier;
+  readonly #positionRow: PositionFinder;
   /** The index up to which each partition's archived entries have been read. */
   readonly #positions: number[];
   /** The partitions that have images. */
@@ -80,6 +83,8 @@ export class RestoredState {
   readonly point: RestorePoint;
   /** The users, roles and settings. */
   settings: unknown;
+  /** What the state holds of a primary. Null unless it is that of a standby. */
+  holding: Holding | null = null;
 
   private constructor(inspection: Inspection, point: RestorePoint, options: StateOptions) {
     this.#inspection = inspection;
@@ -88,6 +93,7 @@ export class RestoredState {
     this.#sorter = new ChangeSorter(options.sortBytes ?? BACKUP_SORT_BYTES);
     this.#positions = point.backup.cut.map(({ index }) => index);
     this.#frontier = new Frontier(this.#positions, point.until);
+    this.#positionRow = new PositionFinder(this.#frontier);
     this.#imageMap = mapOfList(point.backup, point.backup.images);
     this.#subCounters = point.backup.images.map(() => new Map());
     this.#readUntil = point.backup.time;
@@ -108,6 +114,7 @@ export class RestoredState {
       for (const error of point.damage) state.#lose({ error });
       await state.#readBackupLog();
       await state.#readArchive();
+      state.holding = await state.#positionRow.find(inspection.repository, point.backup);
       return state;
     } catch (error) {
       await state.close();
@@ -129,7 +136,7 @@ export class RestoredState {
 
   /**
    * Every write that was acknowledged before this time is included. It is earlier than the point's time if the
-   * archive lacks a part of a transaction.
+   * archive lacks a part of a transaction. For a standby, it is about the writes of the link; see `holding`.
    */
   get time(): number {
     return Math.min(this.point.time, this.#frontier.incompleteFrom ?? Number.POSITIVE_INFINITY);
@@ -155,6 +162,7 @@ export class RestoredState {
 
   #addRows(partition: number, rows: readonly BackupRow[]): void {
     const { selection } = this.#options;
+    this.#positionRow.add(partition, rows);
     const image = ancestorIn(this.#imageMap, partition);
     if (!selection.hasImage(image, this.#imageMap)) return;
     // A version identifies an entry only together with its partition. Changes have no fingerprint, so that field carries it.

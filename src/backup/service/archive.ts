@@ -2,7 +2,7 @@
 import type { RingkeepClient } from '../../client/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { BACKUP_ARCHIVE_INTERVAL_MS, BACKUP_STOP_MS } from '../../common/limits.ts';
-import { Archiver, type ArchiverOptions, type ClusterReader } from '../capture/index.ts';
+import { Archiver, type ArchiverOptions, type ClusterReader, readHolding } from '../capture/index.ts';
 import type { Repository } from '../files/index.ts';
 import { readSettings } from '../settings.ts';
 import type { ServiceOptions } from './options.ts';
@@ -23,6 +23,7 @@ export function createArchiver(
     intervalMs,
     idleIntervalMs: options.idleIntervalMs ?? intervalMs,
     readSettings: () => readSettings(client),
+    readHolding: () => readHolding(client, signal),
     ...events,
     onClockChanged: (period) => {
       const [from, until] = [period.from, period.until].map((time) => new Date(time).toISOString());

@@ -4,7 +4,7 @@
  */
 
 import { backoff } from '../../common/backoff.ts';
-import { createBackup } from '../capture/index.ts';
+import { createBackup, readHeldMoment } from '../capture/index.ts';
 import { readSettings } from '../settings.ts';
 import type { ServiceContext } from './context.ts';
 import type { Inspector } from './inspector.ts';
@@ -66,19 +66,30 @@ export class BackupTask implements Task {
     const isRepair = this.#inspector.view!.isLatestDamaged;
     log.info('backup_started', isRepair ? { reason: 'the newest backup or the archive is damaged' } : {});
     let chain: string | null = null;
-    const { id, isFull, keys, addedBytes, time, anchor } = await createBackup(reader, repository, {
-      signal,
-      timeoutMs,
-      fullBefore: isRepair ? Number.POSITIVE_INFINITY : clock.now - fullEveryMs,
-      ...(bytesPerSecond && { bytesPerSecond }),
-      readSettings: () => readSettings(client),
-      anchor: () => {
-        chain = archiver.last?.chain ?? null;
-        return archiver.last?.name ?? null;
+    const { id, isFull, keys, addedBytes, time, primaryTime, anchor } = await createBackup(
+      reader,
+      repository,
+      {
+        signal,
+        timeoutMs,
+        fullBefore: isRepair ? Number.POSITIVE_INFINITY : clock.now - fullEveryMs,
+        ...(bytesPerSecond && { bytesPerSecond }),
+        readSettings: () => readSettings(client),
+        readHeldMoment: (limits) => readHeldMoment(client, limits),
+        anchor: () => {
+          chain = archiver.last?.chain ?? null;
+          return archiver.last?.name ?? null;
+        },
+        onNote: (note) => log.warn('backup_note', { note }),
       },
-      onNote: (note) => log.warn('backup_note', { note }),
+    );
+    log.info('backup_complete', {
+      id,
+      isFull,
+      keys,
+      addedBytes,
+      moment: new Date(primaryTime ?? time).toISOString(),
     });
-    log.info('backup_complete', { id, isFull, keys, addedBytes, moment: new Date(time).toISOString() });
     archiver.wantedUntil = time;
     this.#staleChain = anchor === null ? chain : null;
     this.count++;

@@ -29,9 +29,11 @@ export class ReportTask implements Task {
     const { targetId: target, everyMs, intervalMs = BACKUP_ARCHIVE_INTERVAL_MS } = options;
     const { base, view } = this.#inspector;
     const times = [view?.archivedUntil ?? 0, ...(base === undefined ? [] : [archiver.until, base.time])];
-    const archivedUntil = maxOf(
-      times.filter((time) => !clock.isFuture(time)),
-      0,
+    const archivedUntil = this.#beforeLapse(
+      maxOf(
+        times.filter((time) => !clock.isFuture(time)),
+        0,
+      ),
     );
     await client.admin.reportBackup(
       {
@@ -46,12 +48,21 @@ export class ReportTask implements Task {
     return Math.min(intervalMs, BACKUP_ARCHIVE_INTERVAL_MS);
   }
 
+  /** Returns the last moment up to `time` that a standby has held. An earlier process may have recorded the start of its lapse. */
+  #beforeLapse(time: number): number {
+    const open = Math.min(time, this.#context.archiver.openLapse?.from ?? time);
+    return this.#inspector.view?.lapses.find(({ from, until }) => from < open && open <= until)?.from ?? open;
+  }
+
   /** The most important current error, even if it may pass. A cluster of version 0.2.0 shows nothing else. */
   get #problem(): string {
     const [error] = BACKUP_TASKS.flatMap((task) => this.#context.tasks.errorOf(task) ?? []);
     if (error !== undefined) return error.message;
     if (this.#inspector.view?.isLatestDamaged)
       return 'the newest backup or the archive is damaged, and a new backup is being taken';
+    const lapse = this.#context.archiver.openLapse;
+    if (lapse !== null)
+      return `${lapse.holding.incomplete ?? 'the standby is behind its primary'}; see \`ringkeep standby status\``;
     return this.#backups.gapFrom === null ? '' : 'history was lost, and a new backup is being taken';
   }
 

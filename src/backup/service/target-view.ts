@@ -3,6 +3,7 @@ import {
   backupIdOf,
   chainOf,
   type DamagedFileError,
+  joinPeriods,
   type Manifest,
   type Period,
   rightlyDated,
@@ -19,6 +20,8 @@ export interface TargetView {
   readonly lastBackupAt: number;
   /** The time of the latest state that can be restored, or 0 if no archive has begun before its backup. */
   readonly archivedUntil: number;
+  /** The records of a standby's lapses. */
+  readonly lapses: readonly Period[];
   /** True if damage has reached the newest backup, or the way to the service's last segment. */
   readonly isLatestDamaged: boolean;
   /** Where such damage makes the restorable history end. Undefined if no backup tells. */
@@ -56,6 +59,7 @@ export function viewOf(
     base,
     lastBackupAt: spans.findLast(({ backup }) => !isFuture(backup.time))?.backup.time ?? 0,
     archivedUntil: latest?.backup.anchor ? latest.until : 0,
+    lapses: joinPeriods(catalog.lapses),
     isLatestDamaged: isNewestDamaged || (base === undefined && backups.some(isOfChain)),
     intactUntil: latest?.until ?? backups[0]?.time,
     problems: inspection.problems,

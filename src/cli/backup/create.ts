@@ -6,12 +6,13 @@ import {
   createBackup,
   type Manifest,
   type Repository,
+  readHeldMoment,
   readSettings,
 } from '../../backup/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { formatBytes } from '../../common/format.ts';
-import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
+import { durationText, formatBytes } from '../../common/format.ts';
+import { BACKUP_STANDBY_LAG_MS, CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
 import {
   declareCommand,
   EXIT,
@@ -44,6 +45,7 @@ async function takeBackup(
     fullBefore: flags.full ? Number.POSITIVE_INFINITY : 0,
     ...omitUndefined({ bytesPerSecond: flags.rate }),
     readSettings: () => readSettings(client),
+    readHeldMoment: (limits) => readHeldMoment(client, limits),
     onStart: (current) => {
       progress = current;
     },
@@ -76,13 +78,19 @@ async function create(
   const { location } = repository.target;
   const summary = summarizeBackup(backup);
   await client.admin
-    .reportBackup({ target: id, location, lastBackupAt: backup.time }, { timeoutMs: CONNECT_TIMEOUT_MS })
+    .reportBackup(
+      { target: id, location, lastBackupAt: backup.primaryTime ?? backup.time },
+      { timeoutMs: CONNECT_TIMEOUT_MS },
+    )
     .catch((error: Error) =>
       note(flags, `warning: \`ringkeep status\` will not show this backup (${error.message})`),
     );
   const text =
     `Stored the ${summary.kind} backup ${summary.id} in ${escapeText(location)}: ` +
-    `${formatKeys(summary.keys)} as of ${summary.time}, ${formatBytes(summary.addedBytes)}.`;
+    `${formatKeys(summary.keys)} as of ${summary.time}${summary.standbyTime ? ' on the primary' : ''}, ${formatBytes(summary.addedBytes)}.`;
+  const lagMs = backup.time - (backup.primaryTime ?? backup.time);
+  if (lagMs > BACKUP_STANDBY_LAG_MS)
+    note(flags, `warning: this standby is ${durationText(lagMs)} behind its primary, and so is the backup`);
   await printResult(flags, { ...summary, location, encrypted: repository.isEncrypted }, text);
   return EXIT.OK;
 }

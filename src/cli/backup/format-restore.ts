@@ -108,10 +108,12 @@ export function describePlan(
   const source = destination === null ? '' : ` of ${describeSource(selection)}`;
   const partitions =
     options.partitions === undefined ? '' : `, partitions ${options.partitions.join(', ')} only`;
-  const age = durationText(Math.max(0, Date.now() - state.time));
+  const held = state.holding?.completeBefore ?? null;
+  const time = held ?? state.time;
+  const age = durationText(Math.max(0, Date.now() - time));
   const lines = [
-    `Restore the state${source} as of ${formatMoment(state.time)} (${age} ago)${partitions}`,
-    `  from the backup ${backup.id}${segments.length > 0 ? ' and the archive' : ''}`,
+    `Restore the state${source} as of ${formatMoment(time)}${held === null ? '' : ' on the primary'} (${age} ago)${partitions}`,
+    `  from the backup ${backup.id}${segments.length > 0 ? ' and the archive' : ''}${state.holding ? ' of a standby' : ''}`,
     `  into ${cluster}:`,
     ...keyspaces
       .slice(0, LISTED_MAX)

@@ -2,6 +2,7 @@
 import {
   type DamagedFileError,
   filesOf,
+  joinPeriods,
   type Manifest,
   type Period,
   type Verification,
@@ -32,7 +33,10 @@ export function formatKeys(count: number): string {
 /** A backup in JSON output. */
 export interface BackupSummary {
   readonly id: string;
+  /** For a standby, the moment of its primary. */
   readonly time: string;
+  /** Only for a standby: when the backup was taken. */
+  readonly standbyTime?: string;
   readonly kind: 'full' | 'incremental';
   readonly keys: number;
   /** The size of the files that the backup has added. */
@@ -43,11 +47,12 @@ export interface BackupSummary {
 
 /** Describes a backup for JSON output. */
 export function summarizeBackup(backup: Manifest): BackupSummary {
-  const { id, time, isFull, keys, addedBytes } = backup;
+  const { id, time, primaryTime, isFull, keys, addedBytes } = backup;
   const totalBytes = filesOf(backup).reduce((sum, { bytes }) => sum + bytes, 0);
   return {
     id,
-    time: formatMoment(time),
+    time: formatMoment(primaryTime ?? time),
+    ...(primaryTime !== undefined && { standbyTime: formatMoment(time) }),
     kind: isFull ? 'full' : 'incremental',
     keys,
     addedBytes,
@@ -71,9 +76,9 @@ export function formatBackups(backups: readonly (BackupSummary & { restorable?: 
   const isVerified = backups[0]!.restorable !== undefined;
   return formatTable([
     ['BACKUP', 'MOMENT', 'KIND', 'KEYS', 'ADDED', 'TOTAL', isVerified ? 'STATE' : ''],
-    ...backups.map(({ id, time, kind, keys, addedBytes, totalBytes, restorable }) => [
+    ...backups.map(({ id, time, standbyTime, kind, keys, addedBytes, totalBytes, restorable }) => [
       id,
-      time,
+      standbyTime === undefined ? time : `${time} on the primary`,
       kind,
       keys.toLocaleString('en'),
       formatBytes(addedBytes),
@@ -81,6 +86,20 @@ export function formatBackups(backups: readonly (BackupSummary & { restorable?: 
       isVerified ? (restorable ? 'intact' : 'DAMAGED') : '',
     ]),
   ]);
+}
+
+/** Describes the lapses of a standby for JSON output, if there are any. */
+export function summarizeLapses(lapses: readonly Period[]): {
+  standbyLapses?: ReturnType<typeof summarizePeriods>;
+} {
+  return lapses.length === 0 ? {} : { standbyLapses: summarizePeriods(joinPeriods(lapses)) };
+}
+
+/** Returns a line for each lapse of a standby. */
+export function formatLapses(lapses: readonly Period[]): string[] {
+  return summarizePeriods(joinPeriods(lapses)).map(
+    ({ from, until }) => `The standby was copying or behind its primary from ${from} to ${until}.`,
+  );
 }
 
 /** Formats the periods that can be restored, and the gaps between them. */

@@ -29,10 +29,12 @@ import {
 } from '../shared/index.ts';
 import {
   formatBackups,
+  formatLapses,
   formatMoment,
   formatPeriods,
   summarizeBackup,
   summarizeDamage,
+  summarizeLapses,
   summarizePeriods,
 } from './format.ts';
 import { parseKeep, readingBackups, type TargetFlags, withTarget } from './options.ts';
@@ -65,12 +67,14 @@ async function list(repository: Repository, flags: TargetFlags): Promise<void> {
     ...problems.map(({ file, problem }) => `The file ${file} ${problem}.`),
     '',
     formatPeriods(inspection),
+    ...formatLapses(catalog.lapses),
     ...(periods.length > 0 ? [`The archive has ${formatBytes(archiveBytes)}.`] : []),
   ];
   const result = {
     backups,
     unfinished,
     periods: summarizePeriods(periods),
+    ...summarizeLapses(catalog.lapses),
     archiveBytes,
     encrypted: repository.isEncrypted,
     problems,
@@ -99,7 +103,7 @@ async function verifyAll(repository: Repository, flags: TargetFlags): Promise<nu
       line = `${formatBar(done / total)}  ${formatBytes(done)}`;
     },
   }).finally(hide);
-  const { files, bytes, periods } = verification;
+  const { files, bytes, periods, lapses } = verification;
   const problems = summarizeDamage(verification.problems);
   const backups = verification.backups.map(({ backup, isRestorable }) => ({
     ...summarizeBackup(backup),
@@ -114,13 +118,14 @@ async function verifyAll(repository: Repository, flags: TargetFlags): Promise<nu
     formatBackups(backups),
     '',
     formatPeriods(verification),
+    ...formatLapses(lapses),
     ...problems.map(({ file, problem }) => `The file ${file} ${problem}.`),
     verdict,
   ];
   const ok = problems.length === 0 && backups.length > 0;
   await printResult(
     flags,
-    { ok, files, bytes, backups, periods: summarizePeriods(periods), problems },
+    { ok, files, bytes, backups, periods: summarizePeriods(periods), ...summarizeLapses(lapses), problems },
     lines.join('\n'),
   );
   if (isUnreadable) return EXIT.UNANSWERED;

@@ -51,6 +51,7 @@ import { describeOccupied, describePlan, describeSource, summarizeLoss } from '.
 import { note, rateOption, readingBackups, type TargetFlags, withTarget } from './options.ts';
 import { resolvePartitions } from './restore-partitions.ts';
 import { damageRefusal, shortfallWarnings } from './restore-shortfall.ts';
+import { refuseIncomplete, standbyWarnings } from './restore-standby.ts';
 import { managedKeyspaceWarnings } from './restore-warnings.ts';
 
 interface RestoreFlags extends ClusterOptions, TargetFlags, SelectionOptions {
@@ -184,6 +185,7 @@ async function restoreState(
 ): Promise<number> {
   const { json, yes, dryRun } = flags;
   const existing = existingKeysOf(flags);
+  if (!flags.salvage) refuseIncomplete(inspection, state);
   checkPlan(plan, state, selection, flags);
   const overwrite = flags.overwriteSettings === true;
   const settings =
@@ -192,7 +194,11 @@ async function restoreState(
       : null;
   const cluster = `${maskUrl(resolveCluster(flags).url)} (cluster ${client.context.cluster.clusterId})`;
   const hasLosses = state.losses.length > 0;
-  const shortfall = [...(await shortfallWarnings(client, inspection, state)), ...selectionWarnings];
+  const shortfall = [
+    ...(await shortfallWarnings(client, inspection, state)),
+    ...standbyWarnings(state),
+    ...selectionWarnings,
+  ];
   const warnings = [
     ...shortfall,
     ...managedKeyspaceWarnings(plan, { selected: selection.options, existing, hasLosses }),
@@ -220,7 +226,12 @@ async function restoreState(
   const { restored, kept, expired } = restore.counts;
   const { keyspaces, versions } = plan;
   const lost = state.losses.map(summarizeLoss);
-  const moment = { backup: state.point.backup.id, time: formatMoment(state.time) };
+  const { holding } = state;
+  const moment = {
+    backup: state.point.backup.id,
+    time: formatMoment(holding?.completeBefore ?? state.time),
+    ...(holding && { standbyTime: formatMoment(state.time) }),
+  };
   const result = {
     ...moment,
     dryRun,
@@ -239,7 +250,7 @@ async function restoreState(
     await print(
       `Restored ${formatKeys(restored)}${kept > 0 ? `, and kept ${formatKeys(kept)} that existed` : ''}.`,
     );
-  return lost.length > 0 ? EXIT.UNDECIDED : EXIT.OK;
+  return lost.length > 0 || holding?.incomplete ? EXIT.UNDECIDED : EXIT.OK;
 }
 
 async function restoreFrom(repository: Repository, flags: RestoreFlags): Promise<number> {

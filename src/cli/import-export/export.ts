@@ -16,6 +16,7 @@ import {
 } from '../../tools/import-export/export-pages.ts';
 import { ExportReader } from '../../tools/import-export/export-reader.ts';
 import type { ExportOutcome, SinkFlags } from '../../tools/import-export/export-writer.ts';
+import { watchStandby } from '../../tools/import-export/standby-export.ts';
 import {
   declareCommand,
   EXIT,
@@ -107,8 +108,10 @@ async function writeExport(
     }
   }
   try {
+    const findStandbyWarning = await watchStandby(client);
     const outcome = await sink.write(chunks, client.context.cluster.clusterId);
-    return { outcome, rows: position.rows, warning: reader.warning };
+    const warning = [await findStandbyWarning(), reader.warning].filter(Boolean).join('; ') || undefined;
+    return { outcome, rows: position.rows, warning };
   } catch (error) {
     const advice = rightsAdvice(flags);
     if (advice === null || !(error instanceof RingkeepError) || error.code !== 'PERMISSION_DENIED')

@@ -348,6 +348,11 @@ export class RingkeepClient extends DefaultKeyspace {
     );
   }
 
+  /** @internal For `ringkeep export`. Resolves with null if no endpoint sends the topology. */
+  recentTopology(): ReturnType<ReturnType<typeof recentTopologyOf>> {
+    return this.#recentTopology();
+  }
+
   /**
    * Reads the pages of one partition in key order. Each page is linearizable, but together they do not form a
    * snapshot.

@@ -1,0 +1,39 @@
+/** Says which moment of its primary the restored state of a standby holds, and refuses an incomplete one. */
+import { type Inspection, optionFor, type RestoredState } from '../../backup/index.ts';
+import { durationText } from '../../common/format.ts';
+import { BACKUP_STANDBY_LAG_MS } from '../../common/limits.ts';
+import { invalidArgument } from '../shared/index.ts';
+import { formatMoment } from './format.ts';
+
+/** Throws INVALID_ARGUMENT if a state is that of an incomplete copy. The message names the last complete one. */
+export function refuseIncomplete(inspection: Inspection, { holding, time }: RestoredState): void {
+  if (!holding?.incomplete) return;
+  const nearest = inspection.nearestBefore(time);
+  const advice =
+    nearest && nearest.time < time
+      ? `the nearest earlier moment is ${optionFor(nearest)}`
+      : 'choose another moment with --until or --backup';
+  throw invalidArgument(
+    `${formatMoment(time)} cannot be restored, because the backed-up standby was copying then, and may lack any key; ${advice}, and --salvage restores this one as it is`,
+  );
+}
+
+/** Returns the warning about the state of a standby that is incomplete, or far from the moment that was asked for. */
+export function standbyWarnings({ holding, time, point }: RestoredState): string[] {
+  if (holding === null) return [];
+  const { completeBefore } = holding;
+  if (completeBefore === null)
+    return [
+      'Warning: the backed-up standby was copying, so this state may lack any key and any part of a transaction.',
+    ];
+  const [held, wanted] = [formatMoment(completeBefore), formatMoment(time)];
+  if (time - completeBefore > BACKUP_STANDBY_LAG_MS)
+    return [
+      `Warning: at ${wanted}, the backed-up standby was ${durationText(time - completeBefore)} behind its primary. This state may lack all writes since ${held}.`,
+    ];
+  return completeBefore > point.until + BACKUP_STANDBY_LAG_MS && point.segments.length > 0
+    ? [
+        `Warning: this state has the primary's writes up to ${held}, because the standby's clock was behind. Choose an earlier moment to leave them out.`,
+      ]
+    : [];
+}
