@@ -1,6 +1,7 @@
 /** Finds out which moment of its primary a standby holds, for its backups and its archive. */
 import { getStored } from '../../client/features/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
+import { pushAll } from '../../common/arrays.ts';
 import { asBuffer } from '../../common/bytes.ts';
 import { isReadOnly, NO_ROLE } from '../../common/cluster-role.ts';
 import { RingkeepError } from '../../common/errors.ts';
@@ -77,11 +78,11 @@ export class LapseFinder {
       for (const { timestamp, rows } of unpackBackupEntries(entries)) {
         const row = rows.find(({ name }) => name === POSITION_NAME);
         if (row === undefined) continue;
-        lapses.push(...this.#advance(timestamp));
+        pushAll(lapses, this.#advance(timestamp));
         this.holding = holdingOf(row);
       }
     }
-    lapses.push(...this.#advance(until));
+    pushAll(lapses, this.#advance(until));
     return lapses.length === 0 ? null : { from: lapses[0]!.from, until: lapses.at(-1)!.until };
   }
 

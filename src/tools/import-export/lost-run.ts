@@ -5,6 +5,7 @@
 import { type KeyspaceContext, nameOf } from '../../client/features/index.ts';
 import type { Ack } from '../../client/index.ts';
 import type { Attempt } from '../../client/transactions/index.ts';
+import { pushAll } from '../../common/arrays.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { managedIn } from '../../common/managed-keyspaces.ts';
 import { invalidArgument } from '../shared/index.ts';
@@ -199,7 +200,7 @@ export class LostRun {
       if (!isRefusal(error)) throw error;
       if (transactions.length > 1) {
         causes = [];
-        for (const transaction of transactions) causes.push(...(await this.#commit([transaction])));
+        for (const transaction of transactions) pushAll(causes, await this.#commit([transaction]));
         return causes;
       }
       this.#noteBad(badLineOf(transactions[0]!.lines[0]!, error));

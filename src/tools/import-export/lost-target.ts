@@ -11,6 +11,7 @@ import { CODEC_TAGS, type StoredEntry } from '../../client/calls/index.ts';
 import { getStored, type KeyspaceContext, scanStored } from '../../client/features/index.ts';
 import type { Ack } from '../../client/index.ts';
 import { type Attempt, runToCommit } from '../../client/transactions/index.ts';
+import { pushAll } from '../../common/arrays.ts';
 import { asBuffer } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { LOST_RECEIPT_MS, TTL_MS_MAX } from '../../common/limits.ts';
@@ -87,7 +88,7 @@ export class Receipts {
     const receipts = new Receipts(context, prefix);
     for await (const { key, value } of scanStored({ ...context, name: RECEIPTS_KEYSPACE }, prefix, {})) {
       receipts.#next = Math.max(receipts.#next, Number(String(key).slice(prefix.length)) + 1);
-      receipts.imported.push(...JSON.parse(asBuffer(value.value).toString()));
+      pushAll(receipts.imported, JSON.parse(asBuffer(value.value).toString()));
     }
     return receipts;
   }
