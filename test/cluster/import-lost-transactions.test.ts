@@ -207,6 +207,23 @@ describe('idempotency keys', () => {
     await add(us, 'late');
     expect(await us.getMany(['early', 'late'])).toEqual([1, 1]);
   });
+
+  it('of plain writes neither count twice nor undo what has followed a retry', async () => {
+    const writeAll = async (db: RingkeepClient, suffix: string): Promise<void> => {
+      await db.increment(`count:${suffix}`, 10, { idempotencyKey: 'count' });
+      await db.put(`value:${suffix}`, 'first', { idempotencyKey: 'value' });
+    };
+    const { us, lines, causes } = await lose(async (eu) => {
+      for (const suffix of ['early', 'late']) await writeAll(eu, suffix);
+    });
+    expect(lines).toHaveLength(4);
+    await writeAll(us, 'early');
+    await us.put('value:early', 'second');
+    expect(await causes()).toEqual({ retry: 2, changed: 1 });
+    expect(await us.getMany(['value:early', 'value:late'])).toEqual(['second', 'first']);
+    await writeAll(us, 'late');
+    expect(await us.getMany(['count:early', 'count:late'])).toEqual([10, 10]);
+  });
 });
 
 describe('an edited file', () => {
