@@ -1,5 +1,6 @@
 /** Implements `TestRegionLinks` with the real services. The methods are documented in link-api.ts. */
 import { isRecord } from '../client/calls/index.ts';
+import { findReadObstacle } from '../client/shared/index.ts';
 import { REQUEST_TIMEOUT_MS_MAX } from '../common/limits.ts';
 import { checkRegionNames, type Member, membershipOf, passBarrier, runRegionService } from '../link/index.ts';
 import type { TestCluster } from './api.ts';
@@ -93,9 +94,9 @@ export class RegionLinks implements TestRegionLinks {
       const lists = await Promise.all(this.#members.map((member) => membershipOf(member, signal)));
       const [membership] = lists;
       const hasJoined = this.#members.every(
-        ({ name }, at) =>
+        ({ name, id }, at) =>
           lists[at]?.self === name &&
-          !lists[at].isJoining &&
+          findReadObstacle(lists[at], id) === null &&
           membership?.regions.some(({ source }) => source === name),
       );
       if (!membership || !hasJoined) return 'the regions to find each other';

@@ -1,120 +1,15 @@
 /** Tests the service of regions: cleaning, joining and removal. Each test decides when the cleaners run. */
 import { describe, expect, it, vi } from 'vitest';
-import type { RingkeepClient } from '../../src/client/index.ts';
-import {
-  addStandby,
-  clean,
-  type Member,
-  membershipOf,
-  passBarrier,
-  removeRegions,
-  runRegionService,
-  Target,
-} from '../../src/link/index.ts';
+import { addStandby, removeRegions, Target } from '../../src/link/index.ts';
 import { scopeOf } from '../../src/link/regions/membership.ts';
 import { linkRegions, linkStandby } from '../../src/testing/index.ts';
-import {
-  clusterWithShortLog,
-  loseLog,
-  memberOf,
-  recordingLog,
-  runService,
-  signal,
-  temporaryCluster,
-} from '../support/linked-pair.ts';
+import { clusterWithShortLog, loseLog, memberOf, signal, temporaryCluster } from '../support/linked-pair.ts';
+import { RegionWorld } from '../support/region-world.ts';
 import { soon } from '../support/wait.ts';
-
-const NEVER_MS = 3_600_000;
-
-/** Regions whose services a test starts and stops singly. A region without its service receives nothing. */
-class World {
-  readonly lines: string[] = [];
-  readonly #log = recordingLog(this.lines);
-  readonly urls = new Map<string, string>();
-  readonly #members = new Map<string, Member>();
-  readonly #stops = new Map<string, () => Promise<void>>();
-
-  static async start(...names: string[]): Promise<World> {
-    const world = new World();
-    for (const name of names) world.urls.set(name, (await temporaryCluster()).url);
-    await world.serveAll();
-    return world;
-  }
-
-  member(name: string): Member {
-    if (!this.#members.has(name)) this.#members.set(name, memberOf(name, this.urls.get(name)!));
-    return this.#members.get(name)!;
-  }
-
-  db(name: string): RingkeepClient {
-    return this.member(name).client;
-  }
-
-  #others(name: string): string[] {
-    return [...this.urls.keys()].filter((other) => other !== name);
-  }
-
-  run(name: string, stopped: AbortSignal): Promise<void> {
-    const [local, ...peers] = [name, ...this.#others(name)].map((each) =>
-      memberOf(each, this.urls.get(each)!),
-    );
-    return runRegionService(local!, peers, { cleanEveryMs: NEVER_MS, log: this.#log, signal: stopped });
-  }
-
-  async stop(name: string): Promise<void> {
-    await this.#stops.get(name)?.();
-  }
-
-  async serve(name: string): Promise<void> {
-    await this.stop(name);
-    this.#stops.set(
-      name,
-      runService((stopped) => this.run(name, stopped)),
-    );
-  }
-
-  async serveAll(): Promise<void> {
-    for (const name of this.urls.keys()) await this.serve(name);
-    await this.settle();
-  }
-
-  settle(): Promise<void> {
-    const members = [...this.urls.keys()].map((name) => this.member(name));
-    return soon(async () => {
-      const lists = await Promise.all(members.map((member) => membershipOf(member, signal)));
-      const [membership] = lists;
-      expect(lists.filter((list) => list?.isJoining)).toEqual([]);
-      expect(membership?.regions.map(({ name }) => name)).toEqual(
-        expect.arrayContaining([...this.urls.keys()]),
-      );
-      await passBarrier(members, membership!, 60_000, signal);
-    });
-  }
-
-  clean(name: string, stopped = signal): Promise<number> {
-    return clean(
-      this.member(name),
-      this.#others(name).map((other) => this.member(other)),
-      stopped,
-    );
-  }
-
-  /** Resolves with the value of the key `k` in each region. */
-  values(): Promise<unknown[]> {
-    return Promise.all([...this.urls.keys()].map((name) => this.db(name).shared('s').get('k')));
-  }
-
-  /** Writes the key `k` in a region, and waits until the region `to` shows the result. */
-  async write(name: string, value: unknown, to: string): Promise<void> {
-    const shared = this.db(name).shared('s');
-    await (value === undefined ? shared.delete('k') : shared.put('k', value));
-    await soon(async () => expect(await this.db(to).shared('s').get('k')).toBe(value));
-  }
-}
 
 describe('cleaning', () => {
   it('removes a tombstone only after the value that it covers, and lets later writes win', async () => {
-    const world = await World.start('eu', 'us');
+    const world = await RegionWorld.start('eu', 'us');
     await world.write('eu', 1, 'us');
     await world.write('us', undefined, 'eu');
     expect([await world.clean('us'), await world.clean('eu')]).toEqual([0, 1]);
@@ -129,7 +24,7 @@ describe('cleaning', () => {
   });
 
   it('waits for a region that lacks the covering write, and spares a row that was rewritten meanwhile', async () => {
-    const world = await World.start('eu', 'us', 'ap');
+    const world = await RegionWorld.start('eu', 'us', 'ap');
     await world.write('eu', 1, 'us');
     await world.stop('ap');
     await world.write('us', 2, 'eu');
@@ -172,7 +67,7 @@ describe('regions', () => {
   });
 
   it('copy again by themselves after a gap, and count each add once', async () => {
-    const [world, short] = [new World(), await clusterWithShortLog(100_000)];
+    const [world, short] = [new RegionWorld(), await clusterWithShortLog(100_000)];
     world.urls.set('eu', short.url('r1')).set('us', (await temporaryCluster()).url);
     await world.serveAll();
     await world.db('eu').shared('s').add('n', 2);
@@ -192,7 +87,7 @@ describe('regions', () => {
   });
 
   it('agree on the last writes of a removed region, which can join again under a new name', async () => {
-    const world = await World.start('eu', 'us', 'ap');
+    const world = await RegionWorld.start('eu', 'us', 'ap');
     await world.write('ap', 'early', 'eu');
     await world.stop('eu');
     await world.db('ap').shared('s').add('n', 7);
@@ -208,7 +103,8 @@ describe('regions', () => {
     await soon(() => expect(world.db('ap').shared('s').put('k', 'after')).rejects.toThrow(/was removed/));
 
     world.urls.set('ap2', world.urls.get('ap')!).delete('ap');
-    await world.serve('ap2');
+    await expect(world.run('ap2', signal)).rejects.toThrow(/would discard .*: add 100 to "n" in s/);
+    await world.serve('ap2', { discardsWrites: true });
     await soon(() => expect(world.db('ap2').shared('s').get('k')).rejects.toThrow(/ap2 is still copying/));
     await world.serveAll();
     expect(await world.values()).toEqual(['late', 'late', 'late']);
@@ -219,7 +115,7 @@ describe('regions', () => {
   });
 
   it('prefer the copy of an heir to an older one when the heir is removed too', async () => {
-    const world = await World.start('a', 'b', 'c', 'x');
+    const world = await RegionWorld.start('a', 'b', 'c', 'x');
     for (let count = 0; count < 200; count++) await world.db('x').put('raises the indexes of x', count);
     await world.write('x', 1, 'c');
     for (const name of ['b', 'c']) await world.stop(name);
@@ -237,7 +133,7 @@ describe('regions', () => {
   });
 
   it('forget a mistaken peer of which nothing was copied, and do not remove one without force', async () => {
-    const [world, staging] = await Promise.all([World.start('eu'), World.start('us')]);
+    const [world, staging] = await Promise.all([RegionWorld.start('eu'), RegionWorld.start('us')]);
     world.urls.set('us', staging.urls.get('us')!);
     await world.serve('eu');
     await soon(() =>
@@ -249,7 +145,7 @@ describe('regions', () => {
   });
 
   it('keep the writes of a region when an empty cluster appears under its name', async () => {
-    const world = await World.start('eu', 'us');
+    const world = await RegionWorld.start('eu', 'us');
     await world.write('us', 1, 'eu');
     world.urls.set('us', (await temporaryCluster()).url);
     for (const name of ['eu', 'us']) await world.serve(name);
@@ -268,7 +164,7 @@ describe('regions', () => {
   });
 
   it('refuse a new name, a standby, and the salting of a shared counter', async () => {
-    const world = await World.start('eu');
+    const world = await RegionWorld.start('eu');
     await world.write('eu', 1, 'eu');
     world.urls.set('europe', world.urls.get('eu')!).delete('eu');
     await expect(world.run('europe', signal)).rejects.toThrow(/is region eu, and cannot be renamed/);

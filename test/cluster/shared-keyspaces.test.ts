@@ -414,9 +414,11 @@ it('reads and writes the golden samples, and refuses newer formats', async () =>
   const client = other.connect({ codec: 'json' });
   const hexAt = async (keyspace: string, key: string): Promise<string> =>
     Buffer.from((await getStored(client.keyspace(keyspace).context, key, {})).value).toString('hex');
-  await client.keyspace('@regions').put('members', golden.membership);
-  await writeMembership(client.context, (await readMembership(client.context, {}))!, {});
-  expect(await client.keyspace('@regions').get('members')).toEqual(golden.membership);
+  for (const membership of [{ ...golden.membership, ...golden.closed }, golden.membership]) {
+    await client.keyspace('@regions').put('members', membership);
+    await writeMembership(client.context, (await readMembership(client.context, {}))!, {});
+    expect(await client.keyspace('@regions').get('members')).toEqual(membership);
+  }
   for (const [region, hex] of Object.entries<string>(golden.rows)) {
     const [codec, value] = [CODEC_TAGS.msgpack, Buffer.from(hex, 'hex')];
     expect(Buffer.from(encodeRow(decodeRow(region, { codec, value }))).toString('hex')).toBe(hex);

@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { REGION_PREFIX } from '../../src/common/managed-keyspaces.ts';
 import type { Actor } from './actor.ts';
-import { type Action, type Copy, collect, onDoubt, type World } from './world.ts';
+import { type Action, type Copy, collect, ignoring, onDoubt, type World } from './world.ts';
 
 const LISTS = ['a', 'b', 'c'];
 /** Keys that are only written together. */
@@ -16,8 +16,6 @@ const REWRITE_PAUSE_MS = 300;
 export interface Region {
   readonly name: string;
   clientOf(actor: Actor): RingkeepClient;
-  /** Returns whether it has copied a peer's rows again since a time. Meanwhile it may show old rows and parts of transactions. */
-  hasCopiedSince?(time: number): boolean;
 }
 
 interface RegionState extends Region {
@@ -45,8 +43,6 @@ export class SharedData {
   /** The items of all updates that may have taken effect. */
   readonly #written = new Set<string>();
   #additionsMax = 0;
-  /** True once the pair was written during a copy, after which its keys may have different conflicts. */
-  #mayPairDiffer = false;
 
   constructor(world: World, regions: readonly Region[]) {
     this.#world = world;
@@ -77,10 +73,9 @@ export class SharedData {
 
   /** Checks the lists of the named region, or of any. */
   async read(actor: Actor, name?: string): Promise<void> {
-    const [region, began] = [this.#draw(actor, name), performance.now()];
+    const region = this.#draw(actor, name);
     const before = [...region.items];
     const shown = await readItems(region.clientOf(actor), actor.chance(0.5));
-    if (region.hasCopiedSince?.(began)) return;
     const lost = before.filter((item) => !shown.includes(item));
     this.#expect(lost.length === 0, `${region.name} has lost the items ${lost}`);
     for (const item of shown) region.items.add(item);
@@ -92,7 +87,8 @@ export class SharedData {
   }
 
   async inspect({ db, label, isMoment }: Copy): Promise<void> {
-    if (isMoment) await this.#readPair(db, { name: label });
+    // A backup of a region that was copying does not answer.
+    if (isMoment) await this.#readPair(db, { name: label }).catch(ignoring('NOT_READY'));
   }
 
   /** Waits until all writes have arrived everywhere, and checks that the regions agree on a state that has them. */
@@ -150,32 +146,26 @@ export class SharedData {
     this.#world.history.expect(holds, 'wrong shared value', text);
   }
 
-  async #readPair(db: RingkeepClient, { name, hasCopiedSince }: Omit<Region, 'clientOf'>): Promise<unknown> {
-    const began = performance.now();
+  async #readPair(db: RingkeepClient, { name }: Pick<Region, 'name'>): Promise<unknown> {
     const pair = await db.transaction((tx) =>
       Promise.all(PAIR.map((key) => tx.shared('pair').getEntry(key))),
     );
-    if (!this.#mayPairDiffer && !hasCopiedSince?.(began))
-      this.#expect(
-        isDeepStrictEqual(pair[0], pair[1]),
-        `${name} has a part of a transaction: ${JSON.stringify(pair)}`,
-      );
+    this.#expect(
+      isDeepStrictEqual(pair[0], pair[1]),
+      `${name} has a part of a transaction: ${JSON.stringify(pair)}`,
+    );
     return pair;
   }
 
   async #writePair(actor: Actor): Promise<void> {
     const [region, value] = [this.#draw(actor), actor.chance(0.4) ? null : actor.id()];
-    const [db, began] = [region.clientOf(actor), performance.now()];
+    const db = region.clientOf(actor);
     await this.#readPair(db, region);
-    await db
-      .transaction((tx) => {
-        for (const key of PAIR)
-          if (value === null) tx.shared('pair').delete(key);
-          else tx.shared('pair').put(key, value);
-      })
-      .finally(() => {
-        if (region.hasCopiedSince?.(began)) this.#mayPairDiffer = true;
-      });
+    await db.transaction((tx) => {
+      for (const key of PAIR)
+        if (value === null) tx.shared('pair').delete(key);
+        else tx.shared('pair').put(key, value);
+    });
   }
 
   /** Waits until every region has all that `from` has written. A transaction arrives after everything that it has read. */

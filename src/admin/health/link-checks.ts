@@ -52,8 +52,8 @@ function regionAdvice({ direction, peer }: LinkStatus): Advice {
     unblock: '`ringkeep region status` shows what each link waits for.',
     repair:
       direction === 'in'
-        ? `That region was rolled back, and must be removed: run ${remove}.`
-        : 'This region was rolled back, and must be removed: run `ringkeep region remove THIS_REGION`.',
+        ? `That region has lost data. Run ${remove} here, and then its service under a new name.`
+        : 'This region has lost data. Run `ringkeep region remove THIS_REGION` in another region, and then its service under a new name.',
     retire: `If the region is gone for good, run ${remove}.`,
   };
 }
@@ -97,7 +97,7 @@ function problemOf(link: LinkStatus, isRoleNew: boolean): HealthProblem | null {
       action:
         link.kind === 'standby'
           ? 'Wait for the copy before you read from the standby or promote it.'
-          : 'Wait for the copy. Until then, the receiving region may read older values of shared keys.',
+          : 'Wait for the copy. Until then, shared calls can fail in the receiving region.',
     };
   if (!isLagging) return null;
   return {

@@ -1,10 +1,17 @@
 /** Implements `ringkeep region` and its subcommands. */
 import { type Command, Option } from 'commander';
-import { findWriteObstacle, isActive, readMembership } from '../../client/shared/index.ts';
+import { findReadObstacle, findWriteObstacle, isActive, readMembership } from '../../client/shared/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { LINK_SILENT_MS } from '../../common/limits.ts';
 import { maskUrl } from '../../common/secrets.ts';
-import { awaitsSuccessor, checkRegionNames, removeRegions, runRegionService } from '../../link/index.ts';
+import {
+  awaitsSuccessor,
+  checkRegionNames,
+  describeUnshared,
+  removeRegions,
+  runRegionService,
+  type UnsharedWrite,
+} from '../../link/index.ts';
 import { linksTable } from '../admin/format-links.ts';
 import {
   type ClusterEndpoint,
@@ -36,6 +43,7 @@ interface PeerFlags extends ClusterOptions {
 interface RunFlags extends PeerFlags, ServiceFlags {
   readonly name: string;
   readonly cleanEvery: number;
+  readonly yes: boolean;
 }
 
 interface NamedEndpoint {
@@ -76,8 +84,20 @@ function run(flags: RunFlags): Promise<void> {
   const members = regions.map(({ name, endpoint }) => memberAt(endpoint, flags, name));
   const [local, ...peers] = members;
   const text = `serving region ${flags.name}${peers.length === 0 ? ' without any --peer' : ''}`;
+  const onUnshared = (write: UnsharedWrite): Promise<void> =>
+    printResult(
+      flags,
+      { event: 'unshared_write', ...write },
+      `not shared: ${escapeText(describeUnshared(write))}`,
+    );
   return serve('region', members, flags, text, (log, signal) =>
-    runRegionService(local!, peers, { cleanEveryMs: flags.cleanEvery, log, signal }),
+    runRegionService(local!, peers, {
+      cleanEveryMs: flags.cleanEvery,
+      discardsWrites: flags.yes,
+      onUnshared,
+      log,
+      signal,
+    }),
   );
 }
 
@@ -96,8 +116,9 @@ function status(flags: ClusterOptions): Promise<number> {
     const obstacle = isVacant
       ? `all regions were removed; ${SUCCESSOR_ADVICE}`
       : findWriteObstacle(membership, context.cluster.clusterId);
+    const lack = isVacant ? null : findReadObstacle(membership, context.cluster.clusterId);
     const problem =
-      obstacle ?? (lacksLinks ? 'no controller has reported the links; see `ringkeep status`' : null);
+      obstacle ?? lack ?? (lacksLinks ? 'no controller has reported the links; see `ringkeep status`' : null);
     const notes = regions
       .filter((region) => !isVacant && !isActive(region) && region.name !== self)
       .map(({ name, source }) =>
@@ -113,6 +134,7 @@ function status(flags: ClusterOptions): Promise<number> {
       obstacle === null
         ? `This cluster is region ${self}.${alone}`
         : 'Shared keyspaces are read-only in this cluster.',
+      ...(lack === null ? [] : ['Shared calls fail with NOT_READY.']),
       ...notes,
       ...(problem === null ? [] : [`Problem: ${problem}.`]),
     ];
@@ -171,6 +193,7 @@ export function addRegionCommand(program: Command, setStatus: SetStatus): void {
         .argParser(durationParser('1s', '7d'))
         .default(60_000, '1m'),
     )
+    .option('--yes', 'under a new name, discard the writes that the other regions lack', false)
     .addOption(logLevelOption())
     .addHelpText('after', formatHelp([RUN_EXAMPLE], 'Run it in every region, with all others as peers.'))
     .action(run);

@@ -18,7 +18,7 @@ export * from './membership.ts';
 export { type SharedStep, sharedStep } from './operations.ts';
 export { tryPlainRead } from './plain-read.ts';
 export { RegionList } from './region-list.ts';
-export { decodeRow, isObsolete, isRowKey, type SharedRow } from './rows.ts';
+export { covers, decodeRow, isObsolete, isRowKey, type SharedRow, visibleRows } from './rows.ts';
 export { type PageTransaction, type SharedConflictOptions, scanConflicts, scanEntries } from './scan.ts';
 export { SharedSet } from './set.ts';
 export { type SharedCompute, SharedTransaction } from './shared-transaction.ts';

@@ -6,7 +6,13 @@ import { RingkeepError } from '../../common/errors.ts';
 import { REGION_PREFIX } from '../../common/managed-keyspaces.ts';
 import { type CallOptions, invalid } from '../calls/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
-import { findWriteObstacle, MEMBERSHIP_CACHE_MS, type Membership, readMembership } from './membership.ts';
+import {
+  findReadObstacle,
+  findWriteObstacle,
+  MEMBERSHIP_CACHE_MS,
+  type Membership,
+  readMembership,
+} from './membership.ts';
 
 /** Sends a request with the remaining time and the signal of a call. */
 export type Send = <R>(request: (options: CallOptions) => Promise<R>) => Promise<R>;
@@ -20,7 +26,7 @@ interface Cached<M> {
 /** Calls share only results, so that the timeout or the signal of one cannot fail another. */
 const cachedByClient = new WeakMap<object, Cached<Membership>>();
 
-/** The regions as one call sees them. Methods reject with INVALID_ARGUMENT if the cluster is not a region. */
+/** The regions as one call sees them. Methods reject with INVALID_ARGUMENT if the cluster is not a region, and with NOT_READY if it lacks data. */
 export class RegionList {
   readonly #context: KeyspaceContext;
   readonly #send: Send;
@@ -48,11 +54,9 @@ export class RegionList {
       throw invalid(
         'this cluster is not a region, so it has no shared keyspaces; start `ringkeep region run`, or call linkRegions in a test',
       );
-    if (membership.isJoining)
-      throw new RingkeepError(
-        'NOT_READY',
-        `region ${membership.self} is still copying the other regions; see \`ringkeep region status\``,
-      );
+    const obstacle = findReadObstacle(membership, cluster.clusterId);
+    if (obstacle !== null)
+      throw new RingkeepError('NOT_READY', `${obstacle}; see \`ringkeep region status\``);
     if (validUntil > (cachedByClient.get(cluster)?.validUntil ?? 0))
       cachedByClient.set(cluster, { membership, validUntil });
     return membership;
@@ -61,11 +65,14 @@ export class RegionList {
   /** Calls `read` with the keyspace of every region, and resolves with the results by the name of the region. */
   async readEach<R>(read: (keyspace: string) => Promise<R>): Promise<Map<string, R>> {
     const results = new Map<string, R>();
-    for (;;) {
-      const unread = (await this.#current()).regions.filter(({ name }) => !results.has(name));
-      if (unread.length === 0) return results;
-      const replies = await Promise.all(unread.map(async ({ name }) => read(REGION_PREFIX + name)));
-      for (const [at, { name }] of unread.entries()) results.set(name, replies[at]!);
+    for (let readVersion = 0; ; ) {
+      const { regions, version } = await this.#current();
+      // Under another version, the replies may be from the middle of a copy that has ended since.
+      if (version === readVersion) return results;
+      const replies = await Promise.all(regions.map(async ({ name }) => read(REGION_PREFIX + name)));
+      results.clear();
+      for (const [at, { name }] of regions.entries()) results.set(name, replies[at]!);
+      readVersion = version;
     }
   }
 

@@ -1,11 +1,12 @@
 /** Waits until every region has all that any region had written when the wait began. */
 import { isDeepStrictEqual } from 'node:util';
 import { checkSignal, pause } from '../../backup/index.ts';
-import { isActive, type Membership, type Region, regionNamed } from '../../client/shared/index.ts';
+import { isActive, type Membership, type Region } from '../../client/shared/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { hasPassed, type LinkPosition } from '../../common/link-position.ts';
-import { indexesOf, type Member, stateOf, Target } from '../stream/index.ts';
+import { indexesOf, type Member, Target } from '../stream/index.ts';
 import { membershipOf, scopeOf } from './membership.ts';
+import { followsSource } from './readiness.ts';
 
 const POLL_MS = 100;
 
@@ -21,9 +22,7 @@ export async function followingPosition(
   signal: AbortSignal,
 ): Promise<LinkPosition> {
   const position = await new Target(member, scopeOf(region)).read(signal);
-  const source = regionNamed(membership, region.source ?? '');
-  if (position !== null && position.source === source?.clusterId && stateOf(position) === 'following')
-    return position;
+  if (followsSource(position, membership, region)) return position!;
   throw notReady(`${member.name} is not following the writes of ${region.name} yet`);
 }
 

@@ -126,5 +126,7 @@ class CleaningPass {
 /** Passes once over the rows that the local region is the source of, and resolves with the number deleted. Rejects with RingkeepError. */
 export async function clean(local: Member, peers: readonly Member[], signal: AbortSignal): Promise<number> {
   const membership = await membershipOf(local, signal);
-  return membership === null ? 0 : new CleaningPass(local, peers, membership, signal).run();
+  return membership === null || membership.loss !== undefined
+    ? 0
+    : new CleaningPass(local, peers, membership, signal).run();
 }

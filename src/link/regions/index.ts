@@ -4,3 +4,4 @@ export { clean } from './cleaner.ts';
 export { awaitsSuccessor, membershipOf } from './membership.ts';
 export { removeRegions } from './remove.ts';
 export { checkRegionNames, runRegionService } from './service.ts';
+export { describeUnshared, type UnsharedWrite } from './unshared-writes.ts';

@@ -1,23 +1,24 @@
 /**
- * Decides how a cluster becomes a region, which peers it accepts, and where the links between regions keep their positions.
+ * Decides which peers a region accepts, and where the links between regions keep their positions.
  * INVARIANT: a region's name stands for one cluster, for good. Another cluster under that name would replace its rows everywhere.
  */
 
-import { invalid } from '../../client/calls/index.ts';
+import { isDeepStrictEqual } from 'node:util';
 import {
   findWriteObstacle,
   isActive,
+  isOwnMembership,
   type Membership,
   type Region,
   readMembership,
   regionNamed,
   writeMembership,
 } from '../../client/shared/index.ts';
-import { pushAll } from '../../common/arrays.ts';
 import type { LinkedCluster } from '../../common/cluster-role.ts';
+import { RingkeepError } from '../../common/errors.ts';
 import { REGIONS_MAX } from '../../common/limits.ts';
 import { REGION_PREFIX, REGIONS_KEYSPACE } from '../../common/managed-keyspaces.ts';
-import { type Member, type Scope, Target, usedKeyspaces } from '../stream/index.ts';
+import { type Member, type Scope, Target } from '../stream/index.ts';
 
 /** Returns the scope of the link that copies the rows of a region. */
 export function scopeOf({ name }: Pick<Region, 'name'>): Scope {
@@ -49,83 +50,29 @@ export async function registerPeers(local: Member, membership: Membership): Prom
   if (ids(regions) !== ids(local.role.regions)) await local.changeRole({ regions });
 }
 
-/** Resolves with whether a peer says that a region was removed, which that region need not have heard. */
-async function isRemovedAt(peers: readonly Member[], name: string, signal: AbortSignal): Promise<boolean> {
-  const answers = await Promise.all(peers.map((peer) => membershipOf(peer, signal).catch(() => null)));
-  return answers.some((answer) =>
-    answer?.regions.some((region) => region.name === name && !isActive(region)),
-  );
-}
-
 /** Returns whether all regions were removed in this cluster, so that it takes over their rows under its next name. */
 export function awaitsSuccessor({ regions }: Membership): boolean {
   return regions.every(({ source }) => source === null);
 }
 
-/** Rejects with INVALID_ARGUMENT unless a cluster can take its new name without hiding rows that no peer would bring back. */
-async function checkNewName(
-  local: Member,
-  known: Membership,
-  peers: readonly Member[],
-  signal: AbortSignal,
-): Promise<void> {
-  const [{ name }, { self, regions }] = [local, known];
-  const obstacle = findWriteObstacle(known, local.id);
-  if (regionNamed(known, name) !== undefined) {
-    if (awaitsSuccessor(known)) throw invalid(`region ${name} was removed; run the service under a new name`);
-    throw invalid(
-      obstacle ?? `this cluster is region ${self}, not ${name}; check --name, and --context or --url`,
-    );
-  }
-  if (awaitsSuccessor(known) || (await isRemovedAt(peers, self, signal))) return;
-  if (regions.length === 1 && (await usedKeyspaces(local, scopeOf({ name: self }), signal)).length === 0)
-    return;
-  if (obstacle === null)
-    throw invalid(
-      `this cluster is region ${self}, and cannot be renamed to ${name} unless \`ringkeep region remove ${self}\` has run in a peer`,
-    );
-  const all = [self, ...activePeers(known).map((region) => region.name)].join(' ');
-  throw invalid(
-    `this cluster has the data of region ${self}, and no peer has answered that ${self} was removed; run \`ringkeep region remove ${self}\` ` +
-      `in a region that remains, and name that with --peer. If all regions are lost, run \`ringkeep region remove ${all}\` in this cluster`,
-  );
-}
-
 /**
- * Makes a cluster the region that its name says, unless it is already. Under a new name, it forgets what it knew, and so copies all
- * regions again. If all regions were removed in it, it becomes the source of their rows instead.
- * Rejects with INVALID_ARGUMENT if it cannot have this name.
+ * Stores a change of a membership that was read earlier. The service changes the other fields of the row at any time, so only a
+ * different list of regions rejects with CONFLICT.
  */
-export async function join(
-  local: Member,
-  peers: readonly Member[],
+export async function changeMembership(
+  member: Member,
+  known: Membership,
+  change: (current: Membership) => Partial<Membership>,
   signal: AbortSignal,
 ): Promise<Membership> {
-  const { name, context } = local;
-  if (local.role.kind !== 'none')
-    throw invalid('this cluster is or has a standby, so it cannot also be a region');
-  const known = await membershipOf(local, signal);
-  const regions: Region[] = [{ name, clusterId: local.id, source: name }];
-  if (known !== null) {
-    if (findWriteObstacle(known, local.id) !== null) await registerPeers(local, known);
-    else if (known.self === name) return known;
-    await checkNewName(local, known, peers, signal);
-    for (const region of known.regions)
-      await local.client
-        .keyspace(REGIONS_KEYSPACE)
-        .delete(scopeOf(region).positionKey, { signal, ack: 'quorum' });
-    if (awaitsSuccessor(known))
-      pushAll(
-        regions,
-        known.regions.map((region) => ({ ...region, source: name })),
-      );
+  try {
+    return await writeMembership(member.context, { ...known, ...change(known) }, { signal });
+  } catch (error) {
+    if (!(error instanceof RingkeepError) || error.code !== 'CONFLICT') throw error;
+    const current = await membershipOf(member, signal);
+    if (current?.self !== known.self || !isDeepStrictEqual(current.regions, known.regions)) throw error;
+    return changeMembership(member, current, change, signal);
   }
-  const isJoining = (known !== null && known.regions.length > 1 && !awaitsSuccessor(known)) || undefined;
-  return writeMembership(
-    context,
-    { self: name, regions, isJoining, version: known?.version ?? 0 },
-    { signal },
-  );
 }
 
 /** Forgets a region of which nothing was ever copied, if `peer` is another cluster of that name. A mistyped address leaves one. */
@@ -151,6 +98,8 @@ export function findMismatch(own: Membership, peer: Member, theirs: Membership |
   if (theirs === null) return `${name} is not a region yet; run \`ringkeep region run --name ${name}\` there`;
   if (peer.id === regionNamed(own, own.self)!.clusterId)
     return `the cluster that was given for ${name} is this one, ${own.self}; correct --peer`;
+  if (!isOwnMembership(theirs, peer.id))
+    return `the cluster that was given for ${name} is no region, and only has the data of ${theirs.self}; correct --peer, or run the service there under a new name`;
   if (theirs.self !== name)
     return `the cluster that was given for ${name} is region ${theirs.self}; correct --peer`;
   const claims = [...theirs.regions, { name, clusterId: peer.id }];
@@ -158,7 +107,7 @@ export function findMismatch(own: Membership, peer: Member, theirs: Membership |
     [own, theirs].some((list) => (regionNamed(list, claimed)?.clusterId ?? clusterId) !== clusterId),
   );
   if (replaced !== undefined)
-    return `two different clusters have been region ${replaced.name}; run \`ringkeep region remove ${replaced.name}\`, and give the new cluster another name`;
+    return `two different clusters have been region ${replaced.name}; give the new cluster another name, and if the former one is lost, run \`ringkeep region remove ${replaced.name}\``;
   if (new Set([...own.regions, ...theirs.regions].map((region) => region.name)).size > REGIONS_MAX)
     return `at most ${REGIONS_MAX} regions can share keyspaces, including removed ones`;
   return null;

@@ -6,16 +6,17 @@
  */
 import { invalid } from '../../client/calls/index.ts';
 import {
+  findReadObstacle,
   findWriteObstacle,
   isActive,
   type Membership,
   type Region,
   regionNamed,
-  writeMembership,
 } from '../../client/shared/index.ts';
 import { REGIONS_MAX } from '../../common/limits.ts';
 import { type Member, Target } from '../stream/index.ts';
-import { membershipOf, registerPeers, scopeOf } from './membership.ts';
+import { findOwnLoss, readRecoveries } from './loss.ts';
+import { changeMembership, membershipOf, registerPeers, scopeOf } from './membership.ts';
 
 interface Survivor {
   readonly member: Member;
@@ -46,10 +47,11 @@ async function readSurvivors(
 async function store(survivor: Survivor, changed: readonly Region[], signal: AbortSignal): Promise<void> {
   const { member, membership } = survivor;
   const kept = membership.regions.filter(({ name }) => !changed.some((region) => region.name === name));
-  survivor.membership = await writeMembership(
-    member.context,
-    { ...membership, regions: [...kept, ...changed] },
-    { signal },
+  survivor.membership = await changeMembership(
+    member,
+    membership,
+    () => ({ regions: [...kept, ...changed] }),
+    signal,
   );
 }
 
@@ -74,13 +76,32 @@ async function chooseHeir(
   return { name: best.name, isComplete: best.progress > 0 };
 }
 
+/** Rejects with INVALID_ARGUMENT if a survivor has lost data, which the removal would make final. `force` accepts a sole one. */
+async function checkIntact(survivors: readonly Survivor[], force: boolean): Promise<void> {
+  if (force && survivors.length === 1) return;
+  for (const { member, membership } of survivors) {
+    const loss = findOwnLoss(member, membership, await readRecoveries(member));
+    if (loss === undefined) continue;
+    const { self } = membership;
+    throw invalid(
+      `region ${self} has lost data (${loss}), which the others may have; remove ${self} too, from a region that is intact. ` +
+        'If none is, remove all but one region, and add --force',
+    );
+  }
+}
+
 function checkKnown(names: readonly string[], known: readonly Region[]): void {
   const unknown = names.find((name) => !known.some((region) => region.name === name));
   if (unknown !== undefined) throw invalid(`there is no region ${unknown}; see \`ringkeep region status\``);
 }
 
 /** Removes all regions in a cluster that has their data but is none of them. Resolves with false for any other cluster. */
-async function removeAll(names: readonly string[], member: Member, signal: AbortSignal): Promise<boolean> {
+async function removeAll(
+  names: readonly string[],
+  member: Member,
+  signal: AbortSignal,
+  force: boolean,
+): Promise<boolean> {
   const membership = await membershipOf(member, signal);
   if (membership === null || findWriteObstacle(membership, member.id) === null) return false;
   const { self, regions } = membership;
@@ -89,6 +110,10 @@ async function removeAll(names: readonly string[], member: Member, signal: Abort
   if (active.some((name) => !names.includes(name)))
     throw invalid(
       `${member.name} only has the data of region ${self}; run this in a region that remains, or if none does, remove all of them here: ${active.join(' ')}`,
+    );
+  if (!force && findReadObstacle(membership, member.id) !== null)
+    throw invalid(
+      `${member.name} has only a part of the shared data, because region ${self} was incomplete; use another backup, or add --force to lose the rest`,
     );
   if (regions.length >= REGIONS_MAX)
     throw invalid(
@@ -105,7 +130,7 @@ async function removeAll(names: readonly string[], member: Member, signal: Abort
 /**
  * Removes the regions with these names. `members` must reach all others. Resolves with the heir of each one's rows.
  * That is null if no region remains, and the only member takes them over when it joins. `force` accepts an heir
- * without a complete copy. Rejects with RingkeepError.
+ * without a complete copy, and a sole survivor that has lost data. Rejects with RingkeepError.
  */
 export async function removeRegions(
   names: readonly string[],
@@ -113,7 +138,7 @@ export async function removeRegions(
   signal: AbortSignal,
   force = false,
 ): Promise<Record<string, string | null>> {
-  if (members.length === 1 && (await removeAll(names, members[0]!, signal)))
+  if (members.length === 1 && (await removeAll(names, members[0]!, signal, force)))
     return Object.fromEntries(names.map((name) => [name, null]));
   const survivors = await readSurvivors(names, members, signal);
   const known = survivors.flatMap(({ membership }) => membership.regions);
@@ -127,6 +152,7 @@ export async function removeRegions(
     throw invalid(
       `all remaining regions must take part; add --peer ${missing.name}=URL, or remove ${missing.name} too`,
     );
+  await checkIntact(survivors, force);
   const orphans = [
     ...new Map(known.filter(({ name }) => !isSurvivor(name)).map((region) => [region.name, region])).values(),
   ];

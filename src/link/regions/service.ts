@@ -8,6 +8,8 @@ import { pause } from '../../backup/index.ts';
 import { invalid } from '../../client/calls/index.ts';
 import {
   checkRegionName,
+  findReadObstacle,
+  isOwnMembership,
   MEMBERSHIP_CACHE_MS,
   type Membership,
   type Region,
@@ -21,22 +23,25 @@ import type { Log } from '../../common/log.ts';
 import {
   compareValueLimits,
   describeError,
+  historyIntervalMs,
   LinkTask,
   type Member,
   stateOf,
   Target,
 } from '../stream/index.ts';
 import { clean } from './cleaner.ts';
+import { type JoinOptions, join } from './join.ts';
+import { findLossAt, findOwnLoss, readRecoveries } from './loss.ts';
 import {
   activePeers,
   findMismatch,
   forgetMistaken,
-  join,
   learnFrom,
   membershipOf,
   registerPeers,
   scopeOf,
 } from './membership.ts';
+import { closeForCopy, findJoinObstacle, isNewcomer, type PeerView, reopen } from './readiness.ts';
 
 const TICK_MS = 500;
 /** The tick is shorter for a while after a change, so that regions find each other quickly. */
@@ -44,7 +49,7 @@ const BUSY_TICK_MS = 50;
 const BUSY_MS = 2 * MEMBERSHIP_CACHE_MS;
 
 /** How the service runs. */
-export interface RegionServiceOptions {
+export interface RegionServiceOptions extends JoinOptions {
   /** The rest between two passes of the cleaner, in ms. */
   readonly cleanEveryMs: number;
   readonly log: Log;
@@ -52,12 +57,12 @@ export interface RegionServiceOptions {
 }
 
 /** What was last learned about a peer. */
-interface Peer {
+interface Peer extends PeerView {
   readonly member: Member;
-  /** Its membership, if that matches the local one. */
-  membership: Membership | null;
   /** Why it cannot be used, or a warning. Empty if there is neither. */
   problem: string;
+  /** Why it may have rows of the local region that this one has lost, until that is recorded. */
+  loss?: string | undefined;
 }
 
 /** Throws INVALID_ARGUMENT unless these can be the names of all regions. */
@@ -77,8 +82,10 @@ class RegionService {
   readonly #failure = new AbortController();
   readonly #signal: AbortSignal;
   #membership: Membership | null = null;
-  /** When that membership was first seen, by `performance.now()`. */
+  /** When its list of regions was first seen, by `performance.now()`. */
   #changedAt = performance.now();
+  /** When the cluster's recoveries are read next, by `performance.now()`. */
+  #judgeAt = 0;
   /** The links, by the name of the region whose rows they copy. */
   readonly #tasks = new Map<string, LinkTask>();
   /** The last warning about each subject. */
@@ -87,7 +94,12 @@ class RegionService {
   constructor(local: Member, peers: readonly Member[], options: RegionServiceOptions) {
     this.#local = local;
     this.#members = peers;
-    this.#peers = new Map(peers.map((member) => [member.name, { member, membership: null, problem: '' }]));
+    this.#peers = new Map(
+      peers.map((member) => [
+        member.name,
+        { member, name: member.name, membership: null, isBlank: false, position: null, problem: '' },
+      ]),
+    );
     this.#options = options;
     this.#signal = AbortSignal.any([options.signal, this.#failure.signal]);
   }
@@ -101,6 +113,12 @@ class RegionService {
         () => this.#options.cleanEveryMs,
       ),
       ...[...this.#peers.values()].map((peer) => this.#repeat(() => this.#ask(peer), tickMs)),
+      ...[...this.#peers.values()].map((peer) =>
+        this.#repeat(
+          () => this.#compare(peer),
+          () => Math.max(...[this.#local, peer.member].map(historyIntervalMs)),
+        ),
+      ),
     ]);
     await Promise.all([...this.#tasks.values()].map((task) => task.stop()));
     if (this.#failure.signal.aborted) throw this.#failure.signal.reason;
@@ -124,19 +142,50 @@ class RegionService {
     if (own === null) return;
     if (regionNamed(own, member.name) && !activePeers(own).some(({ name }) => name === member.name)) {
       peer.membership = null;
-      return this.#warn(member.name, `region ${member.name} was removed; omit its --peer`);
+      return this.#warn(member.name, await describeRemoved(own, member, this.#signal));
     }
     try {
       await member.pollRole();
       const theirs = await membershipOf(member, this.#signal);
       const mismatch = findMismatch(own, member, theirs);
+      const copy = new Target(member, scopeOf({ name: own.self }));
+      peer.position = mismatch === null ? await copy.read(this.#signal) : null;
       peer.membership = mismatch === null ? theirs : null;
-      if (theirs?.self === member.name) await forgetMistaken(this.#local, own, member, this.#signal);
+      peer.isBlank = theirs === null && member.role.regions.length === 0;
+      if (theirs?.self === member.name && isOwnMembership(theirs, member.id))
+        await forgetMistaken(this.#local, own, member, this.#signal);
       peer.problem = mismatch ?? (await compareValueLimits(member, this.#local)) ?? '';
     } catch (error) {
       peer.problem = describeError(error);
     }
     this.#warn(member.name, peer.problem);
+  }
+
+  /** Only a peer can show a rollback of the whole cluster. An error is left to the links, which meet and report it too. */
+  async #compare(peer: Peer): Promise<void> {
+    if (peer.membership === null || peer.position === null || this.#membership?.loss !== undefined) return;
+    await findLossAt(peer.member, this.#local, this.#signal).then((loss) => {
+      peer.loss = loss ?? undefined;
+    }, describeError);
+  }
+
+  /** Records a loss of data. A region without peers has no better copy to wait for, so it forgets its loss. */
+  async #judge(own: Membership): Promise<Membership> {
+    const local = this.#local;
+    const peers = activePeers(own).map(({ name }) => this.#peers.get(name));
+    let next: Pick<Membership, 'loss' | 'recoveries'> = {};
+    if (peers.length > 0) {
+      if (own.recoveries !== undefined && performance.now() < this.#judgeAt) return own;
+      const recoveries = await readRecoveries(local);
+      this.#judgeAt = performance.now() + historyIntervalMs(local);
+      const loss = findOwnLoss(local, own, recoveries) ?? peers.find((peer) => peer?.loss)?.loss;
+      next = { loss, recoveries: own.recoveries ?? recoveries };
+    }
+    const { loss, recoveries } = next;
+    if (loss === own.loss && recoveries === own.recoveries) return own;
+    if (loss !== undefined && own.loss === undefined)
+      this.#options.log.error('region_lost_data', { reason: loss });
+    return writeMembership(local.context, { ...own, loss, recoveries }, { signal: this.#signal });
   }
 
   async #tick(): Promise<void> {
@@ -153,15 +202,17 @@ class RegionService {
   async #updateMembership(): Promise<Membership> {
     const [local, signal] = [this.#local, this.#signal];
     await local.pollRole();
-    let own = await join(local, this.#members, signal);
+    let own = await join(local, this.#members, this.#options, signal);
     for (const { member, membership } of this.#peers.values()) {
       const regions = findMismatch(own, member, membership) === null ? learnFrom(own, membership!) : null;
-      if (regions !== null) own = await writeMembership(local.context, { ...own, regions }, { signal });
+      if (regions === null) continue;
+      const isJoining = own.isJoining || (await isNewcomer(local, own, membership!, signal)) || undefined;
+      own = await writeMembership(local.context, { ...own, regions, isJoining }, { signal });
     }
-    if (own.isJoining && this.#hasCopiedAll(own))
-      own = await writeMembership(local.context, { ...own, isJoining: undefined }, { signal });
     await registerPeers(local, own);
-    if (own.version !== this.#membership?.version) {
+    own = await this.#judge(own);
+    own = await reopen(local, own, [...this.#peers.values()], signal);
+    if (!isDeepStrictEqual(own.regions, this.#membership?.regions)) {
       this.#changedAt = performance.now();
       this.#options.log.info('regions_known', { regions: own.regions.map(({ name }) => name) });
     }
@@ -175,19 +226,15 @@ class RegionService {
     return Boolean(position && position.source === task.source.id && stateOf(position) === 'following');
   }
 
-  #hasCopiedAll(own: Membership): boolean {
-    const lists = activePeers(own).map(({ name }) => this.#peers.get(name)?.membership?.regions);
-    const isKnown = lists.length > 0 && lists.every((regions) => isDeepStrictEqual(regions, own.regions));
-    return isKnown && own.regions.every((region) => region.source === own.self || this.#isFollowing(region));
-  }
-
   /** Returns why the rows of a region cannot be copied from its source, or null. */
   #findObstacle({ name, source }: Region, own: Membership): string | null {
+    if (own.loss !== undefined) return findReadObstacle(own, this.#local.id);
     const peer = this.#peers.get(source);
     if (peer === undefined) return `--peer ${source}=URL in the service of ${own.self}`;
     const { member, membership: theirs, problem } = peer;
     if (theirs === null || member.id !== regionNamed(own, member.name)?.clusterId)
       return problem || `an answer from ${source}`;
+    if (theirs.loss !== undefined) return findReadObstacle(theirs, member.id);
     if (!activePeers(theirs).some((region) => region.name === own.self))
       return `--peer ${own.self}=URL in the service of ${source}`;
     return regionNamed(theirs, name)?.source === source ? null : `the end of the removal of ${name}`;
@@ -215,8 +262,34 @@ class RegionService {
     const region = own.regions.find((each) => each.source === peer.name && !this.#isFollowing(each)) ?? peer;
     const task = this.#tasks.get(region.name);
     const { problem = '', membership = null } = this.#peers.get(peer.name) ?? {};
-    if (task !== undefined) task.report(problem || describeDisagreement(own, membership ?? own));
-    else this.#local.reportStopped(peer.clusterId, 'in', this.#findObstacle(region, own) ?? '');
+    const note = problem || describeDisagreement(own, membership ?? own);
+    const isClosed =
+      own.isJoining || own.copying?.some((name) => regionNamed(own, name)?.source === peer.name);
+    if (own.loss !== undefined || membership?.loss !== undefined) this.#reportLoss(peer, own, membership);
+    else if (task === undefined)
+      this.#local.reportStopped(peer.clusterId, 'in', this.#findObstacle(region, own) ?? '');
+    else if (!isClosed || !this.#isFollowing(region)) task.report(note);
+    else {
+      // Operators send programs to a region once its links are `following`.
+      const waitingFor = note || (findJoinObstacle(own, [...this.#peers.values()]) ?? 'the other copies');
+      const report = { state: 'copying', lagMs: 0, waitingFor, isAdvancing: true } as const;
+      void this.#local.report({ ...report, direction: 'in', peerId: peer.clusterId });
+      void task.source.report({ ...report, direction: 'out', peerId: this.#local.id });
+    }
+  }
+
+  /** The gap is on the link that leaves the damaged region, because health advises removing the source of a gap. */
+  #reportLoss({ name, clusterId: peerId }: Region, own: Membership, theirs: Membership | null): void {
+    const local = this.#local;
+    for (const [direction, source, target] of [
+      ['out', own, name],
+      ['in', theirs, own.self],
+    ] as const) {
+      const waitingFor = source?.loss;
+      if (waitingFor !== undefined)
+        void local.report({ peerId, direction, state: 'gap', lagMs: 0, waitingFor, isAdvancing: false });
+      else local.reportStopped(peerId, direction, `the removal of ${target}, which has lost data`);
+    }
   }
 
   #startLink(region: Region, source: Member): LinkTask {
@@ -228,6 +301,7 @@ class RegionService {
       target: new Target(this.#local, scopeOf(region)),
       copiesAgain: true,
       findObstacle,
+      beforeCopying: (signal) => closeForCopy(this.#local, source, region, signal),
       log,
     });
   }
@@ -241,6 +315,16 @@ class RegionService {
   }
 }
 
+async function describeRemoved(own: Membership, peer: Member, signal: AbortSignal): Promise<string> {
+  const theirs = await membershipOf(peer, signal).catch(() => null);
+  const isMutual =
+    theirs?.self === peer.name &&
+    [peer.name, own.self].every((name) => regionNamed(theirs, name)?.source === peer.name);
+  return isMutual
+    ? `${own.self} and ${peer.name} have removed each other, and share no more writes; run the service of one under a new name`
+    : `region ${peer.name} was removed; omit its --peer`;
+}
+
 function describeDisagreement(own: Membership, theirs: Membership): string {
   const differing = [...own.regions, ...theirs.regions].find(
     ({ name }) => !isDeepStrictEqual(regionNamed(own, name), regionNamed(theirs, name)),
@@ -251,7 +335,7 @@ function describeDisagreement(own: Membership, theirs: Membership): string {
 
 /**
  * Runs the service of the region `local` until its signal aborts. The members have the names of their regions. Rejects with
- * RingkeepError INVALID_ARGUMENT if the cluster cannot be this region, or has been removed.
+ * RingkeepError INVALID_ARGUMENT if the cluster cannot be this region, has been removed, or would discard writes without `discardsWrites`.
  */
 export function runRegionService(
   local: Member,

@@ -1,7 +1,7 @@
 /** Makes an empty cluster the standby of another one, and ends that relation. Both can be repeated after an interruption. */
 
 import { invalid } from '../../client/calls/index.ts';
-import { readMembership } from '../../client/shared/index.ts';
+import { readOwnMembership } from '../../client/shared/index.ts';
 import { isLinked, isReadOnly, type LinkedCluster } from '../../common/cluster-role.ts';
 import {
   beginCopy,
@@ -32,7 +32,7 @@ import { checkSecurity } from './settings.ts';
 /** Throws INVALID_ARGUMENT unless `standby` can take over from `primary`, and the other way round. */
 export async function checkPair(primary: Member, standby: Member): Promise<void> {
   if (isReadOnly(primary.role)) throw invalid(`${describeRole(primary)}; --of must name the primary`);
-  if ((await readMembership(primary.context, {})) !== null)
+  if ((await readOwnMembership(primary.context, {})) !== null)
     throw invalid(`${primary.name} is a region that shares keyspaces, so it cannot also have a standby`);
   const difference =
     (await compareValueLimits(primary, standby)) ?? (await compareValueLimits(standby, primary));

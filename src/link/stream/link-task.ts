@@ -32,6 +32,8 @@ export interface LinkTaskOptions {
   readonly copiesAgain: boolean;
   /** Returns why the link must not run from a position, or null. Without a position of its source, it begins a copy. */
   readonly findObstacle: (position: LinkPosition | null) => string | null;
+  /** Is awaited before a run writes rows of a copy. */
+  readonly beforeCopying?: (signal: AbortSignal) => Promise<void>;
   readonly log: Log;
 }
 
@@ -60,7 +62,8 @@ function relationOf({ copy, isRolledBack }: LinkPosition): Relation {
   return isRolledBack ? 'diverged' : 'behind';
 }
 
-function historyIntervalMs({ context }: Member): number {
+/** Returns the time between two readings of a cluster's history, in ms. */
+export function historyIntervalMs({ context }: Member): number {
   return Math.max(HISTORY_MS, HISTORY_MS_PER_PARTITION * context.cluster.partitions);
 }
 
@@ -171,6 +174,7 @@ export class LinkTask {
 
   async #follow(signal: AbortSignal): Promise<string> {
     const { source, target } = this;
+    if (target.position!.copy !== undefined) await this.#options.beforeCopying?.(signal);
     const ending = new AbortController();
     const running = AbortSignal.any([signal, ending.signal]);
     const link = new Link(source, target, running);

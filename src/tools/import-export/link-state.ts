@@ -4,7 +4,7 @@
  */
 import { invalid } from '../../client/calls/index.ts';
 import { getStored, type KeyspaceContext } from '../../client/features/index.ts';
-import { isActive, type Membership, readMembership, regionNamed } from '../../client/shared/index.ts';
+import { isActive, readOwnMembership } from '../../client/shared/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { POSITION_KEY, STANDBY_KEYSPACE } from '../../common/link-position.ts';
 import { belongsToRegions } from '../../common/managed-keyspaces.ts';
@@ -12,23 +12,12 @@ import { escapeText } from '../../common/text.ts';
 
 const GUIDE = 'docs/operate/regions.md#backups-and-exports';
 
-/** Resolves with null unless the cluster is or was a region itself, as opposed to having a region's restored data. */
-async function readOwnMembership(context: KeyspaceContext): Promise<Membership | null> {
-  const membership = await readMembership(context, {}).catch((error: unknown) => {
-    // No service runs with a malformed list, and a restore is the way to repair it.
-    if (error instanceof RingkeepError && error.code === 'DAMAGED') return null;
-    throw error;
-  });
-  const own = membership && regionNamed(membership, membership.self);
-  return own?.clusterId === context.cluster.clusterId ? membership : null;
-}
-
 /** Resolves with the reason for which a command over all keyspaces must leave out those of regions, or null. Rejects like a get. */
 export async function whyRegionsAreKept(context: KeyspaceContext): Promise<string | null> {
   const describe = (reason: string): string =>
     `shared keyspaces (@regions and @region:NAME) stay as they are, because ${reason}; see ${GUIDE}`;
   try {
-    const membership = await readOwnMembership(context);
+    const membership = await readOwnMembership(context, {});
     return membership && describe(`this cluster is region ${escapeText(membership.self)}`);
   } catch (error) {
     if (!(error instanceof RingkeepError) || error.code !== 'PERMISSION_DENIED') throw error;
@@ -45,7 +34,7 @@ export async function refuseLinkedKeyspace(context: KeyspaceContext, keyspace: s
     throw invalid(
       `the keyspace ${keyspace} has the position of this cluster's link, so nothing was changed; use the commands of \`ringkeep standby\``,
     );
-  const membership = belongsToRegions(keyspace) ? await readOwnMembership(context) : null;
+  const membership = belongsToRegions(keyspace) ? await readOwnMembership(context, {}) : null;
   const active = membership?.regions.filter(isActive) ?? [];
   if (active.length > 1 && active.some(({ name }) => name === membership!.self))
     throw invalid(

@@ -27,8 +27,6 @@ export function regions(world: SimulatedWorld): Feature {
     NAMES.map((name) => ({
       name,
       clientOf: (actor) => clients.get(name) ?? actor.db,
-      // A region answers although it is copying. links/known-faults.test.ts shows that.
-      hasCopiedSince: (time) => mesh.hasCopiedSince(name, time),
     })),
   );
 

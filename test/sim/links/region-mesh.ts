@@ -1,8 +1,10 @@
 /** Links sites as regions that share keyspaces, with the production services, and checks every step and every cleaning. */
+import { MEMBERSHIP_KEY, REGIONS_KEYSPACE } from '../../../src/common/managed-keyspaces.ts';
 import { removeRegions, runRegionService } from '../../../src/link/index.ts';
 import { scopeOf } from '../../../src/link/regions/membership.ts';
+import { rowName } from '../../../src/link/stream/rows.ts';
 import { checkCleaning } from '../checks/cleaning-checks.ts';
-import { endsOf } from '../checks/cuts.ts';
+import { contentsAt, endsOf } from '../checks/cuts.ts';
 import type { LinkChecks } from '../checks/link-checks.ts';
 import type { World } from '../world.ts';
 import { operate } from './operator.ts';
@@ -20,6 +22,14 @@ interface MeshLink {
   readonly source: Site;
   readonly target: Site;
   readonly steps: LinkChecks;
+}
+
+const MEMBERSHIP_NAME = rowName(REGIONS_KEYSPACE, Buffer.from(MEMBERSHIP_KEY));
+
+/** Returns whether a site's list of regions permits shared calls. */
+function isOpen({ cluster }: Site): boolean {
+  const row = contentsAt(cluster, endsOf(cluster), (name) => name === MEMBERSHIP_NAME).get(MEMBERSHIP_NAME);
+  return row !== undefined && !JSON.parse(row.content).isJoining;
 }
 
 /** The regions of a simulation. Their services run from the construction on. */
@@ -68,13 +78,15 @@ export class RegionMesh {
     return this.#links.some(({ target, steps }) => target.name === name && !steps.isConsistentSince(time));
   }
 
-  /** Resolves when the chosen links are following, and have all that their sources have committed by now. */
+  /** Resolves when the chosen links have all that their sources have committed by now, and their targets answer. */
   async catchUp(isChosen = (_source: Site, _target: Site): boolean => true): Promise<void> {
     const links = this.#links.filter(({ source, target }) => isChosen(source, target));
     const waits = links.map(({ source: { name, cluster }, target, steps }) => {
       const ends = endsOf(cluster);
-      return waitFor(this.#world, `${target.name} catches up with ${name}`, () =>
-        steps.hasReached(cluster, ends),
+      return waitFor(
+        this.#world,
+        `${target.name} catches up with ${name}`,
+        () => steps.hasReached(cluster, ends) && isOpen(target),
       );
     });
     await Promise.all(waits);

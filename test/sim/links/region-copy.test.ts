@@ -1,4 +1,4 @@
-/** Shows the defects of links that the seeds leave out. Each exclusion names this file. */
+/** Reads a region throughout a slow copy, which the seeds rarely meet. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { ignoring } from '../../model/world.ts';
@@ -41,7 +41,7 @@ describe('a region that copies its peer again after a gap', () => {
         services.start().slowDown(mesh.regions[0]!, 50);
         await waitFor(cluster.world, 'the copy', () => mesh.hasCopiedSince('us', cluster.world.now));
         await waitFor(cluster.world, 'the new values', async () => {
-          await read().catch(ignoring('NOT_READY'));
+          await read().catch((error: unknown) => shown.push(ignoring('NOT_READY')(error) ?? 'closed'));
           return shown.at(-1) === 'new';
         });
       },
@@ -49,7 +49,8 @@ describe('a region that copies its peer again after a gap', () => {
     ),
   );
 
-  it.fails('shows no part of a transaction', () => {
+  it('shows no part of a transaction', () => {
+    expect(shown).toContain('closed');
     expect(shown.filter((values) => values.includes(','))).toEqual([]);
   });
 });
