@@ -94,13 +94,17 @@ export class RegionLinks implements TestRegionLinks {
       const lists = await Promise.all(this.#members.map((member) => membershipOf(member, signal)));
       const [membership] = lists;
       const hasJoined = this.#members.every(
-        ({ name, id }, at) =>
+        ({ name }, at) =>
           lists[at]?.self === name &&
-          findReadObstacle(lists[at], id) === null &&
           membership?.regions.some(({ source }) => source === name),
       );
       if (!membership || !hasJoined) return 'the regions to find each other';
       await passBarrier(this.#members, membership, WAIT_TIMEOUT_MS, signal);
+      // A region reopens only after its links have begun to follow.
+      for (const member of this.#members) {
+        const list = await membershipOf(member, signal);
+        if (list === null || findReadObstacle(list, member.id) !== null) return `${member.name} to answer shared calls`;
+      }
       return null;
     });
   }

@@ -20,7 +20,7 @@ describe('a new region', () => {
     await world.serve('eu');
     const { version } = await soon(async () => {
       const list = (await membershipOf(world.member('eu'), signal))!;
-      expect(list.regions).toHaveLength(2);
+      expect([list.regions.length, list.recoveries]).toEqual([2, []]);
       return list;
     });
     await soon(

@@ -404,6 +404,23 @@ describe('the list of regions', () => {
     });
     expect(await reader.shared('a').get('k')).toBe('us');
   });
+
+  it('makes a slow read start again if a copy may have passed meanwhile', async () => {
+    const other = await otherCluster();
+    const [reader, writer] = [other.connect(), other.connect()];
+    await declareRegions(writer, 'eu', 'us');
+    let isFirst = true;
+    intercept(reader, async (spec, send) => {
+      if (spec.keyspace !== '@region:us' || !isFirst) return send();
+      isFirst = false;
+      const [staleAt, reply] = [performance.now() + MEMBERSHIP_CACHE_MS, await send()];
+      await writer.keyspace('@region:us').increment('a+n', 5);
+      await declareRegions(writer, 'eu', 'us');
+      await soon(async () => expect(performance.now()).toBeGreaterThan(staleAt));
+      return reply;
+    });
+    expect(await reader.shared('a').total('n')).toBe(5);
+  });
 });
 
 it('reads and writes the golden samples, and refuses newer formats', async () => {

@@ -76,13 +76,12 @@ export class RegionWorld {
   settle(): Promise<void> {
     const members = [...this.urls.keys()].map((name) => this.member(name));
     return soon(async () => {
-      const lists = await Promise.all(members.map((member) => membershipOf(member, signal)));
-      const [membership] = lists;
-      expect(lists.filter((list) => list === null || findReadObstacle(list, '') !== null)).toEqual([]);
+      const membership = await membershipOf(members[0]!, signal);
       expect(membership?.regions.map(({ name }) => name)).toEqual(
         expect.arrayContaining([...this.urls.keys()]),
       );
       await passBarrier(members, membership!, 60_000, signal);
+      for (const member of members) expect(findReadObstacle((await membershipOf(member, signal))!, member.id)).toBeNull();
     });
   }
 

@@ -67,11 +67,12 @@ export class RegionList {
     const results = new Map<string, R>();
     for (let readVersion = 0; ; ) {
       const { regions, version } = await this.#current();
-      // Under another version, the replies may be from the middle of a copy that has ended since.
       if (version === readVersion) return results;
-      const replies = await Promise.all(regions.map(async ({ name }) => read(REGION_PREFIX + name)));
-      results.clear();
-      for (const [at, { name }] of regions.entries()) results.set(name, replies[at]!);
+      // Unless a new region explains the new version, the replies may be from the middle of a copy that has ended since.
+      if (regions.every(({ name }) => results.has(name))) results.clear();
+      const unread = regions.filter(({ name }) => !results.has(name));
+      const replies = await Promise.all(unread.map(async ({ name }) => read(REGION_PREFIX + name)));
+      for (const [at, { name }] of unread.entries()) results.set(name, replies[at]!);
       readVersion = version;
     }
   }
