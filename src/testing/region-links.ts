@@ -95,15 +95,15 @@ export class RegionLinks implements TestRegionLinks {
       const [membership] = lists;
       const hasJoined = this.#members.every(
         ({ name }, at) =>
-          lists[at]?.self === name &&
-          membership?.regions.some(({ source }) => source === name),
+          lists[at]?.self === name && membership?.regions.some(({ source }) => source === name),
       );
       if (!membership || !hasJoined) return 'the regions to find each other';
       await passBarrier(this.#members, membership, WAIT_TIMEOUT_MS, signal);
       // A region reopens only after its links have begun to follow.
       for (const member of this.#members) {
         const list = await membershipOf(member, signal);
-        if (list === null || findReadObstacle(list, member.id) !== null) return `${member.name} to answer shared calls`;
+        if (list === null || findReadObstacle(list, member.id) !== null)
+          return `${member.name} to answer shared calls`;
       }
       return null;
     });

@@ -81,7 +81,8 @@ export class RegionWorld {
         expect.arrayContaining([...this.urls.keys()]),
       );
       await passBarrier(members, membership!, 60_000, signal);
-      for (const member of members) expect(findReadObstacle((await membershipOf(member, signal))!, member.id)).toBeNull();
+      for (const member of members)
+        expect(findReadObstacle((await membershipOf(member, signal))!, member.id)).toBeNull();
     });
   }
 

@@ -50,7 +50,7 @@ export async function isNewcomer(
 }
 
 /** Returns what a joining region waits for besides its own copies, or null. A peer that has never answered may have data. */
-export function findJoinObstacle(own: Membership, peers: readonly PeerView[]): string | null {
+function findJoinObstacle(own: Membership, peers: readonly PeerView[]): string | null {
   const silent = peers.find(({ name, isBlank }) => !isBlank && regionNamed(own, name) === undefined);
   if (silent !== undefined) return `an answer from ${silent.name}`;
   for (const { name } of activePeers(own)) {
@@ -60,6 +60,25 @@ export function findJoinObstacle(own: Membership, peers: readonly PeerView[]): s
       return `${name} to follow ${own.self}`;
   }
   return null;
+}
+
+/**
+ * Returns what to report for the link from `source` if the state of its position would mislead, or null. Operators send programs
+ * to a region whose links are `following`, and remove the source of a `gap`.
+ */
+export function describeHeldLink(
+  own: Membership,
+  source: string,
+  position: LinkPosition | null,
+  peers: readonly PeerView[],
+): { readonly state: 'copying' | 'unknown'; readonly waitingFor: string } | null {
+  if (position === null || position.copy !== undefined || position.isRolledBack) return null;
+  if (position.gap !== undefined)
+    return { state: 'unknown', waitingFor: `a new copy, because ${position.gap}` };
+  if (own.isJoining)
+    return { state: 'copying', waitingFor: findJoinObstacle(own, peers) ?? 'the other copies' };
+  const isAwaited = own.copying?.some((name) => regionNamed(own, name)?.source === source);
+  return isAwaited ? { state: 'copying', waitingFor: `${own.self} to reopen` } : null;
 }
 
 /** Closes the local region before rows of `region` are copied from `source`. The position must already say that it is copying. */

@@ -41,7 +41,7 @@ import {
   registerPeers,
   scopeOf,
 } from './membership.ts';
-import { closeForCopy, findJoinObstacle, isNewcomer, type PeerView, reopen } from './readiness.ts';
+import { closeForCopy, describeHeldLink, isNewcomer, type PeerView, reopen } from './readiness.ts';
 
 const TICK_MS = 500;
 /** The tick is shorter for a while after a change, so that regions find each other quickly. */
@@ -262,20 +262,21 @@ class RegionService {
     const region = own.regions.find((each) => each.source === peer.name && !this.#isFollowing(each)) ?? peer;
     const task = this.#tasks.get(region.name);
     const { problem = '', membership = null } = this.#peers.get(peer.name) ?? {};
+    if (own.loss !== undefined || membership?.loss !== undefined)
+      return this.#reportLoss(peer, own, membership);
+    if (task === undefined)
+      return this.#local.reportStopped(peer.clusterId, 'in', this.#findObstacle(region, own) ?? '');
     const note = problem || describeDisagreement(own, membership ?? own);
-    const isClosed =
-      own.isJoining || own.copying?.some((name) => regionNamed(own, name)?.source === peer.name);
-    if (own.loss !== undefined || membership?.loss !== undefined) this.#reportLoss(peer, own, membership);
-    else if (task === undefined)
-      this.#local.reportStopped(peer.clusterId, 'in', this.#findObstacle(region, own) ?? '');
-    else if (!isClosed || !this.#isFollowing(region)) task.report(note);
-    else {
-      // Operators send programs to a region once its links are `following`.
-      const waitingFor = note || (findJoinObstacle(own, [...this.#peers.values()]) ?? 'the other copies');
-      const report = { state: 'copying', lagMs: 0, waitingFor, isAdvancing: true } as const;
-      void this.#local.report({ ...report, direction: 'in', peerId: peer.clusterId });
-      void task.source.report({ ...report, direction: 'out', peerId: this.#local.id });
-    }
+    const held = describeHeldLink(own, peer.name, task.target.position, [...this.#peers.values()]);
+    if (held === null || task.isSpare) return task.report(note);
+    const report = {
+      ...held,
+      waitingFor: note || held.waitingFor,
+      lagMs: 0,
+      isAdvancing: held.state === 'copying',
+    };
+    void this.#local.report({ ...report, direction: 'in', peerId: peer.clusterId });
+    void task.source.report({ ...report, direction: 'out', peerId: this.#local.id });
   }
 
   /** The gap is on the link that leaves the damaged region, because health advises removing the source of a gap. */
