@@ -156,7 +156,10 @@ it('explains mistakes, and works once they are corrected', { timeout: 300_000 },
   await write(us, 'tea');
   const swapped = reader.start('ringkeep region run --name eu --context eu --peer ap=us');
   await expectOutput(swapped, 'given for ap is region us');
-  expect(await reader.ok('region status --context eu')).toContain('region_waiting');
+  expect(await reader.run('region status --context eu')).toMatchObject({
+    status: 1,
+    stdout: expect.stringMatching(/region_waiting.*NOT_READY/s),
+  });
   await swapped.end('SIGINT');
   reader.start('ringkeep region run --name eu --context eu --peer us');
   await soon(

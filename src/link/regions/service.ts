@@ -116,7 +116,7 @@ class RegionService {
       ...[...this.#peers.values()].map((peer) =>
         this.#repeat(
           () => this.#compare(peer),
-          () => Math.max(...[this.#local, peer.member].map(historyIntervalMs)),
+          () => Math.max(historyIntervalMs(this.#local), historyIntervalMs(peer.member)),
         ),
       ),
     ]);
