@@ -32,7 +32,12 @@ export function directTransport(host: string, deps: DirectDeps): SessionConnecto
   return {
     openStream: (address, hello, handlers, options) => openStream(hostOf(address), hello, handlers, options),
     watchTopology: (address, _hello, handlers) =>
-      new TopologyWatch(host, deps.nodes.find(({ id }) => id === hostOf(address))!, handlers, deps),
+      new TopologyWatch(
+        host,
+        deps.nodes.find(({ id }) => id === hostOf(address)),
+        handlers,
+        deps,
+      ),
   };
 }
 
@@ -40,14 +45,15 @@ export function directTransport(host: string, deps: DirectDeps): SessionConnecto
 class TopologyWatch implements Subscription {
   ready = false;
   private readonly host: string;
-  private readonly node: SimNode;
+  /** Undefined for a router, whose watches are not simulated. */
+  private readonly node: SimNode | undefined;
   private readonly handlers: WatchHandlers;
   private readonly deps: DirectDeps;
   private lastSent: Topology | null = null;
   private lastSeenAt: number;
   private ended = false;
 
-  constructor(host: string, node: SimNode, handlers: WatchHandlers, deps: DirectDeps) {
+  constructor(host: string, node: SimNode | undefined, handlers: WatchHandlers, deps: DirectDeps) {
     this.host = host;
     this.node = node;
     this.handlers = handlers;
@@ -74,6 +80,10 @@ class TopologyWatch implements Subscription {
     const { node, host } = this;
     const { network } = this.deps.sessions;
     const { world } = network;
+    if (node === undefined) {
+      this.close();
+      return;
+    }
     const topology = network.reachable(host, node.id) ? node.knownTopology() : null;
     if (topology !== null) this.lastSeenAt = world.now;
     if (!node.running || world.now - this.lastSeenAt > SILENCE_MS) {
