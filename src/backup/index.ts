@@ -5,6 +5,7 @@
 export {
   type BackupProgress,
   ClusterReader,
+  clusterTimeOf,
   createBackup,
   explainReadError,
   findLogBreak,

@@ -526,6 +526,11 @@ export const INDEX_JUMP_GAP = 2 ** 40;
 export const RESTORE_VERSION_MARGIN = INDEX_JUMP_GAP / 2;
 /** The versions of a promoted standby are at least this far above those of its former primary. No term issues so many. */
 export const TERM_VERSION_GAP = INDEX_JUMP_GAP / 4;
+/**
+ * A standby's versions are this many index jumps above its primary's, so they stay higher even if the primary is recovered three
+ * times while the link is down.
+ */
+export const STANDBY_VERSION_GAPS = 4;
 /** The highest index from which a log may jump. The dedup table stores twice an index as a safe integer. */
 export const INDEX_JUMP_FROM_MAX = 2 ** 51;
 /** How long the SDK waits for an index jump by default. A survivor may first have to replay and sync its store. */

@@ -31,6 +31,10 @@ it('reads and writes the positions of format 1', () => {
     [[0, 7]],
     1,
   ]);
+  const { clocks, hasOtherStandbys, promotion } = positions.find((position) => position.clocks)!;
+  const { from, to, until, byClockUntil } = promotion!.shift!;
+  expect([clocks!.leads, clocks!.byClockUntil, hasOtherStandbys]).toEqual([from, byClockUntil, true]);
+  expect([from.ms, to.basePartitions, until]).toEqual([[0, 7199000], 1, [4398046511190]]);
 });
 
 it('refuses a newer format and a foreign value', () => {

@@ -47,6 +47,40 @@ export interface OwnHistory {
   readonly recoveries: Recoveries;
 }
 
+/** How far the logs of a cluster are ahead of its clock (docs/concepts/clocks.md). */
+export interface LogLeads {
+  readonly basePartitions: number;
+  /** By partition. Empty if the leads are unknown. */
+  readonly ms: readonly number[];
+}
+
+/** What a standby knows about the times in its rows, which are in the source's log time. */
+export interface SourceClocks {
+  /** The `time` of the position when this was written. They differ once an older service has written a step. */
+  readonly time: number;
+  readonly leads: LogLeads;
+  /** The rows up to these versions, by the target's partition, have expiry times by the source's clock instead. */
+  readonly byClockUntil?: readonly number[];
+}
+
+/** The plan by which a promotion moves expiry and due times from its former primary's log time to its own. */
+export interface TimeShift {
+  readonly from: LogLeads;
+  readonly to: LogLeads;
+  /** The rows up to these versions, by the promoted cluster's partition, have yet to be shifted. */
+  readonly until: readonly number[];
+  readonly byClockUntil: readonly number[];
+}
+
+/** A promotion to a term. Version 0.3.0 has written only the first two fields. */
+export interface StoredPromotion {
+  readonly term: number;
+  /** Where the cluster's own logs then ended. Null if it was not consistent. */
+  readonly start: LinkPosition | null;
+  readonly areVersionsHigher?: boolean;
+  readonly shift?: TimeShift | undefined;
+}
+
 /** A partition with its modulus, and the cursor of its next page in base64. */
 export type SliceCursor = readonly [partition: number, modulus: number, cursor: string];
 
@@ -74,6 +108,10 @@ export interface LinkPosition {
   readonly term?: number | undefined;
   readonly own?: OwnHistory | undefined;
   readonly copy?: Copy | undefined;
+  /** Only a standby has this field and the next. */
+  readonly clocks?: SourceClocks | undefined;
+  /** True if another cluster may have been promoted in place of the source. */
+  readonly hasOtherStandbys?: boolean | undefined;
   /** Absent if the target may lack any idempotency record. Use it through link/stream/record-state.ts. */
   readonly records?: (RecordCopy & { readonly checksum: number }) | undefined;
   /** When the last full copy began, by the source's clock. */
@@ -82,8 +120,8 @@ export interface LinkPosition {
   readonly gap?: string | undefined;
   /** True if the cause of the gap may have cost the source writes that the target has. */
   readonly isRolledBack?: boolean | undefined;
-  /** Set once the target has been promoted to this term. `start` is where its own logs then ended. */
-  readonly promotion?: { readonly term: number; readonly start: LinkPosition | null } | undefined;
+  /** Set once the target has been promoted. */
+  readonly promotion?: StoredPromotion | undefined;
   /** Set while a former primary undoes its lost writes, which end at these indexes of its own logs, and are saved. */
   readonly rejoin?: { readonly term: number; readonly ends: readonly number[] } | undefined;
 }

@@ -1,5 +1,5 @@
 /** Implements `TestStandbyLink` with the real commands and the real service. The methods are documented in link-api.ts. */
-import { decodeOrBytes } from '../client/calls/index.ts';
+import { decodeOrBytes, invalid } from '../client/calls/index.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { REQUEST_TIMEOUT_MS_MAX } from '../common/limits.ts';
 import { hasPassed } from '../common/link-position.ts';
@@ -27,6 +27,11 @@ interface Side {
   readonly member: Member;
   /** The service's way to this cluster. */
   readonly relay: Relay;
+}
+
+/** A test may have advanced the clock of either cluster. All other questions are refused. */
+function acceptClocks(warning: string): Promise<void> {
+  return warning.startsWith('the clock of ') ? Promise.resolve() : Promise.reject(invalid(warning));
 }
 
 /** A link between two test clusters. */
@@ -124,7 +129,7 @@ export class StandbyLink implements TestStandbyLink {
 
   async promote(): Promise<void> {
     if (this.#isRejoinDue) throwInvalid('the standby was promoted; call rejoin first');
-    await promote(this.#members[1], { signal: this.#services.signal });
+    await promote(this.#members[1], { confirm: acceptClocks, signal: this.#services.signal });
     this.#sides.reverse();
     this.#isRejoinDue = true;
   }

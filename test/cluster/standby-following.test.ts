@@ -137,7 +137,7 @@ describe('a following standby', () => {
     await eu.persist('followed');
     await pair.expectSame();
     await stop();
-    await promote(pair.us, { signal });
+    await promote(pair.us, { confirm: async () => {}, signal });
     await soon(async () =>
       expect(await us.getMany(['copied', 'followed', 'ends'])).toEqual([1, 2, undefined]),
     );

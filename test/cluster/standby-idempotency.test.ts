@@ -44,6 +44,8 @@ async function recordsIn(member: Member): Promise<BackupRow[]> {
 
 /** Resolves with the hash tags that have a record, in order. */
 async function recordedTags(member: Member): Promise<string[]> {
+  // Pages of records do not wait for the parts of the last step.
+  await member.settledEnds(signal);
   return (await recordsIn(member)).map(({ name }) => Buffer.from(addressOf(name).key).toString()).sort();
 }
 

@@ -94,7 +94,7 @@ describe('a promotion', () => {
     await expect(promote(pair.eu, { signal })).rejects.toThrow(/add --force/);
     expect(await promote(pair.eu, { force: true, signal })).toMatchObject({
       term: 3,
-      areVersionsHigher: false,
+      areVersionsHigher: true,
     });
   });
 
@@ -106,7 +106,7 @@ describe('a promotion', () => {
     await expect(rebuilt.add(true)).rejects.toThrow(/only a cluster without links/);
   });
 
-  it('takes a standby that is still copying only by force, and then promises nothing', async () => {
+  it('takes a standby that is still copying only by force, and then promises no writes', async () => {
     const { pair, us } = await startPair();
     await pair.add();
     await expect(promote(pair.eu, { signal })).rejects.toThrow(/only a standby can be promoted/);
@@ -114,7 +114,7 @@ describe('a promotion', () => {
     expect(await promote(pair.us, { force: true, signal })).toEqual({
       term: 2,
       completeBefore: null,
-      areVersionsHigher: false,
+      areVersionsHigher: true,
     });
     await us.put('a', 1);
     expect(await pair.rejoin()).toMatchObject({ lostWrites: 'unknown', copiesEverything: true });

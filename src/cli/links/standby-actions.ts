@@ -167,6 +167,7 @@ export async function promoteStandby(
     { primary: member.name, ...result, completeBefore },
     lines.filter(Boolean).join('\n'),
   );
+  if (result.clockWarning && !flags.json) printNote(`warning: ${escapeText(result.clockWarning)}`);
   if (!result.areVersionsHigher && !flags.json)
     printNote(
       'warning: versions and fencing tokens may be lower than those of the former primary; see docs/reference/standby.md',

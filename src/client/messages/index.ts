@@ -10,5 +10,6 @@ export * from './layout.ts';
 export { asNotApplied, DELAY_SAMPLE_MS_MAX, LogClock, type ShardClocks, shardClocksOf } from './log-clock.ts';
 export { type Outgoing, prepareMessage, type SendOptions } from './outgoing.ts';
 export { type Body, RowEditor } from './row-editor.ts';
+export { shiftQueueRow } from './shifted-rows.ts';
 export * from './steps.ts';
 export { type QueueOptions, queueContext, TransactionQueue } from './transaction-queue.ts';

@@ -7,4 +7,4 @@ export { type Rejoined, rejoin } from './rejoin.ts';
 export { runStandbyService } from './service.ts';
 export { type PairStatus, readPairStatus } from './status.ts';
 export { switchOver } from './switch-over.ts';
-export { raiseVersions } from './versions.ts';
+export { findUnreadyVersions, raiseVersions } from './versions.ts';

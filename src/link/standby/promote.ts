@@ -7,11 +7,13 @@ import { invalid } from '../../client/calls/index.ts';
 import { maxOf, minOf } from '../../common/arrays.ts';
 import { TERM_VERSION_GAP } from '../../common/limits.ts';
 import { copiedPosition, hasMissedTerm, judgeCopy } from '../../common/link-history.ts';
-import type { LinkPosition } from '../../common/link-position.ts';
-import { historyOf, type Member, positionAt, Target } from '../stream/index.ts';
+import type { LinkPosition, StoredPromotion } from '../../common/link-position.ts';
+import { describeError, historyOf, indexesOf, type Member, positionAt, Target } from '../stream/index.ts';
 import { askFirst, type CommandOptions } from './confirmation.ts';
 import { promoteGroups } from './groups.ts';
 import { cancelPromotion, describeRole, reopen } from './roles.ts';
+import { checkClockOfStandby, type PlannedHandOver, planShift, shiftTimes, withOwnClocks } from './times.ts';
+import { raiseForPromotion, raiseForReinstatement } from './versions.ts';
 
 /** The result of a promotion. */
 export interface Promotion {
@@ -20,18 +22,24 @@ export interface Promotion {
   readonly completeBefore: number | null;
   /** False if versions and fencing tokens may be lower than those that the former primary has issued. */
   readonly areVersionsHigher: boolean;
+  /** Present if a wrong clock makes times to live and delays longer. */
+  readonly clockWarning?: string;
 }
 
 interface PromoteOptions extends CommandOptions {
   /** Also promotes a cluster that is not consistent, or that was deposed. */
   readonly force?: boolean;
+  /** Set by a switch-over. */
+  readonly planned?: PlannedHandOver;
   /** The consumer groups that have handled all changes that the cluster has. The others get a gap. */
   readonly drainedGroups?: readonly string[];
 }
 
 function resultOf({ promotion, indexes, time }: LinkPosition): Promotion {
   const { term, start } = promotion!;
-  const areVersionsHigher = start !== null && minOf(start.indexes) > maxOf(indexes) + TERM_VERSION_GAP;
+  const areVersionsHigher =
+    promotion!.areVersionsHigher ??
+    (start !== null && minOf(start.indexes) > maxOf(indexes) + TERM_VERSION_GAP);
   return { term, completeBefore: start && time, areVersionsHigher };
 }
 
@@ -42,48 +50,70 @@ function incompleteError(reason: string): Error {
 }
 
 /** Returns the position of a cluster that is promoted with whatever it has. */
-function forcedPosition({ role }: Member, term: number): LinkPosition {
+function forcedPosition({ role }: Member, promotion: Omit<StoredPromotion, 'start'>): LinkPosition {
   return {
     source: role.primary!.clusterId,
     indexes: [],
     marks: [],
     time: 0,
-    promotion: { term, start: null },
+    promotion: { ...promotion, start: null },
   };
 }
 
 /** Opens a former primary again. Its term skips the one that its successor may have. */
-async function reinstate(member: Member, { force, signal }: PromoteOptions): Promise<Promotion> {
+async function reinstate(member: Member, options: PromoteOptions): Promise<Promotion> {
+  const { force, signal } = options;
   const { kind, term } = member.role;
   if (kind === 'deposed' && !force)
     throw invalid(
       `${describeRole(member)}, and lacks the writes since then; run \`ringkeep standby rejoin\`, or add --force if that cluster is lost`,
     );
+  const areVersionsHigher = kind === 'switching' || (await raiseForReinstatement(member, options));
   const target = new Target(member);
   // After an interrupted rejoin, the position would pass for that of a standby.
   if (
     kind === 'deposed' &&
     copiedPosition({ role: member.role, position: await target.read(signal) }) !== null
   )
-    await target.write(forcedPosition(member, term + 2), [], signal);
+    await target.write(forcedPosition(member, { term: term + 2, areVersionsHigher }), [], signal);
   await (kind === 'switching'
     ? reopen(member)
     : member.changeRole({ kind: 'primary', term: term + 2, primary: null }));
   await member.awaitRole(signal);
-  return { term: member.role.term, completeBefore: null, areVersionsHigher: kind === 'switching' };
+  return { term: member.role.term, completeBefore: null, areVersionsHigher };
+}
+
+/** Raises the versions, and then reads the ends after which the new term begins. */
+async function planPromotion(
+  standby: Member,
+  position: LinkPosition | null,
+  isComplete: boolean,
+  options: PromoteOptions,
+): Promise<Omit<StoredPromotion, 'term'>> {
+  // An interrupted run has shifted some rows, and they must stay after the start.
+  if (position?.promotion?.shift) return position.promotion;
+  const { planned, signal } = options;
+  const areVersionsHigher = await raiseForPromotion(standby, position, {
+    ...options,
+    isPlanned: planned !== undefined,
+  }).catch(async (error: unknown) => {
+    await cancelPromotion(standby).catch(describeError);
+    throw error;
+  });
+  const ends = await standby.settledEnds(signal);
+  const start = withOwnClocks(standby, positionAt(standby, ends), ends);
+  return { start, areVersionsHigher, shift: planShift(isComplete ? position : null, start, planned?.leads) };
 }
 
 /**
  * Does all of a promotion that can be cancelled, under the role that was last read. Resolves with the position that it has
  * stored. Rejects with RingkeepError.
  */
-export async function beginPromotion(
-  standby: Member,
-  { force, drainedGroups = [], signal }: PromoteOptions,
-): Promise<LinkPosition> {
+export async function beginPromotion(standby: Member, options: PromoteOptions): Promise<LinkPosition> {
+  const { force, drainedGroups = [], planned, signal } = options;
   const term = standby.role.term + 1;
   await standby.changeRole({ kind: 'promoting' });
-  const start = positionAt(standby, await standby.fencedEnds(signal));
+  await standby.fencedEnds(signal);
   const target = new Target(standby);
   const history = await historyOf(target, signal);
   const { incomplete } = judgeCopy(history);
@@ -91,12 +121,18 @@ export async function beginPromotion(
     await cancelPromotion(standby);
     throw incompleteError(incomplete);
   }
+  const promotion = {
+    ...(await planPromotion(standby, history.position, incomplete === null, options)),
+    term,
+  };
   const promoted: LinkPosition =
     incomplete === null
-      ? { ...history.position!, own: history.own, promotion: { term, start } }
-      : forcedPosition(standby, term);
+      ? { ...history.position!, own: history.own, promotion }
+      : forcedPosition(standby, promotion);
   await target.write(promoted, [], signal);
-  await promoteGroups(standby, drainedGroups, start.indexes, signal);
+  await shiftTimes(target, signal, planned?.onProgress);
+  // The groups begin after the shift, whose writes they would otherwise take for changes.
+  await promoteGroups(standby, drainedGroups, indexesOf(await standby.settledEnds(signal)), signal);
   return promoted;
 }
 
@@ -137,5 +173,7 @@ export async function promote(standby: Member, options: PromoteOptions): Promise
     return resultOf(position);
   }
   if (kind === 'standby' && !force) await checkFitness(standby, options);
-  return endPromotion(standby, await beginPromotion(standby, options), signal);
+  const clockWarning = await checkClockOfStandby(standby, await new Target(standby).read(signal), options);
+  const promotion = await endPromotion(standby, await beginPromotion(standby, options), signal);
+  return clockWarning === null ? promotion : { ...promotion, clockWarning };
 }

@@ -20,6 +20,7 @@ import {
   readUndoingRow,
   Steps,
   Target,
+  toLogTimes,
 } from '../stream/index.ts';
 import { checkPair } from './add.ts';
 import { adviseOnHistory } from './advice.ts';
@@ -77,14 +78,14 @@ async function undoLostWrites(
   let hasUndone = false;
   for await (const rows of lostRows(target.member, promoted, saved.ends, signal)) {
     const names = [...new Set(rows.map(({ name }) => name))];
-    await steps.addRows(
-      await Promise.all(names.map((name) => readUndoingRow(primary.context, name, signal))),
-    );
+    const current = await Promise.all(names.map((name) => readUndoingRow(primary.context, name, signal)));
+    await steps.addRows(await toLogTimes(primary, current, signal));
     hasUndone = true;
   }
   if (steps.hasRows) await steps.flush();
-  // These keys are now ahead of the others.
-  const copy = hasUndone ? copyUntil(indexesOf(await primary.logEnds(signal))) : undefined;
+  // These keys are now ahead of the others. And after a shift, the rows have two kinds of time until it has arrived.
+  const copy =
+    hasUndone || promoted.promotion!.shift ? copyUntil(indexesOf(await primary.logEnds(signal))) : undefined;
   await target.write({ ...start, own: target.position!.own, term: saved.term, copy }, [], signal);
 }
 

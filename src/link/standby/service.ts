@@ -21,7 +21,7 @@ import {
   reopen,
 } from './roles.ts';
 import { copySettings } from './settings.ts';
-import { raiseVersions } from './versions.ts';
+import { maintainVersions } from './versions.ts';
 
 const TICK_MS = 500;
 const SETTINGS_INTERVAL_MS = 2_000;
@@ -141,7 +141,8 @@ class StandbyService {
 
   async #maintain({ source, target: { member: standby, position } }: LinkTask): Promise<void> {
     if (!isFollowing(standby, position) || source.role.kind !== 'primary') return;
-    this.#notes.versions = (await raiseVersions(standby, position.indexes).catch(describeError)) ?? '';
+    this.#notes.versions =
+      (await maintainVersions(source, standby, position, this.#options.signal).catch(describeError)) ?? '';
     if (performance.now() - this.#settingsCopiedAt < SETTINGS_INTERVAL_MS) return;
     this.#settingsCopiedAt = performance.now();
     this.#notes.limits = (await compareValueLimits(source, standby).catch(describeError)) ?? '';

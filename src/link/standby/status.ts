@@ -6,6 +6,7 @@ import { judgeCopy, type Relation } from '../../common/link-history.ts';
 import { compareWith, describeError, historyOf, type Member, Target } from '../stream/index.ts';
 import { addCommand, adviseOnHistory, adviseOnRoles } from './advice.ts';
 import { checkDistinct, findDirection, isFollowing } from './roles.ts';
+import { findUnreadyVersions } from './versions.ts';
 
 /** One cluster of a pair. Without an answer, it has only its name and the error. */
 export interface PairMember {
@@ -85,7 +86,9 @@ async function describeLink(
   );
   const service = `the service; run \`ringkeep standby run ${primary.name} ${standby.name}\``;
   const isBroken = incomplete !== null && position.copy === undefined;
-  const awaited = report?.waitingFor ?? service;
+  const awaited =
+    (report?.waitingFor ?? service) ||
+    ((await findUnreadyVersions(standby, position.indexes).catch(describeError)) ?? '');
   return {
     state: advice !== null ? 'gap' : incomplete === null ? 'following' : 'copying',
     relation,

@@ -36,6 +36,7 @@ import {
   reopen,
 } from './roles.ts';
 import { copySettings } from './settings.ts';
+import { checkClocksAgree, planOf } from './times.ts';
 import { raiseVersions } from './versions.ts';
 
 const POLL_MS = 20;
@@ -191,7 +192,11 @@ async function takeOver(
       await checkNothingLost(primary, standby);
     }
     const drainedGroups = await groups.findDrained(UNINTERRUPTED);
-    const promoted = await beginPromotion(standby, { drainedGroups, signal: UNINTERRUPTED });
+    const promoted = await beginPromotion(standby, {
+      drainedGroups,
+      planned: await planOf(primary),
+      signal: UNINTERRUPTED,
+    });
     mayBePromoted = true;
     return (await endPromotion(standby, promoted, UNINTERRUPTED)).term;
   } catch (error) {
@@ -213,8 +218,9 @@ async function takeOver(
 export async function switchOver(
   primary: Member,
   standby: Member,
-  { waitMs = SWITCH_OVER_WAIT_MS, confirm, signal }: SwitchOverOptions,
+  options: SwitchOverOptions,
 ): Promise<SwitchedOver> {
+  const { waitMs = SWITCH_OVER_WAIT_MS, confirm, signal } = options;
   await readRoles(primary, standby);
   const isPromoted = standby.role.kind === 'primary' && standby.role.term === primary.role.term + 1;
   const isDecided =
@@ -233,6 +239,7 @@ export async function switchOver(
   if (!isDecided) await adoptTerm(standby, primary);
   const groups = new GroupDrain(primary, { waitMs, confirm, signal });
   if (primary.role.kind === 'primary') {
+    await checkClocksAgree(primary, standby, options);
     await prepare(primary, standby, performance.now() + waitMs, signal);
     const preparedAt = performance.now();
     await groups.prepare();

@@ -3,8 +3,20 @@ export { beginCopy, copyUntil, describeCopy, orderCopy, usedKeyspaces } from './
 export { type Comparison, compareHistories, compareWith, historyOf } from './histories.ts';
 export { compareValueLimits, describeError, historyIntervalMs, LinkTask, stateOf } from './link-task.ts';
 export { checkMarks, LogSource, positionAt } from './log-source.ts';
+export { clocksOf, itemOfKey, leadsAt, toLogTimes } from './log-times.ts';
 export { indexesOf, Member } from './member.ts';
+export { scanRecords } from './record-pages.ts';
 export { stateOfRecords } from './record-state.ts';
-export { isCopied, isRecord, type Row, readRow, readUndoingRow, rowName } from './rows.ts';
+export {
+  addressOf,
+  deleteOf,
+  isCopied,
+  isRecord,
+  putOf,
+  type Row,
+  readRow,
+  readUndoingRow,
+  rowName,
+} from './rows.ts';
 export { READS_AT_A_TIME, Steps } from './steps.ts';
 export { type Scope, STANDBY_SCOPE, Target } from './target.ts';

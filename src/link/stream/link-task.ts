@@ -134,7 +134,11 @@ export class LinkTask {
       if (obstacle !== null) return obstacle;
       if (position?.source !== source.id)
         await beginCopy(source, target, await source.awaitRole(signal), signal);
-      else if (position.promotion !== undefined)
+      else if (position.promotion?.shift !== undefined) {
+        // Some rows are in this cluster's time now, and some of those have other keys.
+        const gap = 'a promotion was cancelled while it shifted expiry and due times';
+        await target.write({ ...position, promotion: undefined, gap, copy: copyUntil(null) }, [], signal);
+      } else if (position.promotion !== undefined)
         await target.write({ ...position, promotion: undefined }, [], signal);
       if (target.position!.gap !== undefined && !(await this.#copyAgain(signal)))
         return target.position!.gap!;

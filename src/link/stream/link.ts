@@ -7,10 +7,11 @@
 
 import { checkSignal, HistoryLostError, pause } from '../../backup/index.ts';
 import { parseFields } from '../../common/json-shape.ts';
-import { hasPassed, POSITION_KEY, STANDBY_KEYSPACE } from '../../common/link-position.ts';
+import { hasPassed, type Pass, POSITION_KEY, STANDBY_KEYSPACE } from '../../common/link-position.ts';
 import type { BackupEntry } from '../../wire/protocol/index.ts';
 import { type CopiedRows, describeCopy, findLeftovers, readPages } from './copy.ts';
 import { checkMarks, LogSource } from './log-source.ts';
+import { firstClocks, toLogTimes } from './log-times.ts';
 import type { Member } from './member.ts';
 import { RecordCopier } from './record-copy.ts';
 import { RecordExpiry } from './record-expiry.ts';
@@ -73,6 +74,7 @@ export class Link {
     this.#recordExpiry = records ? new RecordExpiry(target) : null;
     this.logs = new LogSource(source, position, {
       keyspace: target.scope.keyspace,
+      inLogTime: records,
       records,
       follower: { id: target.member.id, storedIndexes: () => target.position!.indexes },
       inspect: (entry) => this.#checkIsOfPrimary(entry),
@@ -88,6 +90,8 @@ export class Link {
 
   /** Rejects with the first error, or with CANCELLED. No request is pending by then. */
   async run(): Promise<never> {
+    const { member, scope, position } = this.#target;
+    if (scope.keyspace === undefined) this.steps.clocks = await firstClocks(member, position!, this.#signal);
     for (let reading = await this.#read(null); ; ) {
       const [written, next, told] = await Promise.allSettled([
         this.#write(reading),
@@ -126,15 +130,26 @@ export class Link {
     const lacksRecords = this.logs.pagesWithoutRecords > pagesWithoutRecords;
     // The log comes first, because the nodes keep only so much of it.
     const isPageDue = pages !== undefined && pages.cursors.length > 0 && !this.logs.hasBacklog;
-    const copied = isPageDue ? await readPages(this.#source, this.#target.scope, pages, signal) : null;
+    const copied = isPageDue ? await this.#readPages(pages) : null;
     // A page may have waited for a partition until it was recovered or rolled back.
     if (copied !== null) await checkMarks(this.#source, this.logs.marks, signal);
     return { units, copied, lacksRecords, startedAt };
   }
 
+  async #readPages(pages: Pass): Promise<CopiedRows> {
+    const leads = this.steps.clocks && this.logs.updateLeads(this.steps.clocks.leads);
+    const copied = await readPages(this.#source, this.#target.scope, pages, this.#signal);
+    return leads
+      ? { ...copied, rows: await toLogTimes(this.#source, copied.rows, this.#signal, leads) }
+      : copied;
+  }
+
   async #write({ units, copied, lacksRecords }: Reading): Promise<void> {
     const { steps } = this;
     steps.marks = this.logs.marks;
+    steps.clocks &&= { ...steps.clocks, leads: this.logs.updateLeads(steps.clocks.leads) };
+    const { kind, standbys } = this.#source.role;
+    if (kind === 'primary') steps.hasOtherStandbys = standbys.length > 1 || undefined;
     if (lacksRecords) steps.missRecords();
     await steps.addUnits(units);
     if (copied !== null) await this.#addCopied(copied);

@@ -15,9 +15,10 @@ import { unlessSplit } from '../../client/features/index.ts';
 import { minOf } from '../../common/arrays.ts';
 import { messageWithoutCode } from '../../common/errors.ts';
 import { SCAN_BYTES_MAX } from '../../common/limits.ts';
-import type { LinkPosition } from '../../common/link-position.ts';
+import type { LinkPosition, LogLeads } from '../../common/link-position.ts';
 import { parentOf, sliceOf } from '../../common/partition-map.ts';
 import { type BackupEntry, type BackupRow, unpackBackupEntries } from '../../wire/protocol/index.ts';
+import { LogTimeReader } from './log-times.ts';
 import { hasLockUpTo, indexesOf, type Member } from './member.ts';
 import { ALL_RECORDS, carryRecords, withRecords } from './record-state.ts';
 import { type MissingFinish, Sequencer, type Unit } from './sequencer.ts';
@@ -37,6 +38,8 @@ export interface LogSourceOptions {
   /** Is called with each entry before it can become a unit, and may throw. */
   readonly inspect?: (entry: BackupEntry) => void;
   readonly queuedBytes?: number;
+  /** True if expiry times are wanted in the source's log time. */
+  readonly inLogTime?: boolean;
 }
 
 function logPosition(index: number, entryTime: number): LogPosition {
@@ -50,6 +53,7 @@ export function positionAt(source: Member, ends: readonly LogPage[]): LinkPositi
     indexes: indexesOf(ends),
     marks: marksOf(ends),
     time: minOf(ends.map(({ time }) => time)),
+    ...(source.role.standbys.length > 1 && { hasOtherStandbys: true }),
   };
   return withRecords(position, carryRecords(ends) ? ALL_RECORDS : undefined);
 }
@@ -81,7 +85,7 @@ export class LogSource {
     this.marks = marks;
     this.#source = source;
     this.#options = options;
-    this.#reader = new ClusterReader(source.context, keyspace, records);
+    this.#reader = new (options.inLogTime ? LogTimeReader : ClusterReader)(source.context, keyspace, records);
     this.#sequencer = new Sequencer(indexes, copy?.tornUntil);
     const positions = indexes.map((index) => logPosition(index, 0));
     this.#follower = new LogFollower(this.#reader, positions, { until: time }, follower?.id, {
@@ -102,6 +106,11 @@ export class LogSource {
   /** True if entries have been read that are not in a unit yet. */
   get hasQueued(): boolean {
     return this.marks.some((_, partition) => this.#sequencer.queuedBytes(partition) > 0);
+  }
+
+  /** Returns `known` with the leads that the source's logs have last reported. */
+  updateLeads(known: LogLeads): LogLeads {
+    return this.#reader instanceof LogTimeReader ? this.#reader.updateLeads(known) : known;
   }
 
   /** The number of pages so far in which an older server may have left idempotency records out. */

@@ -7,6 +7,7 @@ import { hasPassed, type RecordCopy } from '../../common/link-position.ts';
 import { ownerOf, type PartitionMap, partitionMapOf } from '../../common/partition-map.ts';
 import type { BackupRow } from '../../wire/protocol/index.ts';
 import { checkMarks, type LogSource } from './log-source.ts';
+import { toLogTimes } from './log-times.ts';
 import { indexesOf, type Member } from './member.ts';
 import { firstCursors, readRecords } from './record-pages.ts';
 import { carryRecords } from './record-state.ts';
@@ -88,7 +89,9 @@ export class RecordCopier {
     // The logs bring the later records, each with its write.
     const isDue = ({ name, version, expiresAt }: BackupRow): boolean =>
       expiresAt > time && version <= indexes[ownerOf(addressOf(name).key, map)]!;
-    await this.#steps.addRows(read.rows.filter(isDue));
+    await this.#steps.addRows(
+      await toLogTimes(this.#source, read.rows.filter(isDue), this.#signal, this.#steps.clocks?.leads),
+    );
     this.#steps.records &&= {
       ...progress,
       after: read.rest.length > 0 ? progress.after : [],

@@ -7,9 +7,10 @@ import { unlessSplit } from '../../client/features/index.ts';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { SCAN_BYTES_MAX } from '../../common/limits.ts';
 import type { SliceCursor } from '../../common/link-position.ts';
-import { halvesOf, type PartitionMap, slicesOf } from '../../common/partition-map.ts';
+import { halvesOf, type PartitionMap, partitionMapOf, slicesOf } from '../../common/partition-map.ts';
 import { type BackupRow, RECORD_RANGE, unpackBackupRows } from '../../wire/protocol/index.ts';
 import type { Member } from './member.ts';
+import { carryRecords } from './record-state.ts';
 
 const PAGES_AT_A_TIME = 4;
 /** Small pages keep the lag of a following standby low. */
@@ -72,4 +73,19 @@ export async function readRecords(
     rows: pages.flatMap(({ rows }) => rows),
     rest: [...pages.flatMap(({ rest }) => rest), ...cursors.slice(PAGES_AT_A_TIME)],
   };
+}
+
+/** Yields all records of a cluster, or none if it is too old to store them from a step. Rejects with RingkeepError. */
+export async function* scanRecords(
+  member: Member,
+  signal: AbortSignal,
+): AsyncGenerator<readonly BackupRow[]> {
+  if (!carryRecords(await member.logEnds(signal))) return;
+  let cursors: readonly SliceCursor[] = firstCursors(partitionMapOf(member.context.cluster));
+  while (cursors.length > 0) {
+    const read = await readRecords(member, cursors, signal);
+    if (read === null) return;
+    yield read.rows;
+    cursors = read.rest;
+  }
 }

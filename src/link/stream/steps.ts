@@ -7,6 +7,7 @@ import { minOf } from '../../common/arrays.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { LINK_STEP_ROWS_MAX, TRANSACTION_KEY_BYTES_MAX } from '../../common/limits.ts';
 import type { Copy, LinkPosition, RecordCopy } from '../../common/link-position.ts';
+import { clocksOf } from './log-times.ts';
 import { recordsOf, withRecords } from './record-state.ts';
 import { isCopied, isRecord, type Row, readRow } from './rows.ts';
 import type { Unit } from './sequencer.ts';
@@ -22,6 +23,8 @@ export class Steps {
   /** These fields go into the position of the next step. */
   copy: Copy | undefined;
   marks: LinkPosition['marks'];
+  clocks: LinkPosition['clocks'];
+  hasOtherStandbys: boolean | undefined;
   recorded: Partial<Pick<LinkPosition, 'own' | 'term'>> = {};
   records: RecordCopy | undefined;
   readonly #target: Target;
@@ -44,6 +47,8 @@ export class Steps {
     this.#times = indexes.map(() => time);
     this.marks = marks;
     this.copy = copy;
+    this.clocks = clocksOf(target.position!);
+    this.hasOtherStandbys = target.position!.hasOtherStandbys;
     this.records = recordsOf(target.position!);
   }
 
@@ -56,6 +61,8 @@ export class Steps {
       indexes: [...this.#indexes],
       marks,
       time: minOf(this.#times),
+      clocks: this.clocks && { ...this.clocks, time: minOf(this.#times) },
+      hasOtherStandbys: this.hasOtherStandbys,
       copy,
     };
     return withRecords(position, this.records);

@@ -257,7 +257,11 @@ export class ClientRequests implements SlotRequests {
     if (handle.receivedAt !== null) this.#node.transfers.recordLatency(this.#node.now - handle.receivedAt);
     this.#node.sendReply({
       connection: handle.connection,
-      reply: { id: handle.id, end: true, ...(logAheadMs === 0 ? result : toWallTimes(result, logAheadMs)) },
+      reply: {
+        id: handle.id,
+        end: true,
+        ...(logAheadMs === 0 ? result : toWallTimes(result, logAheadMs, this.#node.role.kind)),
+      },
       calls: result.values?.values.length ?? handle.calls,
       handle,
     });

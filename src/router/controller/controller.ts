@@ -46,10 +46,11 @@ import {
 } from './adoption.ts';
 import { type Formation, recoverQuorums, stepFormation } from './formation/index.ts';
 import { assessNodes, balanceLeaders, drainLeaders, onSealReply } from './leaders/index.ts';
-import { handleLinks, linksStatus, stepRole } from './links.ts';
+import { handleLinks, linksStatus, stepRole, unreachedStandbys } from './links.ts';
 import { stepPartition } from './partition-steps.ts';
 import {
   adoptMovePlan,
+  checkStandbysStayAbove,
   MoveCommands,
   type PendingReply,
   raiseVersions,
@@ -370,6 +371,8 @@ export class Controller {
    * @throws RingkeepError INVALID_ARGUMENT, VERSION_MISMATCH
    */
   raiseVersions(call: RaiseVersionsCall): RaiseVersionsReply {
+    if (call.apply)
+      checkStandbysStayAbove(this.#context, call.above, unreachedStandbys(this.#context, this.#tickedAt));
     return raiseVersions(this.#context, call);
   }
 

@@ -124,6 +124,15 @@ export function handleLinks(
   };
 }
 
+/** Returns the names of a primary's standbys whose services do not report. */
+export function unreachedStandbys(context: Context, now: number): string[] {
+  const status = linksStatus(context, now);
+  if (status?.role !== 'primary') return [];
+  const isUnreached = ({ state, silentMs }: LinkStatus): boolean =>
+    state === 'unknown' || silentMs > LINK_SILENT_MS;
+  return status.links.filter(isUnreached).map(({ peer }) => peer);
+}
+
 /** Describes the role and the links. Returns undefined if the cluster has none. */
 export function linksStatus(context: Context, now: number): LinksStatus | undefined {
   const role = storedRole(context);

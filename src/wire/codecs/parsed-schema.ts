@@ -145,7 +145,7 @@ export const PARSED_SCHEMA: Readonly<Record<string, string>> = {
   LostPartition: '{"fields":{"partition":{"type":"uint32","id":1},"survivors":{"rule":"repeated","type":"SurvivingReplica","id":2},"lostNodes":{"rule":"repeated","type":"string","id":3},"isComplete":{"type":"bool","id":4},"missingEntries":{"type":"uint64","id":5}}}',
   SurvivingReplica: '{"fields":{"node":{"type":"string","id":1},"lastEpoch":{"type":"uint64","id":2},"lastIndex":{"type":"uint64","id":3}}}',
   RaiseVersionsRequest: '{"fields":{"hello":{"type":"Hello","id":1},"above":{"type":"uint64","id":2},"apply":{"type":"bool","id":3}}}',
-  RaiseVersionsReply: '{"fields":{"unordered":{"rule":"repeated","type":"uint32","id":1},"unfinished":{"rule":"repeated","type":"uint32","id":2}}}',
+  RaiseVersionsReply: '{"fields":{"unordered":{"rule":"repeated","type":"uint32","id":1},"unfinished":{"rule":"repeated","type":"uint32","id":2},"gap":{"type":"uint64","id":3}}}',
   SplitOrder: '{"values":{"SPLIT_STATUS":0,"SPLIT_PLAN":1,"SPLIT_START":2,"SPLIT_STOP":3,"SPLIT_CONFIGURE":4}}',
   SplitRequest: '{"oneofs":{"_automatic":{"oneof":["automatic"]},"_sizeBytes":{"oneof":["sizeBytes"]},"_requestsPerSecond":{"oneof":["requestsPerSecond"]}},"fields":{"hello":{"type":"Hello","id":1},"order":{"type":"SplitOrder","id":2},"partitions":{"type":"uint32","id":3},"force":{"type":"bool","id":4},"automatic":{"type":"bool","id":5,"options":{"proto3_optional":true}},"sizeBytes":{"type":"uint64","id":6,"options":{"proto3_optional":true}},"requestsPerSecond":{"type":"uint32","id":7,"options":{"proto3_optional":true}}}}',
   SplitReply: '{"fields":{"json":{"type":"string","id":1}}}',

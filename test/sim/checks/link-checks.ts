@@ -116,6 +116,8 @@ export class LinkChecks {
     if (!isConsistent(position)) return world.count('link step of a copy');
     if (before?.source === position.source && !hasPassed(position, before.indexes))
       this.#forbid(3, 'a step goes back', `from ${before.indexes} to ${position.indexes}`);
+    // The steps of a shift follow the cut of their promotion, and change expiry times.
+    if (before?.promotion?.shift && position.promotion) return world.count('link step of a shift');
     this.#checkContents(position);
     if (position.promotion?.start) this.#checkFenced(position.promotion.start.indexes, step);
   }

@@ -41,6 +41,11 @@ export class StandbyPair {
     );
   }
 
+  /** The nemesis leaves clocks wrong. No other question is expected. */
+  readonly #acceptClocks = async (warning: string): Promise<void> => {
+    if (!warning.startsWith('the clock of ')) failNow(this.world, `a command asks: ${warning}`);
+  };
+
   /** Runs `standby add`. */
   async add(): Promise<void> {
     await this.#run('add', (primary, standby, signal) => addStandby(primary, standby, { signal }));
@@ -69,7 +74,8 @@ export class StandbyPair {
   async switchOver(): Promise<void> {
     await this.#run('switch-over', async (primary, standby, signal) => {
       // A run may have died just after its last change.
-      if ((await primary.readRole()).kind !== 'standby') await switchOver(primary, standby, { signal });
+      if ((await primary.readRole()).kind !== 'standby')
+        await switchOver(primary, standby, { confirm: this.#acceptClocks, signal });
     });
     [this.primary, this.standby] = [this.standby, this.primary];
   }
@@ -82,7 +88,7 @@ export class StandbyPair {
         if (isSplitBrain && change.kind === 'primary') this.services.kill();
         return changeRole(change);
       };
-      return promote(standby, { signal }).catch((error) => {
+      return promote(standby, { confirm: this.#acceptClocks, signal }).catch((error) => {
         if (!(error instanceof PositionMovedError)) throw error;
         return failNow(this.world, 'link invariant 4: a step has passed the fence of a promotion');
       });

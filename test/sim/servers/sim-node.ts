@@ -630,7 +630,9 @@ export class SimNode {
     for (const { connection, reply, handle } of effects.replies) {
       // The checks compare expiry times with those in the log.
       const inLogTime =
-        handle.logAheadMs === 0 ? reply : { ...reply, ...toWallTimes(reply, -handle.logAheadMs) };
+        handle.logAheadMs === 0
+          ? reply
+          : { ...reply, ...toWallTimes(reply, -handle.logAheadMs, core.role.kind) };
       this.sessions.sendReply(connection, inLogTime, wal);
     }
     for (const { event, level, ...fields } of effects.events) {

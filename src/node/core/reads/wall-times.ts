@@ -5,6 +5,7 @@
  * Replies are copied and packed rows are encoded again, which is slow, but rare.
  */
 
+import type { RoleKind } from '../../../common/cluster-role.ts';
 import {
   type BackupRow,
   type Changes,
@@ -39,29 +40,34 @@ function shiftRows(page: Rows, aheadMs: number): Rows {
   };
 }
 
-function shiftArchive(archive: Uint8Array, aheadMs: number): Uint8Array {
+function shiftArchive(archive: Uint8Array, aheadMs: number, expiryMs: number): Uint8Array {
   const entries = Array.from(unpackBackupEntries(archive), (entry) => {
-    const rows = shiftExpiries<BackupRow>(entry.rows, aheadMs);
+    const rows = shiftExpiries<BackupRow>(entry.rows, expiryMs);
     return packBackupEntry({ ...entry, timestamp: shift(entry.timestamp, aheadMs), rows });
   });
   return Buffer.concat(entries);
 }
 
-function shiftChanges(page: Changes, aheadMs: number): Changes {
+function shiftChanges(page: Changes, aheadMs: number, expiryMs: number): Changes {
   const { changes, archive, time } = page;
   return {
     ...page,
-    changes: shiftExpiries(changes, aheadMs),
-    ...(archive && { archive: shiftArchive(archive, aheadMs) }),
+    changes: shiftExpiries(changes, expiryMs),
+    ...(archive && { archive: shiftArchive(archive, aheadMs, expiryMs) }),
     ...(time && { time: shift(time, aheadMs) }),
   };
 }
 
-/** Returns a copy of a reply in which all expiry times and archived timestamps are `aheadMs` earlier. */
-export function toWallTimes(result: Result, aheadMs: number): Result {
+/**
+ * Returns a reply in which all expiry times and archived timestamps are `aheadMs` earlier. The expiry times of a standby stay,
+ * because they are in its primary's log time.
+ */
+export function toWallTimes(result: Result, aheadMs: number, role: RoleKind): Result {
   const { value, values, rows, changes } = result;
+  const isStandby = role === 'standby' || role === 'promoting';
+  if (changes) return { ...result, changes: shiftChanges(changes, aheadMs, isStandby ? 0 : aheadMs) };
+  if (isStandby) return result;
   if (value) return { ...result, value: shiftExpiries([value], aheadMs)[0]! };
   if (values) return { ...result, values: { ...values, values: shiftExpiries(values.values, aheadMs) } };
-  if (rows) return { ...result, rows: shiftRows(rows, aheadMs) };
-  return changes ? { ...result, changes: shiftChanges(changes, aheadMs) } : result;
+  return rows ? { ...result, rows: shiftRows(rows, aheadMs) } : result;
 }

@@ -17,7 +17,7 @@ export { ReadIndex } from './read-index.ts';
 export { checkReadiness, REFUSAL_MESSAGES } from './refusals.ts';
 export { chooseTarget, isDirect, type Requester, relayRequest, relayTargetOfReply } from './relay.ts';
 export { type LeaderRole, Replica, type ReplicaInit } from './replica.ts';
-export { fenceOf, isInGroup } from './role-rules.ts';
+export { fenceOf, isInGroup, stepLeadMs } from './role-rules.ts';
 export { isJumpDue, SoleVoterJump } from './sole-voter-jump.ts';
 export { Splitter } from './splitter.ts';
 export { WalRelease } from './wal-release.ts';

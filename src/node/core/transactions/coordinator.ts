@@ -40,6 +40,7 @@ import {
   type Proposal,
   REFUSAL_MESSAGES,
   resolveAck,
+  stepLeadMs,
 } from '../replication/index.ts';
 import {
   type Command,
@@ -176,7 +177,7 @@ export class Coordinator {
     if (!matchesLog(this.#context, map))
       return replica.refuse(handle, 'NOT_LEADER', 'the leader is changing');
     const others = splitByPartition(request.transact!, map);
-    const own = toPart(others.get(replica.partition)!, leader.clock, replica.logTime.aheadMs());
+    const own = toPart(others.get(replica.partition)!, leader.clock, stepLeadMs(replica));
     others.delete(replica.partition);
     const id = transactionId(replica.partition, leader.epoch, ++this.#lastNumber);
     const command = createCommit(id, own.items, map);

@@ -12,7 +12,7 @@
 import { assert, type ErrorCode } from '../../../common/errors.ts';
 import { NODE_LOCK_BYTES_MAX, PARTITION_LOCK_BYTES_MAX } from '../../../common/limits.ts';
 import { TRANSACTION_PROTOCOL } from '../../../common/protocol-versions.ts';
-import { checkDiskSpace, toReceiptItem } from '../replication/index.ts';
+import { checkDiskSpace, stepLeadMs, toReceiptItem } from '../replication/index.ts';
 import {
   type Conflict,
   dependsOnLostKey,
@@ -91,7 +91,7 @@ export class Participant {
     if (!part) return;
     this.#preparing.set(id, incoming);
     if (!isInProgress)
-      this.#prepare(id, toPart(part, leader.clock, replica.logTime.aheadMs()), host.now + PART_WAIT_MS);
+      this.#prepare(id, toPart(part, leader.clock, stepLeadMs(replica)), host.now + PART_WAIT_MS);
   }
 
   #prepare(id: string, part: Part, waitUntil: number): void {

@@ -5,8 +5,9 @@
  * INVARIANT: each step follows from the partition's record and its leader's report, so any controller continues it.
  * See docs/internals/recovery.md.
  */
+import { maxOf } from '../../../common/arrays.ts';
 import { RingkeepError } from '../../../common/errors.ts';
-import { INDEX_JUMP_FROM_MAX } from '../../../common/limits.ts';
+import { INDEX_JUMP_FROM_MAX, STANDBY_VERSION_GAPS } from '../../../common/limits.ts';
 import { RECOVERY_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { type PartitionRecord, type Replica, recoveryEpochOf } from '../../../common/topology.ts';
 import type { RaiseVersionsCall, RaiseVersionsReply } from '../../../wire/protocol/index.ts';
@@ -36,8 +37,24 @@ function committedIndex({ nodes }: Context, record: PartitionRecord): number | n
 }
 
 /**
+ * Refuses a jump of a primary that would overtake a standby which cannot learn of it, because its promotion would lower the versions.
+ * @param unreached the names of the standbys whose services do not report
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function checkStandbysStayAbove(context: Context, above: number, unreached: readonly string[]): void {
+  if (unreached.length === 0) return;
+  const indexes = [...context.partitions.values()].map(
+    ({ record }) => (record && committedIndex(context, record)) ?? 0,
+  );
+  // The jump adds one gap, and the standby's lead may be half a gap short.
+  if (above <= maxOf(indexes, 0) + (STANDBY_VERSION_GAPS - 2) * context.options.indexJumpGap) return;
+  const text = `the versions would rise above those of the standby ${unreached[0]}, whose service does not run; start that, or remove the standby and add it again afterwards`;
+  throw new RingkeepError('INVALID_ARGUMENT', text);
+}
+
+/**
  * Reports the partitions whose versions are not yet far above `above`. With `apply`, orders the jump of those whose
- * voters are all healthy.
+ * voters are all healthy, or during a promotion of all that have a leader.
  * @throws RingkeepError INVALID_ARGUMENT if `above` is too high, VERSION_MISMATCH if a node is too old
  */
 export function raiseVersions(context: Context, { above, apply }: RaiseVersionsCall): RaiseVersionsReply {
@@ -46,7 +63,7 @@ export function raiseVersions(context: Context, { above, apply }: RaiseVersionsC
   const { indexJumpGap } = context.options;
   // Being just past `above` is not enough, because the source of a backup went on issuing versions after it.
   const highEnough = above + indexJumpGap / 2;
-  const reply: RaiseVersionsReply = { unordered: [], unfinished: [] };
+  const reply: RaiseVersionsReply = { unordered: [], unfinished: [], gap: indexJumpGap };
   for (const state of context.partitions.values()) {
     const { record, partition } = state;
     const index = record === null ? null : committedIndex(context, record);
@@ -69,13 +86,17 @@ function orderJump(context: Context, state: PartitionState, floor: number): void
   if (store.isBusy(`partition/${partition}`) || state.rebuilding || state.needsQuorumCheck) return;
   const isHealthy = (voter: Replica) =>
     nodes.isAlive(voter.node) && nodes.health(partition, voter) === 'healthy';
-  if (state.change !== null || isJumpOpen(record) || !record.voters.every(isHealthy)) return;
+  // A cluster that is about to take over from a lost one cannot wait for a node, nor for the end of an earlier jump.
+  const isUrgent = /^(promoting|deposed)$/.test(store.cluster()?.role?.kind ?? '');
+  if (state.change !== null || (!isUrgent && (isJumpOpen(record) || !record.voters.every(isHealthy)))) return;
   emit(context, 'info', 'version_raise_ordered', { partition, floor });
   const jump = {
     floor,
     recoveryEpoch: recoveryEpochOf(record),
     lostIncarnations: record.jump?.lostIncarnations ?? [],
-    refillNodes: record.voters.map(({ node }) => node),
+    refillNodes: [
+      ...new Set([...record.voters.map(({ node }) => node), ...(record.jump?.refillNodes ?? [])]),
+    ],
   };
   writeRecord(context, state, withJump(record, jump));
 }

@@ -4,7 +4,7 @@
  * `move-steps.ts` schedules the moves. `reconfiguration.ts` changes the voters of one partition.
  */
 export { countHosts } from './hosts.ts';
-export { isJumpOpen, raiseVersions } from './index-jumps.ts';
+export { checkStandbysStayAbove, isJumpOpen, raiseVersions } from './index-jumps.ts';
 export { checkRange, MoveCommands, type PendingReply, stepConfiguration } from './move-commands.ts';
 export { adoptMovePlan, avoidedNodes, currentGoal, knownVoters, stepMovePlan } from './move-plan.ts';
 export type { PlanStatus } from './move-status.ts';
