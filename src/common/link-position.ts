@@ -70,6 +70,8 @@ export interface TimeShift {
   /** The rows up to these versions, by the promoted cluster's partition, have yet to be shifted. */
   readonly until: readonly number[];
   readonly byClockUntil: readonly number[];
+  /** The ends of the logs after the shift. Only later versions are those of programs. */
+  readonly ends?: readonly number[];
 }
 
 /** A promotion to a term. Version 0.3.0 has written only the first two fields. */

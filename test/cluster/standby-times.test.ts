@@ -4,6 +4,7 @@ import { decodeOrBytes } from '../../src/client/calls/index.ts';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { keysOf, shardOf, unpackRow } from '../../src/client/messages/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
+import { hasPassed } from '../../src/common/link-position.ts';
 import { type Member, promote, switchOver, Target } from '../../src/link/index.ts';
 import { readRow, rowName, scanRecords } from '../../src/link/stream/index.ts';
 import { Expiry } from '../../src/node/core/replication/expiry.ts';
@@ -293,6 +294,33 @@ describe('a promotion', () => {
     await stopAgain();
     await promote(pair.eu, { signal });
     expect(await remainingOf(pair.eu)).toEqual(before);
+  });
+
+  it('that `add` cancels during the shift is followed by a new copy', async () => {
+    const scene = await start();
+    const { pair, eu } = scene;
+    const stop = await pair.follow();
+    await writeTimes(eu.db, 'before:');
+    await spoilStandby(scene);
+    await stop();
+    const write = Target.prototype.write;
+    const spy = vi.spyOn(Target.prototype, 'write').mockImplementation(async function (
+      this: Target,
+      ...call
+    ) {
+      await write.apply(this, call);
+      if ([...call[1]].length > 0) throw new RingkeepError('UNAVAILABLE', 'interrupted by the test');
+    });
+    await expect(promote(pair.us, { signal })).rejects.toThrow(/interrupted/);
+    spy.mockRestore();
+    expect(await pair.add()).toBe(true);
+    pair.serve();
+    await pair.caughtUp();
+    const before = await remainingOf(pair.eu);
+    await promote(pair.us, { signal });
+    expect(await remainingOf(pair.us)).toEqual(before);
+    const { start: cut, shift } = (await pair.position()).promotion!;
+    expect(hasPassed(cut!, shift!.ends!)).toBe(false);
   });
 
   it('keeps the times of a primary whose clock is behind when it is lost', async () => {

@@ -3,6 +3,7 @@ import { formatElapsed, plural } from '../../common/format.ts';
 import {
   addStandby,
   encryptionWarning,
+  findUnreadyVersions,
   type Member,
   type PairStatus,
   promote,
@@ -150,8 +151,13 @@ export async function promoteStandby(
   flags: YesFlags & { readonly force: boolean },
 ): Promise<void> {
   const member = memberAt(endpointOf(name, flags), flags);
-  const result = await using([member], (signal) =>
-    promote(member, { force: flags.force, confirm: confirmerOf(flags), signal }),
+  const [result, rebuild] = await using(
+    [member],
+    async (signal) =>
+      [
+        await promote(member, { force: flags.force, confirm: confirmerOf(flags), signal }),
+        await findUnreadyVersions(member, []).catch(() => null),
+      ] as const,
   );
   const completeBefore = isoTime(result.completeBefore);
   const former = escapeText(member.role.standbys[0]?.name ?? '');
@@ -167,6 +173,10 @@ export async function promoteStandby(
     { primary: member.name, ...result, completeBefore },
     lines.filter(Boolean).join('\n'),
   );
+  if (rebuild !== null && result.areVersionsHigher && !flags.json)
+    printNote(
+      `warning: ${member.name} is rebuilding its followers, so some writes have only one replica; \`ringkeep status\` shows the progress`,
+    );
   if (result.clockWarning && !flags.json) printNote(`warning: ${escapeText(result.clockWarning)}`);
   if (!result.areVersionsHigher && !flags.json)
     printNote(

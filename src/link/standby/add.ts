@@ -83,10 +83,11 @@ async function addAgain(primary: Member, standby: Member, options: AddOptions): 
   if (standby.role.kind === 'promoting') await cancelPromotion(standby);
   await adoptTerm(standby, primary);
   const target = new Target(standby);
-  if (!copyAgain && isFollowing(standby, await target.read(signal))) {
+  const position = await target.read(signal);
+  // A promotion that was cancelled during its shift has left rows in two kinds of time.
+  if (!copyAgain && isFollowing(standby, position) && position.promotion?.shift === undefined) {
     // A service of version 0.3.0 does not follow from the position of a cancelled promotion.
-    if (target.position!.promotion)
-      await target.write({ ...target.position!, promotion: undefined }, [], signal);
+    if (position.promotion) await target.write({ ...position, promotion: undefined }, [], signal);
     await register(primary, standby);
     return false;
   }

@@ -22,7 +22,7 @@ export interface Promotion {
   readonly completeBefore: number | null;
   /** False if versions and fencing tokens may be lower than those that the former primary has issued. */
   readonly areVersionsHigher: boolean;
-  /** Present if a wrong clock makes times to live and delays longer. */
+  /** Present if a wrong clock changes times to live and delays, and nobody was asked. */
   readonly clockWarning?: string;
 }
 
@@ -131,8 +131,15 @@ export async function beginPromotion(standby: Member, options: PromoteOptions): 
       : forcedPosition(standby, promotion);
   await target.write(promoted, [], signal);
   await shiftTimes(target, signal, planned?.onProgress);
+  const ends = indexesOf(await standby.settledEnds(signal));
+  if (promotion.shift !== undefined)
+    await target.write(
+      { ...promoted, promotion: { ...promoted.promotion!, shift: { ...promotion.shift, ends } } },
+      [],
+      signal,
+    );
   // The groups begin after the shift, whose writes they would otherwise take for changes.
-  await promoteGroups(standby, drainedGroups, indexesOf(await standby.settledEnds(signal)), signal);
+  await promoteGroups(standby, drainedGroups, ends, signal);
   return promoted;
 }
 

@@ -192,11 +192,13 @@ async function takeOver(
       await checkNothingLost(primary, standby);
     }
     const drainedGroups = await groups.findDrained(UNINTERRUPTED);
-    const promoted = await beginPromotion(standby, {
-      drainedGroups,
-      planned: await planOf(primary),
-      signal: UNINTERRUPTED,
-    });
+    const [{ revision }, planned] = [primary.role, await planOf(primary)];
+    const promoted = await beginPromotion(standby, { drainedGroups, planned, signal: UNINTERRUPTED }).finally(
+      () => {
+        // A renewal of the role may have hidden that another run has taken over.
+        mayBePromoted ||= primary.role.revision !== revision;
+      },
+    );
     mayBePromoted = true;
     return (await endPromotion(standby, promoted, UNINTERRUPTED)).term;
   } catch (error) {

@@ -75,22 +75,22 @@ export async function checkClocksAgree(
 /**
  * Asks before the promotion of a standby whose clock is ahead right now, which would delete live values. The primary may be lost,
  * so the clock is compared with this machine's, and with the primary's last time. Resolves with a warning if the clock is behind
- * that time, and otherwise with null. Rejects with RingkeepError.
+ * that time, or is ahead and `force` is set, and otherwise with null. Rejects with RingkeepError.
  */
 export async function checkClockOfStandby(
   standby: Member,
   position: LinkPosition | null,
-  options: CommandOptions,
+  options: CommandOptions & { readonly force?: boolean },
 ): Promise<string | null> {
   const { name } = standby;
   const { min, max } = await readClockOffset(standby, options.signal);
   const primaryOffset = (position?.time ?? 0) - Date.now();
   const [aheadMs, behindMs] = [min - Math.max(0, primaryOffset), primaryOffset - max];
-  if (aheadMs > CLOCK_DIFFERENCE_ERROR_MS)
-    await askFirst(
-      options,
-      `the clock of ${name} is ${durationText(aheadMs)} ahead of this machine's, so the promotion deletes the values with less time to live than that, and delivers delayed messages early; correct the wrong clock, and repeat the command`,
-    );
+  if (aheadMs > CLOCK_DIFFERENCE_ERROR_MS) {
+    const warning = `the clock of ${name} is ${durationText(aheadMs)} ahead of this machine's; if it is the wrong one, the promotion deletes the values with less time to live than that, and delivers delayed messages early`;
+    if (options.force) return warning;
+    await askFirst(options, `${warning}; correct the wrong clock, and repeat the command`);
+  }
   if (behindMs <= CLOCK_DIFFERENCE_ERROR_MS) return null;
   return `the clock of ${name} is ${durationText(behindMs)} behind the last time of its primary, so values can expire and messages be delivered that much late`;
 }

@@ -32,9 +32,10 @@ async function readCut(context: KeyspaceContext, promotion?: string): Promise<re
   try {
     const { found, value } = await getStored({ ...context, name: STANDBY_KEYSPACE }, POSITION_KEY, {});
     const position = found ? decodePosition(value) : null;
-    const { term = 0, start } = position?.promotion ?? {};
+    const { term = 0, start, shift } = position?.promotion ?? {};
     if (position === null || !start || start.source !== context.cluster.clusterId) return null;
-    return promotion === undefined || promotion === promotionId(position.source, term) ? start.indexes : null;
+    const isThisOne = promotion === undefined || promotion === promotionId(position.source, term);
+    return isThisOne ? (shift?.ends ?? start.indexes) : null;
   } catch (error) {
     if (error instanceof RingkeepError && error.code === 'PERMISSION_DENIED') return null;
     throw error;

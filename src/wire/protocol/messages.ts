@@ -922,7 +922,7 @@ export interface RaiseVersionsRequest {
 export interface RaiseVersionsReply {
   unordered: number[]; // The partitions whose records had no sufficient jump before this call.
   unfinished: number[]; // The other partitions that have yet to jump, or to regain their voters.
-  gap: number; // How far above `above` a jump ends. An older router leaves it 0, which means 2^40.
+  gap: number; // How far above `above` a jump ends. Since protocol 9; 0 means 2^40.
 }
 export type SplitOrder = 'SPLIT_STATUS' | 'SPLIT_PLAN' | 'SPLIT_START' | 'SPLIT_STOP' | 'SPLIT_CONFIGURE';
 export interface SplitRequest {

@@ -55,6 +55,7 @@
  *         and records_expired_at, which earlier versions ignore. They omit `has_records` from their replies
  *         Also Register.encrypted, Register.allow_unencrypted, NodeRecord.encryption and SetAckRequest.is_copy,
  *         which earlier versions ignore
+ *         Also LinkReport.relation, LinkReport.is_source_read_only and RaiseVersionsReply.gap, which they ignore too
  *         Also ClusterRole.is_draining, which the controller stores only from then on
  *
  * A new version gets a constant in common/protocol-versions.ts, and its predecessor remains available through `--protocol-max`
