@@ -12,6 +12,7 @@ import { RecordCopier } from '../../src/link/stream/record-copy.ts';
 import { firstCursors, readRecords } from '../../src/link/stream/record-pages.ts';
 import { addressOf } from '../../src/link/stream/rows.ts';
 import { Steps } from '../../src/link/stream/steps.ts';
+import { Expiry } from '../../src/node/core/replication/expiry.ts';
 import { Leader } from '../../src/node/core/replication/leader.ts';
 import { Participant } from '../../src/node/core/transactions/participant.ts';
 import { type BackupRow, unpackBackupEntries } from '../../src/wire/protocol/index.ts';
@@ -57,7 +58,10 @@ async function expectRecords(pair: Pair, state: ReturnType<typeof stateOfRecords
 async function changePosition({ us }: Pair, change: Partial<LinkPosition>): Promise<void> {
   await us.readRole();
   const target = new Target(us);
-  await target.write({ ...(await target.read(signal))!, ...change }, [], signal);
+  const position = (await target.read(signal))!;
+  // The last step of a stopped service may still be in flight.
+  target.version = null;
+  await target.write({ ...position, ...change }, [], signal);
 }
 
 describe('after a switch-over', () => {
@@ -213,7 +217,9 @@ describe('the records of a standby', () => {
     const old = await recordsIn(pair.us);
     const target = new Target(pair.us);
     const deletions = old.map((row) => ({ ...row, kind: 'delete' as const }));
-    await target.write((await target.read(signal))!, deletions, signal);
+    const position = (await target.read(signal))!;
+    target.version = null;
+    await target.write(position, deletions, signal);
     await pay(eu, keysOf('later'));
 
     const steps = new Steps(target, signal);
@@ -250,6 +256,8 @@ describe('the records of a standby', () => {
       standby.connect(),
     ];
     const stop = await pair.follow();
+    const expireRecords = vi.spyOn(Expiry.prototype, 'expireRecords').mockImplementation(() => {});
+    onTestFinished(() => expireRecords.mockRestore());
     await pay(eu, keysOf('k'));
     await pair.caughtUp();
     await stop();
@@ -261,6 +269,7 @@ describe('the records of a standby', () => {
         return command.kind === 'expireKeys' && host.role.kind === 'standby' ? command.due : [];
       }).length;
     await us.admin.splitPartitions();
+    expireRecords.mockRestore();
     await soon(async () => expect(await recordsIn(pair.eu)).toEqual([]));
     expect(await recordsIn(pair.us)).toHaveLength(12);
 
