@@ -22,6 +22,7 @@ import type { NodeCoreOptions } from '../../src/node/core/host/options.ts';
 import { DedupTable } from '../../src/node/core/state/dedup-table.ts';
 import type { StoreEntry } from '../../src/router/controller/index.ts';
 import { SUSPECT_FLOOR_MS } from '../../src/router/controller/state/failure-detector.ts';
+import type { ClusterRecord } from '../../src/router/controller/state/store-entries.ts';
 import type { StoreState } from '../../src/router/store/topology-store.ts';
 import { MESSAGE_BYTES_TARGET } from '../../src/wire/dial/outbox.ts';
 import { ClientChecks } from './checks/client-checks.ts';
@@ -92,6 +93,11 @@ export interface ClusterOverrides {
   readonly hasProductionWindows?: boolean;
   /** The mean time of a read of the store, in ms. */
   readonly storeReadMs?: number;
+  /**
+   * Leaves out the ghost logs and all checks that need them. Only such a cluster can be rolled back as a whole, or lose a quorum
+   * amid transactions. Its log indexes jump as far as in production.
+   */
+  readonly isUnchecked?: boolean;
 }
 
 /** The ghost commits an empty entry for each skipped index, so jumps are short. No run writes this many entries. */
@@ -99,6 +105,9 @@ const INDEX_JUMP_GAP = 4_000;
 
 /** Part of the seeds with one or two copies: of those the nemesis takes no replica, except one of two by `rot`. */
 const FEW_REPLICAS_CHANCE = 0.08;
+
+/** Stands in for any checks. Each of its members is itself, and each call returns undefined. */
+const NO_CHECKS: never = new Proxy(() => {}, { get: () => NO_CHECKS }) as never;
 
 /** Draws nodes and copies. */
 function drawReplication(
@@ -230,9 +239,10 @@ export class Cluster {
     this.versions = new Versions(world, shape);
     for (const ghost of this.ghosts)
       ghost.onEntry = (where, entry) => this.versions.onCommitted(where, entry);
-    this.invariants = new Invariants(world, ghosts);
-    this.rows = new RowChecks(world, this.ghosts, this.invariants);
-    this.checks = new ClientChecks(world, this.ghosts, this.invariants);
+    const { isUnchecked } = overrides;
+    this.invariants = isUnchecked ? NO_CHECKS : new Invariants(world, ghosts);
+    this.rows = isUnchecked ? NO_CHECKS : new RowChecks(world, this.ghosts, this.invariants);
+    this.checks = isUnchecked ? NO_CHECKS : new ClientChecks(world, this.ghosts, this.invariants);
     this.store = new SimTopologyStore({
       schedule: (delayMs, run) => world.schedule(delayMs, run),
       random: () => world.random.next(),
@@ -296,10 +306,22 @@ export class Cluster {
     }
   }
 
+  /** The cluster's record in the topology store, or undefined if it has none. */
+  get storedRecord(): ClusterRecord | undefined {
+    const value = this.store.state().entries.get('cluster')?.value;
+    return value !== undefined && 'clusterId' in value ? value : undefined;
+  }
+
   /** The number of partitions that the topology store says splits are to reach. */
   get storedSplitTarget(): number | undefined {
-    const value = this.store.state().entries.get('cluster')?.value;
-    return value !== undefined && 'clusterId' in value ? value.splitTarget : undefined;
+    return this.storedRecord?.splitTarget;
+  }
+
+  /** True if the topology store says that every partition has a leader that has committed an entry. */
+  get isEstablished(): boolean {
+    const entries = [...this.store.state().entries.values()];
+    const established = entries.filter(({ value }) => 'partition' in value && value.established);
+    return established.length === this.storedRecord?.partitions;
   }
 
   /** The first one that runs and does not stand by. */
@@ -508,7 +530,10 @@ export class Cluster {
       storeRetryMs: world.between(50, 500),
       quiesceAfterMs: world.between(30, 300),
     };
-    const options = { ...(!this.overrides.hasProductionTimeouts && drawn), indexJumpGap: INDEX_JUMP_GAP };
+    const options = {
+      ...(!this.overrides.hasProductionTimeouts && drawn),
+      ...(!this.overrides.isUnchecked && { indexJumpGap: INDEX_JUMP_GAP }),
+    };
     const leasing = etcd && { etcd, checks: new ElectionChecks(world, etcd) };
     // A cluster that has been split cannot go back to an old controller.
     const protocolMax = () =>

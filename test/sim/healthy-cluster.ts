@@ -58,12 +58,12 @@ export async function startHealthyCluster(
   const replicationFactor = Math.min(3, shape?.nodes ?? 3);
   const drawn = drawShape(world, { ...SHAPE, replicationFactor, ...shape });
   const cluster = new Cluster(world, drawn, { ...LIKE_PRODUCTION, ...overrides, core });
-  const { nodes, controllers, ghosts, invariants } = cluster;
+  const { nodes, controllers } = cluster;
   cluster.network.profile = { ...cluster.baseProfile, delayMsMax: 0.5 };
   for (const node of nodes) node.wallOffsetMs = 0;
   for (const server of [...nodes, ...controllers]) server.start();
   const deadline = world.now + FORMATION_MS;
-  while (!ghosts.every(({ partition }) => invariants.record(partition)?.established)) {
+  while (!cluster.isEstablished) {
     world.check(world.now < deadline, () => `the cluster is not formed within ${FORMATION_MS} ms`);
     await delay(POLL_MS);
   }

@@ -5,7 +5,7 @@
  * 2 on a wrong command line. `--hashes` prints the hash of every trace. `--keep LIST` (places in the plan of
  * the faults) and `--clients N` repeat a run as the shrinker has reduced it. `--with` and `--without` turn
  * features of features.ts on and off in every seed. `--leased`, `--transactions` and `--splits` are short for `--with`
- * and that name. `--no-shrink` prints a failure without shrinking it.
+ * and that name. `--no-shrink` prints a failure without shrinking it. `--operator` runs the operator of standbys instead.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { availableParallelism } from 'node:os';
@@ -50,6 +50,7 @@ const { values } = parseArgs({
     leased: { type: 'boolean', default: false },
     transactions: { type: 'boolean', default: false },
     splits: { type: 'boolean', default: false },
+    operator: { type: 'boolean', default: false },
     'no-shrink': { type: 'boolean', default: false },
     minutes: { type: 'string' },
     jobs: { type: 'string' },
@@ -87,7 +88,12 @@ function featureChoices(): FeatureChoices {
 
 /** The options that the command line sets for every run. */
 function runOptions(): SimulationOptions {
-  const { faults, keep, clients } = values;
+  const { faults, keep, clients, operator } = values;
+  if (operator) {
+    if ((faults ?? keep ?? clients) !== undefined || formatChoices(featureChoices()) !== '')
+      usage('--operator draws its own faults, and has no features');
+    return { operator, flags: ' --operator' };
+  }
   const options: Mutable<SimulationOptions> = featureChoices();
   try {
     // Choices that conflict do so in every seed.
@@ -129,8 +135,8 @@ async function runSeed(seed: number): Promise<Report> {
   } catch (error) {
     if (!(error instanceof SimulationFailure)) throw error;
     const triesMax = Math.ceil(SHRINK_MS / (performance.now() - startedAt));
-    const smaller =
-      values.keep === undefined && !values['no-shrink'] ? await shrink(seed, options, triesMax) : null;
+    const mayShrink = values.keep === undefined && !values['no-shrink'] && !values.operator;
+    const smaller = mayShrink ? await shrink(seed, options, triesMax) : null;
     const shrinkReport =
       smaller === null
         ? ''
@@ -208,7 +214,7 @@ async function main(): Promise<void> {
   process.stdout.write(`${summary.describe()}\n`);
   const isPlain =
     values.faults === undefined && values.keep === undefined && !values.leased && values.without.length === 0;
-  const isDrawn = formatChoices(featureChoices()) === '';
+  const isDrawn = formatChoices(featureChoices()) === '' && !values.operator;
   const missing = isPlain
     ? [
         ...(isDrawn ? findCoverageGaps(summary) : []),

@@ -19,6 +19,7 @@ import { DEFAULT_READ, SINGLE_KEY } from './clients/workload.ts';
 import { Cluster, type ClusterShape, drawLease, drawShape, drawTransactionShape } from './cluster.ts';
 import { type FaultWeights, Nemesis, type PlannedFault, planFaults, weightsOf } from './faults/nemesis.ts';
 import { choose, drawFeatures, type Feature, type FeatureChoices, formatChoices } from './features.ts';
+import { simulateOperator } from './operator/run.ts';
 import { runCalmPhase } from './sickness/calm-phase.ts';
 import {
   addLoadAtCutOvers,
@@ -43,6 +44,8 @@ export interface SimulationOptions extends FeatureChoices {
   readonly faultEveryMs?: number;
   /** Schedules an operator's commands, when the faults begin. */
   readonly operate?: (cluster: Cluster) => void;
+  /** Runs the operator of standbys (operator/run.ts) instead, which has no features and draws its own shapes and faults. */
+  readonly operator?: boolean;
   /** Sees every trace line. */
   readonly print?: (line: string) => void;
   /** Flags of `npm run sim` that stand for the options other than features in the text of a failure, each with a space before it. */
@@ -96,6 +99,7 @@ const ROUTERS_MS = 5_000;
 /** Runs one simulation to its end. Rejects with a `SimulationFailure`. */
 export async function simulate(seed: number, options: SimulationOptions = {}): Promise<SimulationResult> {
   const world = new World(seed, options.print ?? null, formatChoices(options) + (options.flags ?? ''));
+  if (options.operator) return resultOf(world, [], await simulateOperator(world));
   const features = drawFeatures(seed, options);
   const chosen = choose(features, true);
   const { leased, transactions, splits, applications, backups } = chosen;
@@ -141,11 +145,15 @@ export async function simulate(seed: number, options: SimulationOptions = {}): P
   }
   const { counts } = cluster.checks;
   for (const [name, count] of Object.entries(counts)) world.counts.set(`operation ${name}`, count);
+  return resultOf(world, features, cluster.checks.history.length);
+}
+
+function resultOf(world: World, features: readonly Feature[], operations: number): SimulationResult {
   return {
-    seed,
+    seed: world.seed,
     features,
     events: world.events,
-    operations: cluster.checks.history.length,
+    operations,
     virtualMs: world.now,
     traceHash: world.traceHash(),
     counts: world.counts,

@@ -13,7 +13,7 @@ const DISTURBED_RUNS = 2;
 const COPYING = /is still copying|is not following|has a complete copy/;
 
 /** Makes a process distant from a site, or stall after a fence. Its changes of roles may reach a node late, or be its last acts. */
-function aimFaults(world: World, process: LinkProcess, sites: readonly Site[]): void {
+export function aimFaults(world: World, process: LinkProcess, sites: readonly Site[]): void {
   if (world.chance(0.4)) process.slowDown(world.pick(sites), world.between(0, 60));
   for (const [at, member] of process.members.entries()) {
     const changeRole = member.changeRole.bind(member);

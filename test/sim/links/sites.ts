@@ -4,7 +4,7 @@ import type { Scope } from '../../../src/link/stream/index.ts';
 import { codeOf } from '../../model/world.ts';
 import { isOutage } from '../../regions/workload.ts';
 import { LinkChecks } from '../checks/link-checks.ts';
-import type { Cluster, ClusterShape } from '../cluster.ts';
+import type { Cluster, ClusterOverrides, ClusterShape } from '../cluster.ts';
 import { FAULT_WEIGHTS, type FaultKind, Nemesis } from '../faults/nemesis.ts';
 import { startFurtherCluster } from '../healthy-cluster.ts';
 import type { World } from '../world.ts';
@@ -43,12 +43,14 @@ export async function startSite(
   world: World,
   name: string,
   fixed: Partial<ClusterShape> = {},
+  { core, ...others }: ClusterOverrides = {},
 ): Promise<Site> {
   const shape = { nodes: world.pick([1, 3]), partitions: world.pick([1, 2, 3]), ...fixed };
   const overrides = {
     segmentBytes: 32_768,
     moves: { bytesPerSecond: 2_000_000, lostAfterSeconds: 0 },
-    core: { snapshotChunkBytes: 30_000, snapshotBytesPerSecond: 2_000_000 },
+    core: { snapshotChunkBytes: 30_000, snapshotBytesPerSecond: 2_000_000, ...core },
+    ...others,
   };
   const cluster = await startFurtherCluster(world, name, { shape, overrides });
   for (const node of cluster.nodes) node.wallOffsetMs = world.random.integer(CLOCK_AHEAD_MS_MAX);
@@ -57,9 +59,7 @@ export async function startSite(
 
 /** Starts to check the steps that a site takes from any of `sites`. */
 export function checkSteps({ cluster }: Site, scope: Scope, sites: readonly Site[]): LinkChecks {
-  const idOf = ({ cluster: { store } }: Site): unknown =>
-    Reflect.get(store.state().entries.get('cluster')!.value, 'clusterId');
-  const clusters = new Map(sites.map((site) => [idOf(site), site.cluster]));
+  const clusters = new Map(sites.map((site) => [site.cluster.storedRecord!.clusterId, site.cluster]));
   return new LinkChecks(cluster, scope, (id) => clusters.get(id)!);
 }
 

@@ -237,6 +237,17 @@ export class SimNode {
     this.dispatch((core) => core.drain());
   }
 
+  /** Aborts the parts that it leads of transactions whose decisions a recovery has lost, as `ringkeep transactions settle` does. */
+  abortUndecidable(): void {
+    this.dispatch((core) => {
+      for (const { id, partition, index, isHomeLost } of core.transactions.report(1, '').local!.locks) {
+        const leadership = core.leadershipOf(partition);
+        if (isHomeLost && leadership?.leader.serving)
+          leadership.transactions.participant.settle(id, index, false);
+      }
+    });
+  }
+
   /** Closes its files as a graceful stop does, and is silent from then on. `closed` is not called if the process ends before. */
   close(closed: () => void): void {
     this.dispatch((core) => core.checkpointBeforeStop());
