@@ -92,7 +92,7 @@ function runOptions(): SimulationOptions {
   if (operator) {
     if ((faults ?? keep ?? clients) !== undefined || formatChoices(featureChoices()) !== '')
       usage('--operator draws its own faults, and has no features');
-    return { operator, flags: ' --operator' };
+    return { operator };
   }
   const options: Mutable<SimulationOptions> = featureChoices();
   try {

@@ -98,7 +98,8 @@ const ROUTERS_MS = 5_000;
 
 /** Runs one simulation to its end. Rejects with a `SimulationFailure`. */
 export async function simulate(seed: number, options: SimulationOptions = {}): Promise<SimulationResult> {
-  const world = new World(seed, options.print ?? null, formatChoices(options) + (options.flags ?? ''));
+  const flags = options.operator ? ' --operator' : formatChoices(options);
+  const world = new World(seed, options.print ?? null, flags + (options.flags ?? ''));
   if (options.operator) return resultOf(world, [], await simulateOperator(world));
   const features = drawFeatures(seed, options);
   const chosen = choose(features, true);

@@ -54,7 +54,11 @@ export class Advice {
     deployment.world.count(
       `operator was advised to ${verb}${line.includes('--copy-again') ? ' --copy-again' : ''}`,
     );
-    if (verb === 'status') await this.followStatus(deployment.find(one)!, deployment.find(other)!, hops - 1);
-    else await this.#follow((await this.#commands.run(line)) ?? '', placeholders, hops - 1);
+    if (verb === 'status')
+      return void (await this.followStatus(deployment.find(one)!, deployment.find(other)!, hops - 1));
+    const refusal = (await this.#commands.run(line)) ?? '';
+    if (/--force promotes/.test(refusal) && deployment.primary === undefined)
+      await this.#commands.run(`${line} --force`);
+    else await this.#follow(refusal, placeholders, hops - 1);
   }
 }

@@ -208,7 +208,7 @@ export class Commands {
     const confirm = (warning: string): Promise<void> =>
       this.#ask(warning, invocation).then(() => this.#acceptAsItIs(site));
     const options = { force, confirm, signal };
-    this.#ledger.onPromoting(site);
+    this.#ledger.onPromoting(site, 'promote');
     if (force) this.#acceptAsItIs(site);
     const { completeBefore } = await promote(members[0]!, options);
     if (completeBefore !== null) this.#ledger.onPromised(site, completeBefore);
@@ -233,7 +233,7 @@ export class Commands {
     const confirm = (warning: string): Promise<void> =>
       this.#giveUp(warning, invocation).then(() => this.#acceptAsItIs(sites[1]!));
     const options = { waitMs: SWITCH_OVER_WAIT_MS, confirm, signal };
-    this.#ledger.onPromoting(sites[1]!);
+    this.#ledger.onPromoting(sites[1]!, 'switch-over');
     return switchOver(members[0]!, members[1]!, options);
   }
 

@@ -43,7 +43,7 @@ interface Account {
   abandonedUntil: number;
   clockLeadMsMax: number;
   /** The command that is making it the primary: when it began, and before which time of day it has promised all writes. */
-  promotion: { readonly since: number; completeBefore: number } | null;
+  promotion: { readonly command: string; readonly since: number; completeBefore: number } | null;
 }
 
 const listOf = (keys: readonly string[]): string => `${keys.length} writes (${keys.slice(0, 4).join(' ')})`;
@@ -124,10 +124,14 @@ export class Ledger {
   }
 
   /** Notes that a command begins which may make a site the primary. */
-  onPromoting(site: Site): void {
+  onPromoting(site: Site, command: string): void {
     const account = this.#of(site);
     if (account.promotion === null || roleOf(site).kind === 'standby')
-      account.promotion = { since: this.#deployment.world.now, completeBefore: Number.POSITIVE_INFINITY };
+      account.promotion = {
+        command,
+        since: this.#deployment.world.now,
+        completeBefore: Number.POSITIVE_INFINITY,
+      };
   }
 
   /** Notes that this command has promised only the writes before a time of day, or by default none. */
@@ -255,7 +259,7 @@ export class Ledger {
     if (missing.length > 0 && struckAt < since)
       this.#deployment.fail(
         'primary',
-        `${primary.name} is the primary, but lacks ${listOf(missing)} without a report`,
+        `${primary.name} is the primary${promotion ? ` after ${promotion.command}` : ''}, but lacks ${listOf(missing)} without a report`,
       );
     if (primary !== this.#primary) {
       this.#deployment.world.count('operator changed the primary');

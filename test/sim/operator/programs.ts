@@ -74,13 +74,16 @@ export class Programs {
   async work(durationMs = WORK_MS): Promise<void> {
     const { sdk, world } = this.#site.cluster;
     const host = `worker-${++this.#count}`;
-    sdk
+    const onError = (error: unknown): void => world.trace(`${host}: ${error}`);
+    const worker = sdk
       .connect(host, OPTIONS)
       .queue<number>(QUEUE)
       .consume((message) => message.complete((tx) => tx.increment(`${PAYMENT_PREFIX}${message.value}`)), {
         claimMs: CLAIM_MS_MIN,
-        onError: (error) => world.trace(`${host}: ${error}`),
+        onError,
       });
+    // A worker stops when the log that it watches is rolled back.
+    worker.done.catch(onError);
     await delay(durationMs);
     sdk.kill(host);
   }

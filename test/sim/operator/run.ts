@@ -36,10 +36,12 @@ class Operator {
   readonly #disasters: Disasters;
   readonly #commands: Commands;
   readonly #advice: Advice;
+  readonly #isCareless: boolean;
 
   constructor(deployment: Deployment) {
     this.#world = deployment.world;
     this.#deployment = deployment;
+    this.#isCareless = this.#world.chance(0.3);
     this.ledger = new Ledger(deployment);
     this.#programs = new Programs(deployment, this.ledger);
     this.#disasters = new Disasters(deployment, this.ledger);
@@ -95,7 +97,7 @@ class Operator {
       [2, () => world.pick(deployment.services).kill()],
       [7, () => disasters.rollBack(site)],
       [10, () => disasters.loseNodes(site)],
-      [60 * disasters.damaged.length, () => disasters.recover(world.pick(disasters.damaged))],
+      [60 * disasters.damaged.length, () => this.#recover(world.pick(disasters.damaged))],
       [2, () => disasters.restoreTopology(site)],
       [2, () => disasters.backUp(site)],
       [2, () => disasters.restore(main)],
@@ -115,7 +117,7 @@ class Operator {
     })![1];
   }
 
-  /** The manual says to promote only one standby, so none may have missed a change of roles, or compete with another one. */
+  /** Returns whether a standby has missed no change of roles, and competes with no other one. A careless operator does not ask. */
   #mayTakeOver(site: Site): boolean {
     const deployment = this.#deployment;
     const isRival = (other: Site): boolean => {
@@ -125,7 +127,19 @@ class Operator {
         (/^(switching|deposed)$/.test(kind) && deployment.find(primary?.clusterId) !== site)
       );
     };
-    return roleOf(site).term === deployment.term && !deployment.others(site).some(isRival);
+    const isSole = roleOf(site).term === deployment.term && !deployment.others(site).some(isRival);
+    return isSole || this.#isCareless;
+  }
+
+  /** Runs `recover`, and often makes a recovered standby the primary before `status` could warn. */
+  async #recover(site: Site): Promise<void> {
+    const world = this.#world;
+    await this.#disasters.recover(site);
+    const { primary } = this.#deployment;
+    if (primary === undefined || primary === site || !this.#mayTakeOver(site) || world.chance(0.4)) return;
+    await this.ledger.survey();
+    await delay(world.pick([0, STEP_PAUSE_MS_MAX]));
+    await this.#commands.run(`switch-over ${primary.name} ${site.name}`);
   }
 
   /** Takes the steps of the manual for a lost region, which goes on working for a while. */
