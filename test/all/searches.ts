@@ -88,6 +88,11 @@ export const SEARCHES: readonly Search[] = [
   ),
   single('backup-damage', [1, 15], vitest('test/cluster/backup-engine/damage.test.ts')),
   single('recoveries', [1, 20], vitest('test/sim/recovery.test.ts test/sim/splits.test.ts')),
+  single(
+    'operator',
+    [1, 25],
+    ({ seeds }) => `npm run --silent sim -- --operator --seeds ${seeds(40, 1_000)}`,
+  ),
   single('sick-nodes', [1.5, 60], vitest('test/sim/sickness/')),
   single(
     'chaos',

@@ -15,6 +15,11 @@ function mutant(name: string, edit: Edit, test: string, seeds?: Seeds): Mutant {
   return { name, breaks: ['G11'], edits: [edit], test, ...seeds };
 }
 
+/** Returns a mutant that the operator of test/sim/operator must catch by one of its rules. */
+function operatorMutant(name: string, edit: Edit, reason: RegExp): Mutant {
+  return { name, breaks: ['G11'], edits: [edit], simulation: 'operator', reason };
+}
+
 /** A part of list.ts. */
 export const LINK_MUTANTS: readonly Mutant[] = [
   mutant(
@@ -80,6 +85,21 @@ export const LINK_MUTANTS: readonly Mutant[] = [
     { in: 'undoLostWrites', variable: 'names', to: '[]' },
     'hands back and undoes the lost writes',
     ROLE_CHANGES,
+  ),
+  operatorMutant(
+    'a switch-over takes a recovered standby for a complete one',
+    { in: 'findBreak', returns: 'null' },
+    /^primary: \w+ is the primary after switch-over/,
+  ),
+  operatorMutant(
+    'a new copy erases the only copy of writes without asking',
+    { in: 'addAgain', call: 'askFirst', to: 'undefined' },
+    /^last copy:/,
+  ),
+  operatorMutant(
+    'lost writes are handed back without the bounds of their transactions',
+    { in: 'lostRows', variable: 'transaction', to: "[$, at].join(':')" },
+    /^payment:/,
   ),
   mutant(
     'the log of one keyspace omits empty finish entries',

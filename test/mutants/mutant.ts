@@ -130,6 +130,7 @@ export const SCENARIOS = {
   standby: { ...LINKS, standby: true },
   roleChanges: { ...LINKS, standby: true, roleChanges: true, faultMs: 300 },
   regions: { ...LINKS, regions: true, faultMs: 300 },
+  operator: { operator: true },
 } satisfies Record<string, SimulationOptions>;
 
 /** The name of one of them. */
