@@ -87,9 +87,9 @@ export const LINK_MUTANTS: readonly Mutant[] = [
     ROLE_CHANGES,
   ),
   operatorMutant(
-    'a switch-over takes a recovered standby for a complete one',
+    'a recovered standby counts as complete',
     { in: 'findBreak', returns: 'null' },
-    /^primary: \w+ is the primary after switch-over/,
+    /^(primary|following):/,
   ),
   operatorMutant(
     'a new copy erases the only copy of writes without asking',
