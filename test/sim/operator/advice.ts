@@ -57,6 +57,7 @@ export class Advice {
     if (verb === 'status')
       return void (await this.followStatus(deployment.find(one)!, deployment.find(other)!, hops - 1));
     const refusal = (await this.#commands.run(line)) ?? '';
+    // Without any primary, waiting for a complete copy would never end.
     if (/--force promotes/.test(refusal) && deployment.primary === undefined)
       await this.#commands.run(`${line} --force`);
     else await this.#follow(refusal, placeholders, hops - 1);

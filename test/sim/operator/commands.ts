@@ -45,7 +45,7 @@ interface Invocation {
 /** The commands of one operator. */
 export class Commands {
   /** While false, no command is disturbed, and the operator agrees to every question. */
-  isWild = false;
+  isFaulty = false;
   readonly #deployment: Deployment;
   readonly #ledger: Ledger;
   readonly #disasters: Disasters;
@@ -101,7 +101,7 @@ export class Commands {
     const end = new Promise((resolve) => process.signal.addEventListener('abort', resolve));
     const timers = [setTimeout(() => process.kill(), PATIENCE_MS)];
     void end.then(() => interrupting.abort());
-    if (this.isWild) timers.push(...this.#disturb(process, sites, interrupting));
+    if (this.isFaulty) timers.push(...this.#disturb(process, sites, interrupting));
     const [began, wasWritable] = [world.now, sites.some(isWritable)];
     const invocation = {
       sites,
@@ -165,8 +165,7 @@ export class Commands {
     switch (verb) {
       case 'add': {
         const confirm = (warning: string): Promise<void> => this.#giveUp(warning, invocation);
-        const options = { copyAgain: flags.has('--copy-again'), confirm, signal };
-        return addStandby(other, one, options);
+        return addStandby(other, one, { copyAgain: flags.has('--copy-again'), confirm, signal });
       }
       case 'remove':
         return removeStandby(other, [sites[0]!.name]);
@@ -182,9 +181,9 @@ export class Commands {
   }
 
   /** Resolves if the operator agrees to a warning. */
-  async #ask(warning: string, { flags }: Invocation): Promise<void> {
+  async #ask(warning: string): Promise<void> {
     const { world } = this.#deployment;
-    const agrees = flags.has('--yes') || !this.isWild || world.chance(0.6);
+    const agrees = !this.isFaulty || world.chance(0.6);
     world.count(`operator ${agrees ? 'agreed' : 'refused'}`);
     this.#deployment.tell(`${agrees ? 'agrees' : 'says no'} to: ${warning}`);
     if (!agrees) throw new RingkeepError('INVALID_ARGUMENT', 'the operator has said no');
@@ -192,7 +191,7 @@ export class Commands {
 
   /** Asks before the first site of a line loses what the second one lacks. */
   async #giveUp(warning: string, invocation: Invocation): Promise<void> {
-    await this.#ask(warning, invocation);
+    await this.#ask(warning);
     await this.#ledger.giveUp(invocation.sites[0]!, invocation.sites[1]!, invocation.end);
   }
 
@@ -202,15 +201,13 @@ export class Commands {
     this.#ledger.onTorn();
   }
 
-  async #promote(invocation: Invocation): Promise<void> {
-    const { sites, members, flags, signal } = invocation;
+  async #promote({ sites, members, flags, signal }: Invocation): Promise<void> {
     const [site, force] = [sites[0]!, flags.has('--force')];
     const confirm = (warning: string): Promise<void> =>
-      this.#ask(warning, invocation).then(() => this.#acceptAsItIs(site));
-    const options = { force, confirm, signal };
+      this.#ask(warning).then(() => this.#acceptAsItIs(site));
     this.#ledger.onPromoting(site, 'promote');
     if (force) this.#acceptAsItIs(site);
-    const { completeBefore } = await promote(members[0]!, options);
+    const { completeBefore } = await promote(members[0]!, { force, confirm, signal });
     if (completeBefore !== null) this.#ledger.onPromised(site, completeBefore);
   }
 
@@ -228,13 +225,10 @@ export class Commands {
     );
   }
 
-  #switchOver(invocation: Invocation): Promise<unknown> {
-    const { sites, members, signal } = invocation;
-    const confirm = (warning: string): Promise<void> =>
-      this.#giveUp(warning, invocation).then(() => this.#acceptAsItIs(sites[1]!));
-    const options = { waitMs: SWITCH_OVER_WAIT_MS, confirm, signal };
+  /** A switch-over may lose nothing, so it gets no way to ask. */
+  #switchOver({ sites, members, signal }: Invocation): Promise<unknown> {
     this.#ledger.onPromoting(sites[1]!, 'switch-over');
-    return switchOver(members[0]!, members[1]!, options);
+    return switchOver(members[0]!, members[1]!, { waitMs: SWITCH_OVER_WAIT_MS, signal });
   }
 
   #checkSwitchOver(sites: readonly Site[], wasWritable: boolean, error: RingkeepError | null): void {
@@ -255,9 +249,8 @@ export class Commands {
       this.#deployment.tell(`rejoin saves ${writes.length} lost writes`);
       if (writes.length > 0) this.#files.push(writes);
     };
-    const confirm = (warning: string): Promise<void> => this.#giveUp(warning, invocation);
-    const options = { save, giveUp: confirm, confirm, signal };
-    return rejoin(members[0]!, members[1]!, options);
+    const giveUp = (reason: string): Promise<void> => this.#giveUp(reason, invocation);
+    return rejoin(members[0]!, members[1]!, { save, giveUp, signal });
   }
 }
 

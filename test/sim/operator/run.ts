@@ -59,14 +59,14 @@ class Operator {
       this.#deployment.serve(first, site);
     }
     await delay(world.between(0, 2 * STEP_PAUSE_MS_MAX));
-    this.#commands.isWild = true;
+    this.#commands.isFaulty = true;
     for (let count = 0; count < STEPS; count++) {
       for (const site of sites) if (count === 0 || world.chance(0.15)) this.#disasters.takeSnapshot(site);
       await delay(world.between(0, STEP_PAUSE_MS_MAX));
       await this.#drawStep()();
       await this.ledger.survey();
     }
-    this.#commands.isWild = false;
+    this.#commands.isFaulty = false;
     this.#disasters.heal();
     this.#programs.stop();
     this.#deployment.tell('the faults end');
