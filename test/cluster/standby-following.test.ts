@@ -343,7 +343,10 @@ describe('a copy', () => {
     for (const at of numbers(40)) await eu.put(`key${at}`, 'x'.repeat(100_000));
     await pair.add();
     const members = pair.connect();
-    afterReplies(members[1], ({ kind }) => kind === 'transact' && Promise.resolve(void stop()));
+    const stopAfterPage = async (): Promise<void> => {
+      if ((await pair.position()).copy?.pages.cursors[0]?.[1]) void stop();
+    };
+    afterReplies(members[1], ({ kind }) => kind === 'transact' && stopAfterPage());
     const stop = pair.serve({}, members);
     await soon(async () =>
       expect((await pair.position()).copy?.pages.cursors).toEqual([[0, expect.stringMatching(/./)]]),

@@ -270,6 +270,16 @@ describe('a switch-over', () => {
     await pair.expectSame();
   });
 
+  it('says that it is unfinished if it cannot reopen the primary', async () => {
+    const { pair } = await startPair();
+    await pair.follow();
+    await expect(dyingSwitchOver(pair, 'eu', 'deposed')).rejects.toThrow(/unfinished, so repeat the command/);
+    expect(await switchOver(pair.eu, pair.us, { signal })).toMatchObject({
+      term: 2,
+      keepsIdempotencyKeys: true,
+    });
+  });
+
   it('stops no write if the disk of the standby is full', async () => {
     const { pair, eu, clusters } = await startPair();
     await pair.follow();

@@ -140,6 +140,9 @@ export async function switchRoles(from: string, to: string, flags: YesFlags): Pr
   const text =
     `${primary.name} is the primary in term ${result.term}, and ${former.name} is its standby. ` +
     `Writes stopped for ${formatElapsed(result.pausedMs)}, and none was lost.\nPrograms must connect to ${primary.name} now.\n` +
+    (result.keepsIdempotencyKeys
+      ? ''
+      : 'Idempotency keys were not copied, because a cluster or the service has version 0.3.0.\n') +
     (gaps && `These consumer groups have a gap there: ${gaps}.\n`) +
     `${former.name} is rebuilding its followers. It can take over again once this exits with 0:\n  ringkeep standby status ${shellQuote(primary.name)} ${shellQuote(former.name)}`;
   await printResult(flags, { primary: primary.name, standby: former.name, ...result }, text);

@@ -54,6 +54,8 @@ export interface SwitchedOver {
   readonly pausedMs: number;
   /** The consumer groups that have a gap on the new primary. It is empty if an earlier run has promoted that cluster. */
   readonly groupsWithGap: readonly string[];
+  /** False if a cluster or the service is too old to copy idempotency keys. */
+  readonly keepsIdempotencyKeys: boolean;
 }
 
 interface SwitchOverOptions extends CommandOptions {
@@ -152,10 +154,16 @@ async function handOver(
     await Promise.all([checkHistory(primary, standby, signal), copySettings(primary, standby)]);
     await primary.changeRole({ kind: 'deposed' });
   } catch (error) {
-    const { kind } = await primary.readRole();
-    if (kind === 'deposed' && defersTo(primary, standby)) return;
-    if (kind !== 'switching') throw error;
-    throw await reopenAfter(error, primary);
+    const settle = async (): Promise<unknown> => {
+      await primary.readRole();
+      // A change of the role may still be on its way, and must find another revision.
+      if (primary.role.kind === 'primary' && (error as RingkeepError).outcome === 'unknown')
+        await primary.changeRole({});
+      if (primary.role.kind === 'deposed' && defersTo(primary, standby)) return null;
+      return primary.role.kind === 'switching' ? reopenAfter(error, primary) : error;
+    };
+    const failure = await settle().catch(() => unfinishedError(error));
+    if (failure !== null) throw failure;
   }
 }
 
@@ -248,6 +256,8 @@ export async function switchOver(
     if (performance.now() - preparedAt >= CATCH_UP_MS)
       await prepare(primary, standby, performance.now() + waitMs, signal);
   }
+  const position = await new Target(standby).read(signal);
+  const keepsIdempotencyKeys = position !== null && stateOfRecords(position) !== 'missing';
   if (!isDecided) await handOver(primary, standby, groups, waitMs, signal);
   assert(
     primary.role.kind === 'deposed',
@@ -276,5 +286,5 @@ export async function switchOver(
       ? unfinishedError(error)
       : error;
   });
-  return { term, pausedMs, groupsWithGap: groups.withGap };
+  return { term, pausedMs, groupsWithGap: groups.withGap, keepsIdempotencyKeys };
 }

@@ -29,7 +29,7 @@ export function firstCursors(map: PartitionMap): SliceCursor[] {
   return slicesOf(map).map(({ partition, modulus }) => [partition, modulus, FIRST_CURSOR]);
 }
 
-async function readPage(
+async function readRecordPage(
   { context }: Member,
   [partition, modulus, from]: SliceCursor,
   signal: AbortSignal,
@@ -66,7 +66,7 @@ export async function readRecords(
   signal: AbortSignal,
 ): Promise<RecordPages | null> {
   const pages = await Promise.all(
-    cursors.slice(0, PAGES_AT_A_TIME).map((cursor) => readPage(member, cursor, signal)),
+    cursors.slice(0, PAGES_AT_A_TIME).map((cursor) => readRecordPage(member, cursor, signal)),
   ).catch((error: unknown) => Promise.reject(member.blame(error)));
   if (!pages.every((page) => page !== null)) return null;
   return {
