@@ -247,6 +247,18 @@ describe('a second standby', () => {
     await moved.expectSame(moved.eu);
   });
 
+  it('is advised to stay if it was further than another one that was promoted too', async () => {
+    const { pair, clusters } = await startPair();
+    const second = new Pair(clusters[0].url, (await temporaryCluster()).url);
+    await (await pair.follow())();
+    await pair.eu.client.put('a', 1);
+    await second.follow();
+    for (const { us } of [pair, second]) await promote(us, { signal });
+    const [lesser, further] = [pair.urls[1], second.urls[1]];
+    expect((await new Pair(further, lesser).status()).waitingFor).toContain('rejoin us --of eu');
+    expect((await new Pair(lesser, further).status()).waitingFor).toContain('rejoin eu --of us');
+  });
+
   it('follows again after a switch-over, a switch back and a rejoin', async () => {
     const { pair, second, urls } = await startThree();
     await switchOver(pair.eu, pair.us, { signal });

@@ -104,6 +104,7 @@ describe('a promotion', () => {
     const rebuilt = new Pair((await temporaryCluster()).url, clusters[1].url);
     expect((await rebuilt.status()).waitingFor).toContain('standby promote us` if its primary is lost');
     await expect(rebuilt.add(true)).rejects.toThrow(/only a cluster without links/);
+    await expect(new Pair(rebuilt.urls[1], rebuilt.urls[0]).rejoin()).rejects.toThrow(/was never linked/);
   });
 
   it('takes a standby that is still copying only by force, and then promises no writes', async () => {

@@ -6,6 +6,7 @@ import {
   createBackup,
   type Manifest,
   type Repository,
+  readCluster,
   readHeldMoment,
   readSettings,
 } from '../../backup/index.ts';
@@ -91,6 +92,15 @@ async function create(
   const lagMs = backup.time - (backup.primaryTime ?? backup.time);
   if (lagMs > BACKUP_STANDBY_LAG_MS)
     note(flags, `warning: this standby is ${durationText(lagMs)} behind its primary, and so is the backup`);
+  const role = await readCluster(client).then(
+    ({ topology }) => topology.role,
+    () => null,
+  );
+  if (role?.kind === 'deposed')
+    note(
+      flags,
+      `warning: ${escapeText(role.primary!.name)} has replaced this cluster as the primary, and the backup lacks the writes since`,
+    );
   await printResult(flags, { ...summary, location, encrypted: repository.isEncrypted }, text);
   return EXIT.OK;
 }

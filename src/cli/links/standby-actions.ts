@@ -57,6 +57,11 @@ function pairOf(one: string, other: string, flags: LinkFlags): [Member, Member] 
 
 const isoTime = (time: number | null): string | null => (time === null ? null : new Date(time).toISOString());
 
+async function warnOfPlainStandby(primary: Member, standby: Member, { json }: LinkFlags): Promise<void> {
+  const warning = json ? null : await encryptionWarning(primary, standby);
+  if (warning !== null) printNote(`warning: ${escapeText(warning)}`);
+}
+
 /** Implements `standby add`. */
 export async function add(
   name: string,
@@ -69,8 +74,7 @@ export async function add(
       confirm: confirmerOf(flags),
       signal,
     });
-    const warning = flags.json ? null : await encryptionWarning(primary, standby);
-    if (warning !== null) printNote(`warning: ${escapeText(warning)}`);
+    await warnOfPlainStandby(primary, standby, flags);
     return hasBegun;
   });
   const text = isCopying
@@ -127,7 +131,8 @@ export async function status(one: string, other: string, flags: LinkFlags): Prom
 /** Implements `standby switch-over`. */
 export async function switchRoles(from: string, to: string, flags: YesFlags): Promise<void> {
   const [former, primary] = pairOf(from, to, flags);
-  const result = await using([former, primary], (signal) => {
+  const result = await using([former, primary], async (signal) => {
+    await warnOfPlainStandby(former, primary, flags);
     const note = `still waiting for ${primary.name} to take over; \`ringkeep standby status\` shows why`;
     const timer = flags.json ? undefined : setTimeout(() => printNote(note), SILENCE_MS);
     const ask = (warning: string): Promise<void> => {

@@ -55,7 +55,7 @@ async function checkEmpty(
 async function link(primary: Member, standby: Member, signal: AbortSignal): Promise<void> {
   if (isLinked(standby.role))
     throw invalid(
-      `${standby.role.kind === 'none' ? `${standby.name} is a region` : describeRole(standby)}; only a cluster without links can be added, and \`ringkeep standby rejoin\` brings back a former one`,
+      `${standby.role.kind === 'none' ? `${standby.name} is a region` : describeRole(standby)}; only a cluster without links can be added, and \`ringkeep standby status ${primary.name} ${standby.name}\` names the next step`,
     );
   await checkEmpty(standby, signal);
   await register(primary, standby);

@@ -57,7 +57,8 @@ function adviseOnStrangers(pair: readonly [Member, Member]): string {
   if (lower.role.kind === 'standby' && lower.role.primary!.clusterId === higher.role.primary?.clusterId)
     return `compare each with ${command(`status ${lower.role.primary!.name} STANDBY`)}`;
   const rejoin = rejoinCommand(lower.name, higher.role.primary?.name ?? higher.name);
-  if (areRivals(lower, higher)) return `both were promoted, so choose one, as with ${rejoin}`;
+  if (areRivals(lower, higher))
+    return `both were promoted, so export the one that is to give way, and run a command such as ${rejoin}`;
   const mayRejoin = isReadOnly(lower.role)
     ? rank(lower) < rank(higher)
     : isReplacedBy(lower.role, { clusterId: higher.id, role: higher.role }) ||

@@ -66,7 +66,7 @@ async function reinstate(member: Member, options: PromoteOptions): Promise<Promo
   const { kind, term } = member.role;
   if (kind === 'deposed' && !force)
     throw invalid(
-      `${describeRole(member)}, and lacks the writes since then; run \`ringkeep standby rejoin\`, or add --force if that cluster is lost`,
+      `${describeRole(member)}, and lacks the writes since then; run \`ringkeep standby rejoin\`, or add --force if that cluster is lost, which gives those writes up`,
     );
   const areVersionsHigher = kind === 'switching' || (await raiseForReinstatement(member, options));
   const target = new Target(member);

@@ -94,6 +94,10 @@ function checkRoles(former: Member, primary: Member): void {
     throw invalid(
       `${former.name} was never a primary or a standby; \`ringkeep standby add\` links an empty cluster`,
     );
+  if (primary.role.term === 0)
+    throw invalid(
+      `${primary.name} was never linked; if it has replaced a lost cluster, \`ringkeep standby status\` names the command that keeps the data of ${former.name}`,
+    );
   // A cluster that takes writes is never made the standby of an earlier primary.
   if (!isReadOnly(former.role) && former.role.term >= primary.role.term && !areRivals(former, primary))
     throw invalid(

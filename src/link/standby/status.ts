@@ -5,7 +5,7 @@ import { LINK_SILENT_MS } from '../../common/limits.ts';
 import { judgeCopy, type Relation } from '../../common/link-history.ts';
 import { compareWith, describeError, historyOf, type Member, Target } from '../stream/index.ts';
 import { addCommand, adviseOnHistory, adviseOnRoles } from './advice.ts';
-import { checkDistinct, findDirection, isFollowing } from './roles.ts';
+import { areRivals, checkDistinct, findDirection, isFollowing } from './roles.ts';
 import { findUnreadyVersions } from './versions.ts';
 
 /** One cluster of a pair. Without an answer, it has only its name and the error. */
@@ -101,6 +101,16 @@ async function describeLink(
   };
 }
 
+/** Of two standbys that have both been promoted, puts the one first that had less of their primary's history. */
+async function lesserFirst(
+  pair: readonly [Member, Member],
+  signal: AbortSignal,
+): Promise<readonly [Member, Member]> {
+  if (!areRivals(...pair)) return pair;
+  const [one, other] = await Promise.all(pair.map((member) => new Target(member).read(signal)));
+  return (one?.time ?? 0) > (other?.time ?? 0) ? [pair[1], pair[0]] : pair;
+}
+
 /** Asks both clusters. One that does not answer is part of the result. */
 export async function readPairStatus(
   pair: readonly [Member, Member],
@@ -111,6 +121,11 @@ export async function readPairStatus(
   const error = clusters.find(({ error }) => error !== null)?.error ?? null;
   const [primary, standby] = findDirection(pair) ?? [];
   if (!primary || !standby)
-    return { clusters, standby: null, ...UNKNOWN, waitingFor: error ?? adviseOnRoles(pair) ?? '' };
+    return {
+      clusters,
+      standby: null,
+      ...UNKNOWN,
+      waitingFor: error ?? adviseOnRoles(await lesserFirst(pair, signal)) ?? '',
+    };
   return { clusters, standby: standby.name, ...(await describeLink(primary, standby, error, signal)) };
 }

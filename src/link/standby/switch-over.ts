@@ -159,7 +159,9 @@ async function handOver(
       // A change of the role may still be on its way, and must find another revision.
       if (primary.role.kind === 'primary' && (error as RingkeepError).outcome === 'unknown')
         await primary.changeRole({});
-      if (primary.role.kind === 'deposed' && defersTo(primary, standby)) return null;
+      // A switch-over to another standby is not this command's to cancel.
+      if (!defersTo(primary, standby)) return error;
+      if (primary.role.kind === 'deposed') return null;
       return primary.role.kind === 'switching' ? reopenAfter(error, primary) : error;
     };
     const failure = await settle().catch(() => unfinishedError(error));
