@@ -25,7 +25,7 @@ import { LinkProcess } from '../links/link-process.ts';
 import { disturbSite, type Site } from '../links/sites.ts';
 import type { DirectoryCopy } from '../servers/sim-directory.ts';
 import type { SimNode } from '../servers/sim-node.ts';
-import { type Deployment, roleOf } from './deployment.ts';
+import type { Deployment } from './deployment.ts';
 import type { Ledger } from './ledger.ts';
 
 const PARTITIONS_MAX = 4;
@@ -133,7 +133,7 @@ export class Disasters {
   rollBack(site: Site): void {
     const { cluster } = site;
     const { world, nodes, controllers } = cluster;
-    const [condition, { term }] = [this.#of(site), roleOf(site)];
+    const condition = this.#of(site);
     const { snapshots } = condition;
     if (snapshots.length === 0) return;
     if (world.chance(0.4)) snapshots.length = 1 + world.random.integer(snapshots.length);
@@ -144,7 +144,7 @@ export class Disasters {
     for (const server of [...nodes, ...controllers]) server.start();
     [condition.lostNodes, condition.firstBackup, this.rolledBackAt] = [[], cluster.backups.length, world.now];
     this.lastStruck = site;
-    this.#ledger.onStruck(site, roleOf(site).term < term);
+    this.#ledger.onStruck(site);
     this.#tell('a rollback', `${site.name} is rolled back to ${(takenAt / 1_000).toFixed(2)}`);
   }
 

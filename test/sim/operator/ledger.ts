@@ -14,7 +14,7 @@
 import type { RingkeepClient } from '../../../src/client/index.ts';
 import { RingkeepError } from '../../../src/common/errors.ts';
 import type { Site } from '../links/sites.ts';
-import { type Deployment, roleOf } from './deployment.ts';
+import { type Deployment, isWritable, roleOf } from './deployment.ts';
 
 /** The prefixes of the keys of writes, and of the counters of payments. */
 export const WRITE_PREFIX = 'write:';
@@ -56,9 +56,10 @@ export class Ledger {
   readonly #accounts = new Map<Site, Account>();
   /** The writes that a command has saved, or that the operator has given up. */
   readonly #released = new Set<string>();
-  /** The last primary that a survey has reached, and the writes that it or its successor must have. */
+  /** The last primary that a survey has reached, the writes that it or its successor must have, and its term then. */
   #primary: Site;
   #owed = new Map<string, Sighting>();
+  #term = 0;
   #payments = 0;
   /** The payments up to this number may count twice. */
   #doubtfulPayments = 0;
@@ -109,13 +110,15 @@ export class Ledger {
       account.clockLeadMsMax = Math.max(account.clockLeadMsMax, wallOffsetMs);
   }
 
-  /** Notes a fault that may have removed writes from a site. `hasLostTerm` means that it has undone a change of roles too. */
-  onStruck(site: Site, hasLostTerm = false): void {
+  /** Notes a fault that may have removed writes from a site. */
+  onStruck(site: Site): void {
     const account = this.#of(site);
     account.struckAt = this.#deployment.world.now;
     account.db?.destroy();
     account.db = null;
-    if (hasLostTerm && site === this.#primary) this.#owed.clear();
+    // A rollback can reopen a former primary, for which no command has promised anything.
+    if (site !== this.#primary && isWritable(site))
+      account.promotion = { command: 'a fault', since: account.struckAt, completeBefore: NEVER };
   }
 
   /** Forgets all present writes, because the operator orders a restore that deletes them. */
@@ -210,6 +213,7 @@ export class Ledger {
     const scans = await Promise.all(sites.map((site) => this.#scan(site)));
     for (const [at, site] of sites.entries()) {
       const [account, found] = [this.#of(site), scans[at]];
+      if (roleOf(site).kind === 'standby') account.promotion = null;
       if (!found || account.struckAt >= began) continue;
       for (const [key, sighting] of account.keys) {
         if (found.has(key) || sighting.at >= began) continue;
@@ -221,6 +225,8 @@ export class Ledger {
       account.scannedAt = began;
       reached.add(site);
     }
+    // Only a fault lowers a term, and any other primary then outranks this one.
+    if (roleOf(this.#primary).term < this.#term) this.#owed.clear();
     if (primary !== undefined && primary === this.#deployment.primary && reached.has(primary))
       this.#checkPrimary(primary);
     return { reached, removed };
@@ -265,6 +271,7 @@ export class Ledger {
       this.#deployment.world.count('operator changed the primary');
       for (const key of keys.keys()) this.#released.delete(key);
     }
-    [this.#primary, this.#owed, account.promotion] = [primary, new Map(keys), null];
+    [this.#primary, this.#owed, this.#term] = [primary, new Map(keys), roleOf(primary).term];
+    account.promotion = null;
   }
 }

@@ -37,6 +37,7 @@ class Operator {
   readonly #commands: Commands;
   readonly #advice: Advice;
   readonly #isCareless: boolean;
+  #hasRemoved = false;
 
   constructor(deployment: Deployment) {
     this.#world = deployment.world;
@@ -92,7 +93,7 @@ class Operator {
       [this.#mayTakeOver(other) ? 5 : 0, () => this.#drill(main, other)],
       [3, command(`rejoin ${other.name} --of ${main.name} --lost FILE`)],
       [4, command(`add ${other.name} --of ${main.name}${world.chance(0.7) ? ' --copy-again' : ''}`)],
-      [1, command(`remove ${other.name} --of ${main.name}`)],
+      [1, () => this.#remove(other, main)],
       [3, () => this.#commands.importFiles()],
       [2, () => world.pick(deployment.services).kill()],
       [7, () => disasters.rollBack(site)],
@@ -129,6 +130,11 @@ class Operator {
     };
     const isSole = roleOf(site).term === deployment.term && !deployment.others(site).some(isRival);
     return isSole || this.#isCareless;
+  }
+
+  async #remove(standby: Site, primary: Site): Promise<void> {
+    this.#hasRemoved = true;
+    await this.#commands.run(`remove ${standby.name} --of ${primary.name}`);
   }
 
   /** Runs `recover`, and often makes a recovered standby the primary before `status` could warn. */
@@ -181,6 +187,9 @@ class Operator {
     let isFollowed = true;
     for (const other of deployment.others(main)) {
       if (!(await this.#advice.followStatus(main, other))) isFollowed = false;
+      // `remove` and `promote` make two clusters independent on purpose, so no advice links them again.
+      if (this.#hasRemoved && isWritable(main) && isWritable(other))
+        await this.#commands.run(`rejoin ${other.name} --of ${main.name} --lost FILE`);
       await this.ledger.survey();
     }
     if (!isFollowed) return 'not both standbys are following';
@@ -223,6 +232,8 @@ export function simulateOperator(world: World): Promise<number> {
       );
       return operator.ledger.writes.size;
     } finally {
+      // Node.js keeps a combined signal that has listeners, and with it the whole world, until it aborts.
+      for (const services of deployment.services) services.kill();
       for (const { cluster } of deployment.sites)
         for (const host of cluster.sdk.hosts) cluster.sdk.kill(host);
     }
