@@ -134,8 +134,8 @@ describe('a standby and its primary', () => {
     const loss = expect.any(String);
     expect(judge([10, INDEX_JUMP_GAP], standby({ copy }))).toMatchObject({ relation: 'incomplete', loss });
     const lost = standby({}, { position: null, recoveries: [[0, 3]] });
-    expect(judgeHistories(lost, EU, null)).toMatchObject({ relation: 'incomplete', loss: null });
-    expect(judgeHistories(lost, { ...EU, recoveries: [[1, 2]] }, null)).toMatchObject({ loss });
+    expect(judgeHistories(lost, EU, null)).toMatchObject({ relation: 'incomplete', loss });
+    expect(judgeHistories({ ...lost, recoveries: [] }, EU, null)).toMatchObject({ loss: null });
   });
 });
 

@@ -218,11 +218,9 @@ export function judgeHistories(
 ): Judgement {
   if (copiedPosition(copy)?.source === source.id) return judgeFollower(copy, source, logBreak);
   if (isStandby(copy.role) && copy.role.primary!.clusterId === source.id) {
-    // The position was never written, or is lost, so nothing tells when the source was recovered.
     const mayHaveKeys = copy.position !== null || copy.recoveries.length > 0;
-    const isAtRisk = mayHaveKeys && source.recoveries.length > 0;
-    const loss = isAtRisk
-      ? `${source.name} has been recovered, so it may lack writes that were copied`
+    const loss = mayHaveKeys
+      ? `${copy.name} has lost its position, so nothing shows that ${source.name} still has all writes that were copied`
       : null;
     return { ...NOTHING, ...judgeCopy(copy), relation: 'incomplete', loss };
   }

@@ -73,12 +73,23 @@ describe('a standby that was recovered', () => {
     await pair.us.client.waitFor(session.token);
   });
 
-  it('is advised to begin a copy if it has lost its position too', async () => {
+  it('needs a confirmation for the new copy if it has lost its position too', async () => {
     const { pair, clusters } = await fragilePair();
     await loseNode(clusters[1], true);
-    expect((await pair.status()).waitingFor).toMatch(/recovery.*`ringkeep standby add us --of eu`/);
-    expect(await pair.add()).toBe(true);
+    expect((await pair.status()).waitingFor).toMatch(/lost its position.*--copy-again/);
+    await expect(pair.add()).rejects.toThrow(/may have the only copy/);
+    expect(await pair.add(true, async () => {})).toBe(true);
     pair.serve();
+    await pair.expectSame();
+  });
+
+  it('copies again by itself if a running service remembers the lost position', async () => {
+    const { pair, clusters } = await fragilePair();
+    pair.serve();
+    await pair.eu.client.put('followed', 1);
+    const { copiedAt } = await pair.caughtUp();
+    await loseNode(clusters[1], true);
+    await soon(async () => expect((await pair.position()).copiedAt).toBeGreaterThan(copiedAt!));
     await pair.expectSame();
   });
 

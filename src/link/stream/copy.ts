@@ -71,7 +71,18 @@ export async function beginCopy(
     leftoversUntil,
   };
   const position = positionAt(source, start);
-  await target.write({ ...position, own, copy, records: undefined, copiedAt: position.time }, [], signal);
+  await target.write(
+    {
+      ...position,
+      own,
+      copy,
+      records: undefined,
+      copiedAt: position.time,
+      term: source.role.term || undefined,
+    },
+    [],
+    signal,
+  );
 }
 
 /**

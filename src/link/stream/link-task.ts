@@ -129,7 +129,7 @@ export class LinkTask {
   async #runOnce(signal: AbortSignal): Promise<string> {
     const { source, target, findObstacle } = this.#options;
     try {
-      const position = await target.read(signal);
+      const position = await this.#readPosition(signal);
       const obstacle = findObstacle(position);
       if (obstacle !== null) return obstacle;
       if (position?.source !== source.id)
@@ -148,6 +148,20 @@ export class LinkTask {
       await this.#standBy(signal);
       return '';
     }
+  }
+
+  /**
+   * Reads the position. If a recovery has taken a standby's position away, this stores the last known one as incomplete, so
+   * that the source can still be checked before the new copy.
+   */
+  async #readPosition(signal: AbortSignal): Promise<LinkPosition | null> {
+    const { target } = this;
+    const position = await target.read(signal);
+    const { lastKnown, scope, member } = target;
+    if (position !== null || lastKnown === null || scope.keyspace !== undefined) return position;
+    const gap = lastKnown.isRolledBack ? lastKnown.gap! : `${member.name} has lost its position`;
+    await target.write({ ...lastKnown, promotion: undefined, gap, copy: copyUntil(null) }, [], signal);
+    return target.position;
   }
 
   /** Begins a new copy if that is allowed and destroys nothing. Resolves with whether it has. */
@@ -214,7 +228,11 @@ export class LinkTask {
       const broken = findBreak(history);
       if (broken !== null) return broken;
       const { kind, term } = this.source.role;
-      steps.recorded = { ...steps.recorded, own: history.own, ...(kind === 'primary' && { term }) };
+      steps.recorded = {
+        ...steps.recorded,
+        own: history.own,
+        ...(/^(primary|switching|deposed)$/.test(kind) && { term }),
+      };
     }
     this.#targetTrouble = '';
     return null;

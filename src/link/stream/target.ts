@@ -68,6 +68,8 @@ export class Target {
   readonly roleRevision: number;
   /** The position that was last read or written, or null if there is none. */
   position: LinkPosition | null = null;
+  /** The last position that was not null. */
+  lastKnown: LinkPosition | null = null;
   /** The version of that row, or 0. Null lets the next step replace any version. */
   version: number | null = 0;
 
@@ -85,6 +87,7 @@ export class Target {
         signal,
       });
       this.position = found ? decodePosition(value) : null;
+      this.lastKnown = this.position ?? this.lastKnown;
       this.version = found ? version : 0;
       return this.position;
     } catch (error) {
@@ -122,6 +125,7 @@ export class Target {
       if (receipt.conditionFailed) throw new PositionMovedError(member.name);
       if (!conflict) {
         this.position = position;
+        this.lastKnown = position;
         this.version = receipt.version;
         return;
       }
