@@ -151,6 +151,11 @@ async function repair(
 export async function rejoin(former: Member, primary: Member, options: RejoinOptions): Promise<Rejoined> {
   const { giveUp, signal } = options;
   await readRoles(former, primary);
+  // After a rollback, standbys can follow each other in a ring, which no pair of them shows.
+  if (primary.role.kind === 'standby' && former.role.kind === 'standby')
+    throw invalid(
+      `${describeRole(primary)}; --of must name the primary; if no cluster takes writes, run \`ringkeep standby promote ${former.name}\``,
+    );
   await checkPair(primary, former);
   const isStandby = former.role.kind === 'standby' && defersTo(former, primary);
   if (isStandby) await adoptTerm(former, primary);
