@@ -77,6 +77,9 @@ async function startTesting(build: Build, seed: number, partitions: number): Pro
 
 /** Encrypts the router and all nodes but the last. Each restart rotates the master key of its process. */
 function encrypt(cluster: ProcessCluster): void {
+  cluster.processes
+    .at(-1)!
+    .wrapLaunch((launch) => ({ ...launch, env: { ...launch.env, RINGKEEP_ALLOW_UNENCRYPTED: '1' } }));
   for (const process of cluster.processes.slice(0, -1)) {
     let starts = 0;
     process.wrapLaunch((launch) => {

@@ -358,4 +358,15 @@ export const EXCEPTIONS: readonly Exception[] = [
     reason: 'An index on a path that the type omits compiles, as in 0.2.0.',
     tests: { 'line 128': 'Unused', 'line 130': 'Unused', 'line 132': 'Unused' },
   },
+  {
+    commits: ['52e083ce'],
+    file: 'test/cluster/standby-features.test.ts',
+    kind: 'corrected wrong result',
+    reason:
+      'It waits for the gap of a running consumer group, which now comes through a switch-over without one.',
+    tests: {
+      'a switch-over > hands the work to the workers and consumers that wait in the other region, and back':
+        "expected [ 'gap' ] to deeply equal []",
+    },
+  },
 ];
