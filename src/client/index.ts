@@ -105,6 +105,7 @@ export {
 } from '../common/errors.ts';
 export type { HistoryCondition, HistoryEvent, HistoryOperation, HistoryOutput } from '../common/history.ts';
 export type { Cause, SlowRequest, Stage, StageTimes } from '../common/latency/index.ts';
+export type { HistoryRelation } from '../common/link-history.ts';
 export type { Avoidance } from '../common/topology.ts';
 export type { SlowRequests } from '../wire/protocol/index.ts';
 export {

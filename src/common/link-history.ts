@@ -16,10 +16,10 @@ import { parentOf } from './partition-map.ts';
  * - `incomplete`: it may lack any key, and any part of a transaction.
  * - `unrelated`: nothing shows that the two have a history in common.
  */
-export type Relation = 'same' | 'behind' | 'ahead' | 'diverged' | 'incomplete' | 'unrelated';
+export type HistoryRelation = 'same' | 'behind' | 'ahead' | 'diverged' | 'incomplete' | 'unrelated';
 
 /** All relations. */
-export const RELATIONS: readonly Relation[] = [
+export const RELATIONS: readonly HistoryRelation[] = [
   'same',
   'behind',
   'ahead',
@@ -62,7 +62,7 @@ export interface Holding {
 
 /** The result of comparing a copy with its source. */
 export interface Judgement extends Holding {
-  readonly relation: Relation;
+  readonly relation: HistoryRelation;
   /** The number of the source's log entries that a complete copy lacks. Null if the logs cannot be compared. */
   readonly entriesBehind: number | null;
   /** Why the copy may be the only holder of writes that nobody can list, or null. A new copy destroys them. */

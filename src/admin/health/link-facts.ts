@@ -1,6 +1,6 @@
 /** Defines what a cluster reports about its role and its links to other clusters (docs/operate/standby.md). */
 import type { RoleKind } from '../../common/cluster-role.ts';
-import type { Relation } from '../../common/link-history.ts';
+import type { HistoryRelation } from '../../common/link-history.ts';
 
 /** The states that a link's service reports. */
 export const LINK_STATES: readonly LinkState[] = ['copying', 'following', 'gap', 'unknown'];
@@ -24,7 +24,7 @@ export interface LinkStatus {
   /** What the link's service has last reported. */
   readonly state: LinkState;
   /** How the target's history relates to the source's. Absent in the state `unknown`, and with a service of version 0.3.0. */
-  readonly relation?: Relation;
+  readonly relation?: HistoryRelation;
   /** True if the source takes no writes either, because of its role. Absent otherwise. */
   readonly isSourceReadOnly?: boolean;
   /** How far the target is behind, in ms. It grows while the service is silent. Null while copying, or if unknown. */

@@ -2,7 +2,7 @@
 import type { LinkState } from '../../admin/health/index.ts';
 import { isReadOnly, type RoleKind } from '../../common/cluster-role.ts';
 import { LINK_SILENT_MS } from '../../common/limits.ts';
-import { judgeCopy, type Relation } from '../../common/link-history.ts';
+import { type HistoryRelation, judgeCopy } from '../../common/link-history.ts';
 import { compareWith, describeError, historyOf, type Member, Target } from '../stream/index.ts';
 import { addCommand, adviseOnHistory, adviseOnRoles } from './advice.ts';
 import { areRivals, checkDistinct, findDirection, isFollowing } from './roles.ts';
@@ -24,7 +24,7 @@ export interface PairStatus {
   readonly standby: string | null;
   readonly state: LinkState;
   /** How the standby's history relates to the primary's. Null unless both could be read. */
-  readonly relation: Relation | null;
+  readonly relation: HistoryRelation | null;
   /** At most this many entries of the primary's logs have not arrived. Null unless the relation is `same` or `behind`. */
   readonly entriesBehind: number | null;
   readonly lagMs: number | null;

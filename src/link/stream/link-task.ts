@@ -8,7 +8,7 @@ import { HistoryLostError, pause } from '../../backup/index.ts';
 import { isReadOnly } from '../../common/cluster-role.ts';
 import { messageWithoutKeys, RingkeepError } from '../../common/errors.ts';
 import { LINK_SILENT_MS } from '../../common/limits.ts';
-import { describeLogBreak, findBreak, type Relation } from '../../common/link-history.ts';
+import { describeLogBreak, findBreak, type HistoryRelation } from '../../common/link-history.ts';
 import type { LinkPosition } from '../../common/link-position.ts';
 import type { Log } from '../../common/log.ts';
 import { beginCopy, copyUntil, describeCopy } from './copy.ts';
@@ -57,7 +57,7 @@ export async function compareValueLimits(source: Member, target: Member): Promis
 }
 
 /** Returns what a position has recorded of the last judgement. Between two steps, a copy is always taken to be behind. */
-function relationOf({ copy, isRolledBack }: LinkPosition): Relation {
+function relationOf({ copy, isRolledBack }: LinkPosition): HistoryRelation {
   if (copy !== undefined) return 'incomplete';
   return isRolledBack ? 'diverged' : 'behind';
 }
