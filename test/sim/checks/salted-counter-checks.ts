@@ -17,9 +17,9 @@ import { ownerGhost } from './lineage.ts';
 export const EQUAL_PREFIX = 's';
 export const MIXED_PREFIX = 'm';
 
-/** Whether a key is one of those. */
+/** Whether a key is one of those. A number follows the prefix, unlike in the keys of the applications, such as `service`. */
 export function isSaltedCounter(key: string): boolean {
-  return key.startsWith(EQUAL_PREFIX) || key.startsWith(MIXED_PREFIX);
+  return (key.startsWith(EQUAL_PREFIX) || key.startsWith(MIXED_PREFIX)) && /^.\d/.test(key);
 }
 
 /** Where an operation was pinned, and under which request id. */
