@@ -62,6 +62,10 @@ async function approach(member: Member, floor: Floor, mayOrder: boolean): Promis
   return reply;
 }
 
+function floorAbove(primaryIndexes: readonly number[]): Floor {
+  return (gap) => standbyFloor(maxOf(primaryIndexes, 0), gap);
+}
+
 function describeOpen({ name }: Member, { unordered, unfinished }: RaiseVersionsReply): string | null {
   const open = [...unordered, ...unfinished].sort((a, b) => a - b);
   if (open.length === 0) return null;
@@ -76,8 +80,7 @@ export async function findUnreadyVersions(
   standby: Member,
   primaryIndexes: readonly number[],
 ): Promise<string | null> {
-  const floor: Floor = (gap) => standbyFloor(maxOf(primaryIndexes, 0), gap);
-  return describeOpen(standby, await approach(standby, floor, false));
+  return describeOpen(standby, await approach(standby, floorAbove(primaryIndexes), false));
 }
 
 /**
@@ -88,8 +91,7 @@ export async function raiseVersions(
   standby: Member,
   primaryIndexes: readonly number[],
 ): Promise<string | null> {
-  const floor: Floor = (gap) => standbyFloor(maxOf(primaryIndexes, 0), gap);
-  return describeOpen(standby, await approach(standby, floor, true));
+  return describeOpen(standby, await approach(standby, floorAbove(primaryIndexes), true));
 }
 
 /** Does the work of `raiseVersions` for the service. After a gap, the position no longer shows the primary's versions. */
