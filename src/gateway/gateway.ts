@@ -119,7 +119,7 @@ export async function startGateway(options: GatewayOptions): Promise<RunningGate
     tracer,
     metrics,
     isDraining,
-    isRoleSettled: createRoleCheck(access),
+    checkRole: createRoleCheck(access),
   };
   const load = () => createApp(context, origins, proxies);
   let fail!: (error: Error) => void;

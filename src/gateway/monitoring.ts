@@ -17,7 +17,7 @@ export interface Monitored {
   readonly pool: ClientPool;
   readonly metrics: GatewayMetrics;
   isDraining(): boolean;
-  isRoleSettled(): Promise<boolean>;
+  checkRole(): Promise<string | null>;
 }
 
 const HEALTH_PATHS = ['/healthz', '/readyz', '/livez'];
@@ -38,16 +38,13 @@ export function isHealthCheck(request: IncomingMessage): boolean {
 }
 
 /** Answers a health check. Only `/livez` succeeds while the gateway drains, and only `/readyz` depends on the cluster's role. */
-export function sendHealth(reply: FastifyReply, { isDraining, isRoleSettled }: Monitored): void {
+export function sendHealth(reply: FastifyReply, { isDraining, checkRole }: Monitored): void {
   const path = pathOf(reply.request.raw);
   const answer = (trouble: string | null): void =>
     void reply.code(trouble ? 503 : 200).send(`${trouble ?? 'ok'}\n`);
   if (isDraining() && path !== '/livez') answer('draining');
   else if (path !== '/readyz') answer(null);
-  else
-    void isRoleSettled().then((isSettled) =>
-      answer(isSettled ? null : 'the cluster is neither the primary nor a standby'),
-    );
+  else void checkRole().then(answer);
 }
 
 /** Only the port of `--http-listen` asks its callers for certificates. */

@@ -13,7 +13,7 @@
 import { randomInt } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { parsePolicy } from '../access/policy/index.ts';
-import { expiringTokens } from '../admin/health/index.ts';
+import { expiringTokens, isPairReadOnly } from '../admin/health/index.ts';
 import { ProcessMeter } from '../admin/process-meter.ts';
 import { formatHotJson, toHotFigures } from '../admin/reports/index.ts';
 import { callCounters } from '../admin/samples/index.ts';
@@ -301,6 +301,7 @@ class Router {
     this.#stopTicks = onSlowTick(() => {
       this.#proxy.checkReach((unreachableNodes) => reporter.report(unreachableNodes));
       this.#watchers.tick();
+      this.#reportRole();
       void this.#control.shell?.admin.checkSplits(() => surveyProcesses(this.#adminSources()));
       if (this.#source.location.kind !== 'embedded') this.#reconcileRole();
     });
@@ -414,7 +415,7 @@ class Router {
     }
     this.#proxy.applyTopology(topology);
     this.#server?.announceSplits();
-    this.#reportRole(topology);
+    this.#reportRole();
     this.#watchers.broadcast(topology);
     this.#events.observe(topology, Date.now());
     this.#options.hooks?.onTopology(topology);
@@ -432,8 +433,11 @@ class Router {
       this.#applyTopology(makeTopologyChange(known, { access }));
   }
 
-  #reportRole({ role }: Topology): void {
-    if (role?.revision) this.#server?.setRoleSettled(isSettled(role));
+  #reportRole(): void {
+    const role = this.#known.toTopology()?.role;
+    if (!role?.revision) return;
+    const links = this.#control.shell?.admin.links()?.links ?? [];
+    this.#server?.setRoleHealth(isSettled(role), !links.some(isPairReadOnly));
   }
 
   /**
@@ -443,7 +447,7 @@ class Router {
   #startServing(): void {
     const topology = this.#known.toTopology();
     if (topology === null || this.#server === undefined) return;
-    this.#reportRole(topology);
+    this.#reportRole();
     this.#server.setServing(true);
     const { clusterId, partitions, replicationFactor } = topology;
     this.#log.info('cluster_known', { clusterId, partitions, replicationFactor });

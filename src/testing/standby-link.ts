@@ -14,6 +14,7 @@ import {
   runStandbyService,
   switchOver,
   Target,
+  type Topic,
 } from '../link/index.ts';
 import type { LocalCluster } from './cluster.ts';
 import type { TestLostWrite, TestStandbyLink } from './link-api.ts';
@@ -30,8 +31,8 @@ interface Side {
 }
 
 /** A test may have advanced the clock of either cluster. All other questions are refused. */
-function acceptClocks(warning: string): Promise<void> {
-  return warning.startsWith('the clock of ') ? Promise.resolve() : Promise.reject(invalid(warning));
+function acceptClocks(warning: string, topic: Topic): Promise<void> {
+  return topic === 'clock' ? Promise.resolve() : Promise.reject(invalid(warning));
 }
 
 /** A link between two test clusters. */

@@ -54,6 +54,21 @@ it('shows a standby as healthy and read-only, and a former primary until it has 
   await soon(async () => expect(await checks()).toEqual([200, 200, 200]));
 });
 
+it('calls a standby unready while its primary is stuck in a switch-over', async () => {
+  const { pair, us, clusters } = await startPair();
+  await pair.follow();
+  const { http } = await openGateway(clusters[1].url);
+  const verdicts = async (): Promise<unknown[]> => [
+    (await http.send('GET', '/readyz')).status,
+    (await us.admin.health()).problems.map(({ kind }) => kind),
+  ];
+  await soon(async () => expect(await verdicts()).toEqual([200, []]));
+  await pair.eu.changeRole({ kind: 'switching', primary: pair.us.entry });
+  await soon(async () => expect(await verdicts()).toEqual([503, ['link_blocked']]));
+  await promote(pair.eu, { signal });
+  await soon(async () => expect(await verdicts()).toEqual([200, []]));
+});
+
 it('reports broken links, which hinder neither restarts nor a first backup', async () => {
   const site = new InProcessCluster();
   const { httpAddress } = await site.router('r1', { httpListen: '127.0.0.1:0' });

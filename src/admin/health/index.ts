@@ -15,7 +15,7 @@ export type {
   TokenFacts,
 } from './facts.ts';
 export { judgeHealth, judgeUnanswered } from './judge.ts';
-export { linkSubject, linkText } from './link-checks.ts';
+export { isPairReadOnly, linkSubject, linkText } from './link-checks.ts';
 export * from './link-facts.ts';
 export { checkPartitions } from './partition-checks.ts';
 export {

@@ -22,6 +22,11 @@ export function linkSubject({ direction, peerId }: LinkStatus): string {
   return `${direction}:${peerId}`;
 }
 
+/** Returns whether a running service reports that neither a standby nor its primary takes writes. */
+export function isPairReadOnly({ kind, isSourceReadOnly, silentMs }: LinkStatus): boolean {
+  return kind === 'standby' && isSourceReadOnly === true && silentMs <= LINK_SILENT_MS;
+}
+
 /** A cluster does not know the name by which operators call it, so commands have a placeholder for it. */
 function standbyAdvice({ direction, peer, peerId, relation }: LinkStatus): Advice {
   const name = shellQuote(peer);
@@ -82,7 +87,7 @@ function problemOf(link: LinkStatus, isRoleNew: boolean): HealthProblem | null {
       message: `The ${name} cannot start.${reason}`,
       action: `${unblock} ${retire}`,
     };
-  if (link.isSourceReadOnly && link.kind === 'standby')
+  if (isPairReadOnly(link))
     return {
       kind: 'link_blocked',
       severity: 'warning',

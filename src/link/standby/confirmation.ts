@@ -1,14 +1,21 @@
 /** Defines how a command asks before it gives up acknowledged writes. */
 import { invalid } from '../../client/calls/index.ts';
 
+/** What a question is about: a wrong clock, or anything else that loses data or guarantees. */
+export type Topic = 'clock' | 'loss';
+
 /** What every command that changes roles takes. */
 export interface CommandOptions {
   /** Is called with what would be lost, before anything is. It rejects to refuse. Without it, the command refuses. */
-  readonly confirm?: ((warning: string) => Promise<void>) | undefined;
+  readonly confirm?: ((warning: string, topic: Topic) => Promise<void>) | undefined;
   readonly signal: AbortSignal;
 }
 
 /** Resolves if the operator accepts a loss. Rejects with the error of `confirm`, or with INVALID_ARGUMENT. */
-export function askFirst({ confirm }: Pick<CommandOptions, 'confirm'>, warning: string): Promise<void> {
-  return confirm === undefined ? Promise.reject(invalid(warning)) : confirm(warning);
+export function askFirst(
+  { confirm }: Pick<CommandOptions, 'confirm'>,
+  warning: string,
+  topic: Topic = 'loss',
+): Promise<void> {
+  return confirm === undefined ? Promise.reject(invalid(warning)) : confirm(warning, topic);
 }

@@ -69,6 +69,7 @@ export async function checkClocksAgree(
   await askFirst(
     options,
     `the clock of ${standby.name} is ${difference} that of ${primary.name}, so values could expire and messages be delivered that much ${effect}; correct the wrong clock, and repeat the command`,
+    'clock',
   );
 }
 
@@ -89,7 +90,7 @@ export async function checkClockOfStandby(
   if (aheadMs > CLOCK_DIFFERENCE_ERROR_MS) {
     const warning = `the clock of ${name} is ${durationText(aheadMs)} ahead of this machine's; if it is the wrong one, the promotion deletes the values with less time to live than that, and delivers delayed messages early`;
     if (options.force) return warning;
-    await askFirst(options, `${warning}; correct the wrong clock, and repeat the command`);
+    await askFirst(options, `${warning}; correct the wrong clock, and repeat the command`, 'clock');
   }
   if (behindMs <= CLOCK_DIFFERENCE_ERROR_MS) return null;
   return `the clock of ${name} is ${durationText(behindMs)} behind the last time of its primary, so values can expire and messages be delivered that much late`;

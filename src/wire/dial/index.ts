@@ -31,6 +31,6 @@ export { MESSAGE_BYTES_TARGET, Outbox, type OutboxOptions, sendAfter } from './o
 export { connectFailure, presentedIdentity } from './port-probes.ts';
 export { type ConnectionSignals, keepConnected, type Reconnecting } from './reconnecting.ts';
 export { RECORD_FRAME_BYTES_TARGET } from './record-run.ts';
-export { isRoleSettledAt, ROLE_SERVICE } from './role-health.ts';
+export { isServingAt, PAIR_SERVICE, ROLE_SERVICE } from './role-health.ts';
 export { destroyWhenSilent, GRPC_PING_TIMEOUT_MS } from './silence.ts';
 export { type CertificateIdentity, describeCertificateError, parseIdentity, protocolOptions } from './tls.ts';

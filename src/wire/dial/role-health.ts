@@ -6,8 +6,10 @@ import type { Credentials } from './credentials.ts';
 /** The name under which the routers of a linked cluster report whether it is a primary or a standby. */
 export const ROLE_SERVICE = 'ringkeep.role';
 
+/** The name under which they report whether the link has a writable cluster. Only the controller can know that it has none. */
+export const PAIR_SERVICE = 'ringkeep.pair';
+
 /** The first field of a request is the name. That of a response is the status, in which 1 means SERVING. */
-const REQUEST = Buffer.from([0x0a, ROLE_SERVICE.length, ...Buffer.from(ROLE_SERVICE)]);
 const SERVING = Buffer.from([0x08, 1]);
 
 /** The library's definition is not used, because loading it would parse a schema in every client. */
@@ -18,14 +20,16 @@ const CHECK = {
 } as Method<Buffer, Buffer>;
 
 /**
- * Resolves with false if the router says that its cluster is changing its role, or has been replaced as the primary. Rejects
- * with RingkeepError if it does not answer, or does not know the name: its cluster was never linked, or it is too old.
+ * Resolves with whether a router reports SERVING for a name. Rejects with RingkeepError if it does not answer, or does not
+ * know the name: its cluster was never linked, or it is too old.
  */
-export async function isRoleSettledAt(
+export async function isServingAt(
   address: string,
+  service: typeof ROLE_SERVICE | typeof PAIR_SERVICE,
   credentials: Credentials | null,
   timeoutMs: number,
 ): Promise<boolean> {
   const route = { address, credentials, expected: { roles: ['router' as const], name: '' } };
-  return (await callOnce(route, CHECK, REQUEST, timeoutMs)).subarray(0, SERVING.length).equals(SERVING);
+  const request = Buffer.from([0x0a, service.length, ...Buffer.from(service)]);
+  return (await callOnce(route, CHECK, request, timeoutMs)).subarray(0, SERVING.length).equals(SERVING);
 }

@@ -26,6 +26,7 @@ import {
   destroyWhenSilent,
   formatAddress,
   GRPC_PING_TIMEOUT_MS,
+  PAIR_SERVICE,
   ROLE_SERVICE,
   SERVER_KEEPALIVE_MS,
   type StreamName,
@@ -85,8 +86,8 @@ export interface WireServer {
   readonly address: string;
   /** Sets the status that the gRPC health service reports, which is initially not serving. */
   setServing(serving: boolean): void;
-  /** Sets the status that it reports for `ROLE_SERVICE`. Until the first call, it does not know that name. */
-  setRoleSettled(isSettled: boolean): void;
+  /** Sets what it reports for `ROLE_SERVICE` and `PAIR_SERVICE`. Until the first call, it does not know these names. */
+  setRoleHealth(isSettled: boolean, isPairWritable: boolean): void;
   stats(): ServerStats;
   /**
    * Tells clients if the identity's count of partitions has risen, and ends the streams that are too old for that. Call it
@@ -207,8 +208,9 @@ class ListeningServer implements WireServer {
     return formatAddress(this.#address);
   }
 
-  setRoleSettled(isSettled: boolean): void {
+  setRoleHealth(isSettled: boolean, isPairWritable: boolean): void {
     this.#standard.setServing(isSettled, ROLE_SERVICE);
+    this.#standard.setServing(isPairWritable, PAIR_SERVICE);
   }
 
   setServing(serving: boolean): void {

@@ -137,6 +137,7 @@ export class StandardServices {
   /** Sets the status that the gRPC health service reports for a name. That of the server is initially not serving. */
   setServing(serving: boolean, service = ''): void {
     const status = serving ? 'SERVING' : 'NOT_SERVING';
+    if (this.#statuses[service] === status) return;
     this.#statuses[service] = status;
     this.#health?.setStatus(service, status);
   }
