@@ -17,7 +17,15 @@ import {
   providerOf,
   type Token,
 } from '../policy/index.ts';
-import { groupItem, outdateRecord, passwordItem, providerItem, tokenItem, userItem } from './copy-record.ts';
+import {
+  groupItem,
+  outdateRecord,
+  passwordItem,
+  providerItem,
+  termOf,
+  tokenItem,
+  userItem,
+} from './copy-record.ts';
 
 /** A change, with the policies before and after it. */
 interface Step {
@@ -34,8 +42,10 @@ interface Step {
  * may have been copied from this cluster. In the first term, there has been no such change.
  */
 function sharingOf({ copied }: Policy, role: ClusterRole): Pick<Step, 'isShared' | 'isSharedToken'> {
-  const isStandby = role.kind === 'standby';
-  if (!isStandby || (copied ? copied.source !== role.primary?.clusterId : role.term > 1))
+  const isOutdated = copied
+    ? copied.source !== role.primary?.clusterId || (termOf(copied) ?? role.term) !== role.term
+    : role.term > 1;
+  if (role.kind !== 'standby' || isOutdated)
     return {
       isShared: () => true,
       // A role's revision is the time of its change. A cluster that is switching over is still being copied.

@@ -3,7 +3,7 @@
  * INVARIANT: digests are stored, so their inputs never change.
  */
 import { createHash } from 'node:crypto';
-import type { Policy, Provider } from '../policy/index.ts';
+import type { CopyRecord, Policy, Provider } from '../policy/index.ts';
 
 /** Replaces a record's `source` once the record may lack items. It is no cluster's id. */
 const NO_SOURCE = 'outdated';
@@ -25,6 +25,17 @@ export const providerItem = ({ groups: _, ...settings }: Provider): string =>
     'provider',
     Object.entries(settings).sort(([one], [other]) => (one < other ? -1 : 1)),
   );
+
+const TERM_PREFIX = 'term:';
+
+/** Returns the item that names the standby's term at the time of a copy. Earlier versions accept it like any digest. */
+export const termItem = (term: number): string => TERM_PREFIX + term;
+
+/** Returns the term in which a record was made, or null if a service of version 0.3.0 has made it. */
+export function termOf({ items }: CopyRecord): number | null {
+  const item = items.find((each) => each.startsWith(TERM_PREFIX));
+  return item === undefined ? null : Number(item.slice(TERM_PREFIX.length));
+}
 
 /**
  * Marks the record of a former standby whose policy changes while it takes writes. The other cluster copies such changes,

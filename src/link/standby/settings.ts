@@ -17,7 +17,7 @@ import { standbyPolicy } from './standby-policy.ts';
 /** A replacement is repeated if a login or another service has changed the standby's policy first. */
 const ATTEMPTS_MAX = 4;
 
-/** For each standby, the ids and the revisions of the two policies after the last copy. It only saves requests. */
+/** For each standby, the ids, its term and the revisions of the two policies after the last copy. It only saves requests. */
 const lastCopies = new WeakMap<Member, string>();
 
 /** Reads the topologies of two clusters. Rejects with INVALID_ARGUMENT if only one of them is secure. */
@@ -77,7 +77,12 @@ async function replacePolicy(
       'NOT_READY',
       `a router of ${primary.name} has older users than ${standby.name}; if this lasts, change any user or role on ${primary.name}`,
     );
-  const policy = standbyPolicy(wanted, current, { ...identity, ...token }, { source: primary.id, revision });
+  const policy = standbyPolicy(
+    wanted,
+    current,
+    { ...identity, ...token },
+    { source: primary.id, revision, term: standby.role.term },
+  );
   const now = Date.now();
   const asStored = (next: Policy): Policy =>
     applyChange(current, { order: 'replacePolicy', policy: next, basedOn }, now);
@@ -92,7 +97,8 @@ async function replacePolicy(
 }
 
 async function copyPolicy(primary: Member, standby: Member): Promise<void> {
-  const describe = (revisions: readonly number[]): string => [primary.id, standby.id, ...revisions].join();
+  const describe = (revisions: readonly number[]): string =>
+    [primary.id, standby.id, standby.role.term, ...revisions].join();
   if (lastCopies.get(standby) === describe(await Promise.all([primary, standby].map(readRevision)))) return;
   for (let attempt = 1; ; attempt++) {
     const current = await requestAccess(standby.client, { order: 'exportPolicy' });

@@ -53,9 +53,9 @@ const provider = (settings: Partial<Provider> = {}): PolicyChange => ({
 });
 
 /** Returns the standby's next policy. It checks that a server accepts it, and that a second copy changes nothing. */
-function copy(primary: Policy, standby: Policy, login = CERTIFICATE): Policy {
+function copy(primary: Policy, standby: Policy, login = CERTIFICATE, term = 1): Policy {
   const once = (current: Policy): Policy => {
-    const policy = standbyPolicy(primary, current, login, { source: 'primary', revision: 1 });
+    const policy = standbyPolicy(primary, current, login, { source: 'primary', revision: 1, term });
     expect(findPolicyDefect(policy)).toBeNull();
     return changed(current, { order: 'replacePolicy', policy, basedOn: 0 });
   };
@@ -68,9 +68,9 @@ it("tells revoked tokens from a cluster's own, also if they were revoked before 
   const eu = policyOf(token(1, 'admin'), token(2, 'admin', true));
   const us = copy(eu, policyOf(token(3, 'admin')));
   expect(tokensOf(copy(changed(eu, revoke(1), revoke(2)), us))).toEqual([3]);
-  const rejoined = copy(changed(us, revoke(1)), changed(eu, token(4, 'admin', true)));
+  const rejoined = copy(changed(us, revoke(1)), changed(eu, token(4, 'admin', true)), CERTIFICATE, 2);
   expect(tokensOf(rejoined)).toEqual([2, 3, 4]);
-  expect(tokensOf(copy(changed(rejoined, revoke(3)), us))).toEqual([2, 4]);
+  expect(tokensOf(copy(changed(rejoined, revoke(3)), us, CERTIFICATE, 3))).toEqual([2, 4]);
 });
 
 it("keeps the standby's own administrators, whoever copies", () => {
@@ -162,7 +162,9 @@ it('reads and writes the golden record', () => {
   const golden: Policy = JSON.parse(
     readFileSync(new URL('../../../test/golden/standby-policy.json', import.meta.url), 'utf8'),
   );
-  expect(copy(eu, INITIAL_POLICY)).toEqual(golden);
+  // The sample is from version 0.3.0, whose records name no term.
+  const items = [...golden.copied!.items, 'term:1'];
+  expect(copy(eu, INITIAL_POLICY)).toEqual({ ...golden, copied: { ...golden.copied, items } });
   expect(copy(INITIAL_POLICY, golden)).toMatchObject(INITIAL_POLICY);
 });
 
@@ -296,11 +298,25 @@ describe('a change on a standby', () => {
     expect(outcomeOf(own, revoke(4), roleOf('standby'))).toBe('accepted');
   });
 
+  it('keeps a new administrator whose name the clusters shared before a switch-over', () => {
+    const promoted = changed(us, { order: 'removeUser', name: 'ops' });
+    const former = copy(promoted, eu, CERTIFICATE, 2);
+    const added = applyChangeInRole(former, user('ops', 'admin'), roleOf('standby', 2), 0);
+    expect(namesOf(copy(promoted, added, CERTIFICATE, 2))).toContain('ops');
+  });
+
+  it('does not revoke a token that was copied while it was the primary, although its policy has not changed', () => {
+    expect(outcomeOf(us, revoke(4), roleOf('standby', 3))).toMatch(REFUSED);
+  });
+
   it('does not take what it has made as a primary for its own, when it is a standby again', () => {
     const promoted = applyChangeInRole(us, token(7, 'ops'), roleOf('primary', 2), 0);
     expect(findPolicyDefect(promoted)).toBeNull();
     expect(outcomeOf(promoted, revoke(7), roleOf('standby', 3))).toMatch(REFUSED);
-    const copied = changed(copy(copy(promoted, eu), promoted), token(8, 'ops'));
+    const copied = changed(
+      copy(copy(promoted, eu, CERTIFICATE, 2), promoted, CERTIFICATE, 3),
+      token(8, 'ops'),
+    );
     expect(outcomeOf(copied, revoke(7), roleOf('standby', 3))).toMatch(REFUSED);
     expect(outcomeOf(copied, revoke(8), roleOf('standby', 3))).toBe('accepted');
   });

@@ -2,7 +2,7 @@
  * Computes a standby's access policy from its primary's. It does no I/O.
  * An item that only the standby has was either removed on the primary, or is the standby's own. To tell which, the
  * standby's policy records the items that both have had. A promoted cluster keeps its record, which then tells the same
- * about the former primary's items.
+ * about the former primary's items, for the first copy of the new term.
  * The standby's routers refuse the changes that this would undo (src/access/standby/changes.ts).
  * INVARIANT: the result depends on the caller only if the primary has withdrawn the caller's login. What is kept for
  * that reason stays in the record, so another caller removes it, and nobody brings it back.
@@ -20,7 +20,15 @@ import {
   type Token,
   type User,
 } from '../../access/policy/index.ts';
-import { groupItem, passwordItem, providerItem, tokenItem, userItem } from '../../access/standby/index.ts';
+import {
+  groupItem,
+  passwordItem,
+  providerItem,
+  termItem,
+  termOf,
+  tokenItem,
+  userItem,
+} from '../../access/standby/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { LOGINS_MAX } from '../../common/limits.ts';
 
@@ -31,7 +39,7 @@ interface Inputs {
   readonly primary: Policy;
   readonly standby: Policy;
   readonly login: Login;
-  /** The items in the records of both clusters. */
+  /** The items that both clusters have had. */
   readonly shared: ReadonlySet<string>;
 }
 
@@ -165,13 +173,16 @@ export function standbyPolicy(
   primary: Policy,
   standby: Policy,
   login: Login,
-  origin: Omit<CopyRecord, 'items'>,
+  { term, ...origin }: Omit<CopyRecord, 'items'> & { readonly term: number },
 ): Policy {
-  const shared = new Set([primary, standby].flatMap(({ copied }) => copied?.items ?? []));
+  const isFirst = standby.copied?.source !== origin.source || termOf(standby.copied) !== term;
+  const shared = new Set(
+    (isFirst ? [primary, standby] : [standby]).flatMap(({ copied }) => copied?.items ?? []),
+  );
   const inputs: Inputs = { primary, standby, login, shared };
   const extra = extraAdministrators(inputs);
   const users = mergeUsers(inputs, extra);
   const tokens = mergeTokens(inputs, extra, users);
   const merged: Policy = { ...primary, users, tokens, providers: mergeProviders(inputs, extra) };
-  return { ...merged, copied: { ...origin, items: recordItems(inputs, extra, merged) } };
+  return { ...merged, copied: { ...origin, items: [...recordItems(inputs, extra, merged), termItem(term)] } };
 }
