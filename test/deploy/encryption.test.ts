@@ -59,7 +59,11 @@ it('switches one existing host at a time, and encrypts new hosts', async () => {
   encrypt(FILE);
   await expect(render()).rejects.toThrow('on or off for db1, db2, db3');
   encrypt(`${FILE}, plainHosts: [db1, db2, db3]`);
-  expect((await render()).hosts).toMatchObject(Array(3).fill({ restart: ['ringkeep-router'] }));
+  expect((await render()).hosts).toMatchObject(Array(3).fill({ restart: SERVERS }));
+  // A replacement for the last encrypted host needs the permission while the cluster still has that host.
+  expect(holdersOf('RINGKEEP_ALLOW_UNENCRYPTED=1', 'hosts')).toContain(
+    'hosts/db3/units/ringkeep-node.service',
+  );
   encrypt(`${FILE}, plainHosts: [db2]`);
   edit('db3:', 'db4:');
   expect((await render()).warnings).toEqual([expect.stringContaining('encryption on for db1')]);

@@ -46,7 +46,10 @@ describe('a running host', { timeout: 400_000 }, () => {
   it('is encrypted only once its node is empty', async () => {
     await hosts.sh(CREATE_KEY!);
     await renderWith({ keyFile, plainHosts: ['db1', ...plainHosts] });
-    expect((await push()).match(/restarted .*/g)).toEqual(['restarted ringkeep-router']);
+    expect((await push()).match(/restarted .*/g)).toEqual([
+      'restarted ringkeep-node',
+      'restarted ringkeep-router',
+    ]);
     await renderWith({ keyFile, plainHosts });
     await expect(push('--skip-checks')).rejects.toThrow('node is not encrypted');
     expect(await filesWithMarker()).not.toBe('');

@@ -174,8 +174,8 @@ function serverService(
   const name = number === undefined ? role : (`node-${number}` as const);
   // A router keeps the topology in etcd, so it has no plain data that a key would conflict with.
   const source = role === 'router' || encryptedHosts(description).includes(host.name) ? keySource : null;
-  // Unlike a flag, the variable does not stop an earlier version. The first render with `encryption` restarts no node.
-  const isPlainOnPurpose = source === null && encryptedHosts(description).length > 0;
+  // Unlike a flag, the variable does not stop an earlier version. The cluster may still count a host that was just removed.
+  const isPlainOnPurpose = source === null && description.encryption !== null;
   return {
     name,
     role,
