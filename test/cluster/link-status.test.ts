@@ -69,6 +69,22 @@ it('calls a standby unready while its primary is stuck in a switch-over', async 
   await soon(async () => expect(await verdicts()).toEqual([200, []]));
 });
 
+it('makes a gateway ready again when a new cluster has replaced a deposed one', async () => {
+  const site = new InProcessCluster();
+  const options = { initialNodes: 1, replicationFactor: 1 };
+  const { address } = await site.router('r1', options);
+  await site.startNodes(['r1'], ['n1']);
+  await site.client('r1').count();
+  const eu = memberOf('eu', site.url('r1'));
+  await eu.readRole();
+  await eu.changeRole({ kind: 'deposed', term: 1, primary: { clusterId: 'other', name: 'us' } });
+  const { http } = await openGateway(site.url('r1'));
+  await soon(async () => expect((await http.send('GET', '/readyz')).status).toBe(503));
+  for (const id of ['n1', 'r1']) await site.kill(id);
+  await site.router('r2', { ...options, listen: address });
+  await soon(async () => expect((await http.send('GET', '/readyz')).status).toBe(200));
+});
+
 it('reports broken links, which hinder neither restarts nor a first backup', async () => {
   const site = new InProcessCluster();
   const { httpAddress } = await site.router('r1', { httpListen: '127.0.0.1:0' });

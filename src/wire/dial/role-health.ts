@@ -20,8 +20,8 @@ const CHECK = {
 } as Method<Buffer, Buffer>;
 
 /**
- * Resolves with whether a router reports SERVING for a name. Rejects with RingkeepError if it does not answer, or does not
- * know the name: its cluster was never linked, or it is too old.
+ * Resolves with whether a router reports SERVING for a name, or does not know it: its cluster was never linked, or it is too
+ * old. Rejects with RingkeepError if it does not answer.
  */
 export async function isServingAt(
   address: string,
@@ -31,5 +31,8 @@ export async function isServingAt(
 ): Promise<boolean> {
   const route = { address, credentials, expected: { roles: ['router' as const], name: '' } };
   const request = Buffer.from([0x0a, service.length, ...Buffer.from(service)]);
-  return (await callOnce(route, CHECK, request, timeoutMs)).subarray(0, SERVING.length).equals(SERVING);
+  return callOnce(route, CHECK, request, timeoutMs).then(
+    (response) => response.subarray(0, SERVING.length).equals(SERVING),
+    (error: Error) => error.message.includes('NOT_FOUND: ') || Promise.reject(error),
+  );
 }
