@@ -193,7 +193,7 @@ describe('a switch-over', () => {
 
     const confirm = vi.fn(async (_warning: string) => {});
     const { groupsWithGap } = await switchOver(pair.eu, pair.us, { ...options, confirm });
-    expect(confirm.mock.calls).toEqual([[expect.stringMatching(warning)]]);
+    expect(confirm.mock.calls).toEqual([[expect.stringMatching(warning), 'loss']]);
     expect(groupsWithGap).toEqual(['closed', 'failing', 'stuck']);
     await ledger.write(us, 5);
     ledger.consume(us, 'healthy');
