@@ -210,17 +210,18 @@ function writeRequest(writer: ProtoWriter, message: wire.Request, bytesMax: numb
   if (message.traceLinks) writer.text(30, message.traceLinks);
   if (message.tracked) writer.bool(31, message.tracked);
   if (message.modulus) writer.uint(36, message.modulus);
+  if (message.lowPriority) writer.bool(37, message.lowPriority);
   if (message.idempotencyKey) writer.bytes(20, message.idempotencyKey);
   if (message.sharedReads) writer.uint(21, message.sharedReads);
   if (message.saltIn) writer.uint(22, message.saltIn);
   if (message.saltSet) writer.uint(25, message.saltSet);
   if (message.beside) writer.uint(23, message.beside);
   if (message.salt) { const max = 36, mark = writer.begin(24, max); writeSaltOperation(writer, message.salt); writer.end(mark); }
-  if (message.watch) { const max = message.watch.from.length + message.watch.to.length + 160, mark = writer.begin(26, max); writeWatchOperation(writer, message.watch); writer.end(mark); }
+  if (message.watch) { const max = message.watch.from.length + message.watch.to.length + 160, mark = writer.begin(26, max); writeWatchOperation(writer, message.watch, max); writer.end(mark); }
   if (message.userId) writer.uint(28, message.userId);
 }
 function readRequest(reader: ProtoReader, outer: number, before?: wire.Request): wire.Request {
-  const message: Writable<wire.Request> = { id: 0, timeLeftMs: 0, keyspace: '', key: EMPTY_BYTES, clientId: EMPTY_BYTES, sequence: 0, lowWater: 0, sessionTime: 0, attempt: 0, ack: 'ACK_QUORUM', traceParent: '', condition: null, operation: undefined as never, get: null, put: null, delete: null, increment: null, scan: null, touch: null, batch: null, salt: null, watch: null, gets: null, transact: null, validate: null, reserve: null, snapshot: null, sharedReads: 0, idempotencyKey: EMPTY_BYTES, saltIn: 0, saltSet: 0, beside: 0, userId: 0, timed: false, traceLinks: '', tracked: false, modulus: 0 };
+  const message: Writable<wire.Request> = { id: 0, timeLeftMs: 0, keyspace: '', key: EMPTY_BYTES, clientId: EMPTY_BYTES, sequence: 0, lowWater: 0, sessionTime: 0, attempt: 0, ack: 'ACK_QUORUM', traceParent: '', condition: null, operation: undefined as never, get: null, put: null, delete: null, increment: null, scan: null, touch: null, batch: null, salt: null, watch: null, gets: null, transact: null, validate: null, reserve: null, snapshot: null, sharedReads: 0, idempotencyKey: EMPTY_BYTES, saltIn: 0, saltSet: 0, beside: 0, userId: 0, timed: false, traceLinks: '', tracked: false, modulus: 0, lowPriority: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.id = reader.uint();
     else if (field === 2) message.timeLeftMs = reader.uint();
@@ -258,6 +259,7 @@ function readRequest(reader: ProtoReader, outer: number, before?: wire.Request):
     else if (field === 30) message.traceLinks = reader.text();
     else if (field === 31) message.tracked = reader.bool();
     else if (field === 36) message.modulus = reader.uint();
+    else if (field === 37) message.lowPriority = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -284,7 +286,7 @@ function writeReply(writer: ProtoWriter, message: wire.Reply, bytesMax: number):
   if (message.receipt) { const max = bytesMax, mark = writer.begin(4, max); writeReceipt(writer, message.receipt); writer.end(mark); }
   if (message.failure) writer.element(5, failureCodec.serialize(message.failure));
   if (message.rows) { const max = bytesMax, mark = writer.begin(6, max); writeRows(writer, message.rows); writer.end(mark); }
-  if (message.changes) { const max = bytesMax, mark = writer.begin(7, max); writeChanges(writer, message.changes); writer.end(mark); }
+  if (message.changes) { const max = bytesMax, mark = writer.begin(7, max); writeChanges(writer, message.changes, max); writer.end(mark); }
   if (message.values) { const max = bytesMax, mark = writer.begin(8, max); writeValues(writer, message.values); writer.end(mark); }
   if (message.snapshot) { const max = bytesMax, mark = writer.begin(10, max); writeSnapshotReply(writer, message.snapshot, max); writer.end(mark); }
   if (message.timing) { const max = bytesMax, mark = writer.begin(9, max); writeTiming(writer, message.timing); writer.end(mark); }
@@ -580,7 +582,7 @@ function readSaltOperation(reader: ProtoReader, outer: number): wire.SaltOperati
   return message;
 }
 
-function writeWatchOperation(writer: ProtoWriter, message: wire.WatchOperation): void {
+function writeWatchOperation(writer: ProtoWriter, message: wire.WatchOperation, bytesMax: number): void {
   writer.uint(1, message.partition);
   writer.uint(2, message.after);
   writer.bool(3, message.now);
@@ -596,9 +598,10 @@ function writeWatchOperation(writer: ProtoWriter, message: wire.WatchOperation):
   if (message.oneEntry) writer.bool(13, message.oneEntry);
   if (message.records) writer.bool(14, message.records);
   if (message.recordsExpiredAt) writer.uint(15, message.recordsExpiredAt);
+  if (message.subscription) { const max = bytesMax, mark = writer.begin(16, max); writeWatchSubscription(writer, message.subscription, max); writer.end(mark); }
 }
 function readWatchOperation(reader: ProtoReader, outer: number): wire.WatchOperation {
-  const message: Writable<wire.WatchOperation> = { partition: 0, after: 0, now: false, from: EMPTY_BYTES, to: EMPTY_BYTES, allKeyspaces: false, keysOnly: false, bytesMax: 0, waitMs: 0, archive: false, archiveTarget: '', archivedIndex: 0, oneEntry: false, records: false, recordsExpiredAt: 0 };
+  const message: Writable<wire.WatchOperation> = { partition: 0, after: 0, now: false, from: EMPTY_BYTES, to: EMPTY_BYTES, allKeyspaces: false, keysOnly: false, bytesMax: 0, waitMs: 0, archive: false, archiveTarget: '', archivedIndex: 0, oneEntry: false, records: false, recordsExpiredAt: 0, subscription: null };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.partition = reader.uint();
     else if (field === 2) message.after = reader.uint();
@@ -615,6 +618,7 @@ function readWatchOperation(reader: ProtoReader, outer: number): wire.WatchOpera
     else if (field === 13) message.oneEntry = reader.bool();
     else if (field === 14) message.records = reader.bool();
     else if (field === 15) message.recordsExpiredAt = reader.uint();
+    else if (field === 16) message.subscription = readWatchSubscription(reader, reader.enter());
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -764,7 +768,7 @@ function readRows(reader: ProtoReader, outer: number): wire.Rows {
   return message;
 }
 
-function writeChanges(writer: ProtoWriter, message: wire.Changes): void {
+function writeChanges(writer: ProtoWriter, message: wire.Changes, bytesMax: number): void {
   for (const item of message.changes) { const max = item.keyspace.length * 3 + item.key.length + item.value.length + (item.transaction?.length ?? 0) * 3 + 168, mark = writer.begin(1, max); writeChange(writer, item); writer.end(mark); }
   writer.uint(2, message.index);
   if (message.more) writer.bool(3, message.more);
@@ -772,9 +776,11 @@ function writeChanges(writer: ProtoWriter, message: wire.Changes): void {
   if (message.time) writer.uint(5, message.time);
   if (message.clock) { const max = 24, mark = writer.begin(6, max); writeLeaderClock(writer, message.clock); writer.end(mark); }
   if (message.stamp) { const max = 60, mark = writer.begin(7, max); writeLogStamp(writer, message.stamp); writer.end(mark); }
+  if (message.node) writer.text(8, message.node);
+  if (message.news) { const max = bytesMax, mark = writer.begin(9, max); writeWatchNews(writer, message.news); writer.end(mark); }
 }
 function readChanges(reader: ProtoReader, outer: number): wire.Changes {
-  const message: Writable<wire.Changes> = { changes: [], index: 0, more: false, archive: EMPTY_BYTES, time: 0, clock: null, stamp: null };
+  const message: Writable<wire.Changes> = { changes: [], index: 0, more: false, archive: EMPTY_BYTES, time: 0, clock: null, stamp: null, node: '', news: null };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.changes.push(readChange(reader, reader.enter(), message.changes.at(-1)));
     else if (field === 2) message.index = reader.uint();
@@ -783,6 +789,8 @@ function readChanges(reader: ProtoReader, outer: number): wire.Changes {
     else if (field === 5) message.time = reader.uint();
     else if (field === 6) message.clock = readLeaderClock(reader, reader.enter());
     else if (field === 7) message.stamp = readLogStamp(reader, reader.enter());
+    else if (field === 8) message.node = reader.text();
+    else if (field === 9) message.news = readWatchNews(reader, reader.enter());
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -1324,6 +1332,20 @@ function readBatchItem(reader: ProtoReader, outer: number): wire.BatchItem {
   return message;
 }
 
+function writeWatchSubscription(writer: ProtoWriter, message: wire.WatchSubscription, bytesMax: number): void {
+  for (const item of message.ranges) { const max = bytesMax, mark = writer.begin(1, max); writeWatchedRange(writer, item); writer.end(mark); }
+  for (const item of message.logs) { const max = 36, mark = writer.begin(2, max); writeWatchedLog(writer, item); writer.end(mark); }
+}
+function readWatchSubscription(reader: ProtoReader, outer: number): wire.WatchSubscription {
+  const message: Writable<wire.WatchSubscription> = { ranges: [], logs: [] };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.ranges.push(readWatchedRange(reader, reader.enter()));
+    else if (field === 2) message.logs.push(readWatchedLog(reader, reader.enter()));
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
 function writeTransactionItem(writer: ProtoWriter, message: wire.TransactionItem): void {
   writer.bytes(1, message.key);
   if (message.condition) { const max = 24, mark = writer.begin(2, max); writeCondition(writer, message.condition); writer.end(mark); }
@@ -1489,6 +1511,20 @@ function readLogStamp(reader: ProtoReader, outer: number): wire.LogStamp {
   return message;
 }
 
+function writeWatchNews(writer: ProtoWriter, message: wire.WatchNews): void {
+  for (const item of message.logs) { const max = 36, mark = writer.begin(1, max); writeWatchedLog(writer, item); writer.end(mark); }
+  for (const item of message.hits) { const max = 36, mark = writer.begin(2, max); writeWatchHit(writer, item); writer.end(mark); }
+}
+function readWatchNews(reader: ProtoReader, outer: number): wire.WatchNews {
+  const message: Writable<wire.WatchNews> = { logs: [], hits: [] };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.logs.push(readWatchedLog(reader, reader.enter()));
+    else if (field === 2) message.hits.push(readWatchHit(reader, reader.enter()));
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
 function writeSnapshotPartition(writer: ProtoWriter, message: wire.SnapshotPartition, bytesMax: number): void {
   writer.uint(1, message.partition);
   writer.uint(2, message.index);
@@ -1549,6 +1585,56 @@ function readCheckOperation(reader: ProtoReader, outer: number): wire.CheckOpera
   const message: Writable<wire.CheckOperation> = {  };
   for (let field = reader.next(); field !== 0; field = reader.next())
     reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
+function writeWatchedRange(writer: ProtoWriter, message: wire.WatchedRange): void {
+  writer.text(1, message.keyspace);
+  writer.bytes(2, message.from);
+  writer.bytes(3, message.to);
+  writer.bytes(4, message.logs);
+}
+function readWatchedRange(reader: ProtoReader, outer: number): wire.WatchedRange {
+  const message: Writable<wire.WatchedRange> = { keyspace: '', from: EMPTY_BYTES, to: EMPTY_BYTES, logs: EMPTY_BYTES };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.keyspace = reader.text();
+    else if (field === 2) message.from = reader.bytes();
+    else if (field === 3) message.to = reader.bytes();
+    else if (field === 4) message.logs = reader.bytes();
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
+function writeWatchedLog(writer: ProtoWriter, message: wire.WatchedLog): void {
+  writer.uint(1, message.partition);
+  writer.uint(2, message.modulus);
+  writer.uint(3, message.index);
+}
+function readWatchedLog(reader: ProtoReader, outer: number): wire.WatchedLog {
+  const message: Writable<wire.WatchedLog> = { partition: 0, modulus: 0, index: 0 };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.partition = reader.uint();
+    else if (field === 2) message.modulus = reader.uint();
+    else if (field === 3) message.index = reader.uint();
+    else reader.skip();
+  reader.leave(outer);
+  return message;
+}
+
+function writeWatchHit(writer: ProtoWriter, message: wire.WatchHit): void {
+  writer.uint(1, message.range);
+  writer.uint(2, message.log);
+  writer.uint(3, message.after);
+}
+function readWatchHit(reader: ProtoReader, outer: number): wire.WatchHit {
+  const message: Writable<wire.WatchHit> = { range: 0, log: 0, after: 0 };
+  for (let field = reader.next(); field !== 0; field = reader.next())
+    if (field === 1) message.range = reader.uint();
+    else if (field === 2) message.log = reader.uint();
+    else if (field === 3) message.after = reader.uint();
+    else reader.skip();
   reader.leave(outer);
   return message;
 }

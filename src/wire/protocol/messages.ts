@@ -113,6 +113,7 @@ export interface Request {
   traceLinks?: string; // For a request that serves several sampled calls: the `traceparent` of up to 32 calls other than that of trace_parent, separated by commas. Since protocol 6; older servers ignore it.
   tracked?: boolean; // For a linearizable get, gets or scan of a transaction: makes the leader keep a list of recent writes, against which the read can be validated later. Such a get may be outdated, so rely on it only after a commit or a validation has listed it. Since protocol 7.
   modulus?: number; // The modulus that the sender assumes for the partition: the request belongs to partition `hash(key) % modulus`, unless it names one. 0 means the count with which the cluster was created. Servers fill it in for unary calls. Since protocol 8.
+  lowPriority?: boolean; // For bulk work: the request yields to all others, and is refused first under overload. Since protocol 9; older servers ignore it.
 }
 /** The condition that a key must meet for a put or delete to take effect. An unmet condition is not an error: nothing is written, and the receipt has `condition_failed` set. */
 export type ConditionKind = 'CONDITION_NONE' | 'CONDITION_ABSENT' | 'CONDITION_EXISTS' | 'CONDITION_VERSION';
@@ -311,6 +312,35 @@ export interface WatchOperation {
   oneEntry?: boolean; // With `archive`: the reply ends at the entry that follows `after`, even if that has changed nothing. Since protocol 8.
   records?: boolean; // With `archive`: the entries also have the idempotency records that they have stored. Since protocol 9; see LogStamp.has_records.
   recordsExpiredAt?: number; // With `archive`, on a standby: the primary's time in ms since 1970. The leader removes the idempotency records that have expired by then. Since protocol 9.
+  subscription?: WatchSubscription | null; // Asks where any of many ranges has changed, and not for the changes. The reply has Changes.news. With `wait_ms`, the request covers all its logs, and a cancel ends its wait with a normal reply. Without, it has one log, and reads that like any watch, from `after`. Since protocol 9.
+}
+/** The idle watches of one client at one node. */
+export interface WatchSubscription {
+  ranges: WatchedRange[];
+  logs: WatchedLog[];
+}
+export interface WatchedRange {
+  keyspace: string;
+  from: Uint8Array; // As in WatchOperation.
+  to: Uint8Array;
+  logs: Uint8Array; // Bit i % 8 of byte i / 8 is set if the range is watched in WatchSubscription.logs[i].
+}
+/** A position in the log of a partition. */
+export interface WatchedLog {
+  partition: number;
+  modulus: number; // Never 0.
+  index: number;
+}
+/** The reply to a subscription. A range without a hit in a listed log has not changed there up to that log's index. */
+export interface WatchNews {
+  logs: WatchedLog[]; // Lacks the logs that the node does not lead, or cannot search at once.
+  hits: WatchHit[];
+}
+/** The first change of a range in one log. */
+export interface WatchHit {
+  range: number; // `range` and `log` are positions in the lists of the subscription.
+  log: number;
+  after: number; // The index of the entry before the change.
 }
 export interface Reply {
   id: number;
@@ -418,6 +448,8 @@ export interface Changes {
   time?: number; // For WatchOperation.archive: all writes that were acknowledged before this time, in ms by the leader's clock, have an index of at most `index`.
   clock?: LeaderClock | null; // For WatchOperation.archive. Since protocol 8.
   stamp?: LogStamp | null; // For WatchOperation.archive. Since protocol 8.
+  node?: string; // The id of the node that has replied, if all nodes serve subscriptions. Since protocol 9.
+  news?: WatchNews | null; // For WatchOperation.subscription. Since protocol 9.
 }
 /** Tells a log from one that has grown to the same index again, after the cluster was rolled back to a disk snapshot. */
 export interface LogStamp {

@@ -6,6 +6,11 @@
 import { partitionOf } from '../../common/hash.ts';
 import type { Request } from './messages.ts';
 
+/** Returns whether a request is a waiting subscription. Servers limit those by their bytes, and not as requests in flight. */
+export function isSubscription({ watch }: Pick<Request, 'watch'>): boolean {
+  return Boolean(watch?.subscription) && watch!.waitMs > 0;
+}
+
 type OperationName = Request['operation'];
 
 interface OperationTraits {

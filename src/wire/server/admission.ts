@@ -23,6 +23,7 @@ import { ITEM_BYTES_MAX } from '../../common/limits.ts';
 import {
   type Credit,
   countCalls,
+  isSubscription,
   PLAIN_RECEIPT,
   type PlainReplies,
   type PlainRequests,
@@ -142,6 +143,8 @@ export class StreamAdmission {
   readonly #unreadBytes: () => number;
   readonly #started = new StartedRequests();
   readonly #waiting = new Map<number, QueuedRequest>();
+  /** The ids of the started subscriptions, which the service limits itself. */
+  readonly #subscriptions = new Set<number>();
   #waitingBytes = 0;
   #share: Share;
   #replyBudget: ReplyBudget;
@@ -179,7 +182,7 @@ export class StreamAdmission {
   }
 
   get #isFull(): boolean {
-    return this.size >= 2 * this.#limits.inFlightMax;
+    return this.size - this.#subscriptions.size >= 2 * this.#limits.inFlightMax;
   }
 
   has(id: number): boolean {
@@ -236,7 +239,7 @@ export class StreamAdmission {
     this.#accountedReplies = unreadBytes;
     this.#load.accountWaiting(this.#waitingBytes - this.#accountedWaiting);
     this.#accountedWaiting = this.#waitingBytes;
-    this.#share.exceedsInFlightLimit = this.size > inFlightMax;
+    this.#share.exceedsInFlightLimit = this.size - this.#subscriptions.size > inFlightMax;
     return (
       !this.#share.exceedsInFlightLimit &&
       this.#waitingBytes <= waitingBytesMax &&
@@ -269,6 +272,7 @@ export class StreamAdmission {
   start(request: Request, now: number): void {
     const units = unitsOfRequest(request);
     this.#share.addRequest(units, now);
+    if (isSubscription(request)) this.#subscriptions.add(request.id);
     this.#begin(request.id, units, usesReplyBudget(request.operation), now);
   }
 
@@ -317,6 +321,7 @@ export class StreamAdmission {
       }
       if (request.timeLeftMs > 0) request.timeLeftMs = left;
       this.#begin(id, unitsOfRequest(request), usesReplyBudget(request.operation), now);
+      if (isSubscription(request)) this.#subscriptions.add(id);
       resumed.requests.push(request);
       resumed.queuedMs.set(request, now - since);
       if (credits > 0) resumed.credits.push({ id, replies: credits });
@@ -359,6 +364,7 @@ export class StreamAdmission {
    */
   end(reply: Reply, now: number): void {
     if (!this.#started.take(reply.id, execution)) return;
+    if (execution.units === 0) this.#subscriptions.delete(reply.id);
     // An error reply says nothing about the size of future replies, so it does not update the estimated reply
     // size.
     this.#release(execution.isRead && !reply.failure ? sizeOfReply(reply) : null, now);
@@ -390,6 +396,7 @@ export class StreamAdmission {
     this.#started.takeAll(execution, () => this.#share.end(execution, 0, now));
     for (const { request } of this.#waiting.values()) this.#share.removeRequest(unitsOfRequest(request), now);
     this.#replyBudget.clear();
+    this.#subscriptions.clear();
     this.#waiting.clear();
     this.#waitingBytes = 0;
     this.#load.shares.leave(this.#share);
