@@ -283,10 +283,17 @@ export const SERVER_REPLY_BYTES_MAX = 128 * 1024 * 1024;
 export const READ_VIEWS_MAX = 256;
 export const READ_VIEW_IDLE_MS = 60_000;
 /**
- * Maximum number of watch requests that wait for changes on a node. It is half of the watch requests that a router
- * may have open at a node. Further watch requests are answered at once, and their clients poll every 200 ms.
+ * Maximum number of watch requests that wait for changes on a node: those of busy watches, of near caches, and of SDKs before
+ * 0.4.0. It is half of what a router may have open at a node. Further ones are answered at once, and then subscribe or poll.
  */
 export const WATCHES_WAITING_MAX = 1_024;
+/**
+ * Maximum memory of the subscriptions on one node or router, which wait for idle watches, workers and consumers. Each such
+ * watch takes about 450 bytes for every node. Beyond this limit, clients poll every 200 ms.
+ */
+export const SUBSCRIPTION_BYTES_MAX = 128 * 1024 * 1024;
+/** Maximum number of key ranges in one subscription. A client sends as many subscriptions as it needs. */
+export const SUBSCRIPTION_RANGES_MAX = 1_024;
 /** The retry delay returned with an OVERLOADED error, before jitter. */
 export const OVERLOADED_RETRY_AFTER_MS = 50;
 

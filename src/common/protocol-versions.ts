@@ -79,6 +79,8 @@ export const SPLIT_PROTOCOL = 8;
 export const LINK_PROTOCOL = 8;
 /** The first protocol version in which a put can keep its key's expiry. Leaders refuse such a put below this gate. */
 export const KEEP_TTL_PROTOCOL = 9;
+/** The first protocol version with subscriptions. Nodes offer them from this gate on. */
+export const SUBSCRIPTION_PROTOCOL = 9;
 /** The first protocol version in which a standby's service marks the acknowledgement levels that it copies. */
 export const MARKED_COPY_PROTOCOL = 9;
 /** The first protocol version in which links copy idempotency records. Leaders refuse their steps below this gate. */

@@ -55,6 +55,7 @@ import {
   scanPages,
   type WaitOptions,
   WatchSlots,
+  WatchSubscriptions,
   waitForSession,
 } from '../features/index.ts';
 import { ConsumerGroup } from '../groups/index.ts';
@@ -119,6 +120,7 @@ export class RingkeepClient extends DefaultKeyspace {
         getStored({ ...context, name: keyspace }, key, callOptions),
     });
     const clientDefaults = { name: '', codec, ack };
+    const watchSlots = new WatchSlots();
     const readThrough = new ReadThrough();
     const context: CachedContext = {
       ...clientDefaults,
@@ -133,7 +135,8 @@ export class RingkeepClient extends DefaultKeyspace {
       calls: new PendingCalls(() => isInsideFunction(runner.cluster) || readThrough.isInsideLoader),
       scheduler: new Scheduler(options, destroyController.signal),
       closeSignal: closeController.signal,
-      watchSlots: new WatchSlots(),
+      watchSlots,
+      subscriptions: new WatchSubscriptions(runner, watchSlots),
       invalidate: (keyspace, key) => {
         for (const cache of this.#caches.values()) cache.invalidate(keyspace, key);
       },

@@ -7,7 +7,12 @@
 import type { Clock } from '../../common/clock.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { modulusOf } from '../../common/partition-map.ts';
-import { describeOlderServer, KEEP_TTL_UNSUPPORTED, LINEARIZABLE_GET } from '../../wire/protocol/index.ts';
+import {
+  describeOlderServer,
+  isSubscription,
+  KEEP_TTL_UNSUPPORTED,
+  LINEARIZABLE_GET,
+} from '../../wire/protocol/index.ts';
 import type { ClusterInfo } from './cluster-view.ts';
 import { hasMoved, type SequenceWindows, type WindowUser } from './dedup.ts';
 import type { Hedging } from './hedging.ts';
@@ -58,6 +63,8 @@ export class AttemptSender {
     if (operation.spec.level === 'READ_SESSION') this.#planSessionGet(operation);
     const pipeline = this.#route(operation, now);
     if (pipeline === null) {
+      if (isSubscription(operation.spec))
+        return this.#failWith(operation, 'UNAVAILABLE', 'there is no connection for this subscription');
       if (!isSeparable(operation)) return this.park(operation, now + ROUTE_POLL_MS, true);
       return this.#failWith(operation, 'UNAVAILABLE', 'there is no connection for this coalesced commit');
     }

@@ -14,6 +14,7 @@ export interface AttemptPipeline<O> {
   roundTripMs: number;
   slowAt: number;
   abandon(attempt: AttemptOf<O>): void;
+  hurry(attempt: AttemptOf<O>): void;
 }
 
 /** An attempt of an operation of the type `O`. operation.ts names it `Attempt`. */

@@ -53,7 +53,8 @@ export interface CircuitBreakerHost {
 /** Returns whether the circuits apply to an operation, because it needs a prompt answer from a leader. */
 function isGuarded({ isReplicaRead, viewNode, spec }: Operation): boolean {
   // A long poll is late by design, and a snapshot must be able to release what it holds.
-  return !isReplicaRead && viewNode === '' && !spec.watch?.waitMs && spec.kind !== 'snapshot';
+  const isPoll = spec.watch?.waitMs || spec.watch?.subscription;
+  return !isReplicaRead && viewNode === '' && !isPoll && spec.kind !== 'snapshot';
 }
 
 /** A caller that retries a refused call without a pause would otherwise block the event loop, and thus the probes. */

@@ -83,7 +83,10 @@ export class DirectRoutes implements Routes {
     if (pipeline !== null) {
       // If the node's wire protocol version is too old for this scan or watch, wait until the node is upgraded
       // or another node becomes the leader. A transaction or a snapshot needs every node, so it fails instead.
-      const mayWait = operation.namedPartition !== undefined && operation.spec.transactional === null;
+      // So does a subscription, whose watches can poll.
+      const { transactional, watch } = operation.spec;
+      const mayWait =
+        operation.namedPartition !== undefined && transactional === null && !watch?.subscription;
       return !mayWait || pipeline.supports(operation) ? pipeline : null;
     }
     if (target !== null && !this.#nodes.isUnreachable(target, now)) return null;

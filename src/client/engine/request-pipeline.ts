@@ -202,6 +202,11 @@ export class RequestPipeline {
     }
   }
 
+  /** Cancels a request that was sent, but still awaits its reply. */
+  hurry({ requestId }: Attempt): void {
+    this.#stream.cancel(requestId);
+  }
+
   /** Sends queued attempts until the server's limit of requests in flight is reached. */
   pump(): void {
     while (this.#head < this.#queue.length && this.#maySend) {

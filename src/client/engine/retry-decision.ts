@@ -13,6 +13,7 @@ import {
   DISK_FULL_HANDOVER_RETRY_MS,
   REQUEST_TIMEOUT_MS_MAX,
 } from '../../common/limits.ts';
+import { isSubscription } from '../../wire/protocol/index.ts';
 import { nameKey } from './error-origin.ts';
 import type { Operation } from './operation.ts';
 import {
@@ -113,7 +114,7 @@ export function decideRetry(
     operation.retries.redirected = true;
     return RESEND;
   }
-  if (isSeparable(operation)) return { kind: 'fail', error };
+  if (isSeparable(operation) || isSubscription(operation.spec)) return { kind: 'fail', error };
   operation.retries.redirected = false;
   return scheduleRetry(operation, error, context);
 }

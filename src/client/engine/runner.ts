@@ -12,7 +12,7 @@
 
 import { type Clock, systemClock } from '../../common/clock.ts';
 import { assert, type ErrorCode, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
-import { fromFailure, type Reply } from '../../wire/protocol/index.ts';
+import { fromFailure, needsAnyOf, type Reply } from '../../wire/protocol/index.ts';
 import { type OperationSpec, PlainSpec, type WithDefaults } from '../calls/index.ts';
 import { AbortListeners } from './abort-listeners.ts';
 import { Admission, type AdmissionOptions } from './admission.ts';
@@ -290,6 +290,13 @@ export class OperationRunner {
     this.#fail(operation, cancelledError(operation));
   }
 
+  /** Asks for the reply to a subscription now. If it has not reached its node yet, it fails with CANCELLED. */
+  hurry(spec: OperationSpec): void {
+    const operation = this.#inFlight.toArray().find((each) => each.spec === spec);
+    if (operation?.attempt?.state === 'sent') operation.attempt.pipeline.hurry(operation.attempt);
+    else if (operation !== undefined) this.#cancel(operation);
+  }
+
   /**
    * Resolves once operations can be sent. Rejects with the connection error, at the latest after `timeoutMs`.
    */
@@ -346,11 +353,13 @@ export class OperationRunner {
 
   #onLeadersMoved(leaders: ReadonlyMap<number, string>): void {
     for (const operation of this.#inFlight.toArray()) {
-      const leader = leaders.get(operation.targetPartition);
       const { pipeline } = operation;
       // A router follows the change of leader itself.
-      if (leader === undefined || pipeline === null || pipeline.isRouter) continue;
-      if (!operation.isReplicaRead && operation.viewNode === '' && pipeline.address !== leader)
+      if (pipeline === null || pipeline.isRouter || operation.isReplicaRead || operation.viewNode !== '')
+        continue;
+      const isElsewhere = (partition: number): boolean =>
+        (leaders.get(partition) ?? pipeline.address) !== pipeline.address;
+      if (needsAnyOf(operation.spec, operation.targetPartition, isElsewhere))
         this.#abandonAttempt(operation, 'NOT_LEADER', 'another node is now the leader');
     }
   }

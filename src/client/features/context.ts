@@ -9,6 +9,7 @@ import type { LeaseClock } from './lease-clock.ts';
 import type { PendingCalls } from './pending-calls.ts';
 import type { Scheduler } from './scheduler.ts';
 import type { WatchSlots } from './watch-slots.ts';
+import type { WatchSubscriptions } from './watch-subscriptions.ts';
 
 /** The settings and client services shared by all operations of one keyspace. */
 export interface KeyspaceContext extends CallDefaults {
@@ -27,6 +28,8 @@ export interface KeyspaceContext extends CallDefaults {
   readonly closeSignal: AbortSignal;
   /** Limits the number of watch requests that the client has in flight. */
   readonly watchSlots: WatchSlots;
+  /** Waits for the client's idle watches, workers and consumers. */
+  readonly subscriptions: WatchSubscriptions;
   /** Invalidates a key in all near caches of the client. */
   readonly invalidate: (keyspace: string, key: Uint8Array) => void;
 }

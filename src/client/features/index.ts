@@ -75,4 +75,5 @@ export {
 export { type FeedItem, type FeedOptions, WatchFeed } from './watch-feed.ts';
 export type { Position } from './watch-position.ts';
 export { WatchSlots } from './watch-slots.ts';
+export { WatchSubscriptions } from './watch-subscriptions.ts';
 export { WriteWindow } from './write-window.ts';

@@ -86,7 +86,7 @@ export class WatchBuffer {
   async #poll(source: Source): Promise<void> {
     try {
       while (this.#failure === null && !this.#signal.aborted) {
-        const items = await unlessSplit(source.feed.next());
+        const items = await unlessSplit(source.feed.next(() => this.#add(source, [])));
         // The token of a closed watch does not change any more.
         if (this.#signal.aborted) break;
         if (items === null) return this.#fork(source);

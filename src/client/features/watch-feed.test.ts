@@ -12,6 +12,7 @@ function feedOf(answers: Changes[]): WatchFeed {
     cluster: { partitions: 1 },
     name: '',
     watchSlots: new WatchSlots(),
+    subscriptions: { observe: () => {} },
   } as unknown as KeyspaceContext;
   const range = { from: new Uint8Array(0), to: new Uint8Array(0), prefix: new Uint8Array(0) };
   const options = { context, range, keysOnly: true, waitMs: 0, signal: new AbortController().signal };

@@ -3,13 +3,12 @@
  * `snapshot`, the feed first delivers the existing entries, which it reads as scan pages. Each page shows the
  * keys from the scan's cursor onward as of some log index. Before delivering a page, the feed delivers the
  * changes up to that index of the keys before the cursor, so that no change is missed and no key goes back to
- * an older version.
+ * an older version. A feed without changes sleeps (watch-subscriptions.ts).
  * INVARIANT: the versions of each key are delivered in increasing order, each exactly once.
  * INVARIANT: a feed reports a split only after all changes before it, so its halves can continue at its position.
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { backoff } from '../../common/backoff.ts';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { Slice } from '../../common/partition-map.ts';
@@ -26,26 +25,17 @@ import {
   type ResultOf,
   type ScanPage,
   type ScanRow,
-  throwUnexpectedReply,
 } from '../calls/index.ts';
-import { isPermanentDataLoss, retryClass } from '../engine/index.ts';
 import type { KeyspaceContext } from './context.ts';
 import { keyAfter, type Range } from './range.ts';
 import { defaultPageBytes, readPage, scanQuery } from './scan.ts';
-import { halvesIn, isSplit, unlessSplit } from './slices.ts';
+import { halvesIn, unlessSplit } from './slices.ts';
 import type { Position } from './watch-position.ts';
+import { asChangesInPlace, isTransient, PAUSE_MS, REPLY_TIMEOUT_MS } from './watch-requests.ts';
+import type { Sleeper } from './watch-subscriptions.ts';
 
-/**
- * The timeout for a reply in addition to the long-poll time, in ms. It must cover a failover, which takes one
- * or two seconds.
- */
-const REPLY_TIMEOUT_MS = 10_000;
-/**
- * The pause after a failed request, in ms. It is also the initial backoff after an immediate empty reply,
- * which a node sends when it has too many waiting watch requests.
- */
-const PAUSE_MS = 200;
-const PAUSE_MS_MAX = 3_200;
+/** A feed that gets changes twice within this time is *busy*. It then polls by itself until it has had none for as long. */
+const BUSY_MS = 1_000;
 
 /** One change in a partition, with the watch's position after that change is delivered. */
 export interface FeedItem {
@@ -62,6 +52,8 @@ export interface FeedOptions {
   readonly keysOnly: boolean;
   /** The maximum time that a watch request waits for changes (long poll), in ms. */
   readonly waitMs: number;
+  /** Lets the feed sleep while it is idle. `currentAt` then does not advance. */
+  readonly maySleep?: boolean;
   readonly signal: AbortSignal;
   /** Receives each transient error after which a request is repeated. */
   readonly onRetry?: (error: unknown) => void;
@@ -80,7 +72,13 @@ export class WatchFeed {
    */
   #page: ScanPage | null = null;
   #hasReply = false;
-  #pauseMs = PAUSE_MS;
+  /** When the last changes arrived, and until when the feed is busy, in ms on the process's monotonic clock. */
+  #changedAt = Number.NEGATIVE_INFINITY;
+  #busyUntil = Number.NEGATIVE_INFINITY;
+  /** True if the last reply has stopped short of the end of the log. */
+  #isBehind = false;
+  /** True if the last reply has come from a cluster that is too old for subscriptions. */
+  #knowsNoSleep = false;
 
   constructor(slice: Slice, options: FeedOptions, position: Position) {
     this.slice = slice;
@@ -126,11 +124,12 @@ export class WatchFeed {
 
   /**
    * Resolves with the next changes, or with an empty array if the long poll timed out. Rejects only with
-   * non-transient errors, with CANCELLED, or with PARTITION_SPLIT (see `fork`).
+   * non-transient errors, with CANCELLED, or with PARTITION_SPLIT (see `fork`). With `onProgress`, a sleeping feed
+   * does not resolve without changes, and calls that function whenever its position has advanced.
    */
-  async next(): Promise<FeedItem[]> {
+  async next(onProgress?: () => void): Promise<FeedItem[]> {
     return this.#position.cursor === null
-      ? this.#nextChanges()
+      ? this.#nextChanges(onProgress)
       : this.#nextInitialItems(this.#position.cursor);
   }
 
@@ -144,17 +143,19 @@ export class WatchFeed {
     return changes;
   }
 
-  async #nextChanges(): Promise<FeedItem[]> {
+  async #nextChanges(onProgress?: () => void): Promise<FeedItem[]> {
     const { index, skip } = this.#position;
-    return this.#toItems(await this.#poll(asChanges), index, skip, null);
+    return this.#toItems(await this.#poll(asChanges, onProgress), index, skip, null);
   }
 
-  /** Makes one long poll from the current position. */
-  async #poll(resultOf: ResultOf<Changes>): Promise<Changes> {
+  /** Waits for changes: in a sleep if the feed is idle, and then in one long poll from the current position. */
+  async #poll(resultOf: ResultOf<Changes>, onProgress?: () => void): Promise<Changes> {
+    if (this.#isIdle() && !(await this.#sleep(onProgress)))
+      return { changes: [], index: this.#position.index };
     const { index } = this.#position;
     const { watchSlots } = this.#options.context;
     await watchSlots.acquire();
-    const waitMs = watchSlots.waitMs(this.#options.waitMs);
+    const waitMs = this.#waitMs();
     let sentAt = 0;
     let changes: Changes;
     try {
@@ -165,11 +166,62 @@ export class WatchFeed {
     } finally {
       watchSlots.release();
     }
+    const now = performance.now();
     this.currentAt = upToDateTimeAfter(changes, sentAt, this.currentAt);
-    const isEarly = changes.index === index && performance.now() - sentAt < Math.min(waitMs, PAUSE_MS);
-    if (isEarly) await this.#backOff();
-    else this.#pauseMs = PAUSE_MS;
+    this.#isBehind = changes.more === true;
+    this.#knowsNoSleep = !changes.node;
+    const isBusy = changes.changes.length > 0 && now - this.#changedAt < BUSY_MS;
+    this.#busyUntil = isBusy ? now + BUSY_MS : Number.NEGATIVE_INFINITY;
+    if (changes.changes.length > 0) this.#changedAt = now;
+    const isEarly = changes.index === index && now - sentAt < Math.min(waitMs, PAUSE_MS);
+    if (isEarly && !this.#canSleep) await this.#pause(PAUSE_MS);
     return changes;
+  }
+
+  get #canSleep(): boolean {
+    return this.#options.maySleep === true && !this.#knowsNoSleep;
+  }
+
+  /** Returns how long the feed's own poll may wait. One that can sleep instead leaves scarce slots to the others. */
+  #waitMs(): number {
+    const { context, waitMs } = this.#options;
+    if (!this.#canSleep) return context.watchSlots.waitMs(waitMs);
+    // A poll without any wait would count as a call for the circuit breaker.
+    return context.watchSlots.isContended ? 1 : Math.min(waitMs, BUSY_MS);
+  }
+
+  #isIdle(): boolean {
+    const { context, maySleep, signal } = this.#options;
+    const { index, skip } = this.#position;
+    if (!maySleep || signal.aborted || this.#isBehind || skip > 0) return false;
+    if (performance.now() < this.#busyUntil && !context.watchSlots.isContended) return false;
+    return context.subscriptions.accepts(this.slice, index);
+  }
+
+  /** Resolves with true when the feed must poll, and with false when its caller is to be told of its progress. */
+  #sleep(onProgress?: () => void): Promise<boolean> {
+    const sleptAt = performance.now();
+    return new Promise((resolve) => {
+      const follow = (): void => {
+        if (sleeper.index === this.#position.index) return;
+        this.#position = { index: sleeper.index, skip: 0, cursor: null };
+        onProgress?.();
+      };
+      const sleeper: Sleeper = {
+        interest: this.#options,
+        slice: this.slice,
+        index: this.#position.index,
+        onQuiet: () => {
+          follow();
+          return onProgress === undefined && performance.now() - sleptAt >= BUSY_MS;
+        },
+        wake: (mustPoll) => {
+          follow();
+          resolve(mustPoll);
+        },
+      };
+      this.#options.context.subscriptions.add(sleeper);
+    });
   }
 
   /**
@@ -249,7 +301,7 @@ export class WatchFeed {
     return this.#toItems({ ...reply, changes, index: Math.min(reply.index, until) }, index, skip, cursor);
   }
 
-  #request(
+  async #request(
     overrides: { waitMs: number; now?: boolean; to?: Uint8Array },
     replyTimeoutMs = REPLY_TIMEOUT_MS,
     resultOf: ResultOf<Changes> = asChanges,
@@ -263,7 +315,9 @@ export class WatchFeed {
     spec.watch = { ...base, allKeyspaces: false, keysOnly, bytesMax, ...overrides };
     spec.signal = signal;
     spec.modulus = this.slice.modulus;
-    return context.runner.submit(spec);
+    const reply = await context.runner.submit(spec);
+    context.subscriptions.observe(this.slice, reply);
+    return reply;
   }
 
   /** Retries a request indefinitely after transient errors, such as a missing leader. */
@@ -282,17 +336,10 @@ export class WatchFeed {
   }
 
   #isTransient(error: unknown): boolean {
-    if (!(error instanceof RingkeepError) || isPermanentDataLoss(error) || isSplit(error)) return false;
     // If earlier requests succeeded, a mismatch of wire protocol versions is probably temporary, as during
     // the rollback of an upgrade.
-    return retryClass(error.code) !== 'never' || (error.code === 'VERSION_MISMATCH' && this.#hasReply);
-  }
-
-  /** Pauses with exponential backoff, because the node has too many waiting watch requests. */
-  async #backOff(): Promise<void> {
-    const ms = this.#pauseMs;
-    this.#pauseMs = backoff(ms, PAUSE_MS_MAX, 1);
-    await this.#pause(ms);
+    const isMismatch = error instanceof RingkeepError && error.code === 'VERSION_MISMATCH';
+    return isTransient(error) || (isMismatch && this.#hasReply);
   }
 
   async #pause(ms: number): Promise<void> {
@@ -312,10 +359,6 @@ export function upToDateTimeAfter(reply: Changes, sentAt: number, previous: numb
 
 function changeOf({ keyspace, key, value, codec, version, expiresAt }: ScanRow): WireChange {
   return { keyspace, key, version, deleted: false, value, codec, expiresAt, touched: false };
-}
-
-function asChangesInPlace(reply: Reply, operation: AnsweredOperation): Changes {
-  return reply.changes ?? throwUnexpectedReply(reply, operation);
 }
 
 /** Parses the reply to a watch request, copying keys and values out of the message. */

@@ -24,12 +24,17 @@ export class WatchSlots {
     else await new Promise<void>((resolve) => void this.#waiting.push(resolve));
   }
 
+  /** True while more than half of the allowed watch requests are in flight. */
+  get isContended(): boolean {
+    return this.#inFlight > WATCHES_IN_FLIGHT_MAX / 2;
+  }
+
   /**
    * Returns the long-poll time that a watch request may use: `waitMs`, but capped while more than half of the
    * allowed watch requests are in flight.
    */
   waitMs(waitMs: number): number {
-    return this.#inFlight <= WATCHES_IN_FLIGHT_MAX / 2 ? waitMs : Math.min(waitMs, CONTENDED_WAIT_MS);
+    return this.isContended ? Math.min(waitMs, CONTENDED_WAIT_MS) : waitMs;
   }
 
   /** Records that a watch request has finished, and lets the next waiting one be sent. */

@@ -167,6 +167,7 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
       range: this.#range,
       keysOnly,
       waitMs: WAIT_MS,
+      maySleep: true,
       signal: this.#abortController.signal,
     };
     const feeds =

@@ -156,6 +156,7 @@ export class PartitionReader {
       range,
       keysOnly: false,
       waitMs: IDLE_OFFSET_MS,
+      maySleep: true,
       signal,
       onRetry: this.#scope.report,
     };

@@ -133,7 +133,7 @@ export class ShardFeed {
         await this.#extend(window);
         continue;
       }
-      // A watch that stays the same remembers its backoff from a node that has too many long polls.
+      // A watch that stays the same remembers that it is busy.
       if (end !== window.end) watch = this.#watch(watch, window.end);
       end = window.end;
       await this.#pauseDuringBacklog(window);
@@ -207,6 +207,7 @@ export class ShardFeed {
       range,
       keysOnly: false,
       waitMs: WAIT_MS,
+      maySleep: true,
       onRetry: (error) => this.#listener.onError(error),
       signal: this.#controller.signal,
     };

@@ -7,10 +7,11 @@
 
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { OVERLOADED_RETRY_AFTER_MS, PARTITIONS_MAX } from '../../common/limits.ts';
+import { OVERLOADED_RETRY_AFTER_MS, PARTITIONS_MAX, SUBSCRIPTION_BYTES_MAX } from '../../common/limits.ts';
 import { isModulus } from '../../common/partition-map.ts';
 import type { TopologyCache } from '../../common/topology-cache.ts';
 import {
+  isSubscription,
   type PlainRequests,
   partitionOfRequest,
   type Reply,
@@ -27,7 +28,7 @@ import {
 } from './host/index.ts';
 import type { HotKeyFinder } from './hot-keys/index.ts';
 import { createHandle, OpenRequests, plainRequestBytes } from './open-requests.ts';
-import { type ReadViews, scanView, toWallTimes } from './reads/index.ts';
+import { type ReadViews, type Subscriptions, scanView, toWallTimes } from './reads/index.ts';
 import type { ReplicaDriver } from './replica-driver.ts';
 import type { ReplicaSet } from './replica-set.ts';
 import { readClientId, userKey } from './state/index.ts';
@@ -39,6 +40,7 @@ import { NO_PARTITION, partitionOfPlainWrite } from './validation-plain.ts';
 export interface RequestsNode extends Host {
   readonly replicas: ReplicaSet;
   readonly views: ReadViews;
+  readonly subscriptions: Subscriptions;
   readonly hotKeys: HotKeyFinder;
   readonly isDraining: boolean;
   wake(partition: number): void;
@@ -53,6 +55,8 @@ export class ClientRequests implements SlotRequests {
   readonly #topology: TopologyCache;
   readonly #clusterSnapshots: ClusterSnapshots;
   readonly #open: OpenRequests;
+  /** The waiting subscriptions, which have a limit of their own. */
+  readonly #subscribed = new OpenRequests(Number.POSITIVE_INFINITY, SUBSCRIPTION_BYTES_MAX);
 
   constructor(node: RequestsNode, topology: TopologyCache, clusterSnapshots: ClusterSnapshots) {
     this.#node = node;
@@ -63,7 +67,7 @@ export class ClientRequests implements SlotRequests {
 
   /** The number of open requests. */
   get size(): number {
-    return this.#open.size;
+    return this.#open.size + this.#subscribed.size;
   }
 
   /** Returns the age at `now` of the oldest open request, ignoring watches, or null if there is none. */
@@ -74,7 +78,8 @@ export class ClientRequests implements SlotRequests {
 
   /** Returns true if the request is still waiting for its reply. */
   isOpen(handle: RequestHandle): boolean {
-    return this.#open.find(handle.connection, handle.id) === handle;
+    const { connection, id } = handle;
+    return this.#open.find(connection, id) === handle || this.#subscribed.find(connection, id) === handle;
   }
 
   /**
@@ -142,7 +147,7 @@ export class ClientRequests implements SlotRequests {
   #admit(handle: RequestHandle, request: Request, clientId: Uint8Array): void {
     const { connection } = handle;
     const { valueBytesMax } = this.#node.options;
-    if (!this.#open.open(handle)) {
+    if (!(isSubscription(request) ? this.#subscribed : this.#open).open(handle)) {
       const details = { retryAfterMs: OVERLOADED_RETRY_AFTER_MS };
       const error = new RingkeepError(
         'OVERLOADED',
@@ -157,6 +162,7 @@ export class ClientRequests implements SlotRequests {
     const client = request.clientId.length > 0 ? request.clientId : clientId;
     const problem = checkRequest(request, valueBytesMax) ?? checkClient(request, client);
     if (problem !== null) return this.fail(handle, problem);
+    if (isSubscription(request)) return this.#node.subscriptions.add(handle, request.watch!);
     const ranged = request.scan ?? request.snapshot;
     if (ranged) handle.logAheadMs = this.#logAheadMs(ranged.partition);
     if (request.scan?.view) return scanView(this.#node.views, this.#node, handle, request);
@@ -236,8 +242,10 @@ export class ClientRequests implements SlotRequests {
     return new RingkeepError('NOT_LEADER', message, 'not_applied', details);
   }
 
-  /** Fails a request at its client's wish. A write may still take effect. */
+  /** Fails a request at its client's wish. A write may still take effect, and a subscription gets its reply. */
   cancel(connection: number, id: number): void {
+    const subscription = this.#subscribed.find(connection, id);
+    if (subscription !== undefined) return this.#node.subscriptions.answer(subscription);
     if (this.#open.find(connection, id) === undefined) this.#convertAll();
     const handle = this.#open.find(connection, id);
     if (handle === undefined) return;
@@ -248,11 +256,12 @@ export class ClientRequests implements SlotRequests {
   onConnectionClosed(connection: number): void {
     this.#convertAll();
     this.#open.closeConnection(connection);
+    this.#subscribed.closeConnection(connection);
   }
 
   /** Sends the final reply to a request, unless it is no longer open. */
   reply(handle: RequestHandle, result: Omit<Reply, 'id' | 'end'>): void {
-    if (!this.#open.close(handle)) return;
+    if (!this.#open.close(handle) && !this.#subscribed.close(handle)) return;
     const { logAheadMs } = handle;
     if (handle.receivedAt !== null) this.#node.transfers.recordLatency(this.#node.now - handle.receivedAt);
     this.#node.sendReply({

@@ -5,7 +5,13 @@
 
 import type { PartitionRecord } from '../../common/topology.ts';
 import { Salting } from './hot-keys/index.ts';
-import { type LeaderContext, type ReadViews, Watches, type WatchLimiter } from './reads/index.ts';
+import {
+  type LeaderContext,
+  type ReadViews,
+  type Subscriptions,
+  Watches,
+  type WatchLimiter,
+} from './reads/index.ts';
 import {
   CatchUp,
   Expiry,
@@ -26,6 +32,7 @@ export interface NodeResources {
   readonly scrubs: ScrubScheduler;
   readonly views: ReadViews;
   readonly watches: WatchLimiter;
+  readonly subscriptions: Subscriptions;
   readonly transactions: TransactionUsage;
   /** The number of gets since process start that reused the store read of another get. */
   sharedReads: number;

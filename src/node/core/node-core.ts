@@ -52,7 +52,7 @@ import { HotKeyFinder, SaltPolicy } from './hot-keys/index.ts';
 import type { Leadership, NodeResources } from './leadership.ts';
 import { MemoryPressure } from './memory-pressure.ts';
 import { PartitionSet } from './partition-set.ts';
-import { ReadLimiter, ReadViews, WatchLimiter } from './reads/index.ts';
+import { ReadLimiter, ReadViews, Subscriptions, WatchLimiter } from './reads/index.ts';
 import type { ReplicaDriver } from './replica-driver.ts';
 import { ReplicaSet } from './replica-set.ts';
 import { ArchiveRetention, Checkpoints, relayTargetOfReply, WalRelease } from './replication/index.ts';
@@ -111,6 +111,10 @@ export class NodeCore implements Host {
   readonly hotKeys: HotKeyFinder;
   readonly protocols: PeerProtocols;
   readonly views: ReadViews = new ReadViews(this);
+  readonly subscriptions: Subscriptions = new Subscriptions(
+    this,
+    (partition) => this.leadershipOf(partition)?.leader,
+  );
   readonly #clusterSnapshots = new ClusterSnapshots(this, this.views, () => this.leaderships());
   readonly #shared: NodeResources;
   readonly #saltPolicy: SaltPolicy;
@@ -158,6 +162,7 @@ export class NodeCore implements Host {
       scrubs,
       views,
       watches: new WatchLimiter(),
+      subscriptions: this.subscriptions,
       transactions: new TransactionUsage(),
       sharedReads: 0,
       keyCopyBytes: 0,
@@ -219,6 +224,7 @@ export class NodeCore implements Host {
     this.#saltPolicy.tick(this.now);
     this.scrubs.tick(this.now);
     this.views.tick();
+    this.subscriptions.tick();
     this.#clusterSnapshots.tick();
     this.isIdleHeartbeatTick = this.now >= this.#nextIdleHeartbeatAt;
     if (this.isIdleHeartbeatTick)

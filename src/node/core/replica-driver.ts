@@ -313,6 +313,7 @@ export class ReplicaDriver {
       this.leadership?.readIndex.flush();
       if (replica.machine.decidedIndex > decidedIndex) this.leadership?.watches.serve();
     }
+    if (this.leadership !== null) this.#shared.subscriptions.serve(replica.partition);
     follower.flush();
     if (replica.hasReads) this.#gets.flush();
   }
@@ -404,6 +405,7 @@ export class ReplicaDriver {
     this.leadership = null;
     this.#keptWrites = leadership?.transactions.control.keepWrites() ?? null;
     leadership?.end();
+    this.#shared.subscriptions.release(this.replica.partition);
   }
 
   #onDamaged(reason: string): void {

@@ -16,7 +16,9 @@ import {
   IDEMPOTENCY_KEY_BYTES_MAX,
   KEY_BYTES_MAX,
   KEYSPACE_BYTES_MAX,
+  PARTITIONS_MAX,
   SALT_COPIES_MAX,
+  SUBSCRIPTION_RANGES_MAX,
 } from '../../common/limits.ts';
 import type { PartitionMap } from '../../common/partition-map.ts';
 import {
@@ -144,9 +146,38 @@ function checkRange({ scan, watch, keyspace }: Request): RingkeepError | null {
   if (range.records && !(range.allKeyspaces && (scan ? scan.backup : watch!.archive)))
     return invalidArgument('idempotency records can be read only like a backup, and for all keyspaces');
   if (scan?.keyspacesOnly) return checkKeyspaceListing(scan);
-  return watch && !isNonNegativeInteger(watch.after)
-    ? invalidArgument('the log index after which a watch starts must be a non-negative integer')
-    : null;
+  if (watch && !isNonNegativeInteger(watch.after))
+    return invalidArgument('the log index after which a watch starts must be a non-negative integer');
+  return watch?.subscription ? checkSubscription(watch) : null;
+}
+
+function checkSubscription({
+  subscription,
+  now,
+  archive,
+  waitMs,
+}: NonNullable<Request['watch']>): RingkeepError | null {
+  const { ranges, logs } = subscription!;
+  if (now || archive) return invalidArgument('a subscription cannot be combined with `now` or `archive`');
+  const logsMax = waitMs > 0 ? PARTITIONS_MAX : 1;
+  if (
+    ranges.length === 0 ||
+    ranges.length > SUBSCRIPTION_RANGES_MAX ||
+    logs.length === 0 ||
+    logs.length > logsMax
+  )
+    return invalidArgument(
+      `this subscription must have 1 to ${SUBSCRIPTION_RANGES_MAX} ranges, and 1 to ${logsMax} logs`,
+    );
+  if (!logs.every(({ index }) => isNonNegativeInteger(index)))
+    return invalidArgument('the log indexes of a subscription must be non-negative integers');
+  for (const { keyspace, from, to } of ranges) {
+    if (Math.max(from.length, to.length) > KEY_BYTES_MAX + 1)
+      return invalidArgument('a range bound exceeds the maximum key length');
+    const problem = checkKeyspace(keyspace);
+    if (problem !== null) return problem;
+  }
+  return null;
 }
 
 /**

@@ -12,7 +12,14 @@ import { VALUE_BYTES_CEILING } from '../../common/limits.ts';
 import type { PartitionMap } from '../../common/partition-map.ts';
 import { PROTOCOL_MAX } from '../../common/protocol-versions.ts';
 import type { Topology } from '../../common/topology.ts';
-import { makeHello, nodeOfView, type Reply, viewOfRequest } from '../../wire/protocol/index.ts';
+import {
+  isSubscription,
+  makeHello,
+  needsAnyOf,
+  nodeOfView,
+  type Reply,
+  viewOfRequest,
+} from '../../wire/protocol/index.ts';
 import {
   copyBuffers,
   decideReforward,
@@ -207,7 +214,9 @@ export class Dispatcher {
     route = this.#readRoute(forward) ?? this.#leaderRoute(forward.partition),
   ): void {
     const pipeline = route === null ? undefined : this.#pipelines.get(route.node);
-    if (route === null || pipeline === undefined) {
+    if (isSubscription(forward.request)) {
+      this.#subscribe(forward, pipeline);
+    } else if (route === null || pipeline === undefined) {
       this.#hold(forward);
     } else if (!this.#mayQueue(forward, pipeline.load, pipeline.isStuck)) {
       this.#requests.finish(
@@ -219,6 +228,16 @@ export class Dispatcher {
       forward.epoch = route.epoch;
       pipeline.enqueue(forward);
     }
+  }
+
+  /** Queues a subscription. It does not wait for a node, because its other partitions may have one. */
+  #subscribe(forward: ForwardedRequest, pipeline: RequestPipeline | undefined): void {
+    if (!pipeline?.ready) {
+      const text = `the leader of partition ${forward.partition} cannot be reached`;
+      return this.#requests.finish(forward, failureReply('UNAVAILABLE', 'not_applied', text));
+    }
+    copyBuffers(forward);
+    pipeline.enqueue(forward);
   }
 
   /**
@@ -429,16 +448,19 @@ export class Dispatcher {
     for (const open of this.#requests.list()) {
       for (const forward of open) {
         const { state, node, request } = forward;
-        const target = targetPartition(forward);
-        if (state !== 'sent' || !changed.has(target) || !isForLeader(request)) continue;
-        const route = this.#routing.leader(target);
-        if (route === null || route.node === node) continue;
+        if (state !== 'sent' || !isForLeader(request)) continue;
+        let leader = node;
+        const hasMoved = (partition: number): boolean => {
+          if (changed.has(partition)) leader = this.#routing.leader(partition)?.node ?? node;
+          return leader !== node;
+        };
+        if (!needsAnyOf(request, targetPartition(forward), hasMoved)) continue;
         if (targetsKeyCopy(forward)) this.#abandonCopy(forward);
         else
           this.abandon(
             forward,
             'NOT_LEADER',
-            `node ${route.node} is now the leader, and ${node} has not answered`,
+            `node ${leader} is now the leader, and ${node} has not answered`,
           );
       }
     }

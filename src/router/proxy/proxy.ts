@@ -8,13 +8,14 @@
 
 import { every, systemClock } from '../../common/clock.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { CLIENT_ID_BYTES } from '../../common/limits.ts';
+import { CLIENT_ID_BYTES, SUBSCRIPTION_BYTES_MAX } from '../../common/limits.ts';
 import { isModulus, type PartitionMap, partitionsMaxOf } from '../../common/partition-map.ts';
 import { TICK_MS } from '../../common/ticks.ts';
 import type { Topology } from '../../common/topology.ts';
 import type { SpanIdentity } from '../../common/tracer.ts';
 import {
   countCoalescedDeletes,
+  isSubscription,
   type KeyValueHandler,
   namedPartition,
   type Peer,
@@ -64,6 +65,12 @@ export class RequestProxy implements KeyValueHandler {
   /** The shared gets in progress. Each is one forwarded request that answers several client gets of a key. */
   readonly #sharedGets = new Set<ForwardedRequest>();
   readonly #load: RouterLoad;
+  /** The waiting subscriptions, which have a limit of their own. */
+  readonly #subscribed = new RouterLoad({
+    ...PROXY_LIMITS,
+    requestsMax: Number.POSITIVE_INFINITY,
+    requestBytesMax: SUBSCRIPTION_BYTES_MAX,
+  });
   #stopSweep: (() => void) | null = null;
   #stopped = false;
   #acceptsWatches = true;
@@ -111,7 +118,7 @@ export class RequestProxy implements KeyValueHandler {
   readonly #sweep = (): void => {
     const { clock, latency } = this.#options;
     this.#dispatcher.sweep(clock.now());
-    const isNeeded = this.#load.requests > 0 || this.#sharedGets.size > 0;
+    const isNeeded = this.#load.requests + this.#subscribed.requests > 0 || this.#sharedGets.size > 0;
     latency?.stalls.onTick(clock.now(), isNeeded);
     if (isNeeded) return;
     this.#stopSweep?.();
@@ -265,7 +272,7 @@ export class RequestProxy implements KeyValueHandler {
     if (request.watch && !this.#acceptsWatches) return this.#refuse(stream, request, stoppingReply());
     const forward = createForward(stream, request, partitionFor(request, map), now, queuedMs);
     if (span !== null) this.#spans?.begin(forward, span);
-    const bound = this.#load.exceededBound(forward.user, forward.bytes);
+    const bound = this.#loadOf(request).exceededBound(forward.user, forward.bytes);
     if (bound !== null) {
       const refusal = overloadedReply(this.counters, bound, 'the router');
       this.#spans?.end(forward, refusal);
@@ -286,7 +293,11 @@ export class RequestProxy implements KeyValueHandler {
   #charge({ user, bytes, request }: ForwardedRequest): void {
     this.#startSweep();
     if (this.#options.latency !== undefined) request.timed = true;
-    this.#load.charge(user, bytes);
+    this.#loadOf(request).charge(user, bytes);
+  }
+
+  #loadOf(request: Request): RouterLoad {
+    return isSubscription(request) ? this.#subscribed : this.#load;
   }
 
   #refuse(stream: ClientStream, request: Request, reply: Reply): void {
@@ -298,7 +309,7 @@ export class RequestProxy implements KeyValueHandler {
   #finish(forward: ForwardedRequest, reply: Reply): void {
     this.#answer(forward, reply);
     forward.state = 'done';
-    this.#load.release(forward.user, forward.bytes);
+    this.#loadOf(forward.request).release(forward.user, forward.bytes);
     if (forward.sharedKey !== null) this.#endSharedGet(forward);
   }
 

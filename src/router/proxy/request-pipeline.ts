@@ -3,7 +3,7 @@
  * of requests waiting to be sent on it. The dispatcher decides what a reply or a lost connection means for a
  * request.
  * INVARIANT: the number of sent requests without a final reply, including abandoned ones, never exceeds the
- * limit in the node's welcome message. One user gets only a share of that limit (common/user-shares.ts).
+ * limit in the node's welcome message. Subscriptions do not count. One user gets only a share of that limit (common/user-shares.ts).
  * INVARIANT: a request is never sent to a node whose protocol version would ignore part of it. Such a node
  * could apply a sub-counter increment to the home partition, or report keys outside the requested range.
  * INVARIANT: a request is written to a stream only after the node's welcome message. A queued request has not
@@ -28,6 +28,7 @@ import {
   type Connector,
   describeOlderServer,
   type Hello,
+  isSubscription,
   KEEP_TTL_UNSUPPORTED,
   type PlainReplies,
   type PlainRequests,
@@ -127,6 +128,8 @@ export class RequestPipeline {
   readonly #sentSlots = new SlotIndex();
   /** The number of requests in `#sent` and `#sentSlots` for each user. */
   #sentByUser = new UserUsage();
+  /** The number of subscriptions in `#sent`, which the other counts leave out. */
+  #subscriptions = 0;
   readonly #queue = new UserQueues();
   /** The number of requests waiting in `#queue`, excluding finished ones that have not been removed yet. */
   #queued = 0;
@@ -177,7 +180,7 @@ export class RequestPipeline {
   }
 
   get sent(): number {
-    return this.#sent.size + this.#sentSlots.size;
+    return this.#sent.size - this.#subscriptions + this.#sentSlots.size;
   }
 
   /** The number of requests that are queued for the node or in flight to it. */
@@ -328,7 +331,8 @@ export class RequestPipeline {
     }
     if (this.#protocol < PROTOCOL_MAX && this.#protocol < requiredProtocol(request)) {
       if (requiredProtocol(request) === KEEP_TTL_PROTOCOL) {
-        const { code, message } = new RingkeepError('VERSION_MISMATCH', KEEP_TTL_UNSUPPORTED);
+        const text = request.watch ? `node ${this.node} is too old for subscriptions` : KEEP_TTL_UNSUPPORTED;
+        const { code, message } = new RingkeepError('VERSION_MISMATCH', text);
         return this.#reject(forward, code, message);
       }
       if (requiredProtocol(request) === TRANSACTION_PROTOCOL) {
@@ -359,9 +363,14 @@ export class RequestPipeline {
     this.#transfers?.recordRequest(request);
     this.#queued -= 1;
     this.#markSent(forward, now);
-    this.#sentByUser.add(forward.user, 1);
+    this.#count(forward, 1);
     if (forward.credits > 0) stream.credit(id, forward.credits);
     return true;
+  }
+
+  #count({ request, user }: ForwardedRequest, change: number): void {
+    if (isSubscription(request)) this.#subscriptions += change;
+    else this.#sentByUser.add(user, change);
   }
 
   #markSent(forward: ForwardedRequest, sentAt: number): void {
@@ -448,7 +457,7 @@ export class RequestPipeline {
     forward.hasNodeReplied = true;
     if (reply.end) {
       this.#sent.delete(reply.id);
-      this.#sentByUser.add(forward.user, -1);
+      this.#count(forward, -1);
     }
     this.#options.events.onReply(forward, reply);
   }
@@ -495,6 +504,7 @@ export class RequestPipeline {
     // Adopted requests are not in the order in which they were sent.
     const lost = [...this.#sent.values()].sort((one, other) => one.request.id - other.request.id);
     this.#sent.clear();
+    this.#subscriptions = 0;
     this.#sentByUser = new UserUsage();
     for (const forward of lost) {
       assert(forward.state !== 'queued', 'a request is queued or sent, not both');

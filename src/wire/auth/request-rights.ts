@@ -98,7 +98,13 @@ function missingRangeRight(rights: Rights, { keyspace, scan, watch }: Request): 
     range.allKeyspaces
       ? rights.roleForRange(right, null)
       : rights.roleForRange(right, keyspace, range.from, range.to);
-  if (watch && !covered('watch', watch)) return 'watch';
+  if (watch && !watch.subscription && !covered('watch', watch)) return 'watch';
+  if (
+    watch?.subscription?.ranges.some(
+      (each) => !rights.roleForRange('watch', each.keyspace, each.from, each.to),
+    )
+  )
+    return 'watch';
   if ((watch?.archive || watch?.archiveTarget || scan?.records) && !rights.isAdmin) return 'administer';
   if (!scan) return null;
   if (scan.keyspacesOnly) return isFilterAllowed(rights, scan) ? null : 'read';

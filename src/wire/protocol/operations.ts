@@ -11,6 +11,15 @@ export function isSubscription({ watch }: Pick<Request, 'watch'>): boolean {
   return Boolean(watch?.subscription) && watch!.waitMs > 0;
 }
 
+/** Returns whether `isOne` holds for the partition to which a request goes, or for another one that it subscribes to. */
+export function needsAnyOf(
+  { watch }: Pick<Request, 'watch'>,
+  partition: number,
+  isOne: (partition: number) => boolean,
+): boolean {
+  return isOne(partition) || (watch?.subscription?.logs.some((log) => isOne(log.partition)) ?? false);
+}
+
 type OperationName = Request['operation'];
 
 interface OperationTraits {

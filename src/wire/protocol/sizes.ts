@@ -105,8 +105,12 @@ export function sizeOfRequest(request: Request): number {
     if (request.scan.readable) size += NESTED + NUMBER;
   }
   if (request.watch) {
-    const { from, to, archiveTarget = '' } = request.watch;
+    const { from, to, archiveTarget = '', subscription } = request.watch;
     size += bytes(from) + bytes(to) + text(archiveTarget) + 12 * NUMBER;
+    if (subscription) size += NESTED + subscription.logs.length * WATCH_ITEM_BYTES;
+    for (const range of subscription?.ranges ?? [])
+      size +=
+        WATCH_ITEM_BYTES + text(range.keyspace) + bytes(range.from) + bytes(range.to) + bytes(range.logs);
   }
   if (request.batch) {
     for (const { key, put } of request.batch.items)
@@ -136,6 +140,10 @@ export const CREDIT_BYTES = NESTED + 2 * NUMBER;
 
 /** The estimated memory of one batch item, excluding its key and value. */
 export const ITEM_MEMORY_BYTES = 400;
+/** The fixed memory of a subscription, counted in such items. */
+const SUBSCRIPTION_ITEMS = 2;
+/** Upper bound of the encoded size of a log or a hit of a subscription. Like the keys of gets, it is overestimated. */
+const WATCH_ITEM_BYTES = NESTED + 5 * NUMBER;
 
 /**
  * Estimates the memory that a request occupies, beyond the fixed overhead that every request has: its keys,
@@ -151,6 +159,13 @@ export function requestMemoryBytes(request: Request): number {
   size += (request.traceLinks?.length ?? 0) + (watch?.archiveTarget?.length ?? 0);
   const range = scan ?? watch;
   if (range) size += (range.from?.length ?? 0) + (range.to?.length ?? 0) + (scan?.cursor.length ?? 0);
+  if (watch?.subscription) {
+    const { ranges, logs } = watch.subscription;
+    size += (SUBSCRIPTION_ITEMS + logs.length) * ITEM_MEMORY_BYTES;
+    for (const each of ranges)
+      size +=
+        2 * each.keyspace.length + each.from.length + each.to.length + each.logs.length + ITEM_MEMORY_BYTES;
+  }
   for (const name of scan?.readable?.names ?? []) size += name.length + ITEM_MEMORY_BYTES;
   for (const item of batch?.items ?? []) {
     size += item.key.length + (item.put?.value.length ?? 0) + ITEM_MEMORY_BYTES;
@@ -196,9 +211,10 @@ function sizeOfRows(rows: Rows): number {
   return size;
 }
 
-function sizeOfChanges({ changes, archive, clock, stamp }: Changes): number {
+function sizeOfChanges({ changes, archive, clock, stamp, node = '', news }: Changes): number {
   let size = 3 * NUMBER + (archive ? bytes(archive) : 0) + (clock ? NESTED + 2 * NUMBER : 0);
   if (stamp) size += NESTED + 5 * NUMBER;
+  size += text(node) + (news ? NESTED + (news.logs.length + news.hits.length) * WATCH_ITEM_BYTES : 0);
   for (const change of changes) {
     size +=
       NESTED +

@@ -53,6 +53,7 @@
  *         them only once all nodes and the controller speak version 9
  *         Also TransactionItem.idempotency_key, under the same conditions; and ScanOperation.records, WatchOperation.records
  *         and records_expired_at, which earlier versions ignore. They omit `has_records` from their replies
+ *         Also WatchOperation.subscription, which is never sent under an earlier version; and Changes.node and news
  *         Also Register.encrypted, Register.allow_unencrypted, NodeRecord.encryption and SetAckRequest.is_copy,
  *         which earlier versions ignore
  *         Also LinkReport.relation, LinkReport.is_source_read_only and RaiseVersionsReply.gap, which they ignore too
@@ -78,6 +79,7 @@ import {
   RECORD_PROTOCOL,
   SALT_PROTOCOL,
   SCRUB_PROTOCOL,
+  SUBSCRIPTION_PROTOCOL,
   TRANSACTION_PROTOCOL,
 } from '../../common/protocol-versions.ts';
 import { keepsTtl } from './batch-items.ts';
@@ -142,6 +144,7 @@ export function requiredProtocol(
 ): number {
   const { scan, watch, saltSet, gets, batch } = request;
   if (keepsTtl(request) || (batch ?? request.transact)?.items.some(keepsTtl)) return KEEP_TTL_PROTOCOL;
+  if (watch?.subscription) return SUBSCRIPTION_PROTOCOL;
   if (request.transact?.link)
     return request.transact.items.some(isRecordItem) ? RECORD_PROTOCOL : LINK_PROTOCOL;
   if (request.tracked || (request.transact ?? request.validate ?? request.reserve ?? request.snapshot))

@@ -9,6 +9,7 @@ export { ReadLimiter } from './read-limiter.ts';
 export { ReadViews, type StateView } from './read-views.ts';
 export { pageBytes, scan, scanView, viewGoneError } from './scans.ts';
 export { SharedGets } from './shared-gets.ts';
+export { Subscriptions } from './subscriptions.ts';
 export { toNameRange } from './unlocked-range.ts';
 export { toWallTimes } from './wall-times.ts';
 export { WatchLimiter } from './watch-limiter.ts';

@@ -16,7 +16,7 @@
  * (watch-limiter.ts). Excess watches are answered early, and excess reads are queued.
  */
 
-import { SCAN_BYTES_MAX, WATCH_PROGRESS_MS, WATCH_WAIT_MS_MAX } from '../../../common/limits.ts';
+import { SCAN_BYTES_MAX, WATCH_PROGRESS_MS } from '../../../common/limits.ts';
 import { RECORD_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { DiskError } from '../../../disk/disk.ts';
 import type { Change, Changes, LeaderClock, LogStamp, Request } from '../../../wire/protocol/index.ts';
@@ -42,20 +42,15 @@ import { packArchiveEntry } from './backup-records.ts';
 import { changesOf, type DecidedEntry, toDecidedEntry, type WatchFilter } from './changes.ts';
 import { rangeOf } from './key-range.ts';
 import { pageBytes } from './scans.ts';
+import { WatchHits } from './watch-hits.ts';
 import type { WatchLimiter } from './watch-limiter.ts';
-
-/**
- * Maximum number of entries that a watch scans from memory in one pass. A longer backlog is read from the
- * WAL, which lets other work run in between.
- */
-const MEMORY_ENTRIES_MAX = 1_024;
-/** A watch is answered this long before its request's deadline. */
-const DEADLINE_MARGIN_MS = 50;
-/**
- * A watch without changes is told the index that it has reached once this fraction of the retained WAL size
- * has been appended since its request arrived, even before `WATCH_PROGRESS_MS` have passed.
- */
-const PROGRESS_RETENTION_FRACTION = 1 / 8;
+import {
+  isInMemory,
+  isProgressUrgent,
+  MEMORY_ENTRIES_MAX,
+  replyTimeOf,
+  subscribingNodeOf,
+} from './watch-rules.ts';
 
 interface Watcher extends WatchFilter {
   readonly handle: RequestHandle;
@@ -79,7 +74,9 @@ interface Watcher extends WatchFilter {
   readonly changes: Change[];
   /** The entries for a backup, which receives them instead of `changes`. Null for other watches. */
   readonly archive: Uint8Array[] | null;
-  /** True if those entries include their idempotency records. */
+  /** The hits of a subscription that does not wait, which receives them instead of `changes`. Null for other watches. */
+  readonly hits: WatchHits | null;
+  /** True if the entries for a backup include their idempotency records. */
   readonly records: boolean;
   /** True if the reply ends after one entry of the log, whatever it has changed. */
   readonly isOneEntry: boolean;
@@ -138,7 +135,7 @@ export class Watches {
     arrivalTime: number,
     fence: number,
   ): void {
-    const { after, now, keysOnly, bytesMax, waitMs, archive, oneEntry = false } = watch!;
+    const { after, now, keysOnly, bytesMax, waitMs, archive, subscription, oneEntry = false } = watch!;
     const decided = this.#machine.decidedIndex;
     const { archiveTarget, archivedIndex } = watch!;
     if (archive && archiveTarget && archivedIndex)
@@ -148,6 +145,7 @@ export class Watches {
       const changes = {
         changes: [],
         index: decided,
+        ...subscribingNodeOf(this.#host),
         ...(archive && {
           time: arrivalTime,
           clock: clockAt(arrivalTime, handle),
@@ -158,13 +156,12 @@ export class Watches {
     }
     if (after > decided)
       return this.#replica.refuse(handle, 'INVALID_ARGUMENT', `the log ends at ${decided}, before ${after}`);
-    const timeoutMs = this.#limiter.mayWait(handle.user) ? Math.min(waitMs, WATCH_WAIT_MS_MAX) : 0;
     const watcher: Watcher = {
       handle,
       range: rangeOf(keyspace, watch!),
       keysOnly,
       bytesMax: pageBytes(bytesMax),
-      replyAt: Math.min(this.#host.now + timeoutMs, handle.deadline - DEADLINE_MARGIN_MS),
+      replyAt: replyTimeOf(handle, this.#limiter.mayWait(handle.user) ? waitMs : 0, this.#host.now),
       addedAt: this.#host.now,
       appendedBytes: this.#host.appendedBytes,
       after,
@@ -173,6 +170,7 @@ export class Watches {
       scannedIndex: after,
       changes: [],
       archive: archive ? [] : null,
+      hits: subscription ? new WatchHits(subscription.ranges) : null,
       records: watch!.records === true,
       isOneEntry: oneEntry,
       arrivalTime,
@@ -226,9 +224,9 @@ export class Watches {
       return this.#replica.refuseAsSplit(watcher.handle);
     }
     if (watcher.scannedIndex < outcomes.since) return this.#failTooOld(watcher);
-    const inMemory = Math.max(this.#replica.log.firstInMemory, outcomes.evictedIndex + 1);
     const canScanMemory =
-      watcher.scannedIndex + 1 >= inMemory && decidedIndex - watcher.scannedIndex <= MEMORY_ENTRIES_MAX;
+      isInMemory(this.#replica, watcher.scannedIndex + 1) &&
+      decidedIndex - watcher.scannedIndex <= MEMORY_ENTRIES_MAX;
     if (watcher.bytes === 0 && canScanMemory && !this.#scanMemory(watcher, Math.min(decidedIndex, lastIndex)))
       return;
     if (watcher.bytes > 0 || watcher.scannedIndex === lastIndex || this.#isEmptyReplyDue(watcher))
@@ -241,16 +239,12 @@ export class Watches {
    * asks again from the last index that it was told, so that index must stay in the log of every replica.
    */
   #isEmptyReplyDue({ after, scannedIndex, replyAt, addedAt, appendedBytes }: Watcher): boolean {
-    const { now, options } = this.#host;
+    const { now } = this.#host;
     // A watch may be answered in the middle of the log, and the next request continues there. Such a reply
     // must advance the index, or the client would never make progress.
     if (scannedIndex === after) return now >= replyAt && scannedIndex === this.#machine.decidedIndex;
     if (now >= Math.min(replyAt, addedAt + WATCH_PROGRESS_MS)) return true;
-    // The receiver of a snapshot may become the leader, and its log begins after that snapshot.
-    if (after < this.#leader.snapshotIndex) return true;
-    // All partitions share the node's WAL, so the writes of any partition can displace this one's entries.
-    const growthBytes = this.#host.appendedBytes - appendedBytes;
-    return growthBytes >= options.walRetentionBytes * PROGRESS_RETENTION_FRACTION;
+    return isProgressUrgent(this.#leader, after, appendedBytes);
   }
 
   /**
@@ -291,7 +285,8 @@ export class Watches {
       return false;
     }
     const { index, timestamp } = decided.entry;
-    if (watcher.archive === null) {
+    if (watcher.hits !== null) watcher.hits.search(decided.effects, 0, index);
+    else if (watcher.archive === null) {
       for (const change of changesOf(index, decided.effects, watcher)) {
         watcher.changes.push(change);
         watcher.bytes += change.key.byteLength + change.value.byteLength + 64;
@@ -320,7 +315,19 @@ export class Watches {
     const { changes, archive, scannedIndex: index, readIndex } = watcher;
     this.#remove(watcher);
     const isSplit = watcher.modulus < this.#machine.ownership.modulus;
-    const reply: Changes = { changes, index, more: index < readIndex || isSplit };
+    const reply: Changes = {
+      changes,
+      index,
+      more: index < readIndex || isSplit,
+      ...subscribingNodeOf(this.#host),
+    };
+    if (watcher.hits !== null) {
+      const modulus = watcher.modulus || this.#host.partitionMap.basePartitions;
+      reply.news = {
+        logs: [{ partition: this.#replica.partition, modulus, index }],
+        hits: watcher.hits.list,
+      };
+    }
     if (archive !== null) {
       this.#leader.archive.onRead(index);
       reply.archive = Buffer.concat(archive);

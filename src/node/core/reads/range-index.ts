@@ -1,0 +1,72 @@
+/**
+ * Finds the key ranges that contain a key. Ranges are filed under the prefix that all their keys share, so adding and removing
+ * one takes constant time, and a key is compared only with the ranges that are filed under one of its own prefixes.
+ */
+
+import { toLatin1 } from '../../../common/bytes.ts';
+import type { KeyRange } from './key-range.ts';
+
+/** A range in an index. Its bounds have one character for each byte. */
+export interface IndexedRange<T> {
+  readonly prefix: string;
+  readonly from: string;
+  readonly to: string;
+  readonly value: T;
+}
+
+function sharedPrefix(from: string, to: string): string {
+  let length = 0;
+  while (length < from.length && from.charCodeAt(length) === to.charCodeAt(length)) length++;
+  // The range of a prefix ends at that prefix with its last byte raised by one.
+  const isNext = length === to.length - 1 && from.charCodeAt(length) + 1 === to.charCodeAt(length);
+  return from.slice(0, isNext ? length + 1 : length);
+}
+
+/** A set of key ranges, each with a value. */
+export class RangeIndex<T> {
+  size = 0;
+  readonly #byPrefix = new Map<string, Set<IndexedRange<T>>>();
+  /** The number of prefixes of each length. */
+  readonly #lengths = new Map<number, number>();
+
+  /** Adds a range, and returns what `delete` takes. The index keeps no reference to the range's bytes. */
+  add(range: KeyRange, value: T): IndexedRange<T> {
+    const [from, to] = [toLatin1(range.from), toLatin1(range.to)];
+    const prefix = sharedPrefix(from, to);
+    const indexed = { prefix, from, to, value };
+    const ranges = this.#byPrefix.get(prefix) ?? new Set();
+    if (ranges.size === 0) {
+      this.#byPrefix.set(prefix, ranges);
+      this.#count(prefix.length, 1);
+    }
+    ranges.add(indexed);
+    this.size += 1;
+    return indexed;
+  }
+
+  /** Removes a range that is in the index. */
+  delete(indexed: IndexedRange<T>): void {
+    const ranges = this.#byPrefix.get(indexed.prefix)!;
+    ranges.delete(indexed);
+    this.size -= 1;
+    if (ranges.size > 0) return;
+    this.#byPrefix.delete(indexed.prefix);
+    this.#count(indexed.prefix.length, -1);
+  }
+
+  #count(length: number, change: number): void {
+    const count = (this.#lengths.get(length) ?? 0) + change;
+    if (count === 0) this.#lengths.delete(length);
+    else this.#lengths.set(length, count);
+  }
+
+  /** Calls `visit` with the value of each range that contains a key. */
+  find(key: Uint8Array, visit: (value: T) => void): void {
+    const text = toLatin1(key);
+    for (const length of this.#lengths.keys()) {
+      const ranges = length <= text.length ? this.#byPrefix.get(text.slice(0, length)) : undefined;
+      if (ranges === undefined) continue;
+      for (const { from, to, value } of ranges) if (text >= from && text < to) visit(value);
+    }
+  }
+}

@@ -1,0 +1,104 @@
+/** Tests subscriptions at a leader. test/sim/sdk/watches.test.ts runs them with the SDK, amid faults. */
+import { expect, it } from 'vitest';
+import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
+import { NO_BYTES } from '../../../common/bytes.ts';
+import { WATCH_PROGRESS_MS } from '../../../common/limits.ts';
+import type { WatchedRange, WatchNews, WatchOperation } from '../../../wire/protocol/index.ts';
+
+const rangeOf = (key: string, logs = 1): WatchedRange => ({
+  keyspace: '',
+  from: Buffer.from(key),
+  to: Buffer.from(`${key}\0`),
+  logs: Buffer.of(logs),
+});
+
+/** Three nodes, of which `a` leads the only partition. */
+class Bench extends CoreBench {
+  #sequence = 0;
+
+  constructor() {
+    super(['a', 'b', 'c']);
+    this.lead('a', 1);
+    this.setProtocolGate(9);
+  }
+
+  get end(): number {
+    return this.node('a').replica.machine.decidedIndex;
+  }
+
+  write(key: string): void {
+    this.put('a', { sequence: ++this.#sequence, key: Buffer.from(key) }, Buffer.from('v'));
+    this.pump();
+  }
+
+  /** Returns a function that returns the news, the code of a failure, or undefined while the request waits. */
+  subscribe(ranges: WatchedRange[], index: number, overrides: Partial<WatchOperation> = {}, node = 'a') {
+    const subscription = { ranges, logs: [{ partition: 0, modulus: this.node('a').replica.modulus, index }] };
+    const noRange = { from: NO_BYTES, to: NO_BYTES, allKeyspaces: false, keysOnly: true, bytesMax: 0 };
+    const watch = {
+      partition: 0,
+      after: index,
+      now: false,
+      ...noRange,
+      waitMs: 9_000,
+      subscription,
+      ...overrides,
+    };
+    const id = this.put(node, { sequence: 1_000, operation: 'watch', put: null, timeLeftMs: 10_000, watch });
+    this.pump();
+    return (): WatchNews | string | undefined => {
+      const reply = this.node(node).replies.find((each) => each.id === id);
+      return reply?.changes?.news ?? reply?.failure?.code;
+    };
+  }
+}
+
+it('answers only the subscriptions that watch a changed key in that log', () => {
+  const bench = new Bench();
+  const { end } = bench;
+  const [hit, other, otherLog] = [[rangeOf('x'), rangeOf('k')], [rangeOf('y')], [rangeOf('k', 2)]].map(
+    (ranges) => bench.subscribe(ranges, end),
+  );
+  bench.write('unrelated');
+  expect(hit!()).toBeUndefined();
+  bench.write('k');
+  expect(hit!()).toMatchObject({ logs: [{ index: end + 2 }], hits: [{ range: 1, log: 0, after: end + 1 }] });
+  expect([other!(), otherLog!()]).toEqual([undefined, undefined]);
+  bench.advance(WATCH_PROGRESS_MS + 200);
+  expect(other!()).toMatchObject({ logs: [{ index: bench.end }], hits: [] });
+});
+
+it('names the first change that has preceded the request', () => {
+  const bench = new Bench();
+  const { end } = bench;
+  const before = bench.subscribe([rangeOf('k')], end);
+  for (const key of ['k', 'k']) bench.write(key);
+  for (const news of [before, bench.subscribe([rangeOf('k')], end)])
+    expect(news()).toMatchObject({ hits: [{ after: end }] });
+});
+
+it('leaves out a log whose entries are not in memory, which a request without a wait then searches', () => {
+  const bench = new Bench();
+  const { end } = bench;
+  for (const key of ['x', 'k', 'y']) bench.write(key);
+  bench.advance(3_000);
+  expect(bench.subscribe([rangeOf('k')], end)()).toEqual({ logs: [], hits: [] });
+  expect(bench.subscribe([rangeOf('k')], end, { waitMs: 0 })()).toMatchObject({
+    logs: [{ index: bench.end }],
+    hits: [{ range: 0, after: end + 1 }],
+  });
+});
+
+it('does not wait at a follower, or at a former leader', () => {
+  const bench = new Bench();
+  expect(bench.subscribe([rangeOf('k')], bench.end, {}, 'b')()).toEqual({ logs: [], hits: [] });
+  const news = bench.subscribe([rangeOf('k')], bench.end);
+  bench.write('x');
+  const { end } = bench;
+  bench.lead('b', 2);
+  expect(news()).toMatchObject({ logs: [{ index: end }], hits: [] });
+});
+
+it('is refused without a range, for which no right could be checked', () => {
+  expect(new Bench().subscribe([], 0)()).toBe('INVALID_ARGUMENT');
+});

@@ -1,0 +1,189 @@
+/**
+ * Serves the subscriptions of a node. A *subscription* is one long poll for many idle watches in several partitions. It says
+ * where a range has changed, and the client then fetches the changes with a watch request (watches.ts). Each decided entry
+ * is looked up once in an index of all ranges, so the cost of a write does not depend on the number of subscriptions.
+ * INVARIANT: a range that has no hit in a log of a reply has not changed there between the request's index and the reply's.
+ * INVARIANT: a subscription waits only while this node serves all its logs, and has contact with their quorums. It needs no
+ * confirmation of the leadership, because it reports only decided entries, and claims nothing about later ones.
+ * INVARIANT: like a watch, a subscription is told its indexes long before a replica discards the entries after its previous ones.
+ */
+
+import { SUBSCRIPTION_RANGES_MAX, WATCH_PROGRESS_MS } from '../../../common/limits.ts';
+import type { WatchedLog, WatchOperation } from '../../../wire/protocol/index.ts';
+import type { Host, RequestHandle } from '../host/index.ts';
+import type { Leader } from '../replication/index.ts';
+import { DamagedRowError, decodeEffects, type KeyEffect } from '../state/index.ts';
+import { RangeIndex } from './range-index.ts';
+import { type SubscribedRange, WatchHits } from './watch-hits.ts';
+import {
+  isInMemory,
+  isProgressUrgent,
+  MEMORY_ENTRIES_MAX,
+  replyTimeOf,
+  subscribingNodeOf,
+} from './watch-rules.ts';
+
+/** The interval at which the waits of subscriptions are checked. */
+const SWEEP_MS = 100;
+/**
+ * Progress is reported less often if there are many subscriptions or ranges, because clients then send them again. These
+ * times bound the cost of that to 500 requests and 4,000 ranges a second.
+ */
+const PROGRESS_MS_PER_SUBSCRIPTION = 2;
+const PROGRESS_MS_PER_RANGE = 0.25;
+
+/** A partition whose log has subscribers. */
+interface Tail {
+  readonly leader: Leader;
+  readonly modulus: number;
+  /** The last entry that has been searched for all of them. */
+  index: number;
+  readonly subscribers: Map<WatchHits, { readonly subscriber: Subscriber; readonly log: number }>;
+}
+
+interface Subscriber {
+  readonly handle: RequestHandle;
+  readonly hits: WatchHits;
+  /** The logs that it waits for, with the indexes of its request. */
+  readonly logs: { readonly tail: Tail; readonly after: number }[];
+  readonly replyAt: number;
+  readonly addedAt: number;
+  /** The value of `Host.appendedBytes` when the request arrived. */
+  readonly appendedBytes: number;
+}
+
+function canServe(leader: Leader, modulus: number): boolean {
+  return leader.serving && !leader.isPaused && leader.replica.modulus === modulus;
+}
+
+/** Returns the effects of a decided entry. Returns null if only a watch can read them, or report their damage. */
+function effectsAt({ replica }: Leader, index: number): readonly KeyEffect[] | null {
+  if (!isInMemory(replica, index) || index <= replica.machine.outcomes.since) return null;
+  try {
+    return decodeEffects(replica.log.read(index).toEntry(), replica.machine.outcomes.get(index));
+  } catch (error) {
+    if (error instanceof DamagedRowError) return null;
+    throw error;
+  }
+}
+
+/** The waiting subscriptions of one node. */
+export class Subscriptions {
+  readonly #host: Host;
+  readonly #leaderOf: (partition: number) => Leader | undefined;
+  readonly #index = new RangeIndex<SubscribedRange>();
+  readonly #tails = new Map<number, Tail>();
+  readonly #subscribers = new Map<RequestHandle, Subscriber>();
+  #sweepAt = 0;
+
+  constructor(host: Host, leaderOf: (partition: number) => Leader | undefined) {
+    this.#host = host;
+    this.#leaderOf = leaderOf;
+  }
+
+  /** Accepts a subscription. It is answered at once if a range has changed already, or if a log cannot be served. */
+  add(handle: RequestHandle, { subscription, waitMs }: WatchOperation): void {
+    const { now, appendedBytes } = this.#host;
+    const { ranges, logs } = subscription!;
+    for (const { partition } of logs) this.serve(partition);
+    const hits = new WatchHits(ranges, this.#index);
+    const replyAt = replyTimeOf(handle, waitMs, now);
+    const subscriber: Subscriber = { handle, hits, logs: [], replyAt, addedAt: now, appendedBytes };
+    this.#subscribers.set(handle, subscriber);
+    for (const [at, log] of logs.entries())
+      if (hits.list.length < SUBSCRIPTION_RANGES_MAX) this.#join(subscriber, log, at);
+    if (hits.list.length > 0 || subscriber.logs.length < logs.length) this.answer(handle);
+  }
+
+  /** Searches the entries of a log that its other subscribers have passed, and adds the subscriber to those if it can. */
+  #join(subscriber: Subscriber, { partition, modulus, index: after }: WatchedLog, log: number): void {
+    const { hits } = subscriber;
+    const leader = this.#leaderOf(partition);
+    if (leader === undefined || !canServe(leader, modulus) || !leader.hasQuorumContact()) return;
+    const { decidedIndex } = leader.replica.machine;
+    const tail = this.#tails.get(partition) ?? {
+      leader,
+      modulus,
+      index: decidedIndex,
+      subscribers: new Map(),
+    };
+    if (after > tail.index || tail.index - after > MEMORY_ENTRIES_MAX || tail.subscribers.has(hits)) return;
+    for (let index = after + 1; index <= tail.index; index++) {
+      const effects = effectsAt(leader, index);
+      if (effects === null) return;
+      hits.search(effects, log, index);
+    }
+    this.#tails.set(partition, tail);
+    tail.subscribers.set(hits, { subscriber, log });
+    subscriber.logs.push({ tail, after });
+  }
+
+  /** Searches the newly decided entries of a partition, and answers the subscriptions whose ranges they have changed. */
+  serve(partition: number): void {
+    const tail = this.#tails.get(partition);
+    if (tail === undefined) return;
+    const { leader, subscribers } = tail;
+    if (!canServe(leader, tail.modulus)) return this.release(partition);
+    const { decidedIndex } = leader.replica.machine;
+    if (tail.index === decidedIndex) return;
+    const changed = new Set<RequestHandle>();
+    const visit = (range: SubscribedRange): void => {
+      const joined = subscribers.get(range.hits);
+      if (joined === undefined) return;
+      range.hits.add(range, joined.log, tail.index);
+      if (range.hits.list.length > 0) changed.add(joined.subscriber.handle);
+    };
+    while (tail.index < decidedIndex) {
+      const effects = effectsAt(leader, tail.index + 1);
+      if (effects === null) return this.release(partition);
+      tail.index += 1;
+      for (const { key } of effects) this.#index.find(key, visit);
+    }
+    for (const handle of changed) this.answer(handle);
+  }
+
+  /** Answers all subscriptions of a partition, whose clients then look for its leader. */
+  release(partition: number): void {
+    for (const { subscriber } of this.#tails.get(partition)?.subscribers.values() ?? [])
+      this.answer(subscriber.handle);
+  }
+
+  /** Answers the subscriptions whose wait has ended or whose progress is due, and forgets those of closed connections. */
+  tick(): void {
+    const host = this.#host;
+    if (host.now < this.#sweepAt) return;
+    this.#sweepAt = host.now + SWEEP_MS;
+    for (const [partition, { leader }] of this.#tails)
+      if (leader.hasQuorumContact()) this.serve(partition);
+      else this.release(partition);
+    const progressMs = Math.max(
+      WATCH_PROGRESS_MS,
+      PROGRESS_MS_PER_SUBSCRIPTION * this.#subscribers.size + PROGRESS_MS_PER_RANGE * this.#index.size,
+    );
+    for (const { handle, logs, replyAt, addedAt, appendedBytes } of this.#subscribers.values()) {
+      const isDue = ({ tail, after }: Subscriber['logs'][number]): boolean =>
+        tail.index > after &&
+        (host.now >= addedAt + progressMs || isProgressUrgent(tail.leader, after, appendedBytes));
+      if (host.now >= replyAt || !host.isOpen(handle) || logs.some(isDue)) this.answer(handle);
+    }
+  }
+
+  /** Answers a waiting subscription with what it has found so far. */
+  answer(handle: RequestHandle): void {
+    const { hits, logs } = this.#subscribers.get(handle)!;
+    this.#subscribers.delete(handle);
+    hits.close();
+    const reached = logs.map(({ tail: { leader, modulus, index, subscribers } }): WatchedLog => {
+      const { partition } = leader.replica;
+      const { log } = subscribers.get(hits)!;
+      // The client asks for the entry of a hit next, and for the following entries in any case.
+      leader.watched.onReply(hits.list.find((hit) => hit.log === log)?.after ?? index, this.#host.now);
+      subscribers.delete(hits);
+      if (subscribers.size === 0) this.#tails.delete(partition);
+      return { partition, modulus, index };
+    });
+    const news = { logs: reached, hits: hits.list };
+    const changes = { changes: [], index: 0, ...subscribingNodeOf(this.#host), news };
+    this.#host.reply(handle, { result: 'changes', changes });
+  }
+}
