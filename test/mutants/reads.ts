@@ -123,6 +123,18 @@ export const READ_MUTANTS: readonly Mutant[] = [
     reason: /after its own write/,
   },
   {
+    name: 'a subscription does not search the entries before its arrival',
+    breaks: ['ranges'],
+    edits: [{ in: 'WatchHits.search', returns: 'undefined' }],
+    test: 'names the first change that has preceded the request',
+  },
+  {
+    name: 'a subscription waits at a former leader',
+    breaks: ['ranges'],
+    edits: [{ in: 'Subscriptions.release', returns: 'undefined' }],
+    test: 'does not wait at a follower, or at a former leader',
+  },
+  {
     name: 'a watch skips one entry in ten',
     breaks: ['ranges'],
     edits: [{ in: 'Watches.addChanges', call: 'changesOf', to: 'index % 10 === 0 ? [] : $' }],

@@ -151,6 +151,26 @@ describe('routing', () => {
     expect(client.ends[0]?.message).toContain('2 more of 3 nodes');
   });
 
+  it('leaves the credit of a node to calls, however many subscriptions wait there', async () => {
+    router = await ProxyUnderTest.start();
+    const n1 = await router.node('n1', undefined, { limits: { inFlightMax: 2 } });
+    router.apply(['n1', 'n1', 'n1', 'n1']);
+    await eventually('the connection', () => router.proxy.stats().nodes[0]?.connected === true);
+    const client = router.client();
+    const bounds = { from: Buffer.alloc(0), to: Buffer.alloc(0) };
+    const subscription = {
+      ranges: [{ keyspace: '', ...bounds, logs: Buffer.of(1) }],
+      logs: [{ partition: 0, modulus: 4, index: 1 }],
+    };
+    const flags = { now: false, allKeyspaces: false, keysOnly: true };
+    const watch = { partition: 0, after: 1, ...bounds, ...flags, bytesMax: 0, waitMs: 5_000, subscription };
+    for (let id = 1; id <= 9; id += 1)
+      client.session.send(get(id, 0, { operation: 'watch', get: null, watch }));
+    client.session.send(get(10, 0));
+    await eventually('all requests are sent', () => n1.requests().length === 10);
+    expect(router.proxy.stats()).toMatchObject({ requests: 1, nodes: [{ queued: 0, sent: 1 }] });
+  });
+
   it('keeps the open requests at a node within the credit from its welcome', async () => {
     router = await ProxyUnderTest.start();
     const n1 = await router.node('n1', undefined, { limits: { inFlightMax: 2 } });

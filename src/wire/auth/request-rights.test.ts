@@ -35,6 +35,7 @@ it.each<[object, Right[]]>([
   [{ scan: { from: other, to: other, viewUse: 'VIEW_OPEN' } }, ['read']],
   [{ scan: { viewUse: 'VIEW_CLOSE', view: 'v' } }, ['read']],
   [{ watch: range }, ['watch']],
+  [{ watch: { subscription: { ranges: [{ keyspace: 'shop', ...range }] } } }, ['watch']],
   [{ salt: {} }, ['administer']],
   [{ transact: { items: [{ ...ownKey, put }], reads: [] } }, ['write']],
   [{ transact: { items: [{ ...ownKey, check: {} }], reads: [] } }, ['read']],
@@ -60,6 +61,12 @@ it.each<object>([
   { scan: { viewUse: 'VIEW_CLOSE' } },
   { scan: { ...range, allKeyspaces: true } },
   { watch: { ...range, allKeyspaces: true } },
+  {
+    watch: {
+      ...range,
+      subscription: { ranges: [range, { from: other }].map((one) => ({ keyspace: 'shop', ...one })) },
+    },
+  },
   { transact: { items: [ownKey, otherKey].map((key) => ({ ...key, put })), reads: [] } },
   { transact: { items: [{ ...ownKey, put }], reads: [otherKey] } },
   { transact: { items: [{ ...ownKey, put }], reads: [{ ...ownRange, to: undefined }] } },

@@ -34,7 +34,8 @@ export const REQUEST_RIGHTS: Readonly<Record<Operation, string>> = {
     '`read` on the whole range, from a single grant; to open, renew or close a read view, `read` on any ' +
     'key of the keyspace; a list of keyspaces needs no right, and shows those with a `read` grant; ' +
     'for idempotency records, also `administer` on the cluster',
-  watch: '`watch` on the whole range, from a single grant; for a backup, also `administer` on the cluster',
+  watch:
+    '`watch` on the whole range, or on each one of a subscription, from a single grant; for a backup, also `administer` on the cluster',
   put: '`write` on the key; also `read` if the request has a condition',
   delete: '`write` on the key; also `read` if the request has a condition',
   increment: '`write` and `read` on the key',
