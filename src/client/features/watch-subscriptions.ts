@@ -8,6 +8,7 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
+import { minOf } from '../../common/arrays.ts';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { PARTITIONS_MAX, SUBSCRIPTION_RANGES_MAX } from '../../common/limits.ts';
 import type { Slice } from '../../common/partition-map.ts';
@@ -189,7 +190,7 @@ export class WatchSubscriptions {
   async #request(group: Group, { ranges, logs }: Listing): Promise<Changes> {
     const { partition, modulus, index: after } = logs[0]!;
     const waits = [...group.sleepers.keys()].map(({ waitMs }) => waitMs);
-    const waitMs = group.node === null ? 0 : Math.min(...waits);
+    const waitMs = group.node === null ? 0 : minOf(waits);
     const spec = createSpec(
       'watch',
       asChangesInPlace,
