@@ -110,11 +110,12 @@ export function decideRetry(
       error: finalError(operation, error.code, messageWithoutCode(error), isFutile ? null : error),
     };
   }
+  if (isSubscription(operation.spec)) return { kind: 'fail', error };
   if (kind === 'redirect' && context.redirect && !operation.retries.redirected) {
     operation.retries.redirected = true;
     return RESEND;
   }
-  if (isSeparable(operation) || isSubscription(operation.spec)) return { kind: 'fail', error };
+  if (isSeparable(operation)) return { kind: 'fail', error };
   operation.retries.redirected = false;
   return scheduleRetry(operation, error, context);
 }

@@ -106,10 +106,8 @@ export class WatchSubscriptions {
 
   /** Learns a partition's leader from the reply to any watch request. */
   observe(slice: Slice, { node, index, more }: Pick<Changes, 'node' | 'index' | 'more'>): void {
-    const known = this.#ends.get(keyOf(slice));
     if (!node) this.#ends.delete(keyOf(slice));
-    else if (!more && (known?.node !== node || known.index < index))
-      this.#ends.set(keyOf(slice), { node, index });
+    else if (!more) this.#ends.set(keyOf(slice), { node, index });
   }
 
   /** Returns whether a feed at this log index may sleep. */
