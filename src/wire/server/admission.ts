@@ -4,8 +4,11 @@
  * `StreamAdmission` decides for one stream, based on its connection's `Share` (fair-shares.ts) and on the
  * `ServerLoad`. It uses only the ids, sizes and deadlines of requests, and whether they are reads. It does no
  * I/O, and times are monotonic milliseconds. The limits inFlightMax and replyBytesMax are in bounds.ts.
- * INVARIANT: requests start in arrival order. The handler has not seen a waiting request, so ending one here
+ * INVARIANT: requests of the same priority start in arrival order. Deduplication does not depend on the order,
+ * because a client's low-water mark never passes a write that is unanswered. The handler has not seen a waiting request, so ending one here
  * always has the outcome `not_applied`.
+ * INVARIANT: waiting low-priority requests never keep another request from being read or started. They have their own
+ * queue, and are refused when they would take more than LOW_PRIORITY_FRACTION of a limit that both priorities share.
  * INVARIANT: the handler has at most 2 * inFlightMax requests of a stream. Beyond inFlightMax the stream is
  * no longer read, and excess requests in a message that was already read are refused with OVERLOADED before
  * the handler sees them.
@@ -58,10 +61,16 @@ const ROUTER_REPLY_FACTOR = 3;
 const FREE_REPLY_FRACTION = 1 / 2;
 /** The number of calls in a coalesced request that cost about as much as one separate request. */
 const COALESCED_CALLS_PER_UNIT = 4;
+/** Low-priority requests may wait only within this fraction of a stream's credit and of the server's queue memory. */
+const LOW_PRIORITY_FRACTION = 1 / 2;
+/** A stream floods if it uses more than this fraction of its credit. An SDK uses at most half of the default credit. */
+const FLOOD_FRACTION = 3 / 4;
 
 /** Tracks the combined load of all streams and calls of a server. */
 export class ServerLoad {
   readonly shares: FairShares;
+  /** The streams that have queued requests. Only they have to be resumed after `FairShares.tick`. */
+  readonly waitingStreams = new Set<{ resume(): void }>();
   #replyBytes = 0;
   #waitingBytes = 0;
 
@@ -117,11 +126,27 @@ interface ResumeResult {
   readonly expired: number[];
 }
 
+/** The requests of one priority that wait on a stream, and the share that decides when they start. */
+class Lane {
+  readonly waiting = new Map<number, QueuedRequest>();
+  waitingBytes = 0;
+  share: Share;
+
+  constructor(share: Share) {
+    this.share = share;
+  }
+}
+
+/** Returns whether the request yields to others. A watch never does, because it costs no work units. */
+function isLowPriority(request: Request): boolean {
+  return request.lowPriority === true && request.operation !== 'watch';
+}
+
 function unitsOfRequest(request: Request): number {
   // A watch mostly waits for changes, so it does not count towards its connection's fair share of the server.
   if (request.operation === 'watch') return 0;
   // A link sends one step at a time. Pausing it in favour of a modest reader would only let the standby fall behind.
-  if (request.transact?.link) return 1;
+  if (request.transact?.link && !request.lowPriority) return 1;
   return unitsOfCalls(requestMemoryBytes(request), countCalls(request));
 }
 
@@ -130,7 +155,14 @@ function unitsOfCalls(memoryBytes: number, calls: number): number {
 }
 
 /** The request that is being started or ended. It is copied to and from `StartedRequests`. */
-const execution: Execution = { isRead: false, units: 0, startedAt: 0, period: 0, limit: 0 };
+const execution: Execution = {
+  isRead: false,
+  isLowPriority: false,
+  units: 0,
+  startedAt: 0,
+  period: 0,
+  limit: 0,
+};
 
 /**
  * Tracks the unanswered requests of one stream: those that the service's handler is executing, and those that
@@ -142,11 +174,12 @@ export class StreamAdmission {
   /** Returns the bytes of replies that the client has not read yet. */
   readonly #unreadBytes: () => number;
   readonly #started = new StartedRequests();
-  readonly #waiting = new Map<number, QueuedRequest>();
+  readonly #connection: string;
+  readonly #normal: Lane;
+  /** The lane of low-priority requests. Most streams never need one. */
+  #low: Lane | null = null;
   /** The ids of the started subscriptions, which the service limits itself. */
   readonly #subscriptions = new Set<number>();
-  #waitingBytes = 0;
-  #share: Share;
   #replyBudget: ReplyBudget;
   #replyFactor = 1;
   /**
@@ -160,17 +193,19 @@ export class StreamAdmission {
     this.#limits = limits;
     this.#load = load;
     this.#unreadBytes = unreadBytes;
-    this.#share = load.shares.join(connection, 1, true);
+    this.#connection = connection;
+    this.#normal = new Lane(load.shares.join(connection, 1, true));
     this.#replyBudget = new ReplyBudget(STREAM_REPLY_BUDGET_FACTOR * limits.replyBytesMax);
   }
 
   /**
    * Gives the stream the higher limits that apply when the caller is a router, which already shares work
-   * fairly among its own clients. Must be called before the first request.
+   * fairly among its own clients. Its low-priority requests still yield, because the router does not see the
+   * server's other callers. Must be called before the first request.
    */
   useRouterLimits(connection: string): void {
-    this.#load.shares.leave(this.#share);
-    this.#share = this.#load.shares.join(connection, ROUTER_SHARE_WEIGHT, false);
+    this.#load.shares.leave(this.#normal.share);
+    this.#normal.share = this.#load.shares.join(connection, ROUTER_SHARE_WEIGHT, false);
     this.#replyFactor = ROUTER_REPLY_FACTOR;
     this.#replyBudget = new ReplyBudget(
       ROUTER_REPLY_FACTOR * STREAM_REPLY_BUDGET_FACTOR * this.#limits.replyBytesMax,
@@ -178,7 +213,26 @@ export class StreamAdmission {
   }
 
   get size(): number {
-    return this.#started.size + this.#waiting.size;
+    return this.#started.size + this.waitingCount;
+  }
+
+  /** The number of queued requests. */
+  get waitingCount(): number {
+    return this.#normal.waiting.size + (this.#low?.waiting.size ?? 0);
+  }
+
+  get #waitingBytes(): number {
+    return this.#normal.waitingBytes + (this.#low?.waitingBytes ?? 0);
+  }
+
+  #laneOf(request: Request): Lane {
+    if (!isLowPriority(request)) return this.#normal;
+    this.#low ??= new Lane(this.#load.shares.join(this.#connection, 1, true, true));
+    return this.#low;
+  }
+
+  #queued(id: number): QueuedRequest | undefined {
+    return this.#normal.waiting.get(id) ?? this.#low?.waiting.get(id);
   }
 
   get #isFull(): boolean {
@@ -186,7 +240,7 @@ export class StreamAdmission {
   }
 
   has(id: number): boolean {
-    return this.#started.has(id) || this.#waiting.has(id);
+    return this.#started.has(id) || this.#queued(id) !== undefined;
   }
 
   /** Returns why a request can be neither started nor queued, or the empty string if it can. */
@@ -194,8 +248,13 @@ export class StreamAdmission {
     if (this.#isFull) return 'the stream has too many unanswered requests';
     if (this.mayStart(request, now)) return '';
     const waiting = this.#load.waitingBytes - this.#accountedWaiting + this.#waitingBytes;
-    const full = waiting + sizeOfRequest(request) > this.#limits.serverWaitingBytesMax;
-    return full ? 'too many requests are queued' : '';
+    const { serverWaitingBytesMax, inFlightMax } = this.#limits;
+    const bytes = waiting + sizeOfRequest(request);
+    if (!isLowPriority(request)) return bytes > serverWaitingBytesMax ? 'too many requests are queued' : '';
+    const isFull =
+      bytes > LOW_PRIORITY_FRACTION * serverWaitingBytesMax ||
+      this.size - this.#subscriptions.size >= LOW_PRIORITY_FRACTION * inFlightMax;
+    return isFull ? 'too many requests are queued to accept one of low priority' : '';
   }
 
   /**
@@ -239,41 +298,51 @@ export class StreamAdmission {
     this.#accountedReplies = unreadBytes;
     this.#load.accountWaiting(this.#waitingBytes - this.#accountedWaiting);
     this.#accountedWaiting = this.#waitingBytes;
-    this.#share.exceedsInFlightLimit = this.size - this.#subscriptions.size > inFlightMax;
+    const unanswered = this.size - this.#subscriptions.size;
+    this.#normal.share.exceedsInFlightLimit = unanswered > inFlightMax;
+    if (unanswered > FLOOD_FRACTION * inFlightMax) this.#normal.share.noteFlood();
     return (
-      !this.#share.exceedsInFlightLimit &&
-      this.#waitingBytes <= waitingBytesMax &&
+      !this.#normal.share.exceedsInFlightLimit &&
+      this.#normal.waitingBytes <= waitingBytesMax &&
       unreadBytes <= replyBytesMax
     );
   }
 
   /** Returns whether a newly arrived request may start immediately. */
   mayStart(request: Request, now: number): boolean {
-    return this.#waiting.size === 0 && this.#hasCapacity(usesReplyBudget(request.operation), now);
+    const lane = this.#laneOf(request);
+    return lane.waiting.size === 0 && this.#hasCapacity(lane, usesReplyBudget(request.operation), now);
   }
 
-  /** Returns whether the first queued request may start now. */
+  /** Returns whether the first queued request of either priority may start now. */
   mayResume(now: number): boolean {
-    if (this.#waiting.size === 0) return false;
-    const [first] = this.#waiting.values();
-    return this.#hasCapacity(usesReplyBudget(first!.request.operation), now);
+    return this.#mayResume(this.#normal, now) || (this.#low !== null && this.#mayResume(this.#low, now));
   }
 
-  /** Returns how long queued requests still wait for the end of their connection's pause, in ms. 0 if none does. */
+  #mayResume(lane: Lane, now: number): boolean {
+    if (lane.waiting.size === 0) return false;
+    const [first] = lane.waiting.values();
+    return this.#hasCapacity(lane, usesReplyBudget(first!.request.operation), now);
+  }
+
+  /** Returns the time in ms until the next end of a pause for which queued requests wait, or 0 if none does. */
   pauseLeftMs(now: number): number {
-    return this.#waiting.size === 0 ? 0 : this.#share.pauseLeftMs(now);
+    const normalMs = this.#normal.waiting.size === 0 ? 0 : this.#normal.share.pauseLeftMs(now);
+    const lowMs = this.#low?.waiting.size ? this.#low.share.pauseLeftMs(now) : 0;
+    return normalMs > 0 && lowMs > 0 ? Math.min(normalMs, lowMs) : normalMs + lowMs;
   }
 
-  #hasCapacity(isRead: boolean, now: number): boolean {
-    return this.#share.mayStart(now) && (!isRead || this.#replyBudget.mayStart(this.#unreadBytes()));
+  #hasCapacity({ share }: Lane, isRead: boolean, now: number): boolean {
+    return share.mayStart(now) && (!isRead || this.#replyBudget.mayStart(this.#unreadBytes()));
   }
 
   /** Registers a request that is passed to the service's handler immediately, without being queued. */
   start(request: Request, now: number): void {
     const units = unitsOfRequest(request);
-    this.#share.addRequest(units, now);
+    const lane = this.#laneOf(request);
+    lane.share.addRequest(units, now);
     if (isSubscription(request)) this.#subscriptions.add(request.id);
-    this.#begin(request.id, units, usesReplyBudget(request.operation), now);
+    this.#begin(lane, request.id, units, usesReplyBudget(request.operation), now);
   }
 
   /**
@@ -282,16 +351,17 @@ export class StreamAdmission {
    */
   tryStartPlain(request: PlainRequests, now: number): boolean {
     const { id, isWrite } = request;
-    if (this.#waiting.size > 0 || this.#isFull || this.#started.has(id)) return false;
-    if (!this.#hasCapacity(!isWrite, now)) return false;
+    if (this.#normal.waiting.size > 0 || this.#isFull || this.#started.has(id)) return false;
+    if (!this.#hasCapacity(this.#normal, !isWrite, now)) return false;
     const units = unitsOfCalls(plainMemoryBytes(request), request.items.count);
-    this.#share.addRequest(units, now);
-    this.#begin(id, units, !isWrite, now);
+    this.#normal.share.addRequest(units, now);
+    this.#begin(this.#normal, id, units, !isWrite, now);
     return true;
   }
 
-  #begin(id: number, units: number, isRead: boolean, now: number): void {
-    this.#share.start(units, now, execution);
+  #begin(lane: Lane, id: number, units: number, isRead: boolean, now: number): void {
+    lane.share.start(units, now, execution);
+    execution.isLowPriority = lane === this.#low;
     execution.isRead = isRead;
     this.#started.add(id, execution);
     if (isRead) this.#replyBudget.reserve();
@@ -300,50 +370,62 @@ export class StreamAdmission {
   /** Queues a request that cannot start yet. */
   enqueue(request: Request, now: number): void {
     const bytes = sizeOfRequest(request);
-    this.#share.addRequest(unitsOfRequest(request), now);
-    this.#waiting.set(request.id, { request, bytes, since: now, credits: 0 });
-    this.#waitingBytes += bytes;
+    const lane = this.#laneOf(request);
+    lane.share.addRequest(unitsOfRequest(request), now);
+    lane.waiting.set(request.id, { request, bytes, since: now, credits: 0 });
+    lane.waitingBytes += bytes;
   }
 
   /** Dequeues and starts up to `countMax` waiting requests, as far as capacity allows. */
   resume(now: number, countMax: number): ResumeResult {
     const resumed: ResumeResult = { requests: [], queuedMs: new Map(), credits: [], expired: [] };
-    for (const [id, { request, since, credits }] of this.#waiting) {
-      if (!this.#hasCapacity(usesReplyBudget(request.operation), now) || resumed.requests.length >= countMax)
+    // One low-priority request goes first, or else the others could take all of `countMax` and the reply budget forever.
+    if (this.#low !== null) this.#resumeLane(this.#low, now, Math.min(1, countMax), resumed);
+    this.#resumeLane(this.#normal, now, countMax, resumed);
+    if (this.#low !== null) this.#resumeLane(this.#low, now, countMax, resumed);
+    return resumed;
+  }
+
+  #resumeLane(lane: Lane, now: number, countMax: number, resumed: ResumeResult): void {
+    for (const [id, { request, since, credits }] of lane.waiting) {
+      if (
+        !this.#hasCapacity(lane, usesReplyBudget(request.operation), now) ||
+        resumed.requests.length >= countMax
+      )
         break;
       this.#dequeue(id);
       const left = request.timeLeftMs - Math.ceil(now - since);
       // A `timeLeftMs` of 0 requests the default timeout, so such a request does not expire in the queue.
       if (request.timeLeftMs > 0 && left < 1) {
-        this.#share.removeRequest(unitsOfRequest(request), now);
+        lane.share.removeRequest(unitsOfRequest(request), now);
         resumed.expired.push(id);
         continue;
       }
       if (request.timeLeftMs > 0) request.timeLeftMs = left;
-      this.#begin(id, unitsOfRequest(request), usesReplyBudget(request.operation), now);
+      this.#begin(lane, id, unitsOfRequest(request), usesReplyBudget(request.operation), now);
       if (isSubscription(request)) this.#subscriptions.add(id);
       resumed.requests.push(request);
       resumed.queuedMs.set(request, now - since);
       if (credits > 0) resumed.credits.push({ id, replies: credits });
     }
-    return resumed;
   }
 
   /** Removes a queued request without starting it. Returns false if the request is not queued. */
   withdraw(id: number, now: number): boolean {
     const request = this.#dequeue(id);
     if (request === undefined) return false;
-    this.#share.removeRequest(unitsOfRequest(request), now);
+    this.#laneOf(request).share.removeRequest(unitsOfRequest(request), now);
     return true;
   }
 
   /** Removes a request from the queue and returns it, or undefined if it is not queued. */
   #dequeue(id: number): Request | undefined {
-    const waiting = this.#waiting.get(id);
+    const waiting = this.#queued(id);
     if (waiting === undefined) return undefined;
-    this.#waiting.delete(id);
-    this.#waitingBytes -= waiting.bytes;
-    assert(this.#waitingBytes >= 0, 'a request was dequeued twice');
+    const lane = this.#laneOf(waiting.request);
+    lane.waiting.delete(id);
+    lane.waitingBytes -= waiting.bytes;
+    assert(lane.waitingBytes >= 0, 'a request was dequeued twice');
     return waiting.request;
   }
 
@@ -352,7 +434,7 @@ export class StreamAdmission {
    * Returns false if the request is not queued.
    */
   credit({ id, replies }: Credit): boolean {
-    const waiting = this.#waiting.get(id);
+    const waiting = this.#queued(id);
     if (waiting === undefined) return false;
     waiting.credits += replies;
     return true;
@@ -380,8 +462,13 @@ export class StreamAdmission {
   /** Releases what `execution` holds. `readBytes` is the size of the reply to a successful read, or else null. */
   #release(readBytes: number | null, now: number): void {
     // A watch costs 0 work units, and its reply does not count against the connection's fair share either.
-    this.#share.end(execution, execution.units === 0 ? 0 : unitsOf(readBytes ?? 0), now);
+    this.#endExecution(execution.units === 0 ? 0 : unitsOf(readBytes ?? 0), now);
     if (execution.isRead) this.#replyBudget.release(readBytes);
+  }
+
+  #endExecution(replyUnits: number, now: number): void {
+    const { share } = execution.isLowPriority ? this.#low! : this.#normal;
+    share.end(execution, replyUnits, now, execution.isRead);
   }
 
   isStarted(id: number): boolean {
@@ -393,12 +480,14 @@ export class StreamAdmission {
    * `FairShares`.
    */
   close(now: number): void {
-    this.#started.takeAll(execution, () => this.#share.end(execution, 0, now));
-    for (const { request } of this.#waiting.values()) this.#share.removeRequest(unitsOfRequest(request), now);
+    this.#started.takeAll(execution, () => this.#endExecution(0, now));
     this.#replyBudget.clear();
     this.#subscriptions.clear();
-    this.#waiting.clear();
-    this.#waitingBytes = 0;
-    this.#load.shares.leave(this.#share);
+    for (const lane of this.#low === null ? [this.#normal] : [this.#normal, this.#low]) {
+      for (const { request } of lane.waiting.values()) lane.share.removeRequest(unitsOfRequest(request), now);
+      lane.waiting.clear();
+      lane.waitingBytes = 0;
+      this.#load.shares.leave(lane.share);
+    }
   }
 }

@@ -97,7 +97,7 @@ describe('a fair share', () => {
     expect(open.map((tickets) => tickets.length)).toEqual([256, 256, 256]);
   });
 
-  it('leaves a busy connection some room beside many that are mostly idle', () => {
+  it('does not hold back a busy connection beside many that are mostly idle', () => {
     const bench = new Bench();
     const bulk = bench.join();
     const idlers = Array.from({ length: 100 }, () => bench.join());
@@ -111,7 +111,7 @@ describe('a fair share', () => {
       }
       bench.pass(1);
     }
-    expect(bulk.limit).toBe(8);
+    expect(bulk.limit).toBeGreaterThanOrEqual(256);
   });
 
   it('is common to all streams of a connection, until the last of them has closed', () => {

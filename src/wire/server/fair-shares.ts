@@ -1,7 +1,8 @@
 /**
  * Shares a server's capacity fairly among its connections. `FairShares` measures the demand of all
  * connections in periods of SHARE_PERIOD_MS, and a `Share` decides whether one connection may start more
- * work. admission.ts queues the requests that have to wait. Work is measured in units, where a small request
+ * work. A connection's low-priority requests have a share of their own. allowance.ts adjusts the limits to the
+ * latency of the other connections. admission.ts queues the requests that have to wait. Work is measured in units, where a small request
  * is one unit. This file does no I/O, and times are monotonic milliseconds.
  * INVARIANT: a connection with no work in progress may start a request, unless it is briefly paused after an
  * oversized request, so no connection starves.
@@ -9,6 +10,7 @@
  * is waiting for something else, such as a failover, and must not block the connection's other requests.
  */
 import { assert } from '../../common/errors.ts';
+import { Allowance, Latencies, type Tolerance } from './allowance.ts';
 
 /**
  * A server shares its request capacity fairly among its connections (wire/server/fair-shares.ts). These are
@@ -19,8 +21,8 @@ export const SHARE_PERIOD_MS = 125;
 export const ROUTER_SHARE_WEIGHT = 8;
 
 /**
- * Heavy connections, those with far more unanswered work than the median, are throttled. Together they may
- * always have at least this many work units in progress, where a small request is one unit. A connection with
+ * Heavy connections, those with far more unanswered work than the median, are throttled while the others are delayed.
+ * Together they may always have at least this many work units in progress, where a small request is one unit. A connection with
  * no more than this many unanswered units is never heavy.
  */
 const HEAVY_UNITS = 8;
@@ -35,6 +37,38 @@ const OVER_IN_FLIGHT_LIMIT_UNITS = 1;
  * times over.
  */
 const PAUSE_MS_MAX = 2_000;
+/** The same for low-priority requests, whose limit can be so small that they would otherwise time out in the queue. */
+const LOW_PRIORITY_PAUSE_MS_MAX = 250;
+/** The work units that a connection's low-priority requests may always have in progress. */
+const LOW_PRIORITY_UNITS = 1;
+/** A connection gets no more than the minimum for this many periods after it has flooded (see `Share.noteFlood`). */
+const FLOOD_PERIODS = 8;
+/**
+ * While no light connection has at least STEADY_DEMAND, a connection may keep this much allowance without using it, so
+ * that its next burst does not have to wait for the allowance to grow.
+ */
+const BURST_UNITS = 512;
+const STEADY_DEMAND = 0.5;
+
+/** The delay that light connections accept from heavy ones. */
+const HEAVY_TOLERANCE: Tolerance = {
+  delayRatio: 0,
+  delayedFraction: 0.7,
+  delayMsMax: 50,
+  judgesPeak: false,
+  cautiousPeriods: 3,
+  cautiousGrowth: 1.25,
+};
+/** The delay that all other requests accept from low-priority ones. It keeps their p99 within three times its usual value. */
+const LOW_PRIORITY_TOLERANCE: Tolerance = {
+  delayRatio: 0.75,
+  delayedFraction: 0.05,
+  delayMsMax: 10,
+  judgesPeak: true,
+  cautiousPeriods: 16,
+  cautiousGrowth: 1.125,
+};
+
 /** The number of payload bytes that cost about as much as one more request. */
 const BYTES_PER_UNIT = 16 * 1024;
 
@@ -58,13 +92,25 @@ export interface StartedRequest {
   limit: number;
 }
 
-/** Returns the weighted median of the values, or 0 if there are none. Sorts `entries` in place. */
-function weightedMedian(entries: { readonly value: number; readonly weight: number }[]): number {
-  entries.sort((a, b) => a.value - b.value);
-  let rest = entries.reduce((sum, { weight }) => sum + weight, 0) / 2;
-  for (const { value, weight } of entries) {
+/**
+ * Returns the weighted median of the shares' demand per weight, or 0 if it is below one unit. Only shares with that much
+ * demand are sorted, and they are few even among thousands of connections.
+ */
+function medianDemand(shares: Iterable<Share>): number {
+  const busy: Share[] = [];
+  let rest = 0;
+  for (const share of shares) {
+    if (share.demand < share.weight) rest -= share.weight / 2;
+    else {
+      rest += share.weight / 2;
+      busy.push(share);
+    }
+  }
+  if (rest <= 0) return 0;
+  busy.sort((a, b) => a.demand / a.weight - b.demand / b.weight);
+  for (const { demand, weight } of busy) {
     rest -= weight;
-    if (rest <= 0) return value;
+    if (rest <= 0) return demand / weight;
   }
   return 0;
 }
@@ -75,23 +121,29 @@ interface Contention {
   period: number;
   /** The connections that have unanswered requests, or had some within the last two measurement periods. */
   readonly active: Set<Share>;
+  /** The same for the shares of low-priority requests, which are not in `active`. */
+  readonly activeLowPriority: Set<Share>;
   readonly onActive: () => void;
   /**
    * A connection counts as heavy if its unanswered work, in units of one small request and divided by the
-   * connection's weight, exceeds this. A heavy connection may have only `heavyLimit` times its weight in
+   * connection's weight, exceeds this. A heavy connection may have only the `heavy` allowance times its weight in
    * progress.
    */
   heavyThreshold: number;
-  heavyLimit: number;
+  readonly heavy: Allowance;
+  /** The part of the `heavy` allowance that does not depend on the latency of others. */
+  heavyMinimum: number;
+  readonly lowPriority: Allowance;
 }
 
 /**
  * Limits how much work each connection may have in progress, so that a flooding client delays itself and not
  * the others. A reply's latency depends mostly on the work in progress ahead of it, anywhere in the cluster.
  * A connection's *demand* is its average amount of unanswered work. A connection is *heavy* if its demand is
- * much higher than the median. It may then have in progress either the median demand or, if that is more, its
- * part of a quarter of the demand of the connections that are not heavy. If all connections have high demand,
- * the median is high too.
+ * much higher than the median. It may then always have in progress the median demand or, if that is more, its
+ * part of a quarter of the demand of the connections that are not heavy. It may have more for as long as that does not
+ * delay those connections. If all connections have high demand, the median is high too.
+ * Low-priority requests are limited in the same way, with a smaller minimum, for the sake of all other requests.
  * After a request that is larger than the connection's limit, the connection is paused, as if the request had
  * been executed piece by piece. A connection with more unanswered requests than the handshake allowed runs
  * one request at a time. The only active connection is not limited, and clients with little demand never wait
@@ -100,6 +152,7 @@ interface Contention {
 export class FairShares {
   readonly #contention: Contention;
   readonly #byConnection = new Map<string, { readonly share: Share; streams: number }>();
+  #tickedAt = Number.NEGATIVE_INFINITY;
 
   /**
    * `onActive` is called whenever a connection submits a request. From then on, the owner must call the
@@ -109,29 +162,33 @@ export class FairShares {
     this.#contention = {
       period: 0,
       active: new Set(),
+      activeLowPriority: new Set(),
       onActive,
       heavyThreshold: HEAVY_UNITS,
-      heavyLimit: HEAVY_UNITS,
+      heavyMinimum: HEAVY_UNITS,
+      heavy: new Allowance(HEAVY_TOLERANCE, HEAVY_UNITS),
+      lowPriority: new Allowance(LOW_PRIORITY_TOLERANCE, LOW_PRIORITY_UNITS),
     };
   }
 
   get isIdle(): boolean {
-    return this.#contention.active.size === 0;
+    return this.#contention.active.size === 0 && this.#contention.activeLowPriority.size === 0;
   }
 
   /**
    * Registers a stream, and returns the `Share` that limits the work of its connection. Call `leave` when the
    * stream ends. A connection that carries many clients, such as a router's, has a higher `weight`. If
    * `limited` is false, the connection never waits, but its load still affects the limits of the others.
+   * With `isLowPriority`, it returns the separate share of the connection's low-priority requests.
    */
-  join(connection: string, weight: number, limited: boolean): Share {
-    const name = `${connection} ${weight} ${limited}`;
+  join(connection: string, weight: number, limited: boolean, isLowPriority = false): Share {
+    const name = `${connection} ${weight} ${limited} ${isLowPriority}`;
     const known = this.#byConnection.get(name);
     if (known !== undefined) {
       known.streams += 1;
       return known.share;
     }
-    const share = new Share(this.#contention, name, weight, limited);
+    const share = new Share(this.#contention, name, weight, limited, isLowPriority);
     this.#byConnection.set(name, { share, streams: 1 });
     return share;
   }
@@ -144,29 +201,55 @@ export class FairShares {
     if (known.streams > 0) return;
     this.#byConnection.delete(share.name);
     this.#contention.active.delete(share);
+    this.#contention.activeLowPriority.delete(share);
   }
 
   /**
    * Ends a measurement period. Recomputes the load above which a connection is throttled as heavy, and how
-   * much work a heavy connection may have in progress.
+   * much work heavy connections and low-priority requests may have in progress. It visits only active connections.
    */
   tick(now: number): void {
-    this.#contention.period += 1;
-    for (const share of this.#contention.active) {
-      share.closePeriod(now);
-      if (share.idle) this.#contention.active.delete(share);
-    }
-    const shares = [...this.#contention.active];
-    const median = weightedMedian(shares.map(({ demand, weight }) => ({ value: demand / weight, weight })));
-    this.#contention.heavyThreshold = Math.max(2 * median, HEAVY_UNITS);
+    const contention = this.#contention;
+    const { active, activeLowPriority, heavy, lowPriority } = contention;
+    // Ticks stop while the server is idle, and come late while it is overloaded.
+    const periodMs = Math.min(now - this.#tickedAt, 2 * SHARE_PERIOD_MS);
+    this.#tickedAt = now;
+    contention.period += 1;
+    closePeriods(active, now);
+    closePeriods(activeLowPriority, now);
+    const median = medianDemand(active);
+    contention.heavyThreshold = Math.max(2 * median, HEAVY_UNITS);
     let lightUnits = 0;
     let heavyWeight = 0;
-    for (const share of shares) {
-      if (share.isHeavy) heavyWeight += share.weight;
-      else lightUnits += share.demand;
+    let heavyDemand = 0;
+    let burstUnits = BURST_UNITS;
+    for (const share of active) {
+      lowPriority.observe(share, periodMs);
+      if (share.isHeavy) {
+        heavyWeight += share.weight;
+        heavyDemand = Math.max(heavyDemand, share.demand / share.weight);
+      } else {
+        heavy.observe(share, periodMs);
+        lightUnits += share.demand;
+        if (share.demand >= share.weight * STEADY_DEMAND) burstUnits = 0;
+      }
+      share.reads.clear();
+      share.writes.clear();
     }
     const part = Math.max(HEAVY_UNITS, lightUnits / 4) / Math.max(1, heavyWeight);
-    this.#contention.heavyLimit = Math.max(median, part);
+    contention.heavyMinimum = Math.max(median, part);
+    heavy.adjust(contention.heavyMinimum, Math.max(2 * heavyDemand, burstUnits), heavyWeight > 0);
+    let lowDemand = 0;
+    for (const share of activeLowPriority) lowDemand = Math.max(lowDemand, share.demand);
+    lowPriority.adjust(LOW_PRIORITY_UNITS, 2 * lowDemand, activeLowPriority.size > 0);
+  }
+}
+
+/** Ends the measurement period of each share, and removes those that have become idle. */
+function closePeriods(shares: Set<Share>, now: number): void {
+  for (const share of shares) {
+    share.closePeriod(now);
+    if (share.idle) shares.delete(share);
   }
 }
 
@@ -184,6 +267,12 @@ export class Share {
    * the averages of the last two measurement periods.
    */
   demand = 0;
+  /** The time from start to end of the requests that ended in the current period. Low-priority shares record none. */
+  readonly reads = new Latencies();
+  readonly writes = new Latencies();
+  /** True if the connection had unanswered requests throughout the last period, and none of them ended. */
+  isStalled = false;
+  readonly #isLowPriority: boolean;
   readonly #contention: Contention;
   readonly #limited: boolean;
   /**
@@ -203,8 +292,16 @@ export class Share {
   #currentUnits = 0;
   #previousUnits = 0;
   #pausedUntil = Number.NEGATIVE_INFINITY;
+  #floodsUntilPeriod = 0;
 
-  constructor(contention: Contention, name: string, weight: number, limited: boolean) {
+  constructor(
+    contention: Contention,
+    name: string,
+    weight: number,
+    limited: boolean,
+    isLowPriority: boolean,
+  ) {
+    this.#isLowPriority = isLowPriority;
     this.#contention = contention;
     this.name = name;
     this.weight = weight;
@@ -229,12 +326,23 @@ export class Share {
    */
   get limit(): number {
     if (this.exceedsInFlightLimit) return OVER_IN_FLIGHT_LIMIT_UNITS;
-    const { heavyThreshold, heavyLimit } = this.#contention;
-    return this.weight * (this.isHeavy ? heavyLimit : Math.max(heavyThreshold, heavyLimit));
+    const { heavyThreshold, heavyMinimum, heavy, lowPriority, period } = this.#contention;
+    if (this.#isLowPriority) return lowPriority.units;
+    const units = period < this.#floodsUntilPeriod ? heavyMinimum : heavy.units;
+    return this.weight * (this.isHeavy ? units : Math.max(heavyThreshold, units));
+  }
+
+  /**
+   * Records that the connection has more unanswered requests than an SDK ever sends. Such a backlog adds no throughput,
+   * so the server does not try out how much of it the others can bear.
+   */
+  noteFlood(): void {
+    this.#floodsUntilPeriod = this.#contention.period + FLOOD_PERIODS;
   }
 
   /**
    * True if no other connection has unanswered requests, or had some within the last two measurement periods.
+   * Low-priority requests do not count, and they yield to the other requests of their own connection too.
    */
   get isAlone(): boolean {
     const { active } = this.#contention;
@@ -261,7 +369,7 @@ export class Share {
    */
   addRequest(units: number, now: number): void {
     this.#addOpenUnits(units, now);
-    this.#contention.active.add(this);
+    (this.#isLowPriority ? this.#contention.activeLowPriority : this.#contention.active).add(this);
     this.#contention.onActive();
   }
 
@@ -288,7 +396,12 @@ export class Share {
    * progress, the connection may start no further requests for a while. `replyUnits`, the cost of the reply,
    * is passed here because the size of a read is known only from its reply.
    */
-  end({ units, startedAt, period, limit }: StartedRequest, replyUnits: number, now: number): void {
+  end(
+    { units, startedAt, period, limit }: StartedRequest,
+    replyUnits: number,
+    now: number,
+    isRead = false,
+  ): void {
     this.#advancePeriod();
     if (period === this.#period) this.#currentUnits -= units;
     else if (period === this.#period - 1) this.#previousUnits -= units;
@@ -296,9 +409,17 @@ export class Share {
     const excess = Math.max(units, replyUnits) / limit - 1;
     if (excess > 0) {
       const until = Math.max(this.#pausedUntil, now) + excess * (now - startedAt);
-      this.#pausedUntil = Math.min(until, now + PAUSE_MS_MAX);
+      this.#pausedUntil = Math.min(
+        until,
+        now + (this.#isLowPriority ? LOW_PRIORITY_PAUSE_MS_MAX : PAUSE_MS_MAX),
+      );
     }
     this.removeRequest(units, now);
+    // A watch has no units, and its duration is no latency.
+    if (units === 0) return;
+    if (!this.#isLowPriority) (isRead ? this.reads : this.writes).record(now - startedAt);
+    // A large reply shows that the request was more work than it counted for.
+    if (replyUnits > units) this.#openMs += (replyUnits - units) * Math.min(now - startedAt, SHARE_PERIOD_MS);
   }
 
   /**
@@ -315,6 +436,7 @@ export class Share {
     this.#addOpenUnits(0, now);
     const average = this.#openMs / Math.max(1, now - this.#periodAt);
     this.demand = Math.max(average, this.#average);
+    this.isStalled = this.#open > 0 && average >= 1 && this.reads.count + this.writes.count === 0;
     this.#average = average;
     this.#openMs = 0;
     this.#periodAt = now;

@@ -28,7 +28,7 @@ import {
   toFailure,
   type Welcome,
 } from '../protocol/index.ts';
-import { StreamAdmission } from './admission.ts';
+import { type ServerLoad, StreamAdmission } from './admission.ts';
 import { overloaded } from './bounds.ts';
 import type { ServerContext } from './context.ts';
 import type { KnownSplits } from './known-splits.ts';
@@ -76,6 +76,7 @@ function composeReplies(items: ReplyItem[]): ServerMessage {
 export class ServerRequestStream implements ReplyStream {
   readonly #gate: Gate;
   readonly #splits: KnownSplits;
+  readonly #load: ServerLoad;
   readonly #requests: StreamAdmission;
   readonly #stream: ServerStream<ReplyItem, ServerMessage, RequestSink>;
   /**
@@ -84,7 +85,10 @@ export class ServerRequestStream implements ReplyStream {
    */
   #turnBudget = TURN_REQUESTS_MAX;
   #resuming = false;
-  #awaitsEndOfPause = false;
+  /** Whether the stream is in `ServerLoad.waitingStreams`. */
+  #isWaiting = false;
+  /** When the earliest timer that `#resumeAfterPause` has set is due. */
+  #resumesAt = Number.POSITIVE_INFINITY;
   #halfClosed = false;
   /** The cursor over the plain requests that have just arrived. */
   readonly #received = new PlainRequests();
@@ -107,6 +111,7 @@ export class ServerRequestStream implements ReplyStream {
     this.#call = call;
     this.#gate = gate;
     this.#splits = context.splits;
+    this.#load = context.load;
     this.#requests = new StreamAdmission(
       context.limits,
       context.load,
@@ -233,11 +238,12 @@ export class ServerRequestStream implements ReplyStream {
 
   /** Schedules `resume` for the end of the connection's pause. Most pauses are far shorter than the server's period. */
   #resumeAfterPause(now: number): void {
-    const leftMs = this.#awaitsEndOfPause ? 0 : this.#requests.pauseLeftMs(now);
-    if (leftMs === 0) return;
-    this.#awaitsEndOfPause = true;
+    const leftMs = this.#requests.pauseLeftMs(now);
+    // A timer for the long pause of one priority must not delay the other. Timers have a resolution of 1 ms.
+    if (leftMs === 0 || now + leftMs > this.#resumesAt - 1) return;
+    this.#resumesAt = now + leftMs;
     setTimeout(() => {
-      this.#awaitsEndOfPause = false;
+      this.#resumesAt = Number.POSITIVE_INFINITY;
       this.resume();
     }, Math.ceil(leftMs)).unref();
   }
@@ -397,6 +403,11 @@ export class ServerRequestStream implements ReplyStream {
    * requests or unsent bytes may have changed.
    */
   #applyBackpressure(): void {
+    if (this.#isWaiting !== this.#requests.waitingCount > 0) {
+      this.#isWaiting = !this.#isWaiting;
+      if (this.#isWaiting) this.#load.waitingStreams.add(this);
+      else this.#load.waitingStreams.delete(this);
+    }
     if (this.#requests.account()) this.#gate.resumeReading();
     else this.#gate.pauseReading();
   }

@@ -196,9 +196,9 @@ class ListeningServer implements WireServer {
   }
 
   readonly #tickShares = (): void => {
-    const { shares } = this.#context.load;
+    const { shares, waitingStreams } = this.#context.load;
     shares.tick(performance.now());
-    for (const stream of this.#requestStreams) stream.resume();
+    for (const stream of waitingStreams) stream.resume();
     if (!shares.isIdle) return;
     clearInterval(this.#shareTimer);
     this.#shareTimer = undefined;

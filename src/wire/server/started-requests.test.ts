@@ -11,12 +11,26 @@ it('behaves like a Map while requests start and end in any order', () => {
     fc.property(fc.array(ids, { minLength: 100, maxLength: 300 }), (steps) => {
       const table = new StartedRequests();
       const model = new Map<number, Execution>();
-      const taken: Execution = { isRead: false, units: 0, startedAt: 0, period: 0, limit: 0 };
+      const taken: Execution = {
+        isRead: false,
+        isLowPriority: false,
+        units: 0,
+        startedAt: 0,
+        period: 0,
+        limit: 0,
+      };
       for (const [at, id] of steps.entries()) {
         expect([table.has(id), table.take(id, taken)]).toEqual([model.has(id), model.has(id)]);
         if (model.has(id)) expect(taken).toEqual(model.get(id));
         if (model.delete(id)) continue;
-        model.set(id, { isRead: at % 2 === 0, units: at, startedAt: at / 3, period: at + 1, limit: 1 / at });
+        model.set(id, {
+          isRead: at % 2 === 0,
+          isLowPriority: at % 3 === 0,
+          units: at,
+          startedAt: at / 3,
+          period: at + 1,
+          limit: 1 / at,
+        });
         table.add(id, model.get(id)!);
       }
       expect(table.size).toBe(model.size);

@@ -2,7 +2,7 @@
  * The requests of one stream that its handler is executing, by id. It is a hash table with linear probing in one typed
  * array, because a `Map` allocates an entry and a value for each request, and rebuilds its table as they come and go.
  *
- *   row   id + 1, or 0 if the row is free | 1 for a read | units | started at | period | limit
+ *   row   id + 1, or 0 if the row is free | 1 for a read + 2 for low priority | units | started at | period | limit
  *
  * INVARIANT: at most half of the rows are in use, so every probe ends.
  */
@@ -17,6 +17,7 @@ const SEED = randomInt(2 ** 31);
 /** A started request, and whether memory is reserved for its reply (reply-budget.ts). */
 export interface Execution extends StartedRequest {
   isRead: boolean;
+  isLowPriority: boolean;
 }
 
 /** Stores an `Execution` for each id, without keeping the object. */
@@ -35,7 +36,7 @@ export class StartedRequests {
     const rows = this.#rows;
     const at = this.#find(id + 1) * ROW;
     rows[at] = id + 1;
-    rows[at + 1] = execution.isRead ? 1 : 0;
+    rows[at + 1] = (execution.isRead ? 1 : 0) + (execution.isLowPriority ? 2 : 0);
     rows[at + 2] = execution.units;
     rows[at + 3] = execution.startedAt;
     rows[at + 4] = execution.period;
@@ -73,7 +74,8 @@ export class StartedRequests {
 
   #read(at: number, execution: Execution): void {
     const rows = this.#rows;
-    execution.isRead = rows[at + 1] === 1;
+    execution.isRead = (rows[at + 1]! & 1) !== 0;
+    execution.isLowPriority = (rows[at + 1]! & 2) !== 0;
     execution.units = rows[at + 2]! | 0;
     execution.startedAt = rows[at + 3]!;
     execution.period = rows[at + 4]!;
