@@ -208,6 +208,7 @@ export type {
   ClientEvents,
   ClientLogger,
   OperationTrace,
+  Priority,
   RetryOptions,
   RetryTrace,
 } from './engine/index.ts';

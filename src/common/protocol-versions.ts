@@ -87,3 +87,5 @@ export const MARKED_COPY_PROTOCOL = 9;
 export const RECORD_PROTOCOL = 9;
 /** The first protocol version in which consumer groups may write during a switch-over (`ClusterRole.isDraining`). */
 export const DRAIN_PROTOCOL = 9;
+/** The first version in which a request can have a low priority. */
+export const PRIORITY_PROTOCOL = 9;

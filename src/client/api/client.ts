@@ -128,6 +128,7 @@ export class RingkeepClient extends DefaultKeyspace {
       requestTimeoutMs,
       session,
       runner,
+      priority: options.priority,
       cluster: runner.cluster,
       recorder,
       logger: options.logger,
@@ -379,7 +380,8 @@ export class RingkeepClient extends DefaultKeyspace {
   } {
     const timer = new CallTimer();
     const runner: CachedContext['runner'] = {
-      submit: (spec) => this.#runner.submit(spec, timer),
+      submit: (spec, _timer, traceParent, priority) =>
+        this.#runner.submit(spec, timer, traceParent, priority),
       ready: (timeoutMs) => this.#runner.ready(timeoutMs),
     };
     const context = { ...keyspace.context, runner };
@@ -393,7 +395,8 @@ export class RingkeepClient extends DefaultKeyspace {
    */
   traced(name: string, traceParent: string): Keyspace {
     const runner: CachedContext['runner'] = {
-      submit: (spec) => this.#runner.submit(spec, null, traceParent),
+      submit: (spec, timer, _traceParent, priority) =>
+        this.#runner.submit(spec, timer, traceParent, priority),
       ready: (timeoutMs) => this.#runner.ready(timeoutMs),
     };
     return new Keyspace({ ...(name === '' ? this : this.keyspace(name)).context, runner });

@@ -29,6 +29,7 @@ import {
   CIRCUIT_BREAKER_DEFAULTS,
   type CircuitBreakerOptions,
   type ClientLogger,
+  type Priority,
   RETRY_DEFAULTS,
   type RetryOptions,
 } from '../engine/index.ts';
@@ -70,6 +71,11 @@ export interface ConnectOptions extends AccessOptions {
    * keyspace, which is `quorum` unless configured otherwise.
    */
   readonly ack?: Ack | undefined;
+  /**
+   * With `low`, the client's requests use the capacity that other clients leave, and are refused first under overload.
+   * Watches, leases and locks keep the normal priority. Defaults to `normal`.
+   */
+  readonly priority?: Priority | undefined;
   /** Backoff, retry budget and attempt timeout settings. */
   readonly retry?: { readonly [Name in keyof RetryOptions]?: RetryOptions[Name] | undefined } | undefined;
   /**
@@ -126,6 +132,7 @@ const CONNECT_NAMES: ReadonlySet<string> = new Set([
   'connectTimeoutMs',
   'codec',
   'ack',
+  'priority',
   'retry',
   'circuitBreaker',
   'waitingBytesMax',
@@ -230,7 +237,8 @@ export function resolveOptions(
   const merged: Partial<ConnectOptions> = isUrl ? overrides : { ...target, ...overrides };
   if (isUrl && merged.endpoints !== undefined)
     throw invalid('the endpoints option cannot be combined with a URL');
-  const { mode = 'routed', zone = '', discover = true } = merged;
+  const { mode = 'routed', zone = '', discover = true, priority = 'normal' } = merged;
+  if (priority !== 'normal' && priority !== 'low') throw invalid('priority must be normal or low');
   if (mode !== 'routed' && mode !== 'direct') throw invalid('mode must be routed or direct');
   if (typeof zone !== 'string') throw invalid('zone must be a string');
   if (typeof discover !== 'boolean') throw invalid('discover must be true or false');
@@ -248,6 +256,7 @@ export function resolveOptions(
     mode,
     zone,
     discover,
+    priority,
     requestTimeoutMs: checkLimit('requestTimeoutMs', REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX),
     connectTimeoutMs: checkLimit('connectTimeoutMs', CONNECT_TIMEOUT_MS, CONNECT_TIMEOUT_MS_MAX),
     codec: checkCodec(merged.codec, 'msgpack'),

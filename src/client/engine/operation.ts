@@ -165,6 +165,8 @@ export class Operation implements SequencedWrite, AnsweredOperation, Linked<Oper
   previous: Operation | null = null;
   next: Operation | null = null;
 
+  /** True if the operation's requests yield to others (priority.ts). */
+  isLowPriority = false;
   /** The timer that measures the call's stages. Null unless a benchmark asked for them. */
   timer: CallTimer | null = null;
 

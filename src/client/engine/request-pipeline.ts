@@ -13,7 +13,12 @@
  */
 
 import { assert, RingkeepError } from '../../common/errors.ts';
-import { COALESCING_PROTOCOL, KEEP_TTL_PROTOCOL, PLAIN_PROTOCOL } from '../../common/protocol-versions.ts';
+import {
+  COALESCING_PROTOCOL,
+  KEEP_TTL_PROTOCOL,
+  PLAIN_PROTOCOL,
+  PRIORITY_PROTOCOL,
+} from '../../common/protocol-versions.ts';
 import type { RouterRecord } from '../../common/topology.ts';
 import {
   type PlainReplies,
@@ -285,13 +290,17 @@ export class RequestPipeline {
   #write(attempt: Attempt, id: number, timeLeftMs: number): boolean {
     const { operation } = attempt;
     const stream = this.#stream;
-    if (this.#protocol >= PLAIN_PROTOCOL && stream.sendPlain !== undefined && isPlainAttempt(operation)) {
+    const isLowPriority = operation.isLowPriority && this.#protocol >= PRIORITY_PROTOCOL;
+    // A record has no field for the priority.
+    const takesRecord = this.#protocol >= PLAIN_PROTOCOL && !isLowPriority;
+    if (takesRecord && stream.sendPlain !== undefined && isPlainAttempt(operation)) {
       const { bytes, length } = writePlainAttempt(operation, id, timeLeftMs, this.#clientId);
       if (!stream.sendPlain(bytes, 0, length)) return false;
       this.transfers.recordSent(id, memoryBytesOf(operation));
       return true;
     }
     const request = buildRequest(attempt, id, timeLeftMs);
+    if (isLowPriority) request.lowPriority = true;
     if (!stream.send(request)) return false;
     this.transfers.recordRequest(request);
     return true;

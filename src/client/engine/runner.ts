@@ -33,6 +33,7 @@ import { Hedging } from './hedging.ts';
 import { HotKeys } from './hot-keys.ts';
 import { LinkedList } from './linked-list.ts';
 import { type Attempt, Operation } from './operation.ts';
+import { type Priority, yields } from './priority.ts';
 import { ReadyWaiters } from './ready-waiters.ts';
 import { type KeyReader, nameRefusedCounter } from './refused-counter.ts';
 import { cancelledError, decideRetry, operationError, type RetryDecision } from './retry-decision.ts';
@@ -57,6 +58,8 @@ export interface Recorder {
 /** The settings and dependencies of an operation runner. */
 export interface RunnerOptions extends AdmissionOptions, DialOptions, RoutesOptions {
   readonly mode: 'routed' | 'direct';
+  /** The priority of operations that are submitted without one. Defaults to `normal`. */
+  readonly priority?: Priority;
   readonly reporter: ClientReporter;
   readonly recorder: Recorder | null;
   /** Lets an error name the refused one of several counters. */
@@ -227,12 +230,18 @@ export class OperationRunner {
    * `timer` measures where the operation's time goes. Its requests carry `traceParent`, unless an instrumentation
    * supplies one.
    */
-  submit<T>(spec: OperationSpec<T>, timer: CallTimer | null = null, traceParent = ''): Promise<T> {
+  submit<T>(
+    spec: OperationSpec<T>,
+    timer: CallTimer | null = null,
+    traceParent = '',
+    priority = this.#options.priority ?? 'normal',
+  ): Promise<T> {
     const refusal = noteOperation(this.cluster, spec);
     if (refusal !== null) return Promise.reject(refusal);
     const operation = new Operation(spec);
     operation.traceParent = traceParent;
     operation.timer = timer;
+    operation.isLowPriority = yields(spec, priority);
     timer?.beginCall();
     submitted = operation;
     return startOperation(this, operation, new Promise<T>(settleSubmitted));

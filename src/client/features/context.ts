@@ -3,7 +3,7 @@
  * separate file because every feature imports it.
  */
 import type { CallDefaults } from '../calls/index.ts';
-import type { ClientLogger, ClusterInfo, OperationRunner } from '../engine/index.ts';
+import type { ClientLogger, ClusterInfo, OperationRunner, Priority } from '../engine/index.ts';
 import type { HistoryRecorder } from './history.ts';
 import type { LeaseClock } from './lease-clock.ts';
 import type { PendingCalls } from './pending-calls.ts';
@@ -16,6 +16,8 @@ export interface KeyspaceContext extends CallDefaults {
   /** The settings of the client's default keyspace. */
   readonly clientDefaults: Pick<CallDefaults, 'name' | 'codec' | 'ack'>;
   readonly runner: Pick<OperationRunner, 'submit' | 'ready'>;
+  /** The priority that `runner` gives to requests. `withPriority` changes both. */
+  readonly priority: Priority;
   readonly cluster: ClusterInfo;
   readonly recorder: HistoryRecorder | null;
   readonly logger?: ClientLogger | undefined;

@@ -36,6 +36,7 @@ import {
 import { acquire, type LeaseTarget } from './acquire.ts';
 import type { KeyspaceContext } from './context.ts';
 import type { HeldRow, Lease } from './lease.ts';
+import { withPriority } from './priority.ts';
 
 /**
  * A lock that this process holds: a lease with a `fence`.
@@ -74,7 +75,8 @@ function describeExpiry(expiresAt: number | null): string {
  * `ack: 'quorum'`.
  */
 function rowOperations(context: KeyspaceContext) {
-  const { runner } = context;
+  // A renewal that yields could come too late, and others may wait for a release.
+  const { runner } = withPriority(context, 'normal');
   const defaults: CallDefaults = { ...context, codec: 'string', ack: 'quorum' };
   return {
     getEntry: (key: Key, options: CallOptions = {}) =>

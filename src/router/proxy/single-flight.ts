@@ -30,12 +30,21 @@ interface KeyState {
  * Returns the single-flight key of a request: gets with equal keys may be combined. Returns null if the
  * request cannot be shared. READ_LINEARIZABLE and READ_QUORUM are both linearizable, but they are routed
  * differently and therefore get different keys. So do gets with different moduli, of which a node serves only one.
+ * Gets of different priorities have different keys too, so that a normal get never waits for one that yields.
  */
-export function sharedKey({ get, keyspace, key, attempt, tracked, modulus }: Request): string | null {
+export function sharedKey({
+  get,
+  keyspace,
+  key,
+  attempt,
+  tracked,
+  modulus,
+  lowPriority,
+}: Request): string | null {
   if (get == null || tracked || (get.level !== 'READ_LINEARIZABLE' && get.level !== 'READ_QUORUM'))
     return null;
   const mode = get.level === 'READ_LINEARIZABLE' ? 'l' : goesToLeader(attempt) ? 'q' : 'v';
-  return `${modulus || ''}${mode}${keyspace.length}:${keyspace}${toLatin1(key)}`;
+  return `${modulus || ''}${lowPriority ? mode.toUpperCase() : mode}${keyspace.length}:${keyspace}${toLatin1(key)}`;
 }
 
 /** Tracks, for each key, the number of gets in flight and the gets that are waiting. */
@@ -98,7 +107,7 @@ export class SingleFlight {
  */
 export function sharedRequest(waiters: readonly ForwardedRequest[], now: number): Request {
   const timeLeftMs = maxOf(waiters.map(({ deadline }) => deadline)) - now;
-  const { keyspace, key, get, attempt, modulus } = waiters[0]!.request;
+  const { keyspace, key, get, attempt, modulus, lowPriority } = waiters[0]!.request;
   const { user } = waiters[0]!;
   return {
     id: 0,
@@ -107,6 +116,7 @@ export function sharedRequest(waiters: readonly ForwardedRequest[], now: number)
     key,
     attempt,
     ...(modulus && { modulus }),
+    ...(lowPriority && { lowPriority }),
     sharedReads: waiters.length - 1,
     ...combineTraceParents(waiters.map(({ request }) => request.traceParent)),
     clientId: NO_BYTES,

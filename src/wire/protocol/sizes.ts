@@ -94,6 +94,7 @@ export function sizeOfRequest(request: Request): number {
   if (request.get) size += request.get.early.length * (NESTED + 2 * NUMBER);
   if (request.userId) size += NUMBER;
   if (request.timed) size += NUMBER;
+  if (request.lowPriority) size += NUMBER;
   if (request.traceLinks) size += text(request.traceLinks);
   if (request.condition) size += NESTED + 2 * NUMBER;
   if (request.put) size += bytes(request.put.value) + 2 * NUMBER;

@@ -58,6 +58,7 @@
  *         which earlier versions ignore
  *         Also LinkReport.relation, LinkReport.is_source_read_only and RaiseVersionsReply.gap, which they ignore too
  *         Also ClusterRole.is_draining, which the controller stores only from then on
+ *         Also Request.low_priority, which clients send only under this version, and earlier versions ignore
  *
  * A new version gets a constant in common/protocol-versions.ts, and its predecessor remains available through `--protocol-max`
  * (docs/reference/compatibility.md).
