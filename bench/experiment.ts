@@ -273,6 +273,7 @@ export function createJob(settings: Settings, url: string, access = settings.acc
   return {
     url,
     access,
+    ...(settings.priority && { priority: settings.priority }),
     combinations,
     connectTimeoutMs: settings.connectTimeoutMs,
     requestTimeoutMs,

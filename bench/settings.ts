@@ -27,6 +27,8 @@ export interface Settings {
    */
   readonly endpoint?: ClusterEndpoint;
   readonly access?: AccessOptions;
+  /** The priority of the clients' requests. Default: normal. */
+  readonly priority?: 'low';
   readonly spawn: RequestedShape;
   readonly workload: Workload;
   /** The preset: `a` to `f`, or `transfer`. Null if the workload is defined only by parameters. */

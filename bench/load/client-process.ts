@@ -109,7 +109,14 @@ class ClientProcess {
     const limits = { operationsMax: CLIENT_OPERATIONS_MAX, operationBytesMax: CLIENT_BYTES_MAX };
     this.#job = job;
     for (const mode of new Set(combinations.map(({ mode }) => mode))) {
-      const options = { ...job.access, mode, requestTimeoutMs, connectTimeoutMs, ...limits };
+      const options = {
+        ...job.access,
+        priority: job.priority ?? 'normal',
+        mode,
+        requestTimeoutMs,
+        connectTimeoutMs,
+        ...limits,
+      };
       this.#clients.set(
         mode,
         Array.from({ length: job.variant.clients ?? 1 }, () => connect(url, options)),

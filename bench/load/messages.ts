@@ -45,6 +45,7 @@ export interface Job {
   readonly url: string;
   /** The credentials and TLS options. They must be strings, because the job is sent as JSON. */
   readonly access: AccessOptions;
+  readonly priority?: 'low';
   /** The combinations that runs may use. The first one also loads the records. */
   readonly combinations: readonly Combination[];
   readonly connectTimeoutMs: number | undefined;
