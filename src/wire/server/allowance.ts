@@ -29,9 +29,13 @@ export interface Tolerance {
   readonly cautiousGrowth: number;
 }
 
-/** The weight of a period's measurement in a baseline. The second applies while throttled work runs above its minimum. */
+/** The weight of a period's measurement in a baseline. */
 const BASELINE_WEIGHT = 0.3;
-const LOADED_BASELINE_WEIGHT = 0.03;
+/**
+ * A baseline falls this many times more slowly while throttled work runs above its minimum. The baseline of the slowest
+ * request always falls that much more slowly than it rises, so that it covers the outliers that occur anyway.
+ */
+const SLOW_FALL = 8;
 /** A baseline takes in at most this multiple of itself, so that one failover does not hide later delays. */
 const BASELINE_RISE_MAX = 4;
 /** Differences in latency below this are timing noise. */
@@ -73,14 +77,16 @@ class Baseline {
   learn(isUnloaded: boolean): void {
     const { count, sumMs, peakMs } = this.current;
     if (count === 0) return;
-    this.meanMs = blend(this.meanMs, sumMs / count, isUnloaded);
-    this.peakMs = blend(this.peakMs, peakMs, isUnloaded);
+    this.meanMs = blend(this.meanMs, sumMs / count, isUnloaded, BASELINE_WEIGHT);
+    this.peakMs = blend(this.peakMs, peakMs, isUnloaded, BASELINE_WEIGHT / SLOW_FALL);
     this.current.clear();
   }
 }
 
-function blend(usualMs: number, measuredMs: number, isUnloaded: boolean): number {
-  if (!isUnloaded) return usualMs + LOADED_BASELINE_WEIGHT * Math.min(0, measuredMs - usualMs);
+function blend(usualMs: number, measuredMs: number, isUnloaded: boolean, fallWeight: number): number {
+  if (measuredMs < usualMs)
+    return usualMs - ((usualMs - measuredMs) * fallWeight) / (isUnloaded ? 1 : SLOW_FALL);
+  if (!isUnloaded) return usualMs;
   if (usualMs === 0) return measuredMs;
   return usualMs + BASELINE_WEIGHT * (Math.min(measuredMs, BASELINE_RISE_MAX * usualMs + NOISE_MS) - usualMs);
 }

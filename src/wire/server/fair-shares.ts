@@ -65,8 +65,8 @@ const LOW_PRIORITY_TOLERANCE: Tolerance = {
   delayedFraction: 0.05,
   delayMsMax: 10,
   judgesPeak: true,
-  cautiousPeriods: 16,
-  cautiousGrowth: 1.125,
+  cautiousPeriods: 8,
+  cautiousGrowth: 1.25,
 };
 
 /** The number of payload bytes that cost about as much as one more request. */
