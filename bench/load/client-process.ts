@@ -111,7 +111,7 @@ class ClientProcess {
     for (const mode of new Set(combinations.map(({ mode }) => mode))) {
       const options = {
         ...job.access,
-        priority: job.priority ?? 'normal',
+        priority: job.priority ?? ('normal' as const),
         mode,
         requestTimeoutMs,
         connectTimeoutMs,
