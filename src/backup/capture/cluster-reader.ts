@@ -1,7 +1,8 @@
 /** Makes the requests with which a backup reads a cluster: pages of rows, log entries, and an exact cut. */
 
 import { createSpec, throwUnexpectedReply } from '../../client/calls/index.ts';
-import { isSplit, type KeyspaceContext, mapBounded } from '../../client/features/index.ts';
+import type { Priority } from '../../client/engine/index.ts';
+import { isSplit, type KeyspaceContext, mapBounded, withPriority } from '../../client/features/index.ts';
 import { sendToViews, takeSnapshot } from '../../client/transactions/index.ts';
 import { maxOf } from '../../common/arrays.ts';
 import { fromLatin1, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
@@ -25,6 +26,8 @@ export const LOG_REQUESTS_AT_A_TIME = 32;
 export interface RequestOptions {
   readonly signal: AbortSignal;
   readonly timeoutMs: number;
+  /** The priority of pages of rows. Defaults to `low`. Logs and cuts always have the normal one. */
+  readonly priority?: Priority | undefined;
 }
 
 type LogOptions = Pick<RequestOptions, 'timeoutMs'> & Partial<RequestOptions>;
@@ -85,7 +88,7 @@ export class ClusterReader {
   /** Reads the rows from the name `from` on. `next` is where the next page starts, or null after the last one. */
   async page(
     scan: { partition: number; modulus?: number; from: string; valuesAfter: number; bytesMax: number },
-    { signal, timeoutMs }: RequestOptions,
+    { signal, timeoutMs, priority = 'low' }: RequestOptions,
   ): Promise<{ rows: BackupRow[]; next: string | null }> {
     const { from, modulus = 0, ...fields } = scan;
     const spec = createSpec(
@@ -98,7 +101,8 @@ export class ClusterReader {
     spec.scan = { ...fields, cursor: fromLatin1(from), allKeyspaces: true, backup: true };
     spec.modulus = modulus;
     spec.signal = signal;
-    const { rows, backup = NO_BYTES, cursor } = await this.#context.runner.submit(spec);
+    const { runner } = withPriority(this.#context, priority === 'low' ? 'bulk' : 'normal');
+    const { rows, backup = NO_BYTES, cursor } = await runner.submit(spec);
     if (rows.length > 0) throw tooOldForBackups(scan.partition);
     return { rows: unpackBackupRows(backup), next: cursor.length > 0 ? toLatin1(cursor) : null };
   }

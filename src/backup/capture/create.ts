@@ -233,6 +233,7 @@ class Attempt {
     const stop = new AbortController();
     const options = {
       timeoutMs: this.#options.timeoutMs,
+      priority: this.#options.priority,
       signal: AbortSignal.any([stop.signal, this.#options.signal]),
     };
     const { signal } = options;

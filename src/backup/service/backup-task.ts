@@ -61,7 +61,7 @@ export class BackupTask implements Task {
 
   async run(signal = this.#context.options.signal): Promise<number> {
     const { client, reader, repository, archiver, clock, options } = this.#context;
-    const { log, timeoutMs, bytesPerSecond, fullEveryMs } = options;
+    const { log, timeoutMs, priority, bytesPerSecond, fullEveryMs } = options;
     // An incremental backup would share the damaged files.
     const isRepair = this.#inspector.view!.isLatestDamaged;
     log.info('backup_started', isRepair ? { reason: 'the newest backup or the archive is damaged' } : {});
@@ -72,6 +72,7 @@ export class BackupTask implements Task {
       {
         signal,
         timeoutMs,
+        priority,
         fullBefore: isRepair ? Number.POSITIVE_INFINITY : clock.now - fullEveryMs,
         ...(bytesPerSecond && { bytesPerSecond }),
         readSettings: () => readSettings(client),

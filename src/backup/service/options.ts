@@ -1,4 +1,6 @@
 /** Defines the options of the backup service. */
+
+import type { Priority } from '../../client/engine/index.ts';
 import type { Log } from '../../common/log.ts';
 import type { KeepRule } from '../retention.ts';
 
@@ -17,6 +19,8 @@ export interface ServiceOptions {
   readonly stopMs?: number;
   /** The timeout of one request of a backup. */
   readonly timeoutMs: number;
+  /** The priority with which a backup reads rows. Defaults to `low`. The archive's is always normal. */
+  readonly priority?: Priority | undefined;
   /** Limits what a backup reads from the nodes, and what a verification reads from the target. */
   readonly bytesPerSecond?: number;
   /** The time between two verifications. Without it, nothing is verified. */

@@ -5,11 +5,17 @@ import type { RingkeepClient } from '../../client/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { BACKUP_REQUEST_TIMEOUT_MS, CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
 import { BACKUP_PROTOCOL } from '../../common/protocol-versions.ts';
-import { type ClusterOptions, withClient, withCluster } from '../shared/index.ts';
+import {
+  type ClusterOptions,
+  type PriorityFlags,
+  priorityOption,
+  withClient,
+  withCluster,
+} from '../shared/index.ts';
 import { rateOption, type TargetFlags, type TargetWarnings, withTarget, writingBackups } from './options.ts';
 
 /** The flags of both commands. */
-export interface CaptureFlags extends ClusterOptions, TargetFlags {
+export interface CaptureFlags extends PriorityFlags, ClusterOptions, TargetFlags {
   readonly rate?: number;
 }
 
@@ -69,5 +75,8 @@ export function capturing<T>(
 
 /** Adds the options of both commands. `rateOf` names the bytes that `--rate` limits. */
 export function withCapture(command: Command, rateOf = 'that a backup reads from the nodes'): Command {
-  return withCluster(withTarget(command, 'to').addOption(rateOption(rateOf)), BACKUP_REQUEST_TIMEOUT_MS);
+  return withCluster(
+    withTarget(command, 'to').addOption(rateOption(rateOf)).addOption(priorityOption()),
+    BACKUP_REQUEST_TIMEOUT_MS,
+  );
 }

@@ -43,6 +43,7 @@ async function takeBackup(
   const creating = createBackup(new ClusterReader(client.context), repository, {
     signal,
     timeoutMs: flags.timeout,
+    priority: flags.priority,
     fullBefore: flags.full ? Number.POSITIVE_INFINITY : 0,
     ...omitUndefined({ bytesPerSecond: flags.rate }),
     readSettings: () => readSettings(client),

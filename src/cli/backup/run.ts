@@ -85,6 +85,7 @@ function serve(flags: RunFlags, command: Command): Promise<void> {
           idleIntervalMs: BACKUP_IDLE_INTERVAL_MS,
         }),
         timeoutMs: flags.timeout,
+        priority: flags.priority,
         ...(flags.verifyEvery !== 'off' && { verifyEveryMs: flags.verifyEvery }),
         ...omitUndefined({ bytesPerSecond: flags.rate, keep: flags.keep }),
         log,

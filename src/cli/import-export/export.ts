@@ -25,7 +25,9 @@ import {
   invalidArgument,
   isProgressVisible,
   type KeyspaceFlags,
+  type PriorityFlags,
   printNote,
+  priorityOption,
   READS,
   type SetStatus,
   showProgress,
@@ -34,7 +36,7 @@ import {
 } from '../shared/index.ts';
 import { openSink, type Sink } from './export-sink.ts';
 
-interface ExportFlags extends KeyspaceFlags, SinkFlags {}
+interface ExportFlags extends PriorityFlags, KeyspaceFlags, SinkFlags {}
 
 /**
  * The default timeout for reading one page of an export's scan. It is long because the read may have to wait
@@ -157,42 +159,50 @@ async function runExport(name: string, flags: ExportFlags, command: Command): Pr
   const sink = openSink(name, flags, command);
   const misnamed = nameWarning(name, flags);
   if (misnamed !== undefined && !flags.json) printNote(`warning: ${misnamed}`);
-  return withClient(flags, async (client) => {
-    const { outcome, rows, warning } = await writeExport(client, sink, flags);
-    const values = `${rows.toLocaleString('en')} ${rows === 1 ? 'value' : 'values'}`;
-    if (outcome === 'interrupted' || outcome === 'discarded') {
-      const obstacle = flags.snapshot ? 'its snapshot has ended' : `the directory of ${name} is not writable`;
-      const next =
-        outcome === 'interrupted'
-          ? 'the same command with --resume continues from there'
-          : `the export cannot be resumed, because ${obstacle}`;
-      printNote(
-        flags.json ? JSON.stringify({ event: 'interrupted', rows }) : `stopped after ${values}; ${next}`,
-      );
-      return EXIT.INTERRUPTED;
-    }
-    if (outcome === 'empty') {
+  return withClient(
+    flags,
+    async (client) => {
+      const { outcome, rows, warning } = await writeExport(client, sink, flags);
+      const values = `${rows.toLocaleString('en')} ${rows === 1 ? 'value' : 'values'}`;
+      if (outcome === 'interrupted' || outcome === 'discarded') {
+        const obstacle = flags.snapshot
+          ? 'its snapshot has ended'
+          : `the directory of ${name} is not writable`;
+        const next =
+          outcome === 'interrupted'
+            ? 'the same command with --resume continues from there'
+            : `the export cannot be resumed, because ${obstacle}`;
+        printNote(
+          flags.json ? JSON.stringify({ event: 'interrupted', rows }) : `stopped after ${values}; ${next}`,
+        );
+        return EXIT.INTERRUPTED;
+      }
+      if (outcome === 'empty') {
+        const others = await otherKeyspaces(client, flags);
+        const hint = others.length > 0 ? ` (keyspaces with keys: ${formatKeyspaces(others)})` : '';
+        throw invalidArgument(
+          `${noKeysText(flags)}${hint}, so ${name} was not replaced; --allow-empty replaces it anyway`,
+        );
+      }
+      if (flags.json) {
+        const others = flags.withKeys ? await otherKeyspaces(client, flags) : [];
+        const omitted = others.length > 0 ? { otherKeyspaces: others } : {};
+        const warnings = [misnamed, warning].filter(Boolean).join('; ') || undefined;
+        printNote(JSON.stringify({ event: 'exported', rows, ...omitted, warning: warnings }));
+        return EXIT.OK;
+      }
+      if (!sink.isStdout) printNote(`exported ${values} to ${name}`);
+      if (warning !== undefined) printNote(`warning: ${warning}`);
+      if (rows === 0 && flags.keyspace !== '') printNote(`warning: ${noKeysText(flags)}`);
       const others = await otherKeyspaces(client, flags);
-      const hint = others.length > 0 ? ` (keyspaces with keys: ${formatKeyspaces(others)})` : '';
-      throw invalidArgument(
-        `${noKeysText(flags)}${hint}, so ${name} was not replaced; --allow-empty replaces it anyway`,
-      );
-    }
-    if (flags.json) {
-      const others = flags.withKeys ? await otherKeyspaces(client, flags) : [];
-      const omitted = others.length > 0 ? { otherKeyspaces: others } : {};
-      const warnings = [misnamed, warning].filter(Boolean).join('; ') || undefined;
-      printNote(JSON.stringify({ event: 'exported', rows, ...omitted, warning: warnings }));
+      if (others.length > 0)
+        printNote(
+          `other keyspaces were not exported: ${formatKeyspaces(others)}; --all-keyspaces exports all`,
+        );
       return EXIT.OK;
-    }
-    if (!sink.isStdout) printNote(`exported ${values} to ${name}`);
-    if (warning !== undefined) printNote(`warning: ${warning}`);
-    if (rows === 0 && flags.keyspace !== '') printNote(`warning: ${noKeysText(flags)}`);
-    const others = await otherKeyspaces(client, flags);
-    if (others.length > 0)
-      printNote(`other keyspaces were not exported: ${formatKeyspaces(others)}; --all-keyspaces exports all`);
-    return EXIT.OK;
-  });
+    },
+    { priority: flags.priority },
+  );
 }
 
 /** Adds the command `export`. */
@@ -215,6 +225,7 @@ export function addExportCommand(program: Command, setStatus: SetStatus): void {
     .option('--gzip', 'compress the output', false)
     .option('--allow-empty', 'replace an existing file even if there are no keys to export', false)
     .option('--resume', 'continue an export to this file that was interrupted by Ctrl-C', false)
+    .addOption(priorityOption())
     .addHelpText('after', formatHelp(EXAMPLES, HELP))
     .action(async (file: string, flags: ExportFlags, command: Command) =>
       setStatus(await runExport(file, { ...flags, withKeys: flags.withKeys || flags.allKeyspaces }, command)),

@@ -5,7 +5,7 @@
 
 import { existsSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { BulkLoader } from '../../client/features/index.ts';
+import { BulkLoader, forBulkCommand } from '../../client/features/index.ts';
 import type { Ack } from '../../client/index.ts';
 import { isJson } from '../../common/json-source.ts';
 import { Checkpoint, NO_PROGRESS } from '../../tools/import-export/checkpoint.ts';
@@ -31,7 +31,9 @@ import {
   invalidArgument,
   type KeyOperations,
   type KeyspaceFlags,
+  type PriorityFlags,
   printNote,
+  priorityOption,
   type SetStatus,
   withClient,
   withKeyspace,
@@ -39,7 +41,7 @@ import {
 import { dryRun, dryRunLost } from './dry-run.ts';
 import { createImportReporter, createWarnOnce } from './import-report.ts';
 
-interface ImportFlags extends KeyspaceFlags, Omit<ReaderOptions, 'warn'>, RunFlags {
+interface ImportFlags extends PriorityFlags, KeyspaceFlags, Omit<ReaderOptions, 'warn'>, RunFlags {
   readonly ack?: Ack;
   readonly dryRun?: boolean;
 }
@@ -74,7 +76,7 @@ function createWriter({ context }: KeyOperations, { ack }: ImportFlags): Importe
     if (!loaders.has(name)) {
       // A loader that is dropped here still finishes its pending writes.
       if (loaders.size === LOADERS_MAX) loaders.clear();
-      loaders.set(name, new BulkLoader({ ...context, name }, ack));
+      loaders.set(name, new BulkLoader({ ...forBulkCommand(context), name }, ack));
     }
     loaders.get(name)!.put(key, { value, codec, ttlMs: ttlMs ?? 0 }, onDone);
   };
@@ -140,21 +142,33 @@ async function findStart(input: Input, flags: ImportFlags): Promise<ImportStart>
 async function importRows(input: Input, flags: ImportFlags): Promise<number> {
   if (flags.dryRun) return dryRun(input, flags);
   const start = await findStart(input, flags);
-  return inKeyspace(flags, async (keys) => {
-    const { context } = keys;
-    await refuseLinkedKeyspace(context, flags.toKeyspace ?? flags.fromKeyspace ?? flags.keyspace);
-    const put = withMergeWarnings(withLostWrites(createWriter(keys, flags), context, flags), context, flags);
-    const reporter = createImportReporter(flags.json, input.header !== null);
-    return STATUSES[await new ImportRun(put, context, start, flags, reporter).run()];
-  });
+  return inKeyspace(
+    flags,
+    async (keys) => {
+      const { context } = keys;
+      await refuseLinkedKeyspace(context, flags.toKeyspace ?? flags.fromKeyspace ?? flags.keyspace);
+      const put = withMergeWarnings(
+        withLostWrites(createWriter(keys, flags), context, flags),
+        context,
+        flags,
+      );
+      const reporter = createImportReporter(flags.json, input.header !== null);
+      return STATUSES[await new ImportRun(put, context, start, flags, reporter).run()];
+    },
+    { priority: flags.priority },
+  );
 }
 
 async function importTransactions(open: () => Promise<Input>, flags: ImportFlags): Promise<number> {
   if (flags.dryRun) return dryRunLost(await open(), flags);
-  return inKeyspace(flags, async ({ context }) => {
-    await refuseLinkedKeyspace(context, flags.toKeyspace ?? flags.fromKeyspace ?? flags.keyspace);
-    return STATUSES[await new LostRun(context, open, flags, createImportReporter(flags.json, false)).run()];
-  });
+  return inKeyspace(
+    flags,
+    async ({ context }) => {
+      await refuseLinkedKeyspace(context, flags.toKeyspace ?? flags.fromKeyspace ?? flags.keyspace);
+      return STATUSES[await new LostRun(context, open, flags, createImportReporter(flags.json, false)).run()];
+    },
+    { priority: flags.priority },
+  );
 }
 
 async function runImport(file: string, flags: ImportFlags, command: Command): Promise<number> {
@@ -239,6 +253,7 @@ export function addImportCommand(program: Command, setStatus: SetStatus): void {
         .default('json'),
     )
     .addOption(ackOption())
+    .addOption(priorityOption())
     .option('--concurrency <n>', 'maximum writes in flight', integerParser(1, 4_096), 4_096)
     .option('--max-errors <n>', 'bad lines to leave out before giving up', integerParser(0, 2 ** 31), 100)
     .option('--rejected <file>', 'where to keep bad lines (default: <file>.rejected)')

@@ -5,8 +5,8 @@
  * unset shell variable looks like an empty prefix.
  */
 import type { Command } from 'commander';
-import { clearPrefix } from '../../client/features/index.ts';
-import type { RingkeepClient } from '../../client/index.ts';
+import { clearPrefix, forBulkCommand } from '../../client/features/index.ts';
+import { Keyspace, type RingkeepClient } from '../../client/index.ts';
 import { refuseLinkedKeyspace } from '../../tools/import-export/link-state.ts';
 import {
   ackOption,
@@ -17,9 +17,11 @@ import {
   isInteractive,
   isProgressVisible,
   type KeyOperations,
+  type PriorityFlags,
   print,
   printJson,
   printNote,
+  priorityOption,
   REMOVES,
   resolveCluster,
   type SetStatus,
@@ -37,7 +39,7 @@ import {
   writeOptions,
 } from './writes.ts';
 
-interface DeletionFlags extends WriteFlags {
+interface DeletionFlags extends PriorityFlags, WriteFlags {
   readonly yes: boolean;
   readonly all?: boolean;
 }
@@ -98,8 +100,9 @@ function clearWithProgress(
 ): Promise<number> {
   let count = 0;
   const hide = showProgress(() => ({ count, of: 'keys', total }));
-  return clearPrefix(target.context, prefix, writeOptions(flags), async (key, options) => {
-    const receipt = await target.delete(key, options);
+  const keys = new Keyspace(forBulkCommand(target.context));
+  return clearPrefix(keys.context, prefix, writeOptions(flags), async (key, options) => {
+    const receipt = await keys.delete(key, options);
     count++;
     return receipt;
   }).finally(hide);
@@ -111,25 +114,29 @@ function clearKeys(prefix: string, flags: DeletionFlags, command: Command): Prom
     command.error('error: --all deletes every key of the keyspace and cannot be used with a prefix');
   if (prefix === '' && !flags.all && !shouldConfirm(flags))
     command.error('error: the prefix is missing; to delete every key of the keyspace, add --all');
-  return inKeyspace(flags, async (target, client) => {
-    await refuseLinkedKeyspace(target.context, flags.keyspace);
-    let found: number | null = null;
-    if (shouldConfirm(flags)) found = await countKeys(target, prefix);
-    // If the user is not asked to confirm, the number of keys is needed only for the progress bar, so a
-    // failure to count them is ignored.
-    else if (isProgressVisible()) found = (await countKeys(target, prefix).catch(() => null)) || null;
-    if (found && shouldConfirm(flags)) {
-      const scopeText =
-        prefix === '' ? ', which is every key,' : ` with the prefix ${JSON.stringify(prefix)}`;
-      if (await userDeclines(`${formatKeyCount(found)}${scopeText}`, flags)) return EXIT.FAILED;
-    }
-    await printDeleted(
-      found === 0 ? 0 : await clearWithProgress(target, prefix, flags, found),
-      client,
-      flags,
-    );
-    return EXIT.OK;
-  });
+  return inKeyspace(
+    flags,
+    async (target, client) => {
+      await refuseLinkedKeyspace(target.context, flags.keyspace);
+      let found: number | null = null;
+      if (shouldConfirm(flags)) found = await countKeys(target, prefix);
+      // If the user is not asked to confirm, the number of keys is needed only for the progress bar, so a
+      // failure to count them is ignored.
+      else if (isProgressVisible()) found = (await countKeys(target, prefix).catch(() => null)) || null;
+      if (found && shouldConfirm(flags)) {
+        const scopeText =
+          prefix === '' ? ', which is every key,' : ` with the prefix ${JSON.stringify(prefix)}`;
+        if (await userDeclines(`${formatKeyCount(found)}${scopeText}`, flags)) return EXIT.FAILED;
+      }
+      await printDeleted(
+        found === 0 ? 0 : await clearWithProgress(target, prefix, flags, found),
+        client,
+        flags,
+      );
+      return EXIT.OK;
+    },
+    { priority: flags.priority },
+  );
 }
 
 /** Adds the commands `del` and `clear`. */
@@ -150,6 +157,7 @@ export function addDeleteCommands(program: Command, setStatus: SetStatus): void 
     .option('--all', 'every key of the keyspace, instead of a prefix')
     .option('-y, --yes', 'do not ask for confirmation', false)
     .addOption(ackOption())
+    .addOption(priorityOption())
     .addHelpText(
       'after',
       '\nAt a terminal, the command counts the keys and asks for confirmation.\n' +

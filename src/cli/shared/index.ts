@@ -13,6 +13,7 @@ export { refuseEmptySelectors, withFlagForEmpty } from './empty-selectors.ts';
 export * from './endpoint.ts';
 export { interruptibly } from './interruption.ts';
 export * from './options.ts';
+export { type PriorityFlags, priorityOption } from './options.ts';
 export {
   confirm,
   EXIT,

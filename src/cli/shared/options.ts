@@ -3,7 +3,7 @@
  * option values.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import type { Ack } from '../../client/index.ts';
+import type { Ack, Priority } from '../../client/index.ts';
 import {
   CONNECT_TIMEOUT_MS,
   CONNECT_TIMEOUT_MS_MAX,
@@ -195,6 +195,18 @@ export function ackOption(): Option {
     'acknowledge a write when it is on the disks of the leader, of a quorum, or of all voters ' +
     '(default: the level that `ringkeep ack` shows)';
   return new Option('--ack <level>', text).choices(ACK_LEVELS);
+}
+
+/** The flag of `priorityOption`. */
+export interface PriorityFlags {
+  readonly priority?: Priority;
+}
+
+/** Creates the `--priority` option of the commands that do bulk work. */
+export function priorityOption(): Option {
+  return new Option('--priority <priority>', 'low yields to other clients; normal competes with them')
+    .choices(['low', 'normal'])
+    .default('low');
 }
 
 /**

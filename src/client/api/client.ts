@@ -41,6 +41,7 @@ import {
   type Transport,
 } from '../engine/index.ts';
 import {
+  forBulkCommand,
   getStored,
   HistoryRecorder,
   type KeyspacesOptions,
@@ -364,7 +365,7 @@ export class RingkeepClient extends DefaultKeyspace {
    * @internal For `ringkeep export`.
    */
   pages(options: PageOptions): AsyncGenerator<ScanPage, void, undefined> {
-    return this.context.calls.iterate(scanPages(this.context, copyOptions(options)));
+    return this.context.calls.iterate(scanPages(forBulkCommand(this.context), copyOptions(options)));
   }
 
   /**

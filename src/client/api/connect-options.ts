@@ -73,7 +73,7 @@ export interface ConnectOptions extends AccessOptions {
   readonly ack?: Ack | undefined;
   /**
    * With `low`, the client's requests use the capacity that other clients leave, and are refused first under overload.
-   * Watches, leases and locks keep the normal priority. Defaults to `normal`.
+   * Watches, leases, locks and the claims of queue workers keep the normal priority. Defaults to `normal`.
    */
   readonly priority?: Priority | undefined;
   /** Backoff, retry budget and attempt timeout settings. */

@@ -58,6 +58,7 @@ import {
   closedError,
   countRows,
   deleteMany,
+  forBulkCall,
   getMany,
   type KeyspaceContext,
   type Lease,
@@ -164,7 +165,7 @@ function write<R extends Receipt, A, B, C>(
   try {
     if (calls.isDraining && !calls.admitsCall) throw closedError();
     const spec = buildSpec(context, first as A, second as B, third as C);
-    return noteCall(cache === null ? runner.submit(spec) : cache.write(spec));
+    return noteCall(cache === null ? runner.submit(spec) : cache.write(spec, runner));
   } catch (error) {
     return rejectInvalid(error, kind, context.name, first);
   }
@@ -406,7 +407,8 @@ export class Keyspace<T = unknown> {
   /**
    * Deletes the keys that begin with `prefix`, one delete per key, and resolves with the number deleted. The
    * prefix `''` clears the whole keyspace; `undefined` is rejected. Keys written during the call may or may
-   * not be deleted. `timeoutMs` applies separately to each scan page and each delete.
+   * not be deleted. `timeoutMs` applies separately to each scan page and each delete. The requests have a
+   * low priority, and without `timeoutMs` they wait out an overload.
    *
    * Rejects with the first error, as `delete` does. The error's outcome is `unknown` if some keys may already
    * have been deleted. It is safe to repeat the call.
@@ -415,9 +417,10 @@ export class Keyspace<T = unknown> {
    * const deleted = await db.clear('draft:');
    */
   clear(prefix: Key, options: WriteOptions = NO_OPTIONS): Promise<number> {
-    const remove = this.admitted.delete.bind(this.admitted);
+    const context = forBulkCall(this.#context, options);
+    const keys = new Keyspace(admitted(context));
     return this.#context.calls.run(
-      () => clearPrefix(this.#context, prefix, options, remove),
+      () => clearPrefix(context, prefix, options, keys.delete.bind(keys)),
       'clear',
       this.name,
       prefix,

@@ -116,7 +116,7 @@ export async function buildIndexes(store: DirectStore, definitions: readonly Def
   const catalog = await store.transaction((tx) => register(tx, definitions));
   let failure: RingkeepError | null = null;
   for (const index of catalog.indexes.filter(({ state }) => state === 'building')) {
-    const error = await buildIndex(store, index);
+    const error = await buildIndex(store.forBulkWork(), index);
     failure ??= error;
   }
   await removeDroppedEntries(store, catalog);

@@ -317,7 +317,7 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
   /**
    * Adds the indexes that this process defines and the collection lacks, and resolves when all are ready. Writers
    * can continue, but from now on only those that define the new indexes. An interrupted build resumes with the
-   * next call, and several processes may call this at the same time.
+   * next call, and several processes may call this at the same time. Its requests have a low priority.
    *
    * Rejects with UNIQUE_VIOLATION or INVALID_ARGUMENT, which list the documents, if an index cannot hold the
    * existing data. That index then stays `building` until the documents are fixed and this is called again, or

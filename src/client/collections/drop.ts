@@ -12,7 +12,7 @@ import type { DirectStore } from './store.ts';
 
 /** Removes the entries of the generations that `catalog` lists as dropped. */
 export async function removeDroppedEntries(store: DirectStore, { dropped }: Catalog): Promise<void> {
-  const { context, options } = store;
+  const { context, options } = store.forBulkWork();
   for (const generation of dropped) {
     // A delete at `ack: 'leader'` could be lost after the catalog has forgotten the generation.
     await clearPrefix(context, entryPrefix(generation), { ...options, ack: 'quorum' }, async (key, each) =>

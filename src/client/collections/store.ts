@@ -10,8 +10,10 @@ import {
   type StoredEntry,
 } from '../calls/index.ts';
 import {
+  forBulkCall,
   type KeyspaceContext,
   type Range,
+  repeatWhileShed,
   type ScanOptions,
   scanQuery,
   scanRows,
@@ -68,7 +70,14 @@ export class DirectStore implements Reader {
 
   /** Runs `body` as a transaction. */
   transaction<R>(body: (store: TransactionStore) => Promise<R>): Promise<R> {
-    return runToCommit(this.context, (attempt) => body(new TransactionStore(this, attempt)), this.options);
+    return repeatWhileShed(this.context, (context) =>
+      runToCommit(context, (attempt) => body(new TransactionStore(this, attempt)), this.options),
+    );
+  }
+
+  /** Returns a store whose requests are bulk work. Its transactions must be safe to repeat. */
+  forBulkWork(): DirectStore {
+    return new DirectStore(forBulkCall(this.context, this.options), this.options);
   }
 }
 

@@ -245,6 +245,8 @@ export class Backlog {
     // Within a partition and consistency level, there are three queues: calls without an explicit
     // `timeoutMs`, lease renewals (a `touch` with a timeout), and all other calls with a timeout.
     const urgency = spec.slidingTimeoutMs ? 0 : spec.kind === 'touch' ? 1 : 2;
-    return (partition * (2 + READ_LEVELS.length) + consistency) * 3 + urgency;
+    const id = (partition * (2 + READ_LEVELS.length) + consistency) * 3 + urgency;
+    // Each of those exists for both priorities.
+    return id * 2 + Number(operation.isLowPriority);
   }
 }

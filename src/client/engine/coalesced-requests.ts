@@ -194,6 +194,8 @@ function decideSplit(coalesced: Operation, error: RingkeepError): 'split' | 'pro
     return isKeyError && coalesced.retries.probeCount < keyCount ? 'probe' : 'keep';
   }
   if (REQUEST_WIDE_ERRORS.has(code) || (coalesced.isWrite && outcome !== 'not_applied')) return 'keep';
+  // It was shed for its priority, so its calls would each be shed too.
+  if (code === 'OVERLOADED' && coalesced.isLowPriority) return 'keep';
   if (!coalesced.maybeApplied) return 'split';
   return retryClass(code) === 'never' ? 'probe' : 'keep';
 }

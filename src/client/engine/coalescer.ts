@@ -68,8 +68,9 @@ class Group implements Linked<Group> {
    */
   tryAdd(call: Operation): boolean {
     const size = this.#size;
-    const { spec, deadline, isLowPriority } = size === 0 ? call : this.calls[0]!;
-    if (call.isLowPriority !== isLowPriority) return false;
+    const { spec, deadline, isLowPriority, bulkTimeout } = size === 0 ? call : this.calls[0]!;
+    if (call.isLowPriority !== isLowPriority || (call.bulkTimeout === null) !== (bulkTimeout === null))
+      return false;
     const { ack, session, signal, slidingTimeoutMs: slidingMs } = call.spec;
     if (ack !== spec.ack || session !== spec.session || signal !== spec.signal) return false;
     if (slidingMs !== spec.slidingTimeoutMs || Math.abs(call.deadline - deadline) > DEADLINE_SPREAD_MS / 2)
@@ -284,7 +285,7 @@ function isPlain(call: Operation): boolean {
 
 /** The spec of the request has no key, because each attempt takes that of one of the calls. */
 function createCoalescedRequest(calls: readonly Operation[]): Operation {
-  const { spec: first, isWrite, partition, modulus, mappedCount, isLowPriority } = calls[0]!;
+  const { spec: first, isWrite, partition, modulus, mappedCount, isLowPriority, bulkTimeout } = calls[0]!;
   const spec = createSpec(
     isWrite ? 'batch' : 'gets',
     throwUnexpectedReply,
@@ -299,6 +300,7 @@ function createCoalescedRequest(calls: readonly Operation[]): Operation {
   spec.slidingTimeoutMs = first.slidingTimeoutMs;
   const coalesced = new Operation(spec);
   coalesced.isLowPriority = isLowPriority;
+  coalesced.bulkTimeout = bulkTimeout;
   coalesced.partition = partition;
   coalesced.modulus = modulus;
   // The first call has the oldest count. If that is outdated, the keys of all calls are mapped again.

@@ -10,6 +10,7 @@
  * pending for as long as a voter is down, and would otherwise hold back the low-water mark and block all
  * later writes. For a write at the default level, only the reply reveals the actual level, so the client
  * assumes the level of the latest reply in the same keyspace.
+ * Writes with a low priority have their own sessions for the same reason: they can be shed for as long as an overload lasts.
  * A child partition inherits its parent's dedup table. A write that a split moves therefore stays in the parent's
  * window, and the child's own windows have client ids that no ancestor has seen.
  * INVARIANT: a sequence number belongs to one write forever. The write holds it from its assignment until the
@@ -24,7 +25,7 @@
 
 import { NO_BYTES } from '../../common/bytes.ts';
 import { assert } from '../../common/errors.ts';
-import { SESSION_SEQUENCES_MAX, SESSION_WINDOW_MS } from '../../common/limits.ts';
+import { PARTITIONS_MAX, SESSION_SEQUENCES_MAX, SESSION_WINDOW_MS } from '../../common/limits.ts';
 import type { PartitionMap } from '../../common/partition-map.ts';
 import type { AckName, Receipt } from '../../wire/protocol/index.ts';
 
@@ -214,12 +215,13 @@ export interface SequencedWrite extends WriteDedupState {
   readonly partition: number;
   state: OperationState;
   waitsForAll: boolean;
+  readonly isLowPriority?: boolean;
   sequences: PartitionSequences | null;
   attempts: number;
 }
 
 /** The fields of a write that select its window. */
-export type WindowUser = Pick<SequencedWrite, 'partition' | 'sequences' | 'waitsForAll'>;
+export type WindowUser = Pick<SequencedWrite, 'partition' | 'sequences' | 'waitsForAll' | 'isLowPriority'>;
 
 /** Returns whether a split has moved a write out of the partition in whose window it is. */
 export function hasMoved({ sequences, partition }: WindowUser): boolean {
@@ -249,8 +251,8 @@ const COMPACT_AT = 1_024;
 
 /**
  * Assigns deduplication sequence numbers to the writes of one client, and queues writes while the window of
- * unfinished numbers is full. Each partition has two windows: one for writes that wait for all voters, and
- * one for the rest.
+ * unfinished numbers is full. Each partition has two windows for each priority: one for writes that wait for all
+ * voters, and one for the rest.
  */
 export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
   readonly #windows = new Map<number, Window<W>>();
@@ -360,13 +362,14 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
   }
 
   #windowOf(write: WindowUser): Window<W> {
-    const { waitsForAll } = write;
+    const { waitsForAll, isLowPriority } = write;
     const partition = write.sequences?.partition ?? write.partition;
-    const slot = partition * 2 + (waitsForAll ? 1 : 0);
+    const slot = (partition + (isLowPriority ? PARTITIONS_MAX : 0)) * 2 + (waitsForAll ? 1 : 0);
     let window = this.#windows.get(slot);
     if (window === undefined) {
       const baseId = waitsForAll ? this.#ackAllClientId : NO_BYTES;
-      const clientId = partition < this.#map.basePartitions ? baseId : this.#childClientId(slot);
+      const usesBaseId = partition < this.#map.basePartitions && !isLowPriority;
+      const clientId = usesBaseId ? baseId : this.#derivedClientId(slot);
       const sequences = new PartitionSequences(clientId, partition);
       window = { sequences, waiting: [], head: 0, ended: 0 };
       this.#windows.set(slot, window);
@@ -375,7 +378,7 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
   }
 
   /** Derives an id that differs for each window, and is as unlikely to be another client's as a random one. */
-  #childClientId(slot: number): Uint8Array {
+  #derivedClientId(slot: number): Uint8Array {
     const id = Buffer.from(this.#ackAllClientId);
     id.writeUInt16BE(id.readUInt16BE(6) ^ slot, 6);
     return id;

@@ -18,7 +18,7 @@ export { appendCallers, keepOrigin, nameCall, nameTransaction } from './error-or
 export { type CircuitEvent, type ClientEvents, type ClientLogger, ClientReporter } from './events.ts';
 export { type Linked, LinkedList } from './linked-list.ts';
 export { Operation } from './operation.ts';
-export type { Priority } from './priority.ts';
+export type { OperationPriority, Priority } from './priority.ts';
 export { copyError } from './retry-decision.ts';
 export { isPermanentDataLoss, RETRY_DEFAULTS, type RetryOptions, retryClass } from './retry-policy.ts';
 export { OperationRunner, type Recorder } from './runner.ts';

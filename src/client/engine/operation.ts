@@ -31,6 +31,7 @@ import { AttemptOf, type AttemptPipeline } from './attempt.ts';
 import type { CallTimer } from './call-timer.ts';
 import type { OperationState, PartitionSequences, SequencedWrite } from './dedup.ts';
 import type { Linked } from './linked-list.ts';
+import type { BulkTimeout } from './priority.ts';
 import type { RequestTrace } from './tracing.ts';
 
 /** One request of an operation. */
@@ -167,6 +168,8 @@ export class Operation implements SequencedWrite, AnsweredOperation, Linked<Oper
 
   /** True if the operation's requests yield to others (priority.ts). */
   isLowPriority = false;
+  /** Null unless the operation is bulk work. */
+  bulkTimeout: BulkTimeout | null = null;
   /** The timer that measures the call's stages. Null unless a benchmark asked for them. */
   timer: CallTimer | null = null;
 
@@ -253,6 +256,11 @@ export class Operation implements SequencedWrite, AnsweredOperation, Linked<Oper
     return record === null
       ? hashOfKey(this.spec.key)
       : hashBetween(record.out.bytes, record.keyAt, record.keyEnd);
+  }
+
+  /** Restarts the timeout of bulk work, after a server has refused it with OVERLOADED. */
+  noteShed(now: number): void {
+    this.deadline = Math.max(this.deadline, this.bulkTimeout?.deadlineAfterRefusal(now) ?? 0);
   }
 
   /** The state of the operation's retries, which is created on first use. */

@@ -69,7 +69,14 @@ describe('the priority of a client', () => {
       ...specOf('transact'),
       transactional: { transact: { items: [], reads: [], reservation } },
     });
-    const specs = [specOf('watch'), specOf('snapshot'), commit('r1'), commit(''), specOf('scan')];
-    expect(specs.map((spec) => yields(spec, 'low'))).toEqual([false, false, false, true, true]);
+    const specs = [
+      specOf('watch'),
+      specOf('snapshot'),
+      specOf('reserve'),
+      commit('r1'),
+      commit(''),
+      specOf('scan'),
+    ];
+    expect(specs.map((spec) => yields(spec, 'low'))).toEqual([false, false, false, false, true, true]);
   });
 });

@@ -12,6 +12,7 @@
 
 import { type Clock, systemClock } from '../../common/clock.ts';
 import { assert, type ErrorCode, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { OVERLOADED_RETRY_AFTER_MS } from '../../common/limits.ts';
 import { fromFailure, needsAnyOf, type Reply } from '../../wire/protocol/index.ts';
 import { type OperationSpec, PlainSpec, type WithDefaults } from '../calls/index.ts';
 import { AbortListeners } from './abort-listeners.ts';
@@ -33,7 +34,7 @@ import { Hedging } from './hedging.ts';
 import { HotKeys } from './hot-keys.ts';
 import { LinkedList } from './linked-list.ts';
 import { type Attempt, Operation } from './operation.ts';
-import { type Priority, yields } from './priority.ts';
+import { BulkTimeout, type OperationPriority, type Priority, yields } from './priority.ts';
 import { ReadyWaiters } from './ready-waiters.ts';
 import { type KeyReader, nameRefusedCounter } from './refused-counter.ts';
 import { cancelledError, decideRetry, operationError, type RetryDecision } from './retry-decision.ts';
@@ -108,6 +109,8 @@ export class OperationRunner {
   readonly #coalesced: CoalescedRequests;
   /** The coalesced requests and uncoalesced calls that have been dispatched and have not ended. */
   readonly #inFlight = new LinkedList<Operation>();
+  /** When `#noteShed` last visited all operations, in monotonic ms. */
+  #shedSweptAt = Number.NEGATIVE_INFINITY;
   #closing = false;
   #destroyed = false;
 
@@ -234,7 +237,7 @@ export class OperationRunner {
     spec: OperationSpec<T>,
     timer: CallTimer | null = null,
     traceParent = '',
-    priority = this.#options.priority ?? 'normal',
+    priority: OperationPriority = this.#options.priority ?? 'normal',
   ): Promise<T> {
     const refusal = noteOperation(this.cluster, spec);
     if (refusal !== null) return Promise.reject(refusal);
@@ -242,6 +245,7 @@ export class OperationRunner {
     operation.traceParent = traceParent;
     operation.timer = timer;
     operation.isLowPriority = yields(spec, priority);
+    if (priority === 'bulk') operation.bulkTimeout = new BulkTimeout(this.#clock.now(), spec.deadline);
     timer?.beginCall();
     submitted = operation;
     return startOperation(this, operation, new Promise<T>(settleSubmitted));
@@ -476,12 +480,21 @@ export class OperationRunner {
     if (code !== 'PARTITION_SPLIT') this.cluster.onRequestFailure?.(partition < 0 ? null : partition, code);
   }
 
+  /** Restarts the timeout of bulk work that was shed, and of that which waits behind it in this client. */
+  #noteShed(operation: Operation, now: number): void {
+    operation.noteShed(now);
+    if (now - this.#shedSweptAt < OVERLOADED_RETRY_AFTER_MS) return;
+    this.#shedSweptAt = now;
+    for (const pending of [...this.#started, ...this.#backlog.waiting()]) pending.noteShed(now);
+  }
+
   /** Retries, splits or fails an operation that has no attempt in flight. `address` has reported the error. */
   #onFailure(operation: Operation, error: RingkeepError, address?: string): void {
     this.#noteFailure(operation, error);
     if (operation.coalescing !== null && this.#coalesced.trySplit(operation, error)) return;
     if (operation.isBulkWrite && this.#coalesced.tryProbe(operation, error)) return;
     const now = this.#clock.now();
+    if (error.code === 'OVERLOADED' && operation.bulkTimeout !== null) this.#noteShed(operation, now);
     if (error.code === 'NO_QUORUM') this.#routes.suspectStaleTopology(now);
     if (error.code === 'DEADLINE_EXCEEDED') this.#routes.recordTimeout(now);
     if (error.code === 'ACK_NOT_REACHED' && operation.spec.kind !== 'transact')

@@ -3,7 +3,7 @@
  * separate file because every feature imports it.
  */
 import type { CallDefaults } from '../calls/index.ts';
-import type { ClientLogger, ClusterInfo, OperationRunner, Priority } from '../engine/index.ts';
+import type { ClientLogger, ClusterInfo, OperationPriority, OperationRunner } from '../engine/index.ts';
 import type { HistoryRecorder } from './history.ts';
 import type { LeaseClock } from './lease-clock.ts';
 import type { PendingCalls } from './pending-calls.ts';
@@ -17,7 +17,7 @@ export interface KeyspaceContext extends CallDefaults {
   readonly clientDefaults: Pick<CallDefaults, 'name' | 'codec' | 'ack'>;
   readonly runner: Pick<OperationRunner, 'submit' | 'ready'>;
   /** The priority that `runner` gives to requests. `withPriority` changes both. */
-  readonly priority: Priority;
+  readonly priority: OperationPriority;
   readonly cluster: ClusterInfo;
   readonly recorder: HistoryRecorder | null;
   readonly logger?: ClientLogger | undefined;

@@ -20,7 +20,7 @@ export { type LeaseClock, leaseClockFor, processLeaseClock, testClocks } from '.
 export { holderName, type Lock, leaseTarget, takeLease, takeLock, tryLock } from './lock.ts';
 export { type CacheFigures, type CacheOptions, NearCache, resolveCacheOptions } from './near-cache.ts';
 export { admitted, closedError, PendingCalls } from './pending-calls.ts';
-export { withPriority } from './priority.ts';
+export { forBulkCall, forBulkCommand, repeatWhileShed, withPriority } from './priority.ts';
 export {
   hasOneTag,
   isEmpty,

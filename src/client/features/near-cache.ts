@@ -135,11 +135,11 @@ export class NearCache {
   }
 
   /** Sends a write, and invalidates its keys when it ends, whatever the outcome. */
-  async write<R extends Receipt>(spec: OperationSpec<R>): Promise<R> {
+  async write<R extends Receipt>(spec: OperationSpec<R>, runner = this.#context.runner): Promise<R> {
     const keys = spec.batch === null ? [spec.key] : spec.batch.map(({ key }) => key);
     let receipt: R | null = null;
     try {
-      receipt = await this.#context.runner.submit<R>(spec);
+      receipt = await runner.submit<R>(spec);
       return receipt;
     } finally {
       for (const key of keys) this.#state.recordWrite(key, receipt);

@@ -29,6 +29,7 @@ import {
   throwUnexpectedReply,
   timeoutOf,
 } from '../calls/index.ts';
+import type { OperationPriority } from '../engine/index.ts';
 import { mapBounded } from './concurrency.ts';
 import type { KeyspaceContext } from './context.ts';
 import { isEmpty, RANGE_NAMES, type Range, type RangeOptions, rangeOf } from './range.ts';
@@ -346,7 +347,12 @@ export async function* scanMapped<R>(
 /** Returns a context whose scans read each page through `read`. It must be used only for scans. */
 export function withPageReader(
   context: KeyspaceContext,
-  read: (spec: OperationSpec<ScanPage>) => Promise<ScanPage>,
+  read: (
+    spec: OperationSpec<ScanPage>,
+    timer?: unknown,
+    traceParent?: string,
+    priority?: OperationPriority,
+  ) => Promise<ScanPage>,
 ): KeyspaceContext {
   const submit = read as KeyspaceContext['runner']['submit'];
   return { ...context, runner: { submit, ready: (timeoutMs) => context.runner.ready(timeoutMs) } };

@@ -8,7 +8,7 @@ import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CLIENT_CALL_BYTES, CLIENT_WAITING_BYTES_MAX, QUEUE_SHARDS } from '../../common/limits.ts';
 import { noteSideWrite } from '../engine/index.ts';
-import type { KeyspaceContext } from '../features/index.ts';
+import { type KeyspaceContext, withPriority } from '../features/index.ts';
 import { type Outgoing, type SendReceipt, type Step, sendOrReplaceStep } from '../messages/index.ts';
 import { type Pending, type REFUSED, StepBatcher } from './step-batcher.ts';
 
@@ -54,11 +54,11 @@ export class QueueWriter {
 
   #batcher(lane: Lane, shard: number): StepBatcher {
     // Only a send follows the client's level. With `all`, one missing replica would stop every worker.
-    this.#batchers[lane][shard] ??= new StepBatcher(
-      this.context,
-      shard,
-      lane === 'send' || lane === 'replace' ? {} : { ack: 'quorum' },
-    );
+    // The same goes for its priority, because a claim expires if its extension or acknowledgement yields.
+    this.#batchers[lane][shard] ??=
+      lane === 'send' || lane === 'replace'
+        ? new StepBatcher(this.context, shard, {})
+        : new StepBatcher(withPriority(this.context, 'normal'), shard, { ack: 'quorum' });
     return this.#batchers[lane][shard];
   }
 

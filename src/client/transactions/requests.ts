@@ -25,7 +25,7 @@ import {
   type TransactionalFields,
   throwUnexpectedReply,
 } from '../calls/index.ts';
-import type { ClusterInfo, WrittenKey } from '../engine/index.ts';
+import type { ClusterInfo, OperationPriority, WrittenKey } from '../engine/index.ts';
 import { type CallDeadline, isSplit, type KeyspaceContext } from '../features/index.ts';
 import { CommitCoalescer } from './commit-coalescer.ts';
 
@@ -69,18 +69,20 @@ export function commitSpec(
   return spec;
 }
 
-/** The coalescer of each client. */
-const coalescers = new WeakMap<ClusterInfo, CommitCoalescer>();
+/** The coalescers of each client, by priority. */
+const coalescers = new WeakMap<ClusterInfo, Partial<Record<OperationPriority, CommitCoalescer>>>();
 
 function coalescerOf(context: KeyspaceContext): CommitCoalescer {
+  const own = coalescers.get(context.cluster) ?? {};
   const coalescer =
-    coalescers.get(context.cluster) ??
+    own[context.priority] ??
     new CommitCoalescer((transact, ack, options) => {
       const spec = commitSpec(context, transact, ack, options);
       spec.isCoalesced = true;
       return context.runner.submit(spec);
     });
-  coalescers.set(context.cluster, coalescer);
+  own[context.priority] = coalescer;
+  coalescers.set(context.cluster, own);
   return coalescer;
 }
 

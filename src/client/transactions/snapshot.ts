@@ -15,8 +15,10 @@ import {
   type OperationSpec,
   type ScanPage,
 } from '../calls/index.ts';
+import type { OperationPriority } from '../engine/index.ts';
 import { ClusterInfo } from '../engine/index.ts';
 import {
+  forBulkCommand,
   getMany,
   type KeyspaceContext,
   type PageOptions,
@@ -105,12 +107,17 @@ class Views {
     context.closeSignal.addEventListener('abort', this.#stopRenewing, { once: true });
   }
 
-  async readPage(spec: OperationSpec<ScanPage>): Promise<ScanPage> {
+  async readPage(spec: OperationSpec<ScanPage>, priority?: OperationPriority): Promise<ScanPage> {
     if (this.#end !== null) throw new RingkeepError('VIEW_GONE', `the snapshot has ended: ${this.#end}`);
     const scan = spec.scan!;
     const { view, patches } = this.#partitions.get(scan.partition)!;
     try {
-      const page = await this.#context.runner.submit({ ...spec, scan: { ...scan, view } });
+      const page = await this.#context.runner.submit(
+        { ...spec, scan: { ...scan, view } },
+        null,
+        '',
+        priority,
+      );
       return patchPage(page, spanOfPage(spec.keyspace, scan, page), scan.reverse === true, patches);
     } catch (error) {
       if (!(error instanceof RingkeepError) || (error.code !== 'VIEW_GONE' && error.code !== 'UNAVAILABLE'))
@@ -157,7 +164,9 @@ export class Snapshot extends SnapshotKeyspace {
     // The views show the partitions of the snapshot's moment, so its reads must not learn of later splits.
     const cluster = Object.assign(new ClusterInfo(), context.cluster, taken.map);
     return new Snapshot(
-      withPageReader({ ...context, cluster }, (spec) => views.readPage(spec)),
+      withPageReader({ ...context, cluster }, (spec, _timer, _traceParent, priority) =>
+        views.readPage(spec, priority),
+      ),
       views,
     );
   }
@@ -174,7 +183,7 @@ export class Snapshot extends SnapshotKeyspace {
    * @internal For `ringkeep export --snapshot`.
    */
   pages(options: PageOptions): AsyncGenerator<ScanPage, void, undefined> {
-    return scanPages(this.#context, copyOptions(options));
+    return scanPages(forBulkCommand(this.#context), copyOptions(options));
   }
 
   /** Ends the snapshot. Never rejects: a node that cannot be reached discards its view after a minute. */

@@ -1,11 +1,12 @@
 /**
  * Copies all rows of a link's scope while its logs are followed: plans the copy, reads the source's pages, and finds the
  * target's leftovers. It needs no snapshot, so it never pauses the source (docs/internals/links.md).
+ * Pages have a low priority. One that is shed until its timeout ends the run, so that the next run reads the logs first.
  * INVARIANT: a page waits for locks, and is read anew for every request.
  */
 import type { LogPage } from '../../backup/index.ts';
 import type { ScanRow } from '../../client/calls/index.ts';
-import { listKeyspaces, scanPages } from '../../client/features/index.ts';
+import { listKeyspaces, scanPages, withPriority } from '../../client/features/index.ts';
 import {
   type Copy,
   hasPassed,
@@ -115,7 +116,7 @@ async function advance(
   const pages = await Promise.all(
     cursors.slice(0, PAGES_AT_A_TIME).map(async ([partition, text]) => {
       const options = { partition, partitions, keyspace, cursor: Buffer.from(text, 'base64'), signal };
-      const { rows, cursor } = (await scanPages(member.context, options).next()).value!;
+      const { rows, cursor } = (await scanPages(withPriority(member.context, 'low'), options).next()).value!;
       return {
         rows: convert(rows, partition),
         next: [partition, Buffer.from(cursor).toString('base64')] as const,

@@ -3,6 +3,8 @@
  * server or the service was too old to carry them (docs/internals/links.md).
  * INVARIANT: a record never arrives before its write, so a standby stays consistent while it gets them.
  */
+
+import type { Priority } from '../../client/engine/index.ts';
 import { hasPassed, type RecordCopy } from '../../common/link-position.ts';
 import { ownerOf, type PartitionMap, partitionMapOf } from '../../common/partition-map.ts';
 import type { BackupRow } from '../../wire/protocol/index.ts';
@@ -73,14 +75,19 @@ export class RecordCopier {
 
   /** Also deletes the records that the logs have just brought. The pages bring them again. */
   async #sweep(progress: RecordCopy): Promise<void> {
-    const read = await readRecords(this.#target, progress.sweep, this.#signal);
+    const read = await readRecords(this.#target, progress.sweep, this.#signal, this.#priority);
     if (read === null) return this.#steps.missRecords();
     await this.#steps.addRows(read.rows.map(({ name }) => deleteOf(name)));
     this.#steps.records &&= { ...progress, sweep: read.rest };
   }
 
+  /** A standby that already follows must not wait for pages that yield. */
+  get #priority(): Priority {
+    return this.#steps.copy === undefined ? 'normal' : 'low';
+  }
+
   async #copy(progress: RecordCopy): Promise<void> {
-    const read = await readRecords(this.#source, progress.pages, this.#signal);
+    const read = await readRecords(this.#source, progress.pages, this.#signal, this.#priority);
     if (read === null) return this.#steps.missRecords();
     // After a rollback of the source, a version would say nothing about the position.
     await checkMarks(this.#source, this.#steps.marks, this.#signal);

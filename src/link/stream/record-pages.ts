@@ -3,7 +3,8 @@
  * steps of a link lock records.
  */
 import { createSpec, throwUnexpectedReply } from '../../client/calls/index.ts';
-import { unlessSplit } from '../../client/features/index.ts';
+import type { Priority } from '../../client/engine/index.ts';
+import { type KeyspaceContext, unlessSplit, withPriority } from '../../client/features/index.ts';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { SCAN_BYTES_MAX } from '../../common/limits.ts';
 import type { SliceCursor } from '../../common/link-position.ts';
@@ -30,7 +31,7 @@ export function firstCursors(map: PartitionMap): SliceCursor[] {
 }
 
 async function readRecordPage(
-  { context }: Member,
+  context: KeyspaceContext,
   [partition, modulus, from]: SliceCursor,
   signal: AbortSignal,
 ): Promise<RecordPages | null> {
@@ -64,9 +65,11 @@ export async function readRecords(
   member: Member,
   cursors: readonly SliceCursor[],
   signal: AbortSignal,
+  priority: Priority = 'normal',
 ): Promise<RecordPages | null> {
+  const context = withPriority(member.context, priority);
   const pages = await Promise.all(
-    cursors.slice(0, PAGES_AT_A_TIME).map((cursor) => readRecordPage(member, cursor, signal)),
+    cursors.slice(0, PAGES_AT_A_TIME).map((cursor) => readRecordPage(context, cursor, signal)),
   ).catch((error: unknown) => Promise.reject(member.blame(error)));
   if (!pages.every((page) => page !== null)) return null;
   return {

@@ -5,7 +5,7 @@
  */
 import { checkSignal, pause } from '../../backup/index.ts';
 import { CODEC_TAGS } from '../../client/calls/index.ts';
-import { getStored } from '../../client/features/index.ts';
+import { getStored, withPriority } from '../../client/features/index.ts';
 import { commitSpec } from '../../client/transactions/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import {
@@ -101,7 +101,6 @@ export class Target {
    */
   async write(position: LinkPosition, rows: Iterable<Row>, signal: AbortSignal): Promise<void> {
     const { member, scope, version, roleRevision } = this;
-    const { context } = member;
     const items: TransactionItem[] = [
       {
         keyspace: scope.positionKeyspace,
@@ -115,6 +114,9 @@ export class Target {
       },
       ...Array.from(rows, itemOf),
     ];
+    // Only the rows of a copy are bulk work. The steps that follow it determine the lag.
+    const isCopying = position.copy !== undefined && items.length > 1;
+    const context = withPriority(member.context, isCopying ? 'low' : 'normal');
     const step = { items, reads: [], reservation: '', link: { roleRevision } };
     for (const deadline = performance.now() + context.requestTimeoutMs; ; ) {
       checkSignal(signal);
