@@ -13,7 +13,7 @@ export const SPLIT_SIMULATION_MUTANTS: readonly Mutant[] = [
   {
     name: 'in a simulated split, a child repeats the client id of its parent',
     breaks: ['G4', 11],
-    edits: [{ in: 'SequenceWindows.childClientId', returns: 'NO_BYTES' }],
+    edits: [{ in: 'SequenceWindows.derivedClientId', returns: 'NO_BYTES' }],
     simulation: 'resharding',
     reason: /invariant (6|10|11)/,
   },

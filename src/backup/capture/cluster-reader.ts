@@ -26,7 +26,11 @@ export const LOG_REQUESTS_AT_A_TIME = 32;
 export interface RequestOptions {
   readonly signal: AbortSignal;
   readonly timeoutMs: number;
-  /** The priority of pages of rows. Defaults to `low`. Logs and cuts always have the normal one. */
+}
+
+/** The options of a request for a page of rows. */
+export interface PageOptions extends RequestOptions {
+  /** Defaults to `low`. */
   readonly priority?: Priority | undefined;
 }
 
@@ -88,7 +92,7 @@ export class ClusterReader {
   /** Reads the rows from the name `from` on. `next` is where the next page starts, or null after the last one. */
   async page(
     scan: { partition: number; modulus?: number; from: string; valuesAfter: number; bytesMax: number },
-    { signal, timeoutMs, priority = 'low' }: RequestOptions,
+    { signal, timeoutMs, priority = 'low' }: PageOptions,
   ): Promise<{ rows: BackupRow[]; next: string | null }> {
     const { from, modulus = 0, ...fields } = scan;
     const spec = createSpec(

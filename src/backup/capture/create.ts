@@ -33,7 +33,13 @@ import {
   unfinishedName,
 } from '../files/index.ts';
 import { forEachPartition, pause, Throttle } from '../pacing/index.ts';
-import { type ClusterReader, clusterTimeOf, type LogPage, type RequestOptions } from './cluster-reader.ts';
+import {
+  type ClusterReader,
+  clusterTimeOf,
+  type LogPage,
+  type PageOptions,
+  type RequestOptions,
+} from './cluster-reader.ts';
 import { LogFollower } from './log-follower.ts';
 import { HistoryLostError, isRolledBackSince } from './log-position.ts';
 import { type CopyContext, PartitionCopy } from './partition-copy.ts';
@@ -54,7 +60,7 @@ export interface BackupProgress {
 }
 
 /** The options of `createBackup`. `timeoutMs` applies to each request. */
-export interface CreateOptions extends RequestOptions {
+export interface CreateOptions extends PageOptions {
   /** Copies everything again if the last full copy began before this time of the cluster's clock, in Unix ms. */
   readonly fullBefore?: number;
   /** Limits the bytes that the nodes read for the copy. */
@@ -233,7 +239,6 @@ class Attempt {
     const stop = new AbortController();
     const options = {
       timeoutMs: this.#options.timeoutMs,
-      priority: this.#options.priority,
       signal: AbortSignal.any([stop.signal, this.#options.signal]),
     };
     const { signal } = options;
@@ -280,13 +285,14 @@ class Attempt {
     // Those that an interrupted attempt has not reached come first, so that every attempt gets further.
     const copied = new Set(this.#base !== undefined && 'copied' in this.#base ? this.#base.copied : []);
     const order = [...this.#copies.keys()].sort((a, b) => Number(copied.has(a)) - Number(copied.has(b)));
+    const { priority } = this.#options;
     return forEachPartition(order, options.signal, async (partition, signal) => {
       try {
-        await this.#copies[partition]!.run({ ...options, signal });
+        await this.#copies[partition]!.run({ ...options, signal, priority });
       } catch (error) {
         if (!(error instanceof DamagedFileError)) throw error;
         this.#copies[partition] = this.#copyInFull(partition, error);
-        await this.#copies[partition].run({ ...options, signal });
+        await this.#copies[partition].run({ ...options, signal, priority });
       }
     });
   }

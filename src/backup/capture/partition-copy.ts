@@ -11,7 +11,7 @@ import type { Slice } from '../../common/partition-map.ts';
 import { type BackupRow, backupRowBytes, omitValue, packBackupRows } from '../../wire/protocol/index.ts';
 import { type Chunk, type Image, mergeRows, type Repository, readLayer } from '../files/index.ts';
 import type { Throttle } from '../pacing/index.ts';
-import type { ClusterReader, RequestOptions } from './cluster-reader.ts';
+import type { ClusterReader, PageOptions } from './cluster-reader.ts';
 import { SlicePages } from './slice-pages.ts';
 
 /** What the copies of all partitions share. */
@@ -86,7 +86,7 @@ export class PartitionCopy {
   }
 
   /** Copies the partition. Rejects with `DamagedFileError` if the keys of an older layer cannot be read. */
-  async run(options: RequestOptions): Promise<void> {
+  async run(options: PageOptions): Promise<void> {
     const { reader, repository, throttle } = this.#context;
     const old = new OldRows(repository, this.#base);
     const pages = new SlicePages(reader, throttle, this.#slice);

@@ -10,7 +10,7 @@ import { halvesOf, type Slice } from '../../common/partition-map.ts';
 import { type BackupRow, backupRowBytes } from '../../wire/protocol/index.ts';
 import { byName } from '../files/index.ts';
 import type { Throttle } from '../pacing/index.ts';
-import type { ClusterReader, RequestOptions } from './cluster-reader.ts';
+import type { ClusterReader, PageOptions } from './cluster-reader.ts';
 
 /** A throttled copy reads at least this many pages a second, so that it causes no bursts. */
 const PAGES_PER_SECOND_MIN = 16;
@@ -49,7 +49,7 @@ export class SlicePages {
   }
 
   /** Resolves with the next rows, which may be none. New pages omit the values of versions up to `valuesAfter`. */
-  async read(valuesAfter: number, options: RequestOptions): Promise<BackupRow[]> {
+  async read(valuesAfter: number, options: PageOptions): Promise<BackupRow[]> {
     // The loop also reaches the children that it adds.
     for (const owner of this.#owners)
       if (owner.next === this.#from) await this.#readPage(owner, valuesAfter, options);
@@ -60,7 +60,7 @@ export class SlicePages {
     return this.#owners.flatMap(({ rows }) => rows.splice(0, rows.findLastIndex(isDue) + 1)).sort(byName);
   }
 
-  async #readPage(owner: Owner, valuesAfter: number, options: RequestOptions): Promise<void> {
+  async #readPage(owner: Owner, valuesAfter: number, options: PageOptions): Promise<void> {
     const from = owner.next!;
     const bytesMax = Math.ceil(
       Math.min(SCAN_BYTES_MAX / this.#owners.length, this.#throttle.bytesPerSecond / PAGES_PER_SECOND_MIN),

@@ -258,9 +258,9 @@ export class Operation implements SequencedWrite, AnsweredOperation, Linked<Oper
       : hashBetween(record.out.bytes, record.keyAt, record.keyEnd);
   }
 
-  /** Restarts the timeout of bulk work, after a server has refused it with OVERLOADED. */
-  noteShed(now: number): void {
-    this.deadline = Math.max(this.deadline, this.bulkTimeout?.deadlineAfterRefusal(now) ?? 0);
+  /** Restarts the timeout of bulk work that a server has refused with OVERLOADED, from the latest time of its retry. */
+  noteShed(retryAt: number): void {
+    this.deadline = Math.max(this.deadline, this.bulkTimeout?.deadlineAfterRefusal(retryAt) ?? 0);
   }
 
   /** The state of the operation's retries, which is created on first use. */

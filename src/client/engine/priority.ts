@@ -36,7 +36,7 @@ export class BulkTimeout {
    * Returns the deadline after a refusal with OVERLOADED. It stays within the longest timeout that a caller may choose, for
    * which servers deduplicate retries.
    */
-  deadlineAfterRefusal(now: number): number {
-    return Math.min(now + this.#timeoutMs, this.#startedAt + REQUEST_TIMEOUT_MS_MAX);
+  deadlineAfterRefusal(retryAt: number): number {
+    return Math.min(retryAt + this.#timeoutMs, this.#startedAt + REQUEST_TIMEOUT_MS_MAX);
   }
 }

@@ -481,11 +481,12 @@ export class OperationRunner {
   }
 
   /** Restarts the timeout of bulk work that was shed, and of that which waits behind it in this client. */
-  #noteShed(operation: Operation, now: number): void {
-    operation.noteShed(now);
+  #noteShed(operation: Operation, { retryAfterMs = 0 }: RingkeepError, now: number): void {
+    const retryAt = now + retryAfterMs + this.#options.retry.backoffMsMax;
+    operation.noteShed(retryAt);
     if (now - this.#shedSweptAt < OVERLOADED_RETRY_AFTER_MS) return;
     this.#shedSweptAt = now;
-    for (const pending of [...this.#started, ...this.#backlog.waiting()]) pending.noteShed(now);
+    for (const pending of [...this.#started, ...this.#backlog.waiting()]) pending.noteShed(retryAt);
   }
 
   /** Retries, splits or fails an operation that has no attempt in flight. `address` has reported the error. */
@@ -494,7 +495,7 @@ export class OperationRunner {
     if (operation.coalescing !== null && this.#coalesced.trySplit(operation, error)) return;
     if (operation.isBulkWrite && this.#coalesced.tryProbe(operation, error)) return;
     const now = this.#clock.now();
-    if (error.code === 'OVERLOADED' && operation.bulkTimeout !== null) this.#noteShed(operation, now);
+    if (error.code === 'OVERLOADED' && operation.bulkTimeout !== null) this.#noteShed(operation, error, now);
     if (error.code === 'NO_QUORUM') this.#routes.suspectStaleTopology(now);
     if (error.code === 'DEADLINE_EXCEEDED') this.#routes.recordTimeout(now);
     if (error.code === 'ACK_NOT_REACHED' && operation.spec.kind !== 'transact')

@@ -43,6 +43,19 @@ function replyText(reply: Reply | undefined): string {
   return reply?.failure?.code ?? Buffer.from(reply?.value?.value ?? []).toString();
 }
 
+it('never lets a normal get wait for gets with a low priority, and merges those under their own priority', async () => {
+  const { n1 } = await start();
+  const client = router.client();
+  for (let id = 1; id <= KEY_IN_FLIGHT_MAX + 2; id += 1)
+    client.session.send(get(id, 0, { lowPriority: true }));
+  client.session.send(get(100, 0));
+  await sent(n1, KEY_IN_FLIGHT_MAX + 1);
+  const priorities = n1.requests().map(({ lowPriority }) => lowPriority === true);
+  expect(priorities.filter((isLow) => !isLow)).toHaveLength(1);
+  answer(n1, priorities.indexOf(true));
+  expect(await sent(n1, KEY_IN_FLIGHT_MAX + 2)).toMatchObject({ lowPriority: true, sharedReads: 1 });
+});
+
 it('forwards a few gets separately, and merges the others when one of those has ended', async () => {
   const { n1 } = await start();
   const [one, other] = [router.client(), router.client()];

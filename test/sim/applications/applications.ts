@@ -129,7 +129,8 @@ export class Applications {
   #connect(host: string, options: Partial<sdk.ConnectOptions>): sdk.RingkeepClient {
     // The model allows no acknowledged write to be lost.
     const ack = this.#cluster.shape.defaultLeader && ({ ack: 'quorum' } as const);
-    const db = this.#cluster.sdk.connect(host, { ...ack, ...options });
+    const priority = this.#cluster.world.chance(0.25) ? 'low' : 'normal';
+    const db = this.#cluster.sdk.connect(host, { ...ack, priority, ...options });
     this.#clients.push(db);
     return db;
   }

@@ -71,9 +71,17 @@ export class ObservedClient {
     this.#ranges = new RangeChecks(world, ghosts, checks);
     this.snapshots = new SnapshotChecks(world, checks);
     const mode = world.pick(['routed', 'direct'] as const);
+    const priority = world.chance(0.25) ? 'low' : 'normal';
     this.db = cluster.sdk.connect(
       id,
-      { mode, codec: 'bytes', ack: 'quorum', requestTimeoutMs: workload.timeoutMs, connectTimeoutMs: 500 },
+      {
+        mode,
+        priority,
+        codec: 'bytes',
+        ack: 'quorum',
+        requestTimeoutMs: workload.timeoutMs,
+        connectTimeoutMs: 500,
+      },
       intercept(world, (request, clientId) => this.#onRequest(request, clientId)),
     );
   }

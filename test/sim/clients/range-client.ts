@@ -7,6 +7,7 @@ import type { ScanPage } from '../../../src/client/calls/results.ts';
 import { createSpec } from '../../../src/client/calls/specs.ts';
 import { ClientReporter } from '../../../src/client/engine/events.ts';
 import { Operation } from '../../../src/client/engine/operation.ts';
+import { yields } from '../../../src/client/engine/priority.ts';
 import { RETRY_DEFAULTS } from '../../../src/client/engine/retry-policy.ts';
 import { OperationRunner } from '../../../src/client/engine/runner.ts';
 import { asPage } from '../../../src/client/features/scan.ts';
@@ -99,6 +100,7 @@ export class RangeClient {
       ...createSpec(spec.kind, spec.resultOf, '', NO_BYTES, deadline),
       ...spec,
     });
+    operation.isLowPriority = yields(operation.spec, world.chance(0.25) ? 'low' : 'normal');
     const end = (result: T | null, error: RingkeepError | null): void => {
       this.open -= 1;
       done(result, error);

@@ -281,7 +281,7 @@ export class SimClient implements WorkloadClient {
       attempt: pending.attempt,
       ack: ackOf(pending.operation, this.deps.workload),
       traceParent: '',
-      lowPriority: id % 4 === 0,
+      lowPriority: this.deps.world.chance(0.25),
       condition,
       operation: kind,
       idempotencyKey: Buffer.from(once),

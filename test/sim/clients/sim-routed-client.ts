@@ -155,6 +155,7 @@ export class SimRoutedClient implements WorkloadClient {
       signal: null,
     };
     const call = new Call(toPlain(ordinary) ?? ordinary);
+    call.isLowPriority = world.chance(0.25);
     call.resolve = () => {};
     // Under which id it went where it has not counted.
     const startOver = call.restartAtHome.bind(call);
