@@ -3,12 +3,13 @@ import { describe, expect, it } from 'vitest';
 import { ScriptedNetwork, ScriptedServer, StoreModel } from '../../../test/support/doubles/client-network.ts';
 import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
 import { clientFor } from '../../../test/support/fixtures/client-fixtures.ts';
+import { REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
 import { PRIORITY_PROTOCOL } from '../../common/protocol-versions.ts';
 import type { Request } from '../../wire/protocol/index.ts';
 import { Keyspace } from '../api/keyspace.ts';
 import { createSpec, throwUnexpectedReply } from '../calls/index.ts';
 import { withPriority } from '../features/index.ts';
-import { type Priority, yields } from './priority.ts';
+import { BulkTimeout, type Priority, yields } from './priority.ts';
 
 useAutoAdvancingTime();
 
@@ -79,4 +80,10 @@ describe('the priority of a client', () => {
     ];
     expect(specs.map((spec) => yields(spec, 'low'))).toEqual([false, false, false, false, true, true]);
   });
+});
+
+it('restarts the timeout of bulk work with each refusal, up to the longest timeout', () => {
+  const timeout = new BulkTimeout(100, 1_100);
+  expect(timeout.deadlineAfterRefusal(5_000)).toBe(6_000);
+  expect(timeout.deadlineAfterRefusal(REQUEST_TIMEOUT_MS_MAX)).toBe(100 + REQUEST_TIMEOUT_MS_MAX);
 });

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import type { RingkeepClient } from '../../../src/client/index.ts';
-import { REQUEST_TIMEOUT_MS_MAX, SESSION_SEQUENCES_MAX } from '../../../src/common/limits.ts';
+import { SESSION_SEQUENCES_MAX } from '../../../src/common/limits.ts';
 import { numbers } from '../../support/consumers.ts';
 import { refusal } from '../../support/doubles/client-network.ts';
 import { simulateSdk } from '../sdk-test.ts';
@@ -67,14 +67,12 @@ describe('clear', () => {
       expect(await outlast(overload, clearing)).toBe(1);
     }));
 
-  it('keeps an explicit timeout, and gives up in the end without one', () =>
+  it('keeps an explicit timeout', () =>
     run(async (db, overload) => {
       overload.sheds = 'scan';
       const startedAt = performance.now();
       await expect(db.clear('', { timeoutMs: 300 })).rejects.toMatchObject({ code: 'OVERLOADED' });
       expect(performance.now() - startedAt).toBeLessThan(TIMEOUT_MS);
-      await expect(db.clear('', {})).rejects.toMatchObject({ code: 'OVERLOADED' });
-      expect(performance.now() - startedAt).toBeLessThan(REQUEST_TIMEOUT_MS_MAX + TIMEOUT_MS);
     }));
 });
 
