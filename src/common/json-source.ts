@@ -3,6 +3,7 @@
  * text instead. All functions except `parseJson` and `isJson` require valid JSON.
  */
 import { RingkeepError } from './errors.ts';
+import { endOfString } from './json-extent.ts';
 
 /** Parses JSON text. Returns undefined if the text is not valid JSON. */
 export function parseJson(text: string): unknown {
@@ -16,17 +17,6 @@ export function parseJson(text: string): unknown {
 /** Returns true if `text` is exactly one JSON value. */
 export function isJson(text: string): boolean {
   return parseJson(text) !== undefined;
-}
-
-/** Returns the index just past the closing quote of the JSON string that starts at `from`. */
-function endOfString(text: string, from: number): number {
-  let at = from;
-  for (;;) {
-    at = text.indexOf('"', at + 1);
-    let backslashes = 0;
-    while (text[at - 1 - backslashes] === '\\') backslashes++;
-    if (backslashes % 2 === 0) return at + 1;
-  }
 }
 
 function mapOutsideStrings(text: string, change: (part: string) => string): string {
@@ -93,11 +83,15 @@ export function elementSources(text: string): string[] {
   return sources[0] === '' ? [] : sources;
 }
 
+/** A number literal without a match is a safe integer or an ordinary double. */
+const LONG_NUMBER = /\d{16}|\d[eE]/;
+
 /**
  * Returns true if a number literal must be represented as a bigint. Throws if it fits neither a 64-bit
  * integer nor a double.
  */
 function needsBigInt(digits: string): boolean {
+  if (!LONG_NUMBER.test(digits)) return false;
   const number = Number(digits);
   if (/[.e]/i.test(digits)) {
     if (Number.isFinite(number) && (number !== 0 || !/^[-0.]*[1-9]/.test(digits))) return false;
@@ -110,22 +104,40 @@ function needsBigInt(digits: string): boolean {
   throw new RingkeepError('INVALID_ARGUMENT', text);
 }
 
+/** Replaces the strings in a parsed value, without recursion. */
+function replaceStrings(root: unknown, replace: (text: string) => unknown): unknown {
+  const holder = [root];
+  const pending: object[] = [holder];
+  while (pending.length > 0) {
+    const parent = pending.pop() as Record<string | number, unknown>;
+    for (const name of Array.isArray(parent) ? parent.keys() : Object.keys(parent)) {
+      const part = parent[name];
+      if (typeof part === 'string') parent[name] = replace(part);
+      else if (typeof part === 'object' && part !== null) pending.push(part);
+    }
+  }
+  return holder[0];
+}
+
 /**
  * Parses JSON, returning integers beyond 2^53 as bigints and fractions as doubles. `revive` can replace each
  * parsed value, like the reviver of `JSON.parse`.
- * @throws RingkeepError INVALID_ARGUMENT if a number exceeds 64 bits, or the nesting overflows the stack
+ * @throws RingkeepError INVALID_ARGUMENT if a number exceeds 64 bits, or if `revive` is given and the nesting
+ * overflows the stack
  */
-export function parseExact(text: string, revive = (part: unknown) => part): unknown {
+export function parseExact(text: string, revive?: (part: unknown) => unknown): unknown {
+  if (revive === undefined && !LONG_NUMBER.test(text)) return JSON.parse(text);
   // Big integers pass through `JSON.parse` as strings that start with this unique prefix.
   const bigIntMarker = crypto.randomUUID();
   const quoted = replaceNumbers(text, (digits) =>
     needsBigInt(digits) ? `"${bigIntMarker}${digits}"` : digits,
   );
+  const restore = (part: string): unknown =>
+    part.startsWith(bigIntMarker) ? BigInt(part.slice(bigIntMarker.length)) : part;
+  if (revive === undefined) return replaceStrings(JSON.parse(quoted), restore);
   try {
     return JSON.parse(quoted, (_, part: unknown) =>
-      typeof part === 'string' && part.startsWith(bigIntMarker)
-        ? BigInt(part.slice(bigIntMarker.length))
-        : revive(part),
+      typeof part === 'string' && part.startsWith(bigIntMarker) ? restore(part) : revive(part),
     );
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;

@@ -19,6 +19,11 @@ export const KEYSPACE_BYTES_MAX = 64;
 export const VALUE_BYTES_MAX = 1024 * 1024;
 export const VALUE_BYTES_CEILING = 8 * 1024 * 1024;
 /**
+ * Maximum number of levels of arrays and objects in a value of the codecs `json` and `msgpack`. It is above what a
+ * recursive encoder or decoder reaches with the default stack of Node.js. A deeper value gets INVALID_ARGUMENT.
+ */
+export const VALUE_NESTING_MAX = 16_384;
+/**
  * Maximum number of operations in a batch, and maximum total bytes of its keys and values, inclusive. The
  * batch's log entry must fit into one message.
  */
@@ -864,6 +869,13 @@ export const GATEWAY_HEADER_BYTES_MAX = 64 * 1024;
  * gets 413.
  */
 export const GATEWAY_BATCH_BYTES_MAX = 12 * 1024 * 1024;
+/**
+ * Maximum number of strings, commas, arrays and objects in a JSON body outside its values. The largest transaction has a
+ * fraction of it. A body with more gets 413.
+ */
+export const GATEWAY_ENVELOPE_ITEMS_MAX = 131_072;
+/** The gateway itself checks the rights and sizes of a body above this size, before it converts the values. */
+export const GATEWAY_UNCHECKED_BYTES_MAX = 16 * 1024;
 /** Maximum size of a JSON body that holds no values, such as a login. A larger one gets 413. */
 export const GATEWAY_JSON_BYTES_MAX = 16 * 1024;
 /**
@@ -893,13 +905,24 @@ export const GATEWAY_KEEP_ALIVE_MS = 75_000;
  * 503.
  */
 export const GATEWAY_PIPELINED_MAX = 32;
-/** Maximum number of open HTTP connections. Further ones are closed. */
-export const GATEWAY_CONNECTIONS_MAX = 4_096;
 /**
- * The default `--streams-max`: the open event streams, of watches and live figures. Each watch takes one of a
- * router's SERVER_STREAMS_MAX streams. In a secure cluster, one user may have half of them. Further ones get 503.
+ * Maximum number of open HTTP connections, or fewer if the limit on open files requires it. Further ones are closed. Event
+ * streams and waits for messages get 503 once seven eighths are in use, which leaves the rest to other requests.
  */
-export const GATEWAY_STREAMS_MAX = 128;
+export const GATEWAY_CONNECTIONS_MAX = 32_768;
+/**
+ * The default `--streams-max`: the open event streams, of watches and live figures. Each takes a connection and memory,
+ * but the idle watches of one credential share their requests to the cluster. In a secure cluster, one user may have half
+ * of them. Further ones get 503. The default is lower if they would take more than three quarters of the gateway's memory.
+ */
+export const GATEWAY_STREAMS_MAX = 20_480;
+/** The memory that this default assumes for each stream. It is that of an idle watch over 12 partitions. */
+export const GATEWAY_STREAM_BYTES = 72 * 1024;
+/**
+ * Maximum number of those streams that carry live figures, each of which asks the cluster every second. One user may have
+ * half of them. Further ones get 503.
+ */
+export const GATEWAY_LIVE_STREAMS_MAX = 1_024;
 /**
  * The default `--clients-max`: the pooled clients, one per credential. Each takes one of a router's streams. One
  * user may have half of them. Further credentials get 503.
@@ -927,15 +950,14 @@ export const GATEWAY_PAGE_QUEUES_MAX = 50;
  * Maximum number of requests that receive messages at a time. They leave most connections to other requests. One
  * user may have half of them. Further ones get 503.
  */
-export const GATEWAY_RECEIVES_MAX = 1_024;
+export const GATEWAY_RECEIVES_MAX = 4_096;
 /**
- * Maximum number of queues that a gateway receives from at a time, counted once for each credential. Each takes
- * QUEUE_SHARDS long polls, and together they must stay below the WATCHES_WAITING_MAX of a single node. One user
- * may have half of them. An idle one is dropped to make room, and otherwise the request gets 503. Beyond 20 queues
- * of one credential, idle ones cost more.
+ * Maximum number of queues that a gateway receives from at a time, counted once for each credential. Each takes memory
+ * for its QUEUE_SHARDS shards, but the idle queues of one credential share their requests to the cluster. One user may
+ * have half of them. An idle one is dropped to make room, and otherwise the request gets 503.
  */
-export const GATEWAY_RECEIVERS_MAX = 64;
-/** A queue's long polls continue for this long after a request, so that the next request need not start them again. */
+export const GATEWAY_RECEIVERS_MAX = 2_048;
+/** A gateway follows a queue for this long after a request, so that the next request need not start again. */
 export const GATEWAY_RECEIVER_IDLE_MS = 30_000;
 /** The most messages that one HTTP request receives. Their values are in memory together. */
 export const RECEIVE_MESSAGES_MAX = 32;

@@ -5,8 +5,10 @@
  */
 import type { RequestListener } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
+import { getHeapStatistics } from 'node:v8';
 import { RingkeepError } from '../common/errors.ts';
-import { GATEWAY_CLIENTS_MAX, GATEWAY_DRAIN_MS, GATEWAY_STREAMS_MAX } from '../common/limits.ts';
+import { GATEWAY_CLIENTS_MAX, GATEWAY_DRAIN_MS, GATEWAY_LIVE_STREAMS_MAX } from '../common/limits.ts';
+import { openFilesLimit } from '../disk/host-report.ts';
 import { exposeCertificate } from '../wire/auth/index.ts';
 import {
   type Address,
@@ -18,7 +20,15 @@ import {
 } from '../wire/dial/index.ts';
 import { createApp, createMonitoringApp } from './app.ts';
 import { ClientPool } from './clients/index.ts';
-import { BodyBudget, ReceiveSlots, StreamSlots } from './http/index.ts';
+import {
+  BodyBudget,
+  ConversionTurns,
+  checkRoomToWait,
+  connectionsMaxFor,
+  ReceiveSlots,
+  StreamSlots,
+  streamsMaxFor,
+} from './http/index.ts';
 import { type Listener, listen } from './listener.ts';
 import { GatewayMetrics } from './metrics.ts';
 import { checkProxy, type GatewayOptions, normalizeHost, normalizeOrigin } from './options.ts';
@@ -53,6 +63,14 @@ function parseListen(listen: string, { insecure }: GatewayOptions, isClusterSecu
   );
 }
 
+/** Returns the limit of the heap, or that of the container if it is lower. */
+function usableMemoryBytes(): number {
+  return Math.min(
+    getHeapStatistics().heap_size_limit,
+    process.constrainedMemory() || Number.POSITIVE_INFINITY,
+  );
+}
+
 /** Returns a listener that loads the real one at the first request, and calls `fail` if that fails. */
 function loadOnDemand(load: () => Promise<RequestListener>, fail: (error: Error) => void): RequestListener {
   let app: RequestListener | undefined;
@@ -81,7 +99,8 @@ export async function startGateway(options: GatewayOptions): Promise<RunningGate
     options.httpListen === undefined ? null : parseListen(options.httpListen, options, isSecure);
   const proxies = (options.trustProxy ?? []).map(checkProxy);
   const isLocal = isLoopback(address.host) && proxies.length === 0;
-  const { drainMs = isLocal ? 0 : GATEWAY_DRAIN_MS, streamsMax = GATEWAY_STREAMS_MAX } = options;
+  const { drainMs = isLocal ? 0 : GATEWAY_DRAIN_MS, streamsMax = streamsMaxFor(usableMemoryBytes()) } =
+    options;
   const tls = loadServerTls(options, isSecure);
   const monitoringTls = isSecure && monitoringAddress !== null ? loadMonitoringTls(options) : null;
   const origins = {
@@ -92,6 +111,7 @@ export async function startGateway(options: GatewayOptions): Promise<RunningGate
   const access = { endpoints, mode, zone, context: isSecure ? loadClusterTls(options) : null };
   const pool = new ClientPool(access, options.clientsMax ?? GATEWAY_CLIENTS_MAX);
   const streams = new StreamSlots(streamsMax);
+  const connectionsMax = connectionsMaxFor(openFilesLimit());
   const receives = new ReceiveSlots();
   const up = options.up === undefined ? null : createUpRelay(options.up);
   let [listener, monitoring]: (Listener | undefined)[] = [];
@@ -112,8 +132,11 @@ export async function startGateway(options: GatewayOptions): Promise<RunningGate
   const context = {
     pool,
     streams,
+    liveStreams: new StreamSlots(GATEWAY_LIVE_STREAMS_MAX, 'this is the limit for live figures'),
     receives,
+    checkRoomToWait: () => checkRoomToWait(listener?.connections() ?? 0, connectionsMax),
     bodies: new BodyBudget(),
+    conversions: new ConversionTurns(),
     up,
     log,
     tracer,
@@ -145,15 +168,21 @@ export async function startGateway(options: GatewayOptions): Promise<RunningGate
       address,
       tls,
       options.lazy ? loadOnDemand(load, fail) : await load(),
+      connectionsMax,
       options.keepAliveMs,
     );
     if (monitoringAddress !== null)
-      monitoring = await listen(monitoringAddress, monitoringTls, await createMonitoringApp(context));
+      monitoring = await listen(
+        monitoringAddress,
+        monitoringTls,
+        await createMonitoringApp(context),
+        connectionsMax,
+      );
   } catch (error) {
     await stop(0);
     throw error;
   }
   const [url, monitoringUrl] = [listener.url, monitoring?.url ?? null];
-  log.info('gateway_started', { url, monitoringUrl, routers: endpoints });
+  log.info('gateway_started', { url, monitoringUrl, routers: endpoints, connectionsMax, streamsMax });
   return { id, address: listener.address, url, monitoringUrl, failed, drain, stop };
 }

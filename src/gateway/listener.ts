@@ -11,7 +11,6 @@ import { createServer as createSecureServer, type Server as SecureServer } from 
 import type { AddressInfo, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import {
-  GATEWAY_CONNECTIONS_MAX,
   GATEWAY_HEADER_BYTES_MAX,
   GATEWAY_HEADERS_TIMEOUT_MS,
   GATEWAY_KEEP_ALIVE_MS,
@@ -24,6 +23,8 @@ import { invalid, Problem, rawProblemResponse, writeProblem } from './http/index
 import type { ServerTls } from './tls.ts';
 
 const RELOAD_MS = 2_000;
+/** The connections that may wait to be accepted. All streams of a stopped gateway reconnect within a second. */
+const BACKLOG = 4_096;
 /** The first byte of a TLS handshake. */
 const TLS_HANDSHAKE = 0x16;
 const LIMITS = {
@@ -142,6 +143,7 @@ export async function listen(
   address: Address,
   tls: ServerTls | null,
   onRequest: RequestListener,
+  connectionsMax: number,
   keepAliveMs = GATEWAY_KEEP_ALIVE_MS,
 ): Promise<Listener> {
   const connections = new Connections();
@@ -152,12 +154,14 @@ export async function listen(
   server.on('checkExpectation', (_request, response) =>
     writeProblem(response, new Problem(417, 'INVALID_ARGUMENT', 'the header Expect must be 100-continue')),
   );
-  server.maxConnections = GATEWAY_CONNECTIONS_MAX;
+  server.maxConnections = connectionsMax;
   connections.track(server.on('clientError', onClientError));
-  await once(server.listen(address), 'listening').catch((error: NodeJS.ErrnoException) => {
-    server.close();
-    throw listenError(address, error.code, error);
-  });
+  await once(server.listen({ ...address, backlog: BACKLOG }), 'listening').catch(
+    (error: NodeJS.ErrnoException) => {
+      server.close();
+      throw listenError(address, error.code, error);
+    },
+  );
   const bound = formatAddress({ ...address, port: (server.address() as AddressInfo).port });
   return {
     address: bound,

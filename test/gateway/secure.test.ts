@@ -229,3 +229,44 @@ it('accepts the names in its certificate, follows a renewal, and explains plain 
     detail: expect.stringContaining('https://'),
   });
 });
+
+it('checks the right to a large value before it parses it, and sees a new grant at once', async () => {
+  const { cluster, http } = await start();
+  const { headers } = bearer(await cluster.user('ada', CART));
+  const invalidJson = `[${'1,'.repeat(10_000)}?]`;
+  const statusOf = async (method: string, path: string, body: string): Promise<number> =>
+    (
+      await http.send(method, `/v1/${path}`, {
+        body,
+        headers: { ...headers, 'content-type': 'application/json' },
+      })
+    ).status;
+  const transaction = (fields: string): Promise<number> =>
+    statusOf('POST', 'transaction', `{"operations":[{"type":"put",${fields},"value":${invalidJson}}]}`);
+  expect([
+    await statusOf('PUT', 'keys/other', invalidJson),
+    await statusOf('PUT', 'shared/carts/keys/cart:1', invalidJson),
+    await statusOf('POST', 'queues/jobs/messages', invalidJson),
+    await statusOf('PUT', 'queues/jobs/schedules/daily', `{"cron":"0 6 * * *","value":${invalidJson}}`),
+    await transaction('"key":"cart:1","keyspace":"other"'),
+    await transaction('"key":"cart:1"'),
+  ]).toEqual([403, 403, 403, 403, 403, 400]);
+  await cluster.accessCommand({ order: 'grantRole', name: 'ada', role: 'admin' });
+  expect(await statusOf('PUT', 'keys/other', invalidJson.replace('?', '1'))).toBe(200);
+});
+
+it("serves one credential's watches with one client, and ends them all when it is revoked", async () => {
+  const { cluster, http } = await start();
+  const [ada, bob] = [bearer(await cluster.user('ada', CART)), bearer(await cluster.user('bob', CART))];
+  const streams = await Promise.all(
+    Array.from({ length: 150 }, () => http.events('/v1/watch?prefix=cart:', ada)),
+  );
+  const nextEvents = async () =>
+    new Set(await Promise.all(streams.map(async ({ next }) => (await next())?.event)));
+  expect(await nextEvents()).toEqual(new Set(['ready']));
+  await http.send('PUT', '/v1/keys/cart:1', { ...bob, json: 1 });
+  expect(await nextEvents()).toEqual(new Set(['message']));
+  await cluster.accessCommand({ order: 'removeUser', name: 'ada' });
+  await http.send('PUT', '/v1/keys/cart:2', { ...bob, json: 1 });
+  expect(await nextEvents()).toEqual(new Set(['problem']));
+});

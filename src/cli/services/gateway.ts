@@ -2,6 +2,7 @@
 import { type Command, Option } from 'commander';
 import {
   GATEWAY_CLIENTS_MAX,
+  GATEWAY_CONNECTIONS_MAX,
   GATEWAY_DRAIN_MS,
   GATEWAY_KEEP_ALIVE_MS,
   GATEWAY_PORT,
@@ -104,9 +105,8 @@ export function addGatewayCommand(program: Command, setStatus: SetStatus): void 
     .option('--clients-max <n>', 'credentials that are served at a time', streamCount, GATEWAY_CLIENTS_MAX)
     .option(
       '--streams-max <n>',
-      'event streams, such as watches, that may be open',
-      streamCount,
-      GATEWAY_STREAMS_MAX,
+      `event streams, such as watches, that may be open; default: ${GATEWAY_STREAMS_MAX}, or fewer with little memory`,
+      integerParser(1, GATEWAY_CONNECTIONS_MAX),
     )
     .addOption(new Option('--lazy').hideHelp())
     .addOption(new Option('--playground').hideHelp());

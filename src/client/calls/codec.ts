@@ -24,6 +24,7 @@ import { assert, RingkeepError } from '../../common/errors.ts';
 import { KEY_BYTES_MAX, KEY_BYTES_MIN } from '../../common/limits.ts';
 import { CODEC_COUNTER, narrowBigInt, parseCounter } from '../../common/text.ts';
 import { createUnpack } from './byte-order-marks.ts';
+import { isStackOverflow, packDeep, stringifyDeep, unpackDeep } from './deep-values.ts';
 import { builtInClassOf, invalid } from './invalid.ts';
 import { warnProcessOnce } from './process-warnings.ts';
 import { copyBytes, isBytesOrDate, isForeign, isPlain, toOwnRealm } from './realms.ts';
@@ -298,6 +299,42 @@ function pack(value: unknown): Uint8Array {
   }
 }
 
+/** Packs a part of a deeply nested value. The path of a violation would be too long to show. */
+function packScalar(value: unknown): Uint8Array {
+  const violation = findViolation(value, { anotherRealm: false });
+  if (violation !== null) throw encodeError('msgpack', `${violation.description} cannot be stored`);
+  return Buffer.from(pack(value));
+}
+
+function packAtAnyDepth(value: unknown): Uint8Array {
+  try {
+    return pack(value);
+  } catch (error) {
+    if (!isStackOverflow(error)) throw error;
+    return packDeep(value, packScalar);
+  }
+}
+
+function unpackAtAnyDepth(bytes: Uint8Array): unknown {
+  try {
+    return unpack(bytes);
+  } catch (error) {
+    if (!isStackOverflow(error)) throw error;
+    return unpackDeep(bytes, unpack);
+  }
+}
+
+function stringifyAtAnyDepth(value: unknown): string | undefined {
+  try {
+    const text: string | undefined = value instanceof JsonText ? value.text : JSON.stringify(value);
+    if (text?.includes('{}')) checkLossInJson(value);
+    return text;
+  } catch (error) {
+    if (!isStackOverflow(error)) throw error;
+    return stringifyDeep(value);
+  }
+}
+
 /** Makes msgpackr drop its last input and its output buffer, which grows to four times a value and never shrinks. */
 function releaseBuffersSoon(): void {
   if (isReleasing) return;
@@ -312,9 +349,8 @@ function releaseBuffersSoon(): void {
 function encodeStructure(codec: 'json' | 'msgpack', value: unknown): Content {
   let text: string | undefined;
   try {
-    if (codec === 'msgpack') return pack(value);
-    text = value instanceof JsonText ? value.text : JSON.stringify(value);
-    if (text?.includes('{}')) checkLossInJson(value);
+    if (codec === 'msgpack') return packAtAnyDepth(value);
+    text = stringifyAtAnyDepth(value);
   } catch (cause) {
     if (cause instanceof RingkeepError) throw cause;
     throw encodeError(codec, 'the value cannot be encoded', cause);
@@ -350,9 +386,10 @@ export function decodeValue(tag: number, bytes: Uint8Array): unknown {
         return JSON.parse(utf8.decode(bytes)) as unknown;
       case CODEC_TAGS.msgpack:
         if (bytes.length > LARGE_BYTES) releaseBuffersSoon();
-        return unpack(bytes);
+        return unpackAtAnyDepth(bytes);
     }
   } catch (cause) {
+    if (cause instanceof RingkeepError && tag === CODEC_TAGS.msgpack) throw cause;
     throw invalid(`the stored value cannot be decoded with codec ${tag}`, cause);
   }
   throw invalid(`the value was stored with codec ${tag}, which this client does not support`);

@@ -8,7 +8,8 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { replaceNumbers } from '../../common/json-source.ts';
 import { textOf, toJson } from '../../common/text.ts';
-import { CODEC_TAGS, decodeValue } from './codec.ts';
+import { CODEC_TAGS, decodeValue, encodeValue } from './codec.ts';
+import { formatDeep, isStackOverflow } from './deep-values.ts';
 import type { StoredEntry } from './results.ts';
 
 /** The two printable forms of a stored value. */
@@ -29,7 +30,7 @@ export interface FormattedValue {
 function compact(json: string): string {
   const numbers: string[] = [];
   const parsed = JSON.parse(replaceNumbers(json, (number) => `${numbers.push(number) - 1}`));
-  return replaceNumbers(JSON.stringify(parsed), (index) => numbers[Number(index)]!);
+  return replaceNumbers(encodeValue('json', parsed).toString(), (index) => numbers[Number(index)]!);
 }
 
 function isNonFinite(value: unknown): boolean {
@@ -38,7 +39,7 @@ function isNonFinite(value: unknown): boolean {
 
 function jsonOf(value: unknown): string {
   if (isNonFinite(value)) return `{"$number":"${value}"}`;
-  if (Object.is(value, -0)) return '-0';
+  if (typeof value === 'number') return Object.is(value, -0) ? '-0' : `${value}`;
   if (value instanceof Date) return Number.isNaN(value.getTime()) ? '{"$date":"invalid"}' : toJson(value);
   if (Array.isArray(value)) return `[${value.map(jsonOf).join(',')}]`;
   if (value === null || typeof value !== 'object' || value instanceof Uint8Array) return toJson(value);
@@ -46,11 +47,21 @@ function jsonOf(value: unknown): string {
   return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${jsonOf(field)}`).join(',')}}`;
 }
 
+function jsonAtAnyDepth(value: unknown): string {
+  try {
+    return jsonOf(value);
+  } catch (error) {
+    // `toJson` reports a stack overflow as the cause of its own error.
+    if (!isStackOverflow(error) && !isStackOverflow((error as Error).cause)) throw error;
+    return formatDeep(value, jsonOf);
+  }
+}
+
 /** Returns the printable forms of a stored value. */
 export function formatValue({ codec, value: bytes }: Pick<StoredEntry, 'codec' | 'value'>): FormattedValue {
   try {
     const value = decodeValue(codec, bytes);
-    const json = codec === CODEC_TAGS.json ? compact(textOf(bytes)!) : jsonOf(value);
+    const json = codec === CODEC_TAGS.json ? compact(textOf(bytes)!) : jsonAtAnyDepth(value);
     // A string with a lone surrogate cannot be encoded as UTF-8, so it is printed as JSON, which escapes the
     // surrogate.
     if (value instanceof Uint8Array || (typeof value === 'string' && !/\p{Surrogate}/u.test(value)))

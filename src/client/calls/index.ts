@@ -39,6 +39,7 @@ export {
   isIntegerIn,
   isRecord,
 } from './invalid.ts';
+export { endOfToken, itemsAfter } from './msgpack-tokens.ts';
 export {
   type AnsweredOperation,
   type OperationSpec,

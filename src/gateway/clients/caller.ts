@@ -5,7 +5,7 @@
  */
 
 import type { SecureContext } from 'node:tls';
-import type { Identity, PolicyRequest, PolicyResponse } from '../../access/policy/index.ts';
+import { type Identity, type PolicyRequest, type PolicyResponse, Rights } from '../../access/policy/index.ts';
 import { RouterList } from '../../admin/survey/index.ts';
 import { createClient, Keyspace, type RingkeepClient } from '../../client/api/index.ts';
 import { REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
@@ -33,35 +33,34 @@ export class Caller {
   readonly defaultKeyspace: Keyspace;
   /** The caller's user name. Empty in an open cluster, and until `identify` has succeeded. */
   user = '';
-  readonly #access: ClusterAccess;
+  /** The rights that `identify` last learned. Null in an open cluster, or if the router is too old to tell. */
+  rights: Rights | null = null;
+  /** True if the cluster has denied a request since then, so that `rights` may allow too much. */
+  areRightsStale = false;
   readonly #connector: Connector;
   readonly #routers: RouterList;
 
   /** `forwardedFor` is the address of the HTTP client that presented `authorization` first. */
   constructor(access: ClusterAccess, authorization: string, forwardedFor: string) {
-    const { context } = access;
-    this.#access = access;
-    this.#routers = new RouterList(access.endpoints);
+    const { context, endpoints, mode, zone } = access;
+    this.#routers = new RouterList(endpoints);
     this.#connector =
       context === null
         ? grpcConnector
         : createConnector({ context, authorization: async () => authorization, forwardedFor });
-    this.db = this.createClient();
-    this.defaultKeyspace = new Keyspace(this.db.context);
-  }
-
-  /** Creates a further client with this caller's credential. Whoever calls this must close it. */
-  createClient(): RingkeepClient {
-    const { endpoints, mode, zone } = this.#access;
     // HTTP callers get a 429 and wait themselves.
     const options = { endpoints, mode, zone, retry: { rateLimited: false } };
-    return createClient(this.#connector, options, {}, this.#connector.createPollingCaller());
+    this.db = createClient(this.#connector, options, {}, this.#connector.createPollingCaller());
+    this.defaultKeyspace = new Keyspace(this.db.context);
   }
 
   /** Asks a secure cluster who the caller is. Rejects with RingkeepError, such as UNAUTHENTICATED. */
   async identify(): Promise<Identity> {
     const identity = await this.sendPolicyRequest({ order: 'whoami' });
     this.user = identity.user;
+    const { grants } = identity;
+    this.rights = grants === undefined ? null : new Rights([{ name: identity.user, grants }]);
+    this.areRightsStale = false;
     return identity;
   }
 

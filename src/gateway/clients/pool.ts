@@ -2,7 +2,7 @@
  * Keeps one client for each credential that callers present, within a limit.
  * INVARIANT: a credential enters the pool only after the cluster has accepted it, so wrong credentials evict nobody.
  * INVARIANT: a client is closed only while no request is using it.
- * INVARIANT: the pool decides no rights. The cluster checks every call, so a revocation applies at once.
+ * INVARIANT: the pool grants no rights. The cluster checks every call, so a revocation applies at once.
  */
 
 import { RingkeepError } from '../../common/errors.ts';

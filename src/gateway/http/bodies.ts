@@ -40,10 +40,10 @@ export function bodyText(body: Buffer): string {
 }
 
 /**
- * Parses the text of a JSON body.
+ * Parses the text of a JSON body, or a part of it. An error has a position only if the text `isWhole`.
  * @throws Problem if it is not exactly one JSON value
  */
-export function parseJsonBody(text: string): unknown {
+export function parseJsonBody(text: string, isWhole = true): unknown {
   try {
     return JSON.parse(text);
   } catch (error) {
@@ -52,7 +52,7 @@ export function parseJsonBody(text: string): unknown {
     if (text.includes('\0'))
       throw invalid('the JSON contains zero bytes; if it is UTF-16, convert it to UTF-8');
     // V8's message may quote the body, which may hold a password.
-    const position = /at position (\d+)/.exec((error as Error).message)?.[1];
+    const position = isWhole ? /at position (\d+)/.exec((error as Error).message)?.[1] : undefined;
     throw invalid(`the body is not valid JSON${position === undefined ? '' : ` at position ${position}`}`);
   }
 }

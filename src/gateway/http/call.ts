@@ -5,6 +5,7 @@ import { assert } from '../../common/errors.ts';
 import { GATEWAY_JSON_BYTES_MAX } from '../../common/limits.ts';
 import { isTraceParent } from '../../common/trace-parent.ts';
 import type { Caller } from '../clients/index.ts';
+import type { DetachedValue } from './envelope.ts';
 import type { Call, GatewayContext } from './operation.ts';
 import { invalid } from './problems.ts';
 import { bytesOfUrlText, decodeUrlText, strayPercentProblem } from './url-text.ts';
@@ -16,6 +17,7 @@ export class RequestCall implements Call {
   readonly context: GatewayContext;
   body: unknown;
   source = '';
+  values: readonly DetachedValue[] | null = null;
   /** The caller, or null until the request is authenticated. */
   authenticated: Caller | null;
   traceParent: string;

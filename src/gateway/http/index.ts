@@ -4,7 +4,10 @@ export { type Schema, schema } from '../schemas/index.ts';
 export { refuseDivertedUrl } from './altered-url.ts';
 export { BodyBudget, bodyText, parseJsonBody } from './bodies.ts';
 export { callerAddress, createProxyCheck } from './caller-address.ts';
+export { checkRoomToWait, connectionsMaxFor } from './connection-room.ts';
+export { ConversionTurns } from './conversion-turns.ts';
 export { ENCODING } from './endpoints.ts';
+export type { DetachedValue } from './envelope.ts';
 export { drain, eventStreamOf, isEventSource, streamEvents } from './event-stream.ts';
 export { codecOfType, MSGPACK_TYPES } from './media-types.ts';
 export { createOpenApi, PROBLEM_STATUSES } from './openapi.ts';
@@ -22,6 +25,6 @@ export { invalid, Problem, problemOf, rawProblemResponse, sendProblem, writeProb
 export { ReceiveSlots } from './receive-slots.ts';
 export { hasBody } from './request-body.ts';
 export { addOperations } from './serve.ts';
-export { StreamSlots } from './stream-slots.ts';
+export { StreamSlots, streamsMaxFor } from './stream-slots.ts';
 export { bytesOfUrlText, parseQuery, protectPath } from './url-text.ts';
 export { addWarning } from './warnings.ts';

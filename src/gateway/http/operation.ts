@@ -9,6 +9,8 @@ import type { Tracer } from '../../common/tracer.ts';
 import type { Caller, ClientPool } from '../clients/index.ts';
 import type { Fields, Schema } from '../schemas/index.ts';
 import type { BodyBudget } from './bodies.ts';
+import type { ConversionTurns } from './conversion-turns.ts';
+import type { DetachedValue } from './envelope.ts';
 import type { ReceiveSlots } from './receive-slots.ts';
 import type { StreamSlots } from './stream-slots.ts';
 
@@ -25,13 +27,21 @@ export interface UpRelay {
 export interface GatewayContext {
   readonly pool: ClientPool;
   readonly streams: StreamSlots;
+  /** The streams of live figures, each of which also has one of `streams`. */
+  readonly liveStreams: StreamSlots;
   readonly receives: ReceiveSlots;
   readonly bodies: BodyBudget;
+  readonly conversions: ConversionTurns;
   /** Null unless `ringkeep up` has started the gateway. */
   readonly up: UpRelay | null;
   readonly log: Log;
   /** Records the gateway's own spans. Undefined if tracing is off. */
   readonly tracer: Tracer | undefined;
+  /**
+   * Checks that the gateway can spare a connection for a stream or a wait.
+   * @throws RingkeepError OVERLOADED
+   */
+  checkRoomToWait(): void;
 }
 
 /** A validated request, as an operation's handler receives it. */
@@ -44,6 +54,8 @@ export interface Call<Query = unknown, Body = unknown> {
   readonly body: Body;
   /** The text of a JSON body, in which long numbers are not rounded. */
   readonly source: string;
+  /** The values of a large JSON body, of which `body` and `source` hold only the envelope. Null for any other body. */
+  readonly values: readonly DetachedValue[] | null;
   /** The authenticated caller. An anonymous operation must not read it. */
   readonly caller: Caller;
   /** The name of the keyspace that the request addresses. Empty for the default keyspace. */

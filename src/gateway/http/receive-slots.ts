@@ -49,6 +49,7 @@ export class ReceiveSlots {
   readonly #queues: SharedLimit;
   /** The least recently used receiver comes first. */
   readonly #receivers = new Set<Receiver>();
+  readonly #byOwner = new WeakMap<Owner, Map<string, Receiver>>();
 
   constructor(requestsMax = GATEWAY_RECEIVES_MAX, receiversMax = GATEWAY_RECEIVERS_MAX) {
     this.#requests = new SharedLimit(requestsMax);
@@ -65,14 +66,16 @@ export class ReceiveSlots {
       throw overloaded(`${this.#requests.max} requests are already waiting for messages at this gateway`);
     if (!this.#requests.fitsShare(user, 1))
       throw overloaded(`${this.#requests.userMax} requests of yours are already waiting for messages`);
-    const all = [...this.#receivers];
-    let receiver = all.find((other) => other.owner === owner && other.queue === queue);
+    const byQueue = this.#byOwner.get(owner) ?? new Map<string, Receiver>();
+    let receiver = byQueue.get(queue);
     if (receiver === undefined) {
+      const all = [...this.#receivers];
       const own = all.filter((other) => other.user === user);
       if (!this.#queues.fitsShare(user, 1)) this.#stopIdlest(own, 'you are');
       else if (!this.#queues.fitsTotal(1)) this.#stopIdlest(all, 'this gateway is');
       receiver = { owner, user, queue, controller: new AbortController(), requests: new Set() };
       this.#receivers.add(receiver);
+      this.#byOwner.set(owner, byQueue.set(queue, receiver));
       this.#queues.add(user, 1);
     }
     return this.#addRequest(receiver);
@@ -115,7 +118,10 @@ export class ReceiveSlots {
 
   #stop(receiver: Receiver): void {
     clearTimeout(receiver.idleTimer);
-    if (this.#receivers.delete(receiver)) this.#queues.add(receiver.user, -1);
+    if (this.#receivers.delete(receiver)) {
+      this.#byOwner.get(receiver.owner)!.delete(receiver.queue);
+      this.#queues.add(receiver.user, -1);
+    }
     receiver.controller.abort();
   }
 }

@@ -5,12 +5,14 @@
  */
 import type { Ajv } from 'ajv';
 import type { FastifyInstance, FastifyReply, FastifyRequest, RouteOptions } from 'fastify';
+import { GATEWAY_UNCHECKED_BYTES_MAX } from '../../common/limits.ts';
 import { closedObject } from '../schemas/index.ts';
 import { refuseAlteredUrl } from './altered-url.ts';
 import { bodyText, parseJsonBody } from './bodies.ts';
 import { RequestCall } from './call.ts';
 import { callerAddress } from './caller-address.ts';
 import { type Endpoint, endpointsOf } from './endpoints.ts';
+import { detachValues } from './envelope.ts';
 import { sendReconnect, shouldReconnect } from './event-stream.ts';
 import { checkExactJson } from './exact-json.ts';
 import { createHeaderCheck } from './header-rules.ts';
@@ -68,7 +70,9 @@ function parseBody(
   if (spec === undefined || !('json' in spec)) return;
   // This JSON is not stored, so a byte order mark can be dropped.
   call.source = bytes.length === 0 && spec.isOptional ? '{}' : bodyText(bytes).replace(/^\ufeff/, '');
-  call.body = parseJsonBody(call.source);
+  if (bytes.length > GATEWAY_UNCHECKED_BYTES_MAX)
+    ({ envelope: call.source, values: call.values } = detachValues(call.source));
+  call.body = parseJsonBody(call.source, (call.values?.length ?? 0) === 0);
   validate!(call.body);
   const repeated = checkExactJson(call.source, spec.json);
   if (repeated) addWarning(call.reply, `the field ${repeated} is given twice, and its last value applies`);
@@ -79,6 +83,7 @@ function sendFailure(operation: Operation, error: unknown, call: RequestCall): v
   const known = problemOf(error);
   if (known === null) context.log.error('request_failed', { operation: operation.id, error: error as Error });
   if (known?.code === 'UNAUTHENTICATED' && authenticated !== null) context.pool.evict(authenticated);
+  if (known?.code === 'PERMISSION_DENIED' && authenticated !== null) authenticated.areRightsStale = true;
   const text = 'the gateway failed unexpectedly; its log has the details';
   const problem = known ?? new Problem(500, 'INTERNAL', text, { outcome: 'unknown' });
   const mayHaveWritten = call.hasStarted && operation.method !== 'GET' && operation.method !== 'HEAD';
@@ -117,12 +122,9 @@ function routeOf(
     },
     handler: async (request, reply) => {
       const call = callOf(request, reply);
-      parseBody(
-        operation,
-        call,
-        hasBody(request.raw) ? await receiveBody(operation, call) : NO_BODY,
-        validateBody,
-      );
+      const bytes = hasBody(request.raw) ? await receiveBody(operation, call) : NO_BODY;
+      if (validateBody !== null) await context.conversions.take(bytes.length);
+      parseBody(operation, call, bytes, validateBody);
       call.hasStarted = true;
       return operation.handle(call as Call as Call<never, never>);
     },

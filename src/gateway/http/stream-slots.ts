@@ -1,16 +1,25 @@
 /** Limits the number of open event streams, and ends them when the gateway stops. */
 import { RingkeepError } from '../../common/errors.ts';
+import { GATEWAY_STREAM_BYTES, GATEWAY_STREAMS_MAX } from '../../common/limits.ts';
 import { SharedLimit } from './shared-limit.ts';
 
 const RETRY_AFTER_MS = 1_000;
+
+/** Returns the default limit on streams of a process that may use `memoryBytes`. They may take three quarters of it. */
+export function streamsMaxFor(memoryBytes: number): number {
+  return Math.min(GATEWAY_STREAMS_MAX, Math.floor((0.75 * memoryBytes) / GATEWAY_STREAM_BYTES));
+}
 
 /** The open streams of one gateway. */
 export class StreamSlots {
   readonly #slots: SharedLimit;
   /** The controllers that end the open streams. */
   readonly #controllers = new Set<AbortController>();
+  readonly #advice: string;
 
-  constructor(streamsMax: number) {
+  /** `advice` ends the text of a refusal. */
+  constructor(streamsMax: number, advice = '--streams-max sets this limit') {
+    this.#advice = advice;
     this.#slots = new SharedLimit(streamsMax);
   }
 
@@ -22,7 +31,7 @@ export class StreamSlots {
   take(user: string): AbortController {
     const slots = this.#slots;
     const refuse = (text: string) =>
-      new RingkeepError('OVERLOADED', `${text}; --streams-max sets this limit`, 'not_applied', {
+      new RingkeepError('OVERLOADED', `${text}; ${this.#advice}`, 'not_applied', {
         retryAfterMs: RETRY_AFTER_MS,
       });
     if (!slots.fitsTotal(1)) throw refuse(`the gateway already has ${slots.max} open streams`);

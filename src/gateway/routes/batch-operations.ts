@@ -6,12 +6,23 @@ import { type Call, Problem, type Schema, schema } from '../http/index.ts';
 import { DELTA, KEY_FIELDS, VALUE_FIELDS } from '../schemas/index.ts';
 import { EXPIRY } from './call-options.ts';
 import { deltaIn } from './counters.ts';
-import { type EntryFields, parseKeyFields, parseValueFields } from './entries.ts';
+import {
+  type AddressedFields,
+  checkValueFields,
+  type EntryFields,
+  parseKeyFields,
+  parseValueFields,
+} from './entries.ts';
 
 /** What a list of operations belongs to. */
 type Kind = 'batch' | 'transaction';
 
-type RequestedOperation = EntryFields & { readonly type: TransactOperation['type']; readonly delta?: number };
+type RequestedOperation = EntryFields & {
+  readonly type: TransactOperation['type'];
+  readonly delta?: number;
+  readonly keyspace?: string;
+  readonly shared?: string;
+};
 
 /** The parsed body of a batch or a transaction. */
 export interface OperationsBody {
@@ -57,29 +68,46 @@ export function operationsSchema(
 }
 
 /** Converts an operation to the SDK's form. The SDK then refuses fields that its type does not have. */
-function toOperation(requested: RequestedOperation, source: string, label: string): TransactOperation {
+async function toOperation(
+  call: Call,
+  requested: RequestedOperation,
+  source: string,
+  label: string,
+): Promise<TransactOperation> {
   const { key, keyBase64, value, valueBase64, codec, delta, ...rest } = requested;
   const hasValue = rest.type === 'put' || value !== undefined || (valueBase64 ?? codec) !== undefined;
   return {
     ...rest,
     key: parseKeyFields(requested, label),
-    ...(hasValue && { value: parseValueFields(requested, source, label) }),
+    ...(hasValue && { value: await parseValueFields(call, requested, source, label) }),
     ...(delta !== undefined && { delta: deltaIn(source) }),
   } as TransactOperation;
 }
 
 /**
- * Returns the operations of a request in the SDK's form.
- * @throws Problem or RingkeepError
+ * Resolves with the operations of a request in the SDK's form. Their values, and the `further` ones of the request, are
+ * checked before the first is converted. Rejects with a Problem or RingkeepError.
  */
-export function operationsIn(
-  { body, source }: Call<unknown, OperationsBody>,
+export async function operationsIn(
+  call: Call<unknown, OperationsBody>,
   kind: Kind,
-): TransactOperation[] {
-  const sources = elementSources(fieldSource(source, 'operations'));
-  return body.operations.map((operation, index) =>
-    toOperation(operation, sources[index]!, `operation ${index} of the ${kind}`),
-  );
+  further: readonly AddressedFields[] = [],
+): Promise<TransactOperation[]> {
+  const requested = call.body.operations;
+  const labelOf = (index: number): string => `operation ${index} of the ${kind}`;
+  const address = (operation: RequestedOperation, index: number): AddressedFields => {
+    const { shared, keyspace = call.keyspaceName } = operation;
+    return [
+      operation,
+      shared === undefined ? { keyspace, key: parseKeyFields(operation, labelOf(index)) } : { shared },
+    ];
+  };
+  if (call.values !== null) await checkValueFields(call, [...requested.map(address), ...further]);
+  const sources = elementSources(fieldSource(call.source, 'operations'));
+  const operations: TransactOperation[] = [];
+  for (const [index, operation] of requested.entries())
+    operations.push(await toOperation(call, operation, sources[index]!, labelOf(index)));
+  return operations;
 }
 
 /** Returns the refusal of a batch or a transaction in which a condition does not hold. */

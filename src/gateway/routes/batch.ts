@@ -51,7 +51,7 @@ export const BATCH_OPERATION = defineOperation<WriteQuery, OperationsBody>({
   },
   problems: [409, 412, 422, 507],
   async handle(call) {
-    const operations = operationsIn(call, 'batch');
+    const operations = await operationsIn(call, 'batch');
     const receipt = await write(call, (options) => call.keyspace.batch(operations, options));
     if (!receipt.applied) throw operationsFailed(receipt.results);
     const results = receipt.results.map(({ version, exact }) => ({ version, value: exact ?? undefined }));

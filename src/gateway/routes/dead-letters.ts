@@ -51,7 +51,7 @@ function listPage(call: Call<PageQuery>, { title, find }: Source): Promise<unkno
         ...rest,
         change: change && { type: change.type, ...keyField(change.keyBytes), version: change.version },
       };
-      return formatWithValue(fields, value);
+      return formatWithValue(call, fields, value);
     },
     positionOf: ({ id }) => id,
   });

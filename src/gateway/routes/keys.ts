@@ -72,9 +72,9 @@ async function read(call: Call<ReadQuery>): Promise<unknown> {
 }
 
 /** Sets the headers of a response whose body is a value, and returns that body. */
-export function valueResponse(call: Call, stored: Stored): unknown {
-  const { request, reply } = call;
-  const { type, codec, content } = toResponseBody(stored, request.headers.accept);
+export async function valueResponse(call: Call, stored: Stored): Promise<unknown> {
+  const { reply } = call;
+  const { type, codec, content } = await toResponseBody(call, stored);
   call.reserve(content.length);
   // Most proxies then neither compress the value nor change its ETag. nginx does both nevertheless.
   reply.header('cache-control', 'no-store, no-transform');
@@ -145,9 +145,9 @@ const PUT = defineOperation<
   body: { content: VALUE_CONTENT },
   responses: { 200: { description: 'The value is written.', content: RECEIPT, headers: VERSION_HEADERS } },
   async handle(call) {
-    const { request, query, keyspace, key, body } = call;
+    const { request, query, keyspace, key } = call;
     const more = { ...conditionOfWrite(request.headers, query), ttlMs: query.ttlMs, keepTtl: query.keepTtl };
-    const { bytes, codec } = fromRequestBody(body, request.headers['content-type'], query.codec);
+    const { bytes, codec } = await fromRequestBody(call, { keyspace: keyspace.name, key });
     const receipt = await write(call, (options) =>
       keyspace.putEncoded(key, bytes, codec, { ...options, ...more }),
     );

@@ -58,10 +58,13 @@ async function sendFrame(response: ServerResponse, frame: Frame, signal: AbortSi
 
 async function followCluster(call: Call<LiveQuery>): Promise<unknown> {
   const { caller, query, context, reply } = call;
+  context.checkRoomToWait();
   const slot = context.streams.take(caller.user);
   const { signal } = slot;
   call.whenDone(() => slot.abort());
   try {
+    const liveSlot = context.liveStreams.take(caller.user);
+    call.whenDone(() => liveSlot.abort());
     const options = {
       partitionCounts: query.partitionRates,
       eventsAfter: 0,

@@ -131,7 +131,7 @@ async function formatWithinBudget(call: Call, deliveries: readonly Delivery[]): 
     for (const { claim, body } of deliveries) {
       const { id, attempts: attempt, group } = claim.row;
       const fields = { id, receipt: claim.receipt, attempt, group: group || null, sentAt: timeOfId(id) };
-      const message = formatWithValue({ ...fields, occurrence: claim.row.occurrence }, body);
+      const message = await formatWithValue(call, { ...fields, occurrence: claim.row.occurrence }, body);
       bytes += message.length;
       call.reserve(bytes);
       messages.push(message);
@@ -145,6 +145,7 @@ async function formatWithinBudget(call: Call, deliveries: readonly Delivery[]): 
 
 async function receive(call: Call<object, ReceiveBody>): Promise<unknown> {
   const queue = queueIn(call);
+  if (call.body.waitMs > 0) call.context.checkRoomToWait();
   const { signal, keepUntil, release } = call.context.receives.take(call.caller, queue.name);
   call.whenDone(release);
   const deliveries = await queue.receive({ ...call.body, bytesMax: RECEIVE_BYTES_TARGET, signal, keepUntil });
@@ -195,9 +196,9 @@ const SEND = defineOperation<Pick<SendOptions, keyof typeof SEND_FIELDS> & { cod
       },
     },
   },
-  handle(call) {
-    const { delayMs, at, group, key, replaces, codec } = call.query;
-    const value = fromRequestBody(call.body, call.request.headers['content-type'], codec);
+  async handle(call) {
+    const { delayMs, at, group, key, replaces } = call.query;
+    const value = await fromRequestBody(call, { queue: queueIn(call).name });
     return queueIn(call).send(value, {
       delayMs,
       at,

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { Packr } from 'msgpackr';
 import { expect, it } from 'vitest';
 import { encodeValue } from '../../client/index.ts';
-import { isPlainMsgpack } from './msgpack.ts';
+import { classifyMsgpack } from './msgpack.ts';
 
 const LONG = [300, 70_000].flatMap((length) => [
   'Ôr'.repeat(length),
@@ -25,7 +25,15 @@ it('accepts the values that the SDK writes, and finds a record after them', () =
   fc.assert(
     fc.property(VALUES, (values) => {
       const bytes = encodeValue('msgpack', values);
-      expect([isPlainMsgpack(bytes), isPlainMsgpack(Buffer.concat([bytes, record]))]).toEqual([true, false]);
+      const withRecord = Buffer.concat([Buffer.of(0x92), bytes, record]);
+      expect([bytes, withRecord].map(classifyMsgpack)).toEqual(['plain', 'other']);
     }),
   );
 });
+
+it.each(['', '9201', '0101', 'dcffffdcffff01', 'ddffffffff', 'a261', 'd9', 'c1'])(
+  'refuses "%s", which is not one value',
+  (hex) => {
+    expect(classifyMsgpack(Buffer.from(hex, 'hex'))).toBe('other');
+  },
+);

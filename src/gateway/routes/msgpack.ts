@@ -1,37 +1,41 @@
 /**
  * Recognizes MessagePack that is safe to convert to JSON. The decoder also understands private extensions, with
- * which a megabyte can stand for gigabytes of JSON, and these cannot be switched off.
- * The formats are those of the MessagePack specification.
+ * which a megabyte can stand for gigabytes of JSON, and these cannot be switched off. It also allocates every array at
+ * the length that its header claims.
  */
+import { endOfToken, itemsAfter } from '../../client/calls/index.ts';
 import { asBuffer } from '../../common/bytes.ts';
+import { VALUE_NESTING_MAX } from '../../common/limits.ts';
 
 /** The extensions that the SDK writes: `undefined`, and the standard timestamp. */
 const KNOWN_EXTENSIONS = [0x00, 0xff];
 
-/** For each marker from 0xc4 to 0xdf: the size of its length field, and the fixed number of bytes after that. */
-// biome-ignore format: a row for each family
-const FORMATS: readonly (readonly [lengthBytes: number, fixedBytes: number])[] = [
-  [1, 0], [2, 0], [4, 0], // bin
-  [1, 1], [2, 1], [4, 1], // ext
-  [0, 4], [0, 8], // float
-  [0, 1], [0, 2], [0, 4], [0, 8], [0, 1], [0, 2], [0, 4], [0, 8], // uint, int
-  [0, 2], [0, 3], [0, 5], [0, 9], [0, 17], // fixext
-  [1, 0], [2, 0], [4, 0], // str
-  [0, 2], [0, 4], [0, 2], [0, 4], // array, map, whose items follow as values of their own
-];
+function isKnownToken(buffer: Buffer, at: number): boolean {
+  const marker = buffer[at]!;
+  if (marker >= 0xc7 && marker <= 0xc9)
+    return KNOWN_EXTENSIONS.includes(buffer[at + 1 + 2 ** (marker - 0xc7)]!);
+  if (marker >= 0xd4 && marker <= 0xd8) return KNOWN_EXTENSIONS.includes(buffer[at + 1]!);
+  return marker !== 0xc1;
+}
 
-/** Returns whether `bytes` use no other extensions than the SDK's. It does not check that they are one value. */
-export function isPlainMsgpack(bytes: Uint8Array): boolean {
+/** Returns `plain` if `bytes` are exactly one value within VALUE_NESTING_MAX, with no other extensions than the SDK's. */
+export function classifyMsgpack(bytes: Uint8Array): 'plain' | 'tooDeep' | 'other' {
   const buffer = asBuffer(bytes);
-  for (let at = 0; at < buffer.length; ) {
-    const marker = buffer[at++]!;
-    if (marker >= 0xa0 && marker <= 0xbf) at += marker & 0x1f;
-    if (marker === 0xc1) return false;
-    const [lengthBytes, fixedBytes] = (marker >= 0xc4 && FORMATS[marker - 0xc4]) || [0, 0];
-    if (at + lengthBytes + fixedBytes > buffer.length) return false;
-    const isExtension = (marker >= 0xc7 && marker <= 0xc9) || (marker >= 0xd4 && marker <= 0xd8);
-    if (isExtension && !KNOWN_EXTENSIONS.includes(buffer[at + lengthBytes]!)) return false;
-    at += lengthBytes + fixedBytes + (lengthBytes === 0 ? 0 : buffer.readUIntBE(at, lengthBytes));
+  /** The items that each enclosing array or map still lacks. */
+  const outer: number[] = [];
+  let lacking = 1;
+  let at = 0;
+  while (lacking > 0) {
+    const end = endOfToken(buffer, at);
+    if (end > buffer.length || !isKnownToken(buffer, at)) return 'other';
+    const items = itemsAfter(buffer, at);
+    lacking -= 1;
+    if (items >= 0) {
+      if (outer.push(lacking) > VALUE_NESTING_MAX) return 'tooDeep';
+      lacking = items;
+    }
+    while (lacking === 0 && outer.length > 0) lacking = outer.pop()!;
+    at = end;
   }
-  return true;
+  return at === buffer.length ? 'plain' : 'other';
 }

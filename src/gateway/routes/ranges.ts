@@ -104,7 +104,9 @@ async function scan(call: Call<ScanQuery>): Promise<unknown> {
       break;
     }
     const { key, version, expiresAt } = row;
-    entries.push(formatEntry(key, { version, expiresAt: expiresAt || null }, values ? row : undefined));
+    entries.push(
+      await formatEntry(call, key, { version, expiresAt: expiresAt || null }, values ? row : undefined),
+    );
     bytes += entries.at(-1)!.length;
     last = Buffer.from(key);
   }

@@ -4,7 +4,7 @@ import type { ScheduleOptions } from '../../client/index.ts';
 import { GATEWAY_BATCH_BYTES_MAX, GATEWAY_PAGE_ENTRIES_MAX } from '../../common/limits.ts';
 import { defineOperation, type Operation, Problem, schema } from '../http/index.ts';
 import { SCHEDULE, type ScheduleFields, TIMING_FIELDS, VALUE_FIELDS } from '../schemas/index.ts';
-import { type EntryFields, formatWithValue, parseValueFields } from './entries.ts';
+import { checkValueFields, type EntryFields, formatWithValue, parseValueFields } from './entries.ts';
 import { SEND_FIELDS } from './messages.ts';
 import { NAME_QUERY, nameIn, queueIn } from './queue-names.ts';
 import { type PageQuery, sendPage } from './value-pages.ts';
@@ -41,7 +41,7 @@ const LIST = defineOperation<PageQuery>({
       identity: ['schedules', queueIn(call).name],
       field: 'schedules',
       read: (options) => queueIn(call).schedules.listStored(options),
-      format: ({ value, ...fields }) => formatWithValue(fields satisfies ScheduleFields, value),
+      format: ({ value, ...fields }) => formatWithValue(call, fields satisfies ScheduleFields, value),
       positionOf: ({ name }) => name,
     }),
 });
@@ -76,7 +76,8 @@ const SET = defineOperation<object, ScheduleOptions & EntryFields>({
   async handle(call): Promise<ScheduleFields> {
     const { cron, timeZone, catchUp, group } = call.body;
     const name = nameIn(call, 'schedule');
-    const value = parseValueFields(call.body, call.source, 'the schedule');
+    await checkValueFields(call, [[call.body, { queue: queueIn(call).name }]]);
+    const value = await parseValueFields(call, call.body, call.source, 'the schedule');
     const warnings: string[] = [];
     const { value: _, ...fields } = await queueIn(call).schedules.setAndWarn(
       name,

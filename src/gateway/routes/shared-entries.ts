@@ -46,8 +46,13 @@ export function tokenOf({ value: winner, conflicts }: SharedEntry<Stored>): stri
 }
 
 /** Returns the JSON object of an entry. */
-export function formatSharedEntry(key: Uint8Array, entry: SharedEntry<Stored>): string {
+export async function formatSharedEntry(
+  call: Call,
+  key: Uint8Array,
+  entry: SharedEntry<Stored>,
+): Promise<string> {
   const { value, conflicts, region, writtenAt, expiresAt } = entry;
-  const head = formatEntry(key, { region, writtenAt, expiresAt, token: tokenOf(entry) }, value);
-  return `${head.slice(0, -1)},"conflicts":[${conflicts.map((each) => `{${valueMembers(each)}}`).join(',')}]}`;
+  const head = await formatEntry(call, key, { region, writtenAt, expiresAt, token: tokenOf(entry) }, value);
+  const others = await Promise.all(conflicts.map(async (each) => `{${await valueMembers(call, each)}}`));
+  return `${head.slice(0, -1)},"conflicts":[${others.join(',')}]}`;
 }

@@ -91,7 +91,7 @@ const GET_ENTRY = defineOperation<ReadQuery>({
   summary: 'Read a shared value with its conflicts',
   responses: { 200: { description: 'The entry.', content: { 'application/json': SHARED_ENTRY } } },
   async handle(call) {
-    const json = formatSharedEntry(call.key, await readEntry(call));
+    const json = await formatSharedEntry(call, call.key, await readEntry(call));
     call.reserve(json.length);
     return call.reply.type(JSON_TYPE).send(json);
   },
@@ -119,9 +119,9 @@ const PUT = defineOperation<
   },
   body: { content: VALUE_CONTENT },
   problems: [...WRITE.problems, 412],
-  handle(call) {
-    const { ttlMs, keepTtl, codec, resolves } = call.query;
-    const value = fromRequestBody(call.body, call.request.headers['content-type'], codec);
+  async handle(call) {
+    const { ttlMs, keepTtl, resolves } = call.query;
+    const value = await fromRequestBody(call, { shared: sharedIn(call).name });
     const check = (entry: SharedEntry<Stored> | undefined): void => {
       if (resolves !== (entry === undefined ? 'none' : tokenOf(entry)))
         throw new Problem(

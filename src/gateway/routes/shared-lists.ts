@@ -43,7 +43,7 @@ const SCAN = defineOperation<Omit<ScanQuery, 'values'>>({
           limit,
           pageBytes: pageBytesFor(call, range),
         }),
-      format: (entry) => formatSharedEntry(entry.keyBytes, entry),
+      format: (entry) => formatSharedEntry(call, entry.keyBytes, entry),
       positionOf: ({ keyBytes }) => toLatin1(keyBytes),
     });
   },
@@ -72,7 +72,7 @@ const CONFLICTS = defineOperation<Omit<ScanQuery, 'values' | 'reverse'>>({
       identity: ['shared-conflicts', shared.name, toLatin1(prefix)],
       read: (options) => shared.conflicts(prefix, { ...options, ...untilDone(call) }),
       format: ({ keyBytes, value, region, writtenAt, keptUntil }) =>
-        formatEntry(keyBytes, { region, writtenAt, keptUntil }, value),
+        formatEntry(call, keyBytes, { region, writtenAt, keptUntil }, value),
       positionOf: ({ cursor }) => cursor,
     });
   },

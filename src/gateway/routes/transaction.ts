@@ -90,14 +90,21 @@ const RECEIPT = schema.object(
   },
 );
 
-function messagesIn({ body: { messages }, source }: Call<unknown, TransactionBody>): TransactMessage[] {
-  if (messages === undefined) return [];
-  const sources = elementSources(fieldSource(source, 'messages'));
-  return messages.map((message, index) => {
+async function messagesIn(call: Call<unknown, TransactionBody>): Promise<TransactMessage[]> {
+  if (call.body.messages === undefined) return [];
+  const sources = elementSources(fieldSource(call.source, 'messages'));
+  const messages: TransactMessage[] = [];
+  for (const [index, message] of call.body.messages.entries()) {
     const { queue, delayMs, at, group, idempotencyKey, key, replaces } = message;
-    const value = parseValueFields(message, sources[index]!, `message ${index} of the transaction`);
-    return { queue, value, delayMs, at, group, idempotencyKey, key, replaces };
-  });
+    const value = await parseValueFields(
+      call,
+      message,
+      sources[index]!,
+      `message ${index} of the transaction`,
+    );
+    messages.push({ queue, value, delayMs, at, group, idempotencyKey, key, replaces });
+  }
+  return messages;
 }
 
 /** Returns the operations on shared keyspaces by their index. */
@@ -151,9 +158,10 @@ export const TRANSACTION_OPERATION = defineOperation<WriteQuery, TransactionBody
   },
   problems: [409, 412, 422, 507],
   async handle(call) {
-    const operations = operationsIn(call, 'transaction');
+    const sent = call.body.messages?.map((message) => [message, { queue: message.queue }] as const);
+    const operations = await operationsIn(call, 'transaction', sent);
     const shared = sharedStepsIn(call, operations);
-    const messages = messagesIn(call);
+    const messages = await messagesIn(call);
     const cancelled: boolean[] = [];
     const cancellations = call.body.cancel?.map((entry, index) => ({
       queue: entry.queue,

@@ -16,7 +16,7 @@ export interface ValueList<Entry> extends CursorScope {
   readonly field: string;
   read(options: { readonly after: string | undefined; readonly limit: number }): AsyncIterable<Entry>;
   /** Returns the JSON of an entry. */
-  format(entry: Entry): string;
+  format(entry: Entry): Promise<string>;
   /** Returns the `after` with which the list continues behind an entry. */
   positionOf(entry: Entry): string;
 }
@@ -33,7 +33,7 @@ export async function sendPage<Entry>(call: Call<PageQuery>, list: ValueList<Ent
       next = cursorAfter(last);
       break;
     }
-    entries.push(list.format(entry));
+    entries.push(await list.format(entry));
     bytes += entries.at(-1)!.length;
     call.reserve(bytes);
     last = list.positionOf(entry);

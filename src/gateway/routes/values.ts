@@ -8,10 +8,13 @@
 import { isUtf8 } from 'node:buffer';
 import { CODEC_TAGS, decodeValue, EncodedValue, encodeValue, formatValue } from '../../client/calls/index.ts';
 import type { Stored } from '../../client/features/index.ts';
+import { measureJson, nestingError } from '../../common/json-extent.ts';
 import { parseExact } from '../../common/json-source.ts';
+import { GATEWAY_UNCHECKED_BYTES_MAX } from '../../common/limits.ts';
 import { CODEC_COUNTER, parseCounter } from '../../common/text.ts';
 import {
   bodyText,
+  type Call,
   codecOfType,
   invalid,
   JSON_TYPE,
@@ -21,7 +24,8 @@ import {
   schema,
 } from '../http/index.ts';
 import type { CodecLabel, JsonCodec } from '../schemas/index.ts';
-import { isPlainMsgpack } from './msgpack.ts';
+import { classifyMsgpack } from './msgpack.ts';
+import { checkValues, type Destination } from './value-checks.ts';
 
 const BYTES_TYPE = 'application/octet-stream';
 export const MSGPACK_TYPE = 'application/vnd.msgpack';
@@ -52,7 +56,7 @@ export function showValue(stored: Stored): ShownValue {
   if (codec === CODEC_TAGS.json) return { codec: 'json', isJson: true, content: value };
   if (codec === CODEC_COUNTER) return { codec: 'counter', isJson: true, content: value };
   if (codec === CODEC_TAGS.string && isUtf8(value)) return { codec: 'string', isJson: false, content: value };
-  if (codec !== CODEC_TAGS.msgpack || !isPlainMsgpack(value))
+  if (codec !== CODEC_TAGS.msgpack || classifyMsgpack(value) !== 'plain')
     return { codec: 'bytes', isJson: false, content: value };
   const { json, bare } = formatValue(stored);
   if (typeof bare !== 'string') return { codec: 'bytes', isJson: false, content: bare };
@@ -60,9 +64,15 @@ export function showValue(stored: Stored): ShownValue {
 }
 
 /** Returns the body of a get. MessagePack is returned as it is stored if the `Accept` header names it. */
-export function toResponseBody(stored: Stored, accept = ''): ShownValue & { readonly type: string } {
-  if (stored.codec === CODEC_TAGS.msgpack && MSGPACK_TYPES.test(accept))
+export async function toResponseBody(
+  call: Call,
+  stored: Stored,
+): Promise<ShownValue & { readonly type: string }> {
+  const { request, context } = call;
+  call.reserve(stored.value.length);
+  if (stored.codec === CODEC_TAGS.msgpack && MSGPACK_TYPES.test(request.headers.accept ?? ''))
     return { codec: 'msgpack', isJson: false, content: stored.value, type: MSGPACK_TYPE };
+  if (stored.codec === CODEC_TAGS.msgpack) await context.conversions.take(stored.value.length);
   const { codec, isJson, content } = showValue(stored);
   return { codec, isJson, content, type: isJson ? JSON_TYPE : codec === 'string' ? TEXT_TYPE : BYTES_TYPE };
 }
@@ -80,19 +90,8 @@ export function encodeJson(source: string, codec: JsonCodec): EncodedValue {
   throw invalid('a counter must be a signed 64-bit integer');
 }
 
-/**
- * Encodes the body of a put or a send. With a `codec`, the body is JSON whatever its type.
- * @throws Problem or RingkeepError if the body is not what its type says
- */
-export function fromRequestBody(body: Buffer, contentType = '', codec?: JsonCodec): EncodedValue {
-  const sentAs = codec === undefined ? codecOfType(contentType) : 'json';
-  if (sentAs === 'bytes') return new EncodedValue(CODEC_TAGS.bytes, body);
-  if (sentAs === 'msgpack') {
-    if (!isPlainMsgpack(body))
-      throw invalid('the MessagePack is cut off, or has other extensions than timestamps');
-    decodeValue(CODEC_TAGS.msgpack, body);
-    return new EncodedValue(CODEC_TAGS.msgpack, body);
-  }
+/** Returns the text of a body of text or JSON. @throws Problem */
+function textIn(body: Buffer, contentType: string): string {
   const charset = /;\s*charset="?([^";\s]*)/i.exec(contentType)?.[1] ?? 'utf-8';
   // Some HTTP clients declare Latin-1 by default. ASCII text is the same in it.
   const isAsciiSuperset = /^(us-ascii|iso-8859-1)$/i.test(charset) && body.every((byte) => byte < 0x80);
@@ -102,8 +101,47 @@ export function fromRequestBody(body: Buffer, contentType = '', codec?: JsonCode
       'INVALID_ARGUMENT',
       `text must be UTF-8; to keep another charset, send ${BYTES_TYPE}`,
     );
-  const text = bodyText(body);
-  if (sentAs === 'string') return new EncodedValue(CODEC_TAGS.string, body);
+  return bodyText(body);
+}
+
+function checkMsgpack(body: Buffer): void {
+  const kind = classifyMsgpack(body);
+  if (kind === 'tooDeep') throw nestingError();
+  if (kind === 'other')
+    throw invalid(
+      'the MessagePack cannot be decoded: it is not exactly one value, or has other extensions than timestamps',
+    );
+  decodeValue(CODEC_TAGS.msgpack, body);
+}
+
+/**
+ * Encodes the body of a put or a send. With the parameter `codec`, the body is JSON whatever its type. Rejects with a
+ * Problem or RingkeepError if the body is not what its type says, or cannot be written to `destination`.
+ */
+export async function fromRequestBody(
+  call: Call<{ readonly codec?: JsonCodec }, Buffer>,
+  destination: Destination,
+): Promise<EncodedValue> {
+  const { body, query, request, context } = call;
+  const contentType = request.headers['content-type'] ?? '';
+  const sentAs = query.codec === undefined ? codecOfType(contentType) : 'json';
+  if (sentAs === 'bytes') return new EncodedValue(CODEC_TAGS.bytes, body);
+  if (sentAs === 'string') {
+    textIn(body, contentType);
+    return new EncodedValue(CODEC_TAGS.string, body);
+  }
+  const codec = query.codec ?? 'json';
+  const text = sentAs === 'json' ? textIn(body, contentType) : null;
+  if (body.length > GATEWAY_UNCHECKED_BYTES_MAX) {
+    await context.conversions.take(body.length);
+    const packedBytesMin = text === null ? body.length : measureJson(text).packedBytesMin;
+    await checkValues(call, [{ destination, bytesMin: codec === 'json' ? body.length : packedBytesMin }]);
+  }
+  await context.conversions.take(body.length);
+  if (text === null) {
+    checkMsgpack(body);
+    return new EncodedValue(CODEC_TAGS.msgpack, body);
+  }
   parseJsonBody(text);
-  return encodeJson(text, codec ?? 'json');
+  return encodeJson(text, codec);
 }

@@ -2,10 +2,10 @@
  * Serves a watch as server-sent events. An event's id is the watch's token, so a client that reconnects with
  * `Last-Event-ID` continues exactly after that event, at any gateway.
  * INVARIANT: an id is sent only after, or together with, every change that it includes.
- * INVARIANT: each stream has an SDK client of its own, because a client's watches share a limited number of polls.
  */
 import type { ServerResponse } from 'node:http';
 import { type Stored, type Watch, watchStored } from '../../client/features/index.ts';
+import { GATEWAY_JSON_BYTES_MAX } from '../../common/limits.ts';
 import {
   type Call,
   defineOperation,
@@ -21,6 +21,10 @@ import { RANGE_QUERY, type RangeQuery, rangeIn } from './range-query.ts';
 
 /** The interval at which a stream gets the current id. It also keeps proxies from closing an idle stream. */
 const POSITION_MS = 5_000;
+/** The interval grows by POSITION_MS for this many open streams, so that idle ones cost about 500 writes a second. */
+const STREAMS_PER_STEP = 2_500;
+/** The longest interval. It is below the idle timeout of common proxies. */
+const POSITION_MS_MAX = 25_000;
 
 interface WatchQuery extends RangeQuery {
   readonly snapshot: boolean;
@@ -81,17 +85,28 @@ function formatFor(call: Call<WatchQuery>, watch: Watch<Stored>): EventFormat {
   return { change: (data) => `${id()}data: ${data}\n\n`, position };
 }
 
+/** Returns the time until a stream's next periodic id. With `ids=periodic`, it bounds the changes that may repeat. */
+function positionDelayMs({ query, context }: Call<WatchQuery>): number {
+  const steps =
+    query.ids === 'periodic' ? 1 : Math.max(1, Math.ceil(context.streams.size / STREAMS_PER_STEP));
+  return Math.min(POSITION_MS_MAX, steps * POSITION_MS);
+}
+
 async function sendChanges(
+  call: Call<WatchQuery>,
   response: ServerResponse,
   watch: Watch<Stored>,
   format: EventFormat,
   signal: AbortSignal,
 ): Promise<void> {
   response.write(`event: ready\nid: ${watch.token}\ndata: {}\n\n`);
-  const timer = setInterval(
-    () => response.writableNeedDrain || response.write(format.position()),
-    POSITION_MS,
-  );
+  // While a change waits for its conversion, the token already includes it.
+  let isSending = false;
+  const sendPosition = (): void => {
+    if (!isSending && !response.writableNeedDrain) response.write(format.position());
+    timer = setTimeout(sendPosition, positionDelayMs(call));
+  };
+  let timer = setTimeout(sendPosition, positionDelayMs(call));
   try {
     for await (const {
       keyBytes,
@@ -104,12 +119,21 @@ async function sendChanges(
       value,
     } of watch) {
       const fields = { type, version, expiresAt, partition, initial, transaction };
-      // In valid JSON, a line break can only be whitespace.
-      const data = formatEntry(keyBytes, fields, value).replace(/[\r\n]/g, ' ');
-      if (!response.write(format.change(data))) await drain(response, signal);
+      const bytes = value?.value.length ?? 0;
+      const release =
+        bytes > GATEWAY_JSON_BYTES_MAX ? call.context.bodies.reserve(call.caller.user, bytes) : null;
+      isSending = true;
+      try {
+        // In valid JSON, a line break can only be whitespace.
+        const data = (await formatEntry(call, keyBytes, fields, value)).replace(/[\r\n]/g, ' ');
+        if (!response.write(format.change(data))) await drain(response, signal);
+      } finally {
+        isSending = false;
+        release?.();
+      }
     }
   } finally {
-    clearInterval(timer);
+    clearTimeout(timer);
   }
 }
 
@@ -119,21 +143,20 @@ async function watchKeys(call: Call<WatchQuery>): Promise<unknown> {
   // A browser reconnects with the original URL, so the header overrides both parameters.
   const from = (request.headers['last-event-id'] as string | undefined) || query.from;
   const start = from ? { from } : { snapshot: query.snapshot };
+  call.context.checkRoomToWait();
   const slot = call.context.streams.take(caller.user);
   const { signal } = slot;
-  const db = caller.createClient();
   call.whenDone(() => slot.abort());
   try {
-    const { context } = db.traced(keyspace.name, call.traceParent);
+    const { context } = keyspace;
     const watch = watchStored(context, prefix, { ...bounds, ...start, keysOnly: !query.values, signal });
     await watch.ready();
     await streamEvents(call, 'watchKeys', (response) =>
-      sendChanges(response, watch, formatFor(call, watch), signal),
+      sendChanges(call, response, watch, formatFor(call, watch), signal),
     );
     return reply;
   } finally {
     slot.abort();
-    db.destroy();
   }
 }
 
