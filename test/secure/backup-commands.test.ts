@@ -97,3 +97,15 @@ it('warns about unencrypted users, and refuses a user who is not an administrato
   expect(existsSync(join(ada.home, 'bk'))).toBe(false);
   expect(await cluster.client('r1').keyspace('shop').get('k')).toBe(2);
 });
+
+it('backs up and restores under a tiny default limit', async () => {
+  const cluster = await SecureCluster.start();
+  const [admin, db] = [userOf(cluster), cluster.client('r1')];
+  await Promise.all(Array.from({ length: 300 }, (_, at) => db.put(`k${at}`, at)));
+  await admin.ok('rate set --user * --requests 1 --bytes 100');
+  const target = join(cluster.directory, 'limited');
+  await admin.ok(`backup create --to ${target}`);
+  await db.delete('k1');
+  await admin.ok(`backup restore --from ${target} --yes --clean`);
+  expect(await db.count()).toBe(300);
+});

@@ -46,12 +46,13 @@ it.each([
   },
 );
 
-it('counts the bytes of a keyspace, written and read, over all its users, and reports the time to wait', async () => {
+it('counts the bytes of a keyspace, written and read, lets the user who exceeds it wait, and reports the time to wait', async () => {
   const site = await SecureCluster.start();
   const ada = site.client('r1', await site.user('ada', ALL));
   await ada.keyspace('files').put('large', 'x'.repeat(500_000));
   await site.accessCommand({ order: 'setRate', of: 'keyspace', name: 'files', requests: 0, bytes: 10_000 });
-  await site.client('r1').keyspace('files').get('large');
+  await ada.keyspace('files').get('large');
+  await site.client('r1').keyspace('files').put('small', 0);
   const error = (await ada
     .keyspace('files')
     .put('small', 1)
@@ -66,4 +67,20 @@ it('counts the bytes of a keyspace, written and read, over all its users, and re
   await ada.put('elsewhere', 'x'.repeat(500_000));
   await site.accessCommand({ order: 'setRate', of: 'keyspace', name: 'files', requests: 0, bytes: 0 });
   await ada.keyspace('files').put('small', 1);
+});
+
+it.each([
+  ['routed', 'r1'],
+  ['direct', 'n1'],
+] as const)('holds concurrent %s reads to a byte limit, and fails none of them', async (mode, at) => {
+  const site = await SecureCluster.start();
+  const ada = site.client(at, { mode, ...(await site.user('ada', ALL)), requestTimeoutMs: 60_000 });
+  const value = 'x'.repeat(100_000);
+  await ada.put('large', value);
+  await site.accessCommand({ order: 'setRate', of: 'user', name: 'ada', requests: 0, bytes: 2_000_000 });
+  const began = performance.now();
+  const values = await Promise.all(Array.from({ length: 60 }, () => ada.get('large')));
+  expect(values.every((each) => each === value)).toBe(true);
+  // Of the 6 MB, the burst covers 2 MB, and the last coalesced reply at most 0.6 MB.
+  expect(performance.now() - began).toBeGreaterThan(1_650);
 });

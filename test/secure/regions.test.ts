@@ -103,3 +103,25 @@ it('grants one shared keyspace in present and later regions, and revokes it', as
   await run(eu, 'role disallow shop read --shared prices');
   await expectDenied(db.keyspace('@regions').get('members'), 'NAME');
 });
+
+it('counts a call on a shared keyspace once, and keeps the default limit off the services', async () => {
+  const [eu, us] = await Promise.all([startSite(), startSite()]);
+  const db = eu.client('r1', { ...(await eu.user('shop')), retry: { rateLimited: false } });
+  await run(eu, 'role allow shop read,write --shared carts');
+  const carts = db.shared('carts');
+  const copies = us.client('r1').shared('carts');
+  serve({ eu, us });
+  serve({ us, eu });
+  await soon(() => copies.put('first', 1));
+  await soon(async () => expect(await carts.get('first')).toBe(1));
+  await run(us, 'rate set --user * --requests 1');
+  await run(eu, 'rate set --user * --requests 100');
+  const keys = Array.from({ length: 40 }, (_, at) => `k${at}`);
+  await Promise.all(keys.map((key) => carts.put(key, 1)));
+  await Promise.all(keys.map((key) => carts.get(key)));
+  await soon(async () => expect(await collect(copies.scan('k'))).toHaveLength(keys.length));
+
+  await run(eu, 'rate set --keyspace carts --requests 1');
+  const outcomes = await Promise.all(keys.map((key) => outcomeOf(carts.get(key))));
+  expect(outcomes).toContainEqual(expect.stringContaining('shared keyspace carts is limited to 1 requests'));
+});

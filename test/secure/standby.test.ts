@@ -288,3 +288,22 @@ it('takes steps and calls of Admin/Links only from administrators', async () => 
   expect(await unaryStep(us, 'r1', (await adminToken(us)).token, role.revision)).toBe('allowed');
   expect(await pair.us.client.get('k')).toBeDefined();
 });
+
+it('copies, reports, switches over and promotes under a tiny default limit', async () => {
+  const { eu, us, pair } = await startSites();
+  const db = eu.client('r1');
+  const write = (prefix: string) =>
+    Promise.all(Array.from({ length: 300 }, (_, at) => db.put(`${prefix}${at}`, at)));
+  await write('copied');
+  await eu.accessCommand({ order: 'setRate', of: 'user', name: '*', requests: 1, bytes: 100 });
+  await pair.add();
+  const stop = pair.serve();
+  await soon(async () => expect((await us.accessCommand({ order: 'show' })).rates).toHaveLength(1));
+  await write('followed');
+  await pair.caughtUp();
+  await pair.status();
+  await switchOver(pair.eu, pair.us, { signal });
+  await stop();
+  await promote(pair.eu, { force: true, signal });
+  expect(await db.count()).toBe(600);
+});

@@ -47,6 +47,8 @@ export class Rights {
   readonly #scopes: Record<Right, Scope[]> = { read: [], write: [], watch: [], administer: [] };
   /** True if the roles grant every right to every key, so that permission checks can be skipped. */
   readonly allowsEverything: boolean;
+  /** Whether the roles allow administering the cluster itself. */
+  readonly isAdmin: boolean;
 
   constructor(roles: readonly Role[]) {
     for (const { name: role, grants } of roles) {
@@ -56,6 +58,7 @@ export class Rights {
       }
     }
     this.allowsEverything = RIGHTS.every((right) => this.roleForRange(right, null) !== undefined);
+    this.isAdmin = this.roleForRange('administer', null) !== undefined;
   }
 
   /** Returns a role that grants a right to the key in `[start, end)` of `key`, by default all of it. */
@@ -114,11 +117,6 @@ export class Rights {
   keyspacesWith(right: Right): string[] | null {
     const keyspaces = this.#scopes[right].map(({ keyspace }) => keyspace);
     return keyspaces.every((keyspace) => keyspace !== null) ? [...new Set(keyspaces)] : null;
-  }
-
-  /** Whether the roles allow administering the cluster itself. */
-  get isAdmin(): boolean {
-    return this.roleForRange('administer', null) !== undefined;
   }
 
   /** Returns whether these rights allow everything that `others` allows. */

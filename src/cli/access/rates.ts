@@ -26,7 +26,9 @@ type SubjectFlags = RequestFlags & { readonly user?: string; readonly keyspace?:
 type SetFlags = SubjectFlags & Partial<Pick<Rate, 'requests' | 'bytes'>>;
 
 const SET_HELP = `Each router and node applies the limit separately. Requests over the limit get RATE_LIMITED,
-and the SDK waits. An existing rate limit is replaced completely: an omitted option means no limit.`;
+and the SDK waits. An existing rate limit is replaced completely: an omitted option means no limit.
+The limit for '*' spares administrators, and so standbys, regions and backups. The limit of a
+keyspace also applies to the shared keyspace of that name.`;
 
 function formatSubject({ of, name }: Pick<Rate, 'of' | 'name'>): string {
   if (of === 'keyspace') return keyspaceText(name);

@@ -53,3 +53,13 @@ it('names the trace of the first of several equal refusals, and only counts the 
     [undefined, 2],
   ]);
 });
+
+it("logs the refusals of a user during another user's flood", () => {
+  const file = newFile();
+  const audit = new AuditLog(file, 'node n1', silentLog);
+  const refusal = { ...ACTOR, code: 'RATE_LIMITED', reason: 'no' };
+  for (let n = 0; n < 500; n++) audit.recordRefusal({ ...refusal, keyspace: `k${n}` });
+  audit.recordRefusal({ ...refusal, user: 'bob' });
+  audit.close();
+  expect(readFileSync(file, 'utf8')).toContain('"user":"bob"');
+});

@@ -32,6 +32,8 @@ export const AUDIT_WINDOW_MS = 10_000;
  * events are counted together in one line with the event name `others`.
  */
 const DISTINCT_EVENTS_MAX = 50;
+/** One user's events get at most this many of those lines, so that they cannot hide those of other users. */
+const USER_EVENTS_MAX = DISTINCT_EVENTS_MAX / 2;
 const OTHERS = JSON.stringify({ event: 'others' });
 
 /**
@@ -45,6 +47,8 @@ export class AuditLog {
   readonly #log: Log;
   /** How often each event was repeated since the last `flush`, keyed by the event's JSON. */
   readonly #repeats = new Map<string, number>();
+  /** The number of distinct events in `#repeats`, by user. */
+  readonly #eventsByUser = new Map<string | undefined, number>();
   #isFailing = false;
 
   constructor(path: string | undefined, process: string, log: Log) {
@@ -94,14 +98,16 @@ export class AuditLog {
   }
 
   /** The trace id is not part of an event's identity, so only the first of equal events has it in its line. */
-  #writeOrCount(line: object, traceParent: string): void {
+  #writeOrCount(line: Actor & Record<string, unknown>, traceParent: string): void {
     const eventJson = JSON.stringify(line);
     const repeats = this.#repeats.get(eventJson);
+    const ofUser = this.#eventsByUser.get(line.user) ?? 0;
     if (repeats !== undefined) this.#repeats.set(eventJson, repeats + 1);
-    else if (this.#repeats.size >= DISTINCT_EVENTS_MAX)
+    else if (this.#repeats.size >= DISTINCT_EVENTS_MAX || ofUser >= USER_EVENTS_MAX)
       this.#repeats.set(OTHERS, (this.#repeats.get(OTHERS) ?? 0) + 1);
     else {
       this.#repeats.set(eventJson, 0);
+      this.#eventsByUser.set(line.user, ofUser + 1);
       this.#write({ ...line, count: 1, traceId: parseTraceParent(traceParent)?.traceId });
     }
   }
@@ -114,6 +120,7 @@ export class AuditLog {
     for (const [eventJson, count] of this.#repeats)
       if (count > 0) this.#write({ ...JSON.parse(eventJson), count });
     this.#repeats.clear();
+    this.#eventsByUser.clear();
   }
 
   close(): void {

@@ -11,27 +11,21 @@ import { assert, messageWithoutCode, RingkeepError } from '../../common/errors.t
 import { CLIENT_ID_BYTES, KEYSPACE_BYTES_MAX } from '../../common/limits.ts';
 import { MARKED_PROBE_PROTOCOL } from '../../common/protocol-versions.ts';
 import {
-  countCalls,
   deliverPlainRequests,
   type Peer,
-  PLAIN_RECEIPT,
   PlainReplies,
   PlainRequests,
-  plainMemoryBytes,
   type Reply,
   type ReplyStream,
   type Request,
   type RequestSink,
-  requestMemoryBytes,
   type StreamHandle,
-  sizeOfReply,
   toFailure,
-  transactionKeyBytes,
 } from '../protocol/index.ts';
 import { userIdOf } from '../server/index.ts';
 import type { Actor, AuditLog } from './audit.ts';
 import type { AuthenticatedUser } from './authenticator.ts';
-import { type Cost, type RateLimiter, type RateLimits, tryAcquire } from './rates.ts';
+import type { RateLimits } from './rates.ts';
 import {
   allowsPlain,
   isReadOnlyBatch,
@@ -40,6 +34,7 @@ import {
   restrictKeyspaceListing,
 } from './request-rights.ts';
 import type { ReservationBudget } from './reservation-budget.ts';
+import { StreamMeter } from './stream-meter.ts';
 
 /** The state that all authorized streams of a process share. */
 export interface AuthContext {
@@ -66,25 +61,6 @@ function markIfProbe({ batch, attempt }: Request): void {
   if (check && condition?.kind === 'CONDITION_EXISTS') batch.probe = true;
 }
 
-/**
- * Returns the cost of a commit, validation or reservation in each keyspace. Every key and range counts as a call,
- * because the leaders lock or check each of them. Returns null for a request without such keys.
- */
-function transactionCosts({ transact, validate, reserve }: Request): Map<string, Cost> | null {
-  const operation = transact ?? validate ?? reserve;
-  if (!operation) return null;
-  const costs = new Map<string, Cost>();
-  const add = (keyspace: string, addedBytes: number): void => {
-    const { calls = 0, bytes = 0 } = costs.get(keyspace) ?? {};
-    costs.set(keyspace, { calls: calls + 1, bytes: bytes + addedBytes });
-  };
-  for (const item of transact?.items ?? [])
-    add(item.keyspace, transactionKeyBytes(item) + (item.put?.value.length ?? 0));
-  for (const read of [...operation.reads, ...(reserve?.writes ?? [])])
-    add(read.keyspace, transactionKeyBytes(read));
-  return costs.size > 0 ? costs : null;
-}
-
 /** Checks each request on one user's stream against that user's rights and rate limits. */
 export class AuthorizedStream {
   readonly user: AuthenticatedUser;
@@ -95,8 +71,7 @@ export class AuthorizedStream {
   #rights: Rights;
   /** True once the retry of a coalesced write lacked a right. The client then sends a probe batch. */
   #expectsProbe = false;
-  /** The rate limiters to which the reply bytes of each open request are charged, by request id. */
-  readonly #replyLimiters = new Map<number, readonly RateLimiter[]>();
+  readonly #meter: StreamMeter;
   /** The cursor over the plain requests that have passed the checks. */
   readonly #allowed = new PlainRequests();
 
@@ -110,6 +85,7 @@ export class AuthorizedStream {
     this.#actor = actor;
     this.#stream = stream;
     this.#rights = rights;
+    this.#meter = new StreamMeter(context.rates, user.name);
   }
 
   /**
@@ -150,14 +126,11 @@ export class AuthorizedStream {
       get bufferedBytes() {
         return stream.bufferedBytes;
       },
-      reply: (replies) => {
-        if (this.#replyLimiters.size > 0) this.#chargeReplies(replies);
-        stream.reply(replies);
-      },
+      reply: (replies) => stream.reply(this.#meter.awaitsReplies ? this.#meterReplies(replies) : replies),
       ...(stream.replyPlain && {
         replyPlain: (bytes, start, end) => {
-          if (this.#replyLimiters.size > 0) this.#chargePlainReplies(bytes, start, end);
-          stream.replyPlain!(bytes, start, end);
+          if (this.#meter.awaitsReplies) this.#meterPlainReplies(bytes, start, end, stream);
+          else stream.replyPlain!(bytes, start, end);
         },
       }),
       ...(stream.sendRouters && { sendRouters: stream.sendRouters.bind(stream) }),
@@ -190,11 +163,12 @@ export class AuthorizedStream {
     while (requests.next()) {
       requests.userId = this.#userId;
       if (!requests.isWrite) requests.sharedReads = 0;
-      const error = this.#checkPlainRights(requests) ?? this.#checkPlainRate(requests);
+      const error =
+        this.#checkPlainRights(requests) ?? this.#meter.checkPlainRequest(requests, this.#rights.isAdmin);
       if (error === null) continue;
       this.#passPlain(sink, requests.bytes, allowedAt, requests.start);
       allowedAt = requests.end;
-      this.#refuse({ id: requests.id, keyspace: requests.keyspace, traceParent: '' }, error, stream);
+      stream.reply([this.#refuse({ id: requests.id, keyspace: requests.keyspace }, error)]);
     }
     this.#passPlain(sink, requests.bytes, allowedAt, requests.end);
   }
@@ -209,11 +183,6 @@ export class AuthorizedStream {
     const error = this.#checkRights(request.toRequest());
     assert(error !== null, 'a request needs the same rights in both of its forms');
     return error;
-  }
-
-  #checkPlainRate(request: PlainRequests): RingkeepError | null {
-    if (this.#context.rates.isEmpty) return null;
-    return this.#acquire(request, request.items.count, plainMemoryBytes(request), !request.isWrite);
   }
 
   /**
@@ -237,10 +206,10 @@ export class AuthorizedStream {
     // routers may set the field, so a user's value is discarded.
     request.sharedReads = 0;
     restrictKeyspaceListing(this.#rights, request);
-    const error = this.#checkRights(request) ?? this.#checkRate(request);
+    const error = this.#checkRights(request) ?? this.#meter.checkRequest(request, this.#rights.isAdmin);
     if (error === null && request.reserve)
       this.#context.reservations.restrict(this.user.name, this.#rights, request.reserve, performance.now());
-    if (error !== null) this.#refuse(request, error, stream);
+    if (error !== null) stream.reply([this.#refuse(request, error)]);
     else if (request.salt) {
       const keyspace = request.keyspace.slice(0, KEYSPACE_BYTES_MAX);
       this.#context.audit.recordSalt(this.#actor, keyspace, request.traceParent);
@@ -248,15 +217,12 @@ export class AuthorizedStream {
     return error === null;
   }
 
-  #refuse(
-    request: Pick<Request, 'id' | 'keyspace' | 'traceParent'>,
-    error: RingkeepError,
-    stream: ReplyStream,
-  ): void {
+  /** Records a refusal in the audit log, and returns its reply. */
+  #refuse(request: Pick<Request, 'id' | 'keyspace'> & { traceParent?: string }, error: RingkeepError): Reply {
     const keyspace = request.keyspace.slice(0, KEYSPACE_BYTES_MAX);
     const refusal = { ...this.#actor, code: error.code, reason: messageWithoutCode(error), keyspace };
     this.#context.audit.recordRefusal(refusal, request.traceParent);
-    stream.reply([{ id: request.id, end: true, result: 'failure', failure: toFailure(error) }]);
+    return { id: request.id, end: true, result: 'failure', failure: toFailure(error) };
   }
 
   #checkRights(request: Request): RingkeepError | null {
@@ -267,52 +233,30 @@ export class AuthorizedStream {
     return new RingkeepError('PERMISSION_DENIED', text + refusalHint(this.#rights, request));
   }
 
-  #checkRate(request: Request): RingkeepError | null {
-    const { rates } = this.#context;
-    // Refusing a step of a snapshot would prolong the pause of commits, or leave its views open.
-    if (rates.isEmpty || request.snapshot) return null;
-    const costs = transactionCosts(request);
-    if (costs !== null)
-      return rates.tryAcquireByKeyspace(this.user.name, costs, request.attempt > 1, performance.now());
-    const calls = request.batch?.items.length || countCalls(request) || 1;
-    return this.#acquire(request, calls, requestMemoryBytes(request), true);
+  /** Returns the replies, with a failure in place of each that a byte limit refuses. */
+  #meterReplies(replies: readonly Reply[]): Reply[] {
+    const now = performance.now();
+    return replies.map((reply) => {
+      const refused = this.#meter.checkReply(reply, now);
+      return refused === null ? reply : this.#refuse(refused, refused.error);
+    });
   }
 
-  /** Charges a request in one keyspace to its limiters. `mayRead` is false if its reply cannot have any data. */
-  #acquire(
-    { id, keyspace, attempt }: Pick<Request, 'id' | 'keyspace' | 'attempt'>,
-    calls: number,
-    bytes: number,
-    mayRead: boolean,
-  ): RingkeepError | null {
+  /** Sends plain replies, with a failure in place of each that a byte limit refuses. */
+  #meterPlainReplies(bytes: Buffer, start: number, end: number, stream: ReplyStream): void {
     const now = performance.now();
-    const limiters = this.#context.rates.limitersFor(this.user.name, keyspace, now);
-    if (limiters.length === 0) return null;
-    const refusal = tryAcquire(limiters, { calls, bytes, isRetry: attempt > 1 }, now);
-    if (refusal === null && mayRead && limiters.some(({ countsBytes }) => countsBytes))
-      this.#replyLimiters.set(id, limiters);
-    return refusal;
-  }
-
-  /** Charges replies to the byte rate limiters. The size of a read is not known until its reply exists. */
-  #chargeReplies(replies: readonly Reply[]): void {
-    const now = performance.now();
-    for (const reply of replies)
-      this.#charge(reply.id, (reply.receipt ?? reply.failure) ? 0 : sizeOfReply(reply), reply.end, now);
-  }
-
-  #chargePlainReplies(bytes: Buffer, start: number, end: number): void {
-    const now = performance.now();
+    const allowed: [start: number, end: number][] = [[start, end]];
+    const failures: Reply[] = [];
     const reply = chargedReplies.open(bytes, start, end);
-    while (reply.next())
-      this.#charge(reply.id, reply.kind === PLAIN_RECEIPT ? 0 : reply.end - reply.start, true, now);
+    while (reply.next()) {
+      const refused = this.#meter.checkPlainReply(reply, now);
+      if (refused === null) continue;
+      failures.push(this.#refuse(refused, refused.error));
+      allowed.at(-1)![1] = reply.start;
+      allowed.push([reply.end, end]);
+    }
     reply.close();
-  }
-
-  #charge(id: number, bytes: number, isFinal: boolean, now: number): void {
-    const limiters = this.#replyLimiters.get(id);
-    if (limiters === undefined) return;
-    if (isFinal) this.#replyLimiters.delete(id);
-    if (bytes > 0) for (const limiter of limiters) if (limiter.countsBytes) limiter.take(bytes, now);
+    for (const [from, to] of allowed) if (to > from) stream.replyPlain!(bytes, from, to);
+    if (failures.length > 0) stream.reply(failures);
   }
 }
