@@ -207,7 +207,7 @@ export const PURE = [
   '^src/access/policy/',
   '^src/disk/disk\\.ts$',
   '^src/node/shell/(disk-trend|follower-lag)\\.ts$',
-  '^src/wire/auth/(rates|request-rights|rules)\\.ts$',
+  '^src/wire/auth/(rate-limiter|rates|request-costs|request-rights|rules|shared-calls)\\.ts$',
   '^(lab/report|bench/workload|bench/report)/',
   '^lab/check/(model|interpret|plan|search|brute-force|minimize|key-check|describe|timeline|watch-check)\\.ts$',
   '^lab/check/transactions/',
