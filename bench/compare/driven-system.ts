@@ -30,6 +30,24 @@ import type { RunningSystem, SystemContext } from './system.ts';
 
 const PROGRAM = new URL(`./generator-process${extname(import.meta.url)}`, import.meta.url);
 
+/**
+ * Calls a command of a child process, which answers one call at a time. Rejects with UNAVAILABLE if the command fails
+ * or the child exits.
+ */
+export async function callChild<Result>(
+  child: ChildProcess,
+  exited: Promise<unknown>,
+  call: readonly [name: string, args: readonly unknown[]],
+  stopped: AbortSignal,
+): Promise<Result> {
+  const answered = once(child, 'message') as Promise<[Answer]>;
+  const lost = exited.then((): [Answer] => [{ error: 'the load generator exited unexpectedly' }]);
+  child.send(call, () => {});
+  const [answer] = await unlessStopped(Promise.race([answered, lost]), stopped);
+  if ('error' in answer) throw new RingkeepError('UNAVAILABLE', answer.error);
+  return answer.result as Result;
+}
+
 class DrivenSystem implements RunningSystem {
   readonly #name: string;
   readonly #context: SystemContext;
@@ -163,16 +181,11 @@ class DrivenSystem implements RunningSystem {
     return waitUntilQuiet(this.#servers, settleSecondsOf(this.#context.options), this.#context.stopped);
   }
 
-  async #call<Name extends keyof Commands>(
+  #call<Name extends keyof Commands>(
     name: Name,
     ...args: Parameters<Commands[Name]>
   ): Promise<Awaited<ReturnType<Commands[Name]>>> {
-    const answered = once(this.#child, 'message') as Promise<[Answer]>;
-    const exited = this.#exited.then((): [Answer] => [{ error: 'the load generator exited unexpectedly' }]);
-    this.#child.send([name, args], () => {});
-    const [answer] = await unlessStopped(Promise.race([answered, exited]), this.#context.stopped);
-    if ('error' in answer) throw new RingkeepError('UNAVAILABLE', answer.error);
-    return answer.result as Awaited<ReturnType<Commands[Name]>>;
+    return callChild(this.#child, this.#exited, [name, args], this.#context.stopped);
   }
 }
 

@@ -18,6 +18,8 @@ export interface Client {
   get?(key: string): Promise<Uint8Array | undefined>;
   /** Ringkeep's own interface, for conditional writes and increments. */
   readonly space?: Keyspace<Uint8Array>;
+  /** Sends a message to one of Ringkeep's queues. */
+  send?(queue: string, message: string): Promise<unknown>;
   close?(): unknown;
 }
 
@@ -34,6 +36,8 @@ export interface ServerProcess {
 /** The running servers of a system. */
 export interface Deployment {
   readonly servers: readonly ServerProcess[];
+  /** The address at which watches are opened. Only the built-in drivers need it. */
+  readonly url?: string;
   /** Returns `count` clients. `isRouted` asks for the way through a router, if the system has one. */
   connect(count: number, isRouted: boolean): Promise<readonly Client[]> | readonly Client[];
   /** Stops the servers that were not started through `DriverContext.processes`. */

@@ -102,8 +102,9 @@ async function start(context: DriverContext): Promise<Deployment> {
   const files = context.tls ? await createCertificate(join(context.directory, 'certs')) : null;
   const flags = [...(files ? tlsFlags(files) : []), ...(context.isFilled ? COMPACTION_FLAGS : [])];
   const members = await startMembers(context, files ? 'https' : 'http', flags);
-  await findLeader(members, context);
+  const leader = await findLeader(members, context);
   return {
+    url: `${files ? 'https' : 'http'}://${HOST}:${leader.clientPort}`,
     servers: members.map(({ pid, directory }) => ({ role: 'node', pid, directory, store: 'member/snap' })),
     async connect(count) {
       const { clientPort } = await findLeader(members, context);

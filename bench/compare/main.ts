@@ -20,8 +20,15 @@ import {
 } from './measurements.ts';
 import { formatSkipped, partitionByInstalled, type SystemUnderTest } from './system.ts';
 import { BUILT_IN, loadSystem, ringkeepIn } from './systems.ts';
+import {
+  estimateWatchSeconds,
+  planWatches,
+  runsWatchMeasurement,
+  WATCH_NAMES,
+  type WatchSizes,
+} from './watches/plan.ts';
 
-interface Flags {
+interface Flags extends WatchSizes {
   readonly rounds: number;
   readonly seconds: number;
   readonly warmup: number;
@@ -37,6 +44,7 @@ interface Flags {
   readonly quick: boolean;
 }
 
+const ALL_NAMES = [...NAMES, ...WATCH_NAMES];
 const MINUTES_MAX = 30;
 const FILL_MEGABYTES = 2_000;
 
@@ -54,7 +62,11 @@ const command = new Command()
   ])
   .option('--baseline <checkout>', 'also measure the build of Ringkeep in another checkout')
   .option('--system <files...>', 'also measure the systems whose drivers are in these modules')
-  .option('--measure <names>', `run only these measurements: ${NAMES.join(', ')}`, subsetParser(NAMES))
+  .option(
+    '--measure <names>',
+    `run only these measurements: ${ALL_NAMES.join(', ')}`,
+    subsetParser(ALL_NAMES),
+  )
   .addOption(
     new Option(
       '--applications',
@@ -66,6 +78,10 @@ const command = new Command()
     `also run ${FILLED.name}, on stores that hold this much data (default if it is named: ${FILL_MEGABYTES})`,
     sizeParser(1, 1e6, 'mb'),
   )
+  .option('--watches <n>', 'idle watches of the measurements of watches', integerParser(1, 1e6), 10_000)
+  .option('--watchers <n>', 'further watches that one change must reach', integerParser(1, 1e6), 1_000)
+  .option('--workers <n>', 'idle workers of the measurements of workers', integerParser(1, 1e5), 1_000)
+  .option('--watch-clients <n>', 'clients that share the watches or workers', integerParser(1, 1e4), 100)
   .option('--tls', 'use TLS on all connections, and a user with limited rights in Ringkeep', false)
   .addOption(new Option('--smoke', 'the same as --quick').implies({ quick: true }));
 
@@ -96,7 +112,17 @@ await runStudy<Flags>({
   name: 'compare',
   title: 'Ringkeep compared with etcd and Redis',
   command,
-  quick: { rounds: 1, seconds: 1, warmup: 0.2, coldSeconds: 1, records: 1_000 },
+  quick: {
+    rounds: 1,
+    seconds: 1,
+    warmup: 0.2,
+    coldSeconds: 1,
+    records: 1_000,
+    watches: 20,
+    watchers: 10,
+    workers: 4,
+    watchClients: 2,
+  },
   isPartial: ({ only, measure, applications }) =>
     Boolean(measure || applications) || only.length < SYSTEMS.length,
   async run(flags, context) {
@@ -113,7 +139,14 @@ await runStudy<Flags>({
     const measurements = selectMeasurements(flags);
     const supportedBy = (system: SystemUnderTest) =>
       measurements.filter((each) => system.supports(each, tls));
-    const wanted = (await selectSystems(flags)).filter((system) => supportedBy(system).length > 0);
+    const watchNames = WATCH_NAMES.filter((name) => flags.measure?.includes(name));
+    if (tls && watchNames.length > 0)
+      throw new RingkeepError('INVALID_ARGUMENT', `${watchNames[0]} is not measured with TLS; omit --tls`);
+    const countWatched = (system: SystemUnderTest) =>
+      watchNames.filter((name) => runsWatchMeasurement(system, name)).length;
+    const wanted = (await selectSystems(flags)).filter(
+      (system) => supportedBy(system).length + countWatched(system) > 0,
+    );
     if (wanted.length === 0) {
       throw new RingkeepError('INVALID_ARGUMENT', 'no system in --only supports a measurement in --measure');
     }
@@ -124,10 +157,13 @@ await runStudy<Flags>({
     ]
       .filter((section) => section.length > 0)
       .map((section) => planComparison(systems, section, options, context));
+    if (watchNames.length > 0)
+      plans.push(planWatches(systems, watchNames, { ...flags, ...options }, context));
     const skipNotes = skipped.map(formatSkipped);
     for (const note of skipNotes) printNote(note);
-    const minutes =
-      systems.reduce((sum, system) => sum + estimateSeconds(supportedBy(system), options), 0) / 60;
+    const secondsFor = (system: SystemUnderTest) =>
+      estimateSeconds(supportedBy(system), options) + countWatched(system) * estimateWatchSeconds(options);
+    const minutes = systems.reduce((sum, system) => sum + secondsFor(system), 0) / 60;
     printNote(`${systems.map(({ name }) => name).join(', ')}: about ${minutes.toFixed(1)} minutes`);
     if (minutes > MINUTES_MAX)
       printNote(`this takes more than ${MINUTES_MAX} minutes; lower --rounds or --seconds to shorten it`);

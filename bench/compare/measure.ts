@@ -67,7 +67,8 @@ async function measureOne(running: RunningSystem, measurement: Measurement): Pro
   return { values: { ...result, ...costs }, notes: [...notesOf(measurement, result), ...notes] };
 }
 
-function describeSystem({ name, versions, setting }: SystemUnderTest): string {
+/** Returns a line with the versions and the configuration of a system. */
+export function describeSystem({ name, versions, setting }: SystemUnderTest): string {
   const versionList = Object.entries(versions()).map(([program, version]) => `${program} ${version}`);
   return `${name}${versionList.length > 0 ? ` (${versionList.join(', ')})` : ''}: ${setting}`;
 }

@@ -24,6 +24,15 @@ import {
 /** The files that a checkout needs, relative to its root. */
 export const CHECKOUT_FILES = { program: 'bin/ringkeep.js', sdk: 'dist/package/client.js' } as const;
 
+const WORKLOAD = readParameters({}).workload;
+/** The keyspace that the clients use. */
+export const KEYSPACE = WORKLOAD.table;
+
+/** Loads the bundled SDK of a built checkout. */
+export function loadSdk(checkout: string): Promise<typeof Sdk> {
+  return import(pathToFileURL(join(checkout, CHECKOUT_FILES.sdk)).href);
+}
+
 /** Starts `ringkeep up`, and resolves when the cluster accepts writes. An interruption stops the cluster. */
 async function up(
   { checkout, directory, tls, masterKey, stopped }: DriverContext,
@@ -58,23 +67,24 @@ async function up(
 }
 
 async function start(context: DriverContext): Promise<Deployment> {
-  const sdk = (await import(pathToFileURL(join(context.checkout, CHECKOUT_FILES.sdk)).href)) as typeof Sdk;
+  const sdk = await loadSdk(context.checkout);
   const data = join(context.directory, 'data');
   const { cluster, stop } = await up(context, data);
-  const { workload } = readParameters({});
-  const access = context.tls ? await createUser(adminEndpoint(data, cluster.url), workload) : {};
+  const access = context.tls ? await createUser(adminEndpoint(data, cluster.url), WORKLOAD) : {};
   const connectOne = async (mode: 'routed' | 'direct'): Promise<Client> => {
     const client = sdk.connect(cluster.url, { ...access, mode, requestTimeoutMs: REQUEST_TIMEOUT_MS });
-    const space = client.keyspace<Uint8Array>(workload.table, { codec: 'bytes', ack: 'quorum' });
+    const space = client.keyspace<Uint8Array>(KEYSPACE, { codec: 'bytes', ack: 'quorum' });
     await client.partitions();
     return {
       put: (key, value, options) => space.put(key, value, options),
       get: (key) => space.get(key),
       space,
+      send: (queue, message) => client.queue(queue).send(message),
       close: () => client.close(),
     };
   };
   return {
+    url: cluster.url,
     servers: [
       ...cluster.nodes.map(({ id, pid }) => ({ role: 'node' as const, pid, directory: join(data, id) })),
       ...cluster.routers.map(({ pid }) => ({ role: 'router' as const, pid })),

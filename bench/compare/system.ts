@@ -8,6 +8,7 @@ import { delimiter, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '#src/common/errors.ts';
 import { monotonicMs } from '../load/monotonic.ts';
+import type { Driver } from './driver.ts';
 import type { CompareOptions, Measurement, MeasurementResult } from './measurements.ts';
 import type { Processes } from './processes.ts';
 
@@ -57,6 +58,8 @@ export interface SystemUnderTest {
   readonly install: string;
   /** A human-readable description of the system's configuration. */
   readonly setting: string;
+  /** The driver and the checkout for the measurements of watches. Absent if the system has no part in them. */
+  readonly watched?: { readonly driver: Driver; readonly checkout: string };
   /** Returns the version of each program, by program name. */
   versions(): Readonly<Record<string, string>>;
   /** Returns whether the system runs a measurement, with or without TLS. */

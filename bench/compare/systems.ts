@@ -36,6 +36,7 @@ function systemOf(driver: Driver, module: string, checkout = findRoot()): System
 export function ringkeepIn(name: string, checkout: string): SystemUnderTest {
   return {
     ...systemOf({ ...ringkeepDriver, name }, sibling('ringkeep'), resolve(checkout)),
+    watched: { driver: ringkeepDriver, checkout: resolve(checkout) },
     supports: (measurement) => runsOn(measurement, 'ringkeep'),
     versions() {
       const missing = Object.values(CHECKOUT_FILES).find((file) => !existsSync(join(checkout, file)));
@@ -52,6 +53,7 @@ export function ringkeepIn(name: string, checkout: string): SystemUnderTest {
 export const BUILT_IN: readonly SystemUnderTest[] = [
   {
     ...systemOf(etcdDriver, sibling('etcd')),
+    watched: { driver: etcdDriver, checkout: findRoot() },
     programs: ['etcd'],
     install: 'apt-get install etcd-server (Debian, Ubuntu), brew install etcd (macOS)',
     versions: () => ({ etcd: etcdVersion() }),

@@ -100,6 +100,33 @@ describe('the comparison', () => {
     expect(processesIn(root)).toEqual([]);
   });
 
+  it('measures watches beside those of etcd, through the gateway, and queue workers', async () => {
+    requirePackages('etcd-server');
+    const data = join(root, 'watches');
+    const output = join(root, 'watches.json');
+    const selection = ['--measure', 'watches,gateway_watches,workers', '--warmup', '0'];
+    const { status, stdout, stderr } = await runProgram(
+      process.execPath,
+      [PROGRAM, '--smoke', ...selection, '--data', data, '--output', output],
+      { timeoutMs: TIMEOUT_MS },
+    );
+    expect(status, stderr + stdout).toBe(0);
+    const { cases } = (JSON.parse(readFileSync(output, 'utf8')) as Report).sections[0]!;
+    expect(cases.map(({ name, summary }) => [name, 'fanOut' in summary])).toEqual([
+      ['etcd:watches', true],
+      ['ringkeep:watches', true],
+      ['ringkeep:gateway_watches', true],
+      ['ringkeep:workers', false],
+    ]);
+    for (const { name, summary } of cases) {
+      expect(summary.p50?.median, name).toBeGreaterThan(0);
+      expect(summary, name).toHaveProperty('putsWith');
+      if (process.platform === 'linux') expect(summary, name).toHaveProperty('idleNode3');
+    }
+    expect(readdirSync(data)).toEqual([]);
+    expect(processesIn(root)).toEqual([]);
+  });
+
   it.each(['etcd', 'ringkeep'])(
     'leaves nothing behind when %s is interrupted while it is measured',
     async (system) => {
