@@ -92,7 +92,6 @@ const BYTES_MAX = {
   TransactionRead: '$.keyspace.length * 3 + $.key.length + ($.to?.length ?? 0) + 64',
   ScanOperation:
     '$.cursor.length + ($.from?.length ?? 0) + ($.to?.length ?? 0) + ($.view?.length ?? 0) * 3 + ($.readable?.names.reduce((sum, name) => sum + name.length * 3 + 6, 0) ?? 0) + 160',
-  WatchOperation: '$.from.length + $.to.length + 160',
   Value: '$.value.length + 200',
   TransactionReceipt:
     '$.id.length * 3 + 32 * $.positions.length + ($.conflict ? $.conflict.keyspace.length * 3 + $.conflict.key.length + $.conflict.reason.length * 3 : 0) + 64',

@@ -194,6 +194,20 @@ describe('handwritten codecs', () => {
     }
   });
 
+  it.each([120, 2_000])('write a subscription of many ranges whose keys have %i bytes', (keyBytes) => {
+    const key = Buffer.alloc(keyBytes, 1);
+    const ranges = new Array(1_024).fill({ keyspace: 'shop', from: key, to: key, logs: Buffer.from([1]) });
+    const subscription = { ranges, logs: [{ partition: 0, modulus: 1, index: 7 }] };
+    const watch = { partition: 0, after: 7, now: false, allKeyspaces: false, keysOnly: true, bytesMax: 0 };
+    const sent = {
+      ...fc.sample(request, { numRuns: 1, seed: 1 })[0]!,
+      watch: { ...watch, from: EMPTY_BYTES, to: EMPTY_BYTES, waitMs: 0, subscription },
+    };
+    const message = { hello: null, requests: [sent], cancels: [], credits: [] };
+    const { serialize, deserialize } = compiledCodecs.clientMessage;
+    expect(deserialize(serialize(message)).requests[0]!.watch!.subscription!.ranges).toHaveLength(1_024);
+  });
+
   it('skip fields of a newer version, and take the last of two operations', () => {
     const base = { hello: null, cancels: [], credits: [] };
     const one = fc.sample(request, 1)[0]!;

@@ -217,7 +217,7 @@ function writeRequest(writer: ProtoWriter, message: wire.Request, bytesMax: numb
   if (message.saltSet) writer.uint(25, message.saltSet);
   if (message.beside) writer.uint(23, message.beside);
   if (message.salt) { const max = 36, mark = writer.begin(24, max); writeSaltOperation(writer, message.salt); writer.end(mark); }
-  if (message.watch) { const max = message.watch.from.length + message.watch.to.length + 160, mark = writer.begin(26, max); writeWatchOperation(writer, message.watch, max); writer.end(mark); }
+  if (message.watch) { const max = bytesMax, mark = writer.begin(26, max); writeWatchOperation(writer, message.watch, max); writer.end(mark); }
   if (message.userId) writer.uint(28, message.userId);
 }
 function readRequest(reader: ProtoReader, outer: number, before?: wire.Request): wire.Request {
