@@ -54,9 +54,9 @@ const commands = {
 /** The functions that the parent can call. */
 export type Commands = typeof commands;
 
-process.on('message', ([name, args]: [keyof Commands, unknown[]]) => {
+process.on('message', ([name, args]: [keyof Commands, Parameters<Commands[keyof Commands]>]) => {
   const answer = (message: Answer) => process.connected && process.send!(message, () => {});
-  Promise.race([failure, Reflect.apply(commands[name], commands, args)]).then(
+  Promise.race([failure, (commands[name] as (...args: unknown[]) => Promise<unknown>)(...args)]).then(
     (result) => answer({ result }),
     (error: unknown) => answer({ error: `a watch or worker failed: ${error}` }),
   );
