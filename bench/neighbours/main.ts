@@ -1,13 +1,14 @@
 /**
  * `npm run bench:neighbours`: measures the latency of a user with a light load on a secure cluster, while a
  * noisy neighbour uses the same cluster. The neighbour is another user who sends as many requests as
- * possible, or a client that guesses passwords. bench/README.md describes the method.
+ * possible, or a client that guesses passwords. It also measures one router with a crowd of clients (crowd.ts).
+ * bench/README.md describes the method.
  * INVARIANT: a run counts only if no operation of a user has failed and no wrong password was accepted.
  */
 import { randomUUID } from 'node:crypto';
 import { constants, setPriority } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import { durationIn, integerParser } from '#src/cli/shared/index.ts';
 import { credentialsOf } from '#src/client/api/index.ts';
 import type { AccessOptions } from '#src/client/index.ts';
@@ -25,14 +26,18 @@ import {
   rotateForRound,
   runCases,
   runStudy,
+  type Sequence,
   type Size,
   type Testbed,
 } from '../study/index.ts';
+import { CROWD_METRICS, CROWD_STEPS, measureCrowd } from './crowd.ts';
 import { ACCEPTED, countGuesses, failureOutcome } from './guesses.ts';
 
 interface Flags {
   readonly rounds: number;
   readonly seconds: number;
+  readonly clients: number;
+  readonly only?: 'crowd' | 'neighbours';
   readonly quick: boolean;
 }
 
@@ -147,15 +152,44 @@ async function measure(setup: Setup, neighbour: Neighbour): Promise<Measurement>
 const command = new Command()
   .description('measure the latency of one user while another overloads the cluster or guesses passwords')
   .option('--rounds <n>', 'number of runs with each kind of neighbour', integerParser(1, 100), 5)
-  .option('--seconds <n>', 'duration of each run', durationIn('s', decimal(600)), 4);
+  .option('--seconds <n>', 'duration of each run', durationIn('s', decimal(600)), 4)
+  .option('--clients <n>', 'number of clients in the crowd', integerParser(1, 100_000), 10_000)
+  .addOption(new Option('--only <section>', 'measure only this section').choices(['crowd', 'neighbours']));
 
 await runStudy<Flags>({
   name: 'neighbours',
   title: 'A modest user beside others',
   command,
-  quick: { rounds: 1, seconds: 0.5 },
-  async run({ rounds, seconds, quick }, context) {
+  quick: { rounds: 1, seconds: 0.5, clients: 20 },
+  async run({ rounds, seconds, clients: crowd, only, quick }, context) {
     const options = { seconds, warmUpSeconds: WARM_UP_SECONDS, processes: 1 };
+    if (only !== 'neighbours') {
+      const sequences = [false, true].map((secure): Sequence => {
+        const nameOf = (step: string): string => `${step}, ${secure ? 'TLS' : 'plain'}`;
+        const plan = {
+          size: { ...SIZE, secure },
+          clients: crowd,
+          seconds: 2 * seconds,
+          stopped: context.stopped,
+        };
+        return {
+          names: CROWD_STEPS.map(nameOf),
+          run: async (record) =>
+            void (await runCases([plan.size], { ...context, options }, (testbed) =>
+              measureCrowd(testbed, plan, (step, measurement) => record(nameOf(step), measurement)),
+            )),
+        };
+      });
+      await context.runSection({
+        name: 'crowd',
+        description: `${crowd} clients on one router`,
+        tables: [{ title: 'step', metrics: CROWD_METRICS }],
+        cases: sequences.flatMap(({ names }) => names.map((name) => ({ name }))),
+        continueOnFailure: true,
+        sequences: () => sequences,
+      });
+    }
+    if (only === 'crowd') return;
     await runCases([SIZE], { ...context, options }, async (testbed) => {
       // The competing user's client process, which starts next, inherits the lowest CPU priority, so that it
       // takes no more CPU from the cluster than it would from another machine. `--quick` keeps the normal

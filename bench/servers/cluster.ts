@@ -63,6 +63,11 @@ export interface ClusterUnderTest {
    */
   signal(node: string, signal: NodeSignal): number;
   /**
+   * Ends a node or router with a signal, and resolves when its next process listens.
+   * Rejects with INVALID_ARGUMENT unless it belongs to a spawned cluster, and with NOT_READY on timeout.
+   */
+  restart(name: string, signal: 'SIGTERM' | 'SIGKILL'): Promise<void>;
+  /**
    * Resolves when every node is alive and every partition has a leader. Rejects with NOT_READY on timeout.
    */
   waitUntilHealthy(): Promise<void>;
@@ -182,6 +187,9 @@ export async function attachCluster(
     signal: (node) => {
       throw new RingkeepError('INVALID_ARGUMENT', `${node} is not part of a spawned cluster`);
     },
+    restart: async (name) => {
+      throw new RingkeepError('INVALID_ARGUMENT', `${name} is not part of a spawned cluster`);
+    },
     stop: async () => {},
   };
 }
@@ -254,12 +262,22 @@ class SpawnedCluster implements ClusterUnderTest {
     return this.#cluster.faults;
   }
 
-  signal(node: string, signal: NodeSignal): number {
+  signal(node: string, signal: NodeJS.Signals): number {
     const pid = this.#servers.get(node)?.pid ?? null;
     if (pid === null) throw new RingkeepError('INVALID_ARGUMENT', `the spawned cluster has no node ${node}`);
     const at = monotonicMs();
     process.kill(pid, signal);
     return at;
+  }
+
+  async restart(name: string, signal: NodeJS.Signals): Promise<void> {
+    const before = this.#servers.get(name);
+    const until = this.signal(name, signal) + START_TIMEOUT_MS;
+    while (this.#servers.get(name) === before) {
+      if (this.#stopping !== null || monotonicMs() > until)
+        throw new RingkeepError('NOT_READY', `${name} did not start again`);
+      await delay(POLL_MS);
+    }
   }
 
   stop(): Promise<void> {

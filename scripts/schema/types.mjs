@@ -28,7 +28,7 @@ const OPTIONAL = {
   Welcome: ['term', 'standby', 'basePartitions'],
   Heartbeat: ['security', 'vitals', 'condition', 'profiling'],
   NodeStatus: ['security', 'vitals'],
-  NodeVitals: ['oldLocks', 'clockAheadMs', 'clockBehindMs', 'logAheadMs'],
+  NodeVitals: ['oldLocks', 'clockAheadMs', 'clockBehindMs', 'logAheadMs', 'clients', 'clientsMax'],
   ServerMessage: ['routers', 'partitions'],
   ControllerMessage: ['routers'],
   PutOperation: ['keepTtl'],

@@ -271,10 +271,23 @@ export const ROUTER_NODE_REQUESTS_MAX = 8_192;
  * fair share of the server's capacity. Beyond this limit, requests are refused with OVERLOADED.
  */
 export const SERVER_WAITING_BYTES_MAX = 64 * 1024 * 1024;
-/** Maximum number of streams per connection, and of long-lived streams per server. */
+/** Maximum number of streams per connection. */
 export const CONNECTION_STREAMS_MAX = 256;
-export const SERVER_STREAMS_MAX = 1_024;
-/** Maximum number of unary calls that one server handles at a time. */
+/**
+ * The default `--clients-max`: the streams of clients on one node or router. It is lower if memory or file descriptors
+ * are short (see [Clients](#clients)).
+ */
+export const SERVER_STREAMS_MAX = 12_288;
+/** The fraction of `--clients-max` from which health reports `clients_near_limit`. */
+export const CLIENTS_WARNING_FRACTION = 0.9;
+/** The connections that a server accepts beyond `--clients-max`, for nodes, routers, probes, unary calls and handshakes. */
+export const RESERVED_CONNECTIONS = 2_048;
+/**
+ * Maximum number of streams, and of unary calls, of nodes and routers that have no certificate. It is apart from the
+ * limits of clients. Those with a certificate have no limit.
+ */
+export const PLAIN_MEMBER_SLOTS_MAX = 1_024;
+/** Maximum number of unary calls that one server handles at a time. Administrative calls have a separate limit of this size. */
 export const UNARY_IN_FLIGHT_MAX = 1_024;
 /**
  * Maximum unsent reply bytes across all request streams and unary calls of one server. Near this limit,

@@ -3,6 +3,7 @@
  * Nodes and routers put it into their status for `ringkeep doctor`. Only Linux provides these facts.
  */
 import { readFileSync, statfsSync } from 'node:fs';
+import { totalmem } from 'node:os';
 import type { HistogramData } from '../common/latency/index.ts';
 
 /** The field `host` in the status JSON of a node or router. Since protocol 7. */
@@ -60,6 +61,12 @@ export function openFilesLimit(): number | null {
     () => /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1],
   );
   return limit === null ? null : Number(limit);
+}
+
+/** Returns this process's limit on open files, and the memory of its container or else its machine. */
+export function processResources(): { openFilesMax: number | null; memoryBytes: number } {
+  const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+  return { openFilesMax: openFilesLimit(), memoryBytes };
 }
 
 /** Reads the facts that do not change, and returns a function that reports them with the current time. */

@@ -17,6 +17,7 @@ import { StallMonitor } from '../common/stall-monitor.ts';
 import { SLOW_TICK_MS } from '../common/ticks.ts';
 import { makeTopologyChange, type StoredAccess, type Topology } from '../common/topology.ts';
 import { withPath } from '../disk/error-path.ts';
+import { processResources } from '../disk/host-report.ts';
 import { checkLevelVersion } from '../disk/level-version.ts';
 import type { StoreDamage } from '../disk/tables/index.ts';
 import { ClusterGuard, exposeSecurity } from '../wire/auth/index.ts';
@@ -27,7 +28,13 @@ import {
   mayListenAnywhere,
 } from '../wire/dial/index.ts';
 import type { Connector, ControllerMessage } from '../wire/protocol/index.ts';
-import { createHttpServer, createServer, type HttpServer, type WireServer } from '../wire/server/index.ts';
+import {
+  capacityOf,
+  createHttpServer,
+  createServer,
+  type HttpServer,
+  type WireServer,
+} from '../wire/server/index.ts';
 import { NodeCore, SPACE_CHECK_MS } from './core/index.ts';
 import { Findings } from './damage/index.ts';
 import { type Format, TopologyFile } from './meta/index.ts';
@@ -236,6 +243,7 @@ class NodeShell {
       totalBytes: () => this.#directory.disk.totalBytesSync(),
       walBytes: () => this.#directory.openedWal.wal.bytes(),
       damage: () => this.#damage.reportFromMemory(),
+      server: () => this.#server?.stats(),
     });
     this.#reporter = new NodeReporter({
       options,
@@ -362,6 +370,7 @@ class NodeShell {
       listen: options.listen,
       ...listenerOptions,
       identity: () => this.#reporter.identity(),
+      limits: capacityOf(processResources(), options.clientsMax),
       services: options.hooks?.intercept(services) ?? services,
     });
     this.#server.setServing(true);

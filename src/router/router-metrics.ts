@@ -195,6 +195,12 @@ export function createRouterMetrics(routerId: string, sources: RouterMetricSourc
   defineSplits(registry, sources);
   const { single } = metricDefiners(registry);
   single('sessions', 'Open client sessions.', () => sources.server().sessions);
+  single(
+    'clients',
+    'Streams of clients, which count against `--clients-max`.',
+    () => sources.server().clients,
+  );
+  single('clients_max', 'The limit on the streams of clients.', () => sources.server().clientsMax);
   single('watchers', 'Clients that watch the topology.', () => sources.watchers());
   single('reply_bytes', 'Unsent reply bytes.', () => sources.server().replyBytes);
   return registry;

@@ -62,6 +62,8 @@ export interface RouterOptions {
   readonly peers?: ReadonlyMap<string, string>;
   /** The duration in ms from which a request enters the slow-request log. Defaults to SLOW_REQUEST_MS. */
   readonly slowRequestMs?: number;
+  /** The most streams of clients. The default follows from memory and the limit on open files. */
+  readonly clientsMax?: number;
   /** The highest protocol version to use, for rolling upgrades. Defaults to PROTOCOL_MAX. */
   readonly protocolMax?: number;
   readonly logLevel?: LogLevel;

@@ -36,7 +36,7 @@ import {
   type Topology,
 } from '../common/topology.ts';
 import { VERSION } from '../common/version.ts';
-import { hostReporter } from '../disk/host-report.ts';
+import { hostReporter, processResources } from '../disk/host-report.ts';
 import { type ClusterGuard, exposeSecurity, securityStatus } from '../wire/auth/index.ts';
 import { grpcConnector, isExposed, isWildcard, mayListenAnywhere, parseAddress } from '../wire/dial/index.ts';
 import {
@@ -53,6 +53,7 @@ import {
   toSlowReply,
 } from '../wire/protocol/index.ts';
 import {
+  capacityOf,
   createHttpServer,
   createServer,
   type Health,
@@ -582,6 +583,8 @@ class Router {
         host: host(),
         up: this.#options.upReport?.(),
         encryption: this.#source.encryption,
+        clients: this.#server?.stats().clients,
+        clientsMax: this.#server?.stats().clientsMax,
         oldClients: this.#server?.oldClients(),
       }),
       backupsExpectedMs: () =>
@@ -627,7 +630,10 @@ class Router {
         protocolMax,
         ...this.#control.identity(),
       }),
-      limits: { inFlightMax: this.#options.streamInFlightMax ?? limits.STREAM_IN_FLIGHT_MAX },
+      limits: {
+        ...capacityOf(processResources(), this.#options.clientsMax),
+        inFlightMax: this.#options.streamInFlightMax ?? limits.STREAM_IN_FLIGHT_MAX,
+      },
       services: this.#options.hooks?.intercept(services) ?? services,
     });
   }

@@ -54,7 +54,7 @@ it('measures a running cluster as a user without the right to administer', {
 
 it.each([
   ['overload', /slow-reader +\d/],
-  ['neighbours', /wrong passwords a second +\d[\d,.]* +\d/],
+  ['neighbours', /rolling restart, TLS +\d[\s\S]*wrong passwords a second +\d[\d,.]* +\d/],
 ])(
   'bench:%s measures to its last row, and leaves nothing behind',
   { timeout: 200_000 },

@@ -30,6 +30,7 @@ interface Service {
   readonly restart: string;
   readonly command: readonly string[];
   readonly stop_grace_period: string;
+  readonly ulimits?: Readonly<Record<string, number>>;
   readonly networks: readonly string[];
   readonly volumes?: readonly string[];
   readonly ports?: readonly string[];
@@ -50,6 +51,7 @@ const KEYS = new Set([
   'restart',
   'command',
   'stop_grace_period',
+  'ulimits',
   'networks',
   'volumes',
   'ports',
@@ -98,6 +100,7 @@ class ServiceContainer extends GenericContainer {
     });
     Object.assign(this.hostConfig, {
       RestartPolicy: { Name: service.restart },
+      Ulimits: Object.entries(service.ulimits ?? {}).map(([Name, Hard]) => ({ Name, Soft: Hard, Hard })),
       Binds: (service.volumes ?? []).map((volume) => `${project}-${volume}`),
       PortBindings: Object.fromEntries(
         (service.ports ?? []).map((port) => {

@@ -28,6 +28,9 @@ export interface NodeVitalFacts {
   readonly clockAheadMs?: number | undefined;
   readonly clockBehindMs?: number | undefined;
   readonly logAheadMs?: number | undefined;
+  /** The streams of clients, and their limit. Absent or 0 if the process is too old to report them. */
+  readonly clients?: number | undefined;
+  readonly clientsMax?: number | undefined;
 }
 
 /** Why the controller avoids a node as sick, and for how long. */
@@ -71,6 +74,9 @@ export interface RouterFacts {
   /** Where the router gets the topology. `storeTrouble` says why that fails, and is empty if it works. */
   readonly store: string;
   readonly storeTrouble: string;
+  /** The streams of clients, and their limit. Absent or 0 if the process is too old to report them. */
+  readonly clients?: number | undefined;
+  readonly clientsMax?: number | undefined;
   readonly certificateExpiresAt: number | null;
   /** When to report that expiry, if the process has said so. */
   readonly certificateWarnings?: Partial<CertificateWarnings> | null;

@@ -228,6 +228,11 @@ describe('nodes', () => {
     expect(outline({}, { n2: { isDiskLow: true } })).toEqual(['degraded', 'disk_low n2']);
   });
 
+  it('are reported before they refuse clients', () => {
+    const holding = (clients: number) => outline({}, { n2: vitals({ clients, clientsMax: 100 }) });
+    expect([holding(89), holding(90)]).toEqual([['healthy'], ['degraded', 'clients_near_limit n2']]);
+  });
+
   it('with a full disk make the partitions that they lead unavailable', () => {
     expect(outline({}, { n2: { isDiskLow: true, ...vitals({ refusesWrites: true }) } })).toEqual([
       ...['unavailable', 'partitions_unavailable 1', 'partitions_under_replicated 0,1,2', 'disk_full n2'],

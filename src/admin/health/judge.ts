@@ -4,6 +4,7 @@
  * INVARIANT: a fact that an older process does not report causes no problem.
  */
 import { backupProblems } from './backup-checks.ts';
+import { clientProblems } from './client-checks.ts';
 import { controlProblems, formationProblem } from './control-checks.ts';
 import { encryptionProblems } from './encryption-checks.ts';
 import type { ClusterFacts } from './facts.ts';
@@ -19,6 +20,7 @@ export function judgeHealth(facts: ClusterFacts): HealthReport {
     ...(facts.isFormed ? partitionProblems(facts) : [formationProblem(facts)]),
     ...nodeProblems(facts),
     ...controlProblems(facts),
+    ...clientProblems(facts),
     ...securityProblems(facts),
     ...encryptionProblems(facts),
     ...backupProblems(facts),

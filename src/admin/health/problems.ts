@@ -82,6 +82,8 @@ export type ProblemKind =
   | 'disk_low'
   /** Warning. Steady growth will fill a node's disk within 24 hours. It is a notice if that takes longer. */
   | 'disk_filling'
+  /** Warning. Clients hold 90 % (`CLIENTS_WARNING_FRACTION`) of the streams that `--clients-max` allows on a node or router. */
+  | 'clients_near_limit'
   /** Warning. A node's clock differs from the majority's by more than 500 ms (`CLOCK_DIFFERENCE_WARNING_MS`). */
   | 'clock_disagrees'
   /** Notice. A node leads partitions whose log is ahead of the clock. */
@@ -188,6 +190,7 @@ const KIND_ORDER: Readonly<Record<ProblemKind, number>> = {
   disk_full: 18,
   disk_low: 19,
   disk_filling: 20,
+  clients_near_limit: 20.5,
   clock_disagrees: 21,
   log_time_ahead: 22,
   replicas_damaged: 23,

@@ -53,13 +53,15 @@ export function nodesNeededForHealth(status: StatusReply): NodeRecord[] {
 }
 
 function ownRouterFacts(json: StatusJson, now: number): RouterFacts[] {
-  const { mode, id = 'router', store = '', storeTrouble = '', security } = json;
+  const { mode, id = 'router', store = '', storeTrouble = '', security, clients, clientsMax } = json;
   if (mode === undefined) return [];
   return [
     {
       id,
       store,
       storeTrouble,
+      clients,
+      clientsMax,
       certificateExpiresAt: security?.expiresAt || null,
       certificateWarnings: security ?? null,
       encryption: knownEncryption(summarizeEncryption(json, now)),

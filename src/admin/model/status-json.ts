@@ -36,6 +36,9 @@ export interface OwnRouterJson {
   readonly up?: UpReport | undefined;
   /** Absent if the process's data directory is not encrypted, and null for a router that has none. */
   readonly encryption?: EncryptionReport | null | undefined;
+  /** The streams of clients, and their limit. Since protocol 9. */
+  readonly clients?: number | undefined;
+  readonly clientsMax?: number | undefined;
   /** Up to 100 connected clients that a split would disconnect. Absent if there are none. Since protocol 8. */
   readonly oldClients?: readonly OldClient[] | undefined;
   /** The router's connections to the nodes. */

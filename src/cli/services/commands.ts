@@ -60,6 +60,7 @@ type CommonName =
   | 'zone'
   | 'insecure'
   | 'slowRequestMs'
+  | 'clientsMax'
   | 'protocolMax';
 type SizeName =
   | 'valueBytesMax'
@@ -131,6 +132,11 @@ function withService(command: Command, listen: string): Command {
         )
         .option('--insecure', 'accept unauthenticated plain text connections from other machines', false)
         .option('--protocol-max <n>', 'use at most this protocol version, as before an upgrade', protocol)
+        .option(
+          '--clients-max <n>',
+          'most streams of clients; default: from memory and open files',
+          integerParser(1, 1_000_000),
+        )
         .addOption(slowRequestOption()),
     ),
   );

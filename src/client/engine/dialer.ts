@@ -50,7 +50,12 @@ export class Dialer {
     const hello = makeHello({ role: 'client', clusterId: this.#cluster.clusterId, clientId, expectedNode });
     const onSplit = (partitions: number): void => this.#cluster.raiseCount(partitions);
     const open = (handlers: RequestStreamHandlers) =>
-      transport.openStream(address, hello, { ...handlers, onSplit }, { connectTimeoutMs });
+      transport.openStream(
+        address,
+        hello,
+        { ...handlers, onSplit },
+        { connectTimeoutMs, isIdle: this.#isIdle },
+      );
     const ended = (pipeline: RequestPipeline, error: RingkeepError): void => {
       this.#pipelines.delete(pipeline);
       owner.onEnd(pipeline, this.#cluster.explainRefusal(address, error));
@@ -70,9 +75,20 @@ export class Dialer {
     const onEnd = (error: RingkeepError): void =>
       handlers.onEnd(this.#cluster.explainRefusal(address, error));
     return runDetached(() =>
-      transport.watchTopology(address, hello, { ...handlers, onEnd }, { connectTimeoutMs }),
+      transport.watchTopology(
+        address,
+        hello,
+        { ...handlers, onEnd },
+        { connectTimeoutMs, isIdle: this.#isIdle },
+      ),
     );
   }
+
+  /** Returns true if no stream is being opened or awaits a reply. */
+  readonly #isIdle = (): boolean => {
+    for (const { wasOpened, unanswered } of this.#pipelines) if (!wasOpened || unanswered > 0) return false;
+    return true;
+  };
 
   /** Updates, for every pipeline, whether data is moving on its stream. */
   pollTransfers(now: number): void {

@@ -96,6 +96,8 @@ export interface NodeOptions {
   readonly saltReadsPerSecond?: number;
   /** The duration in ms from which a request enters the slow-request log. Defaults to SLOW_REQUEST_MS. */
   readonly slowRequestMs?: number;
+  /** The most streams of clients. The default follows from memory and the limit on open files. */
+  readonly clientsMax?: number;
   /** The highest protocol version to speak, for rolling upgrades; default: PROTOCOL_MAX. */
   readonly protocolMax?: number;
   readonly logLevel?: LogLevel;

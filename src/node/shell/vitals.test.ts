@@ -13,6 +13,7 @@ function createSampler(totalBytes = 100 * GIB) {
     walBytes: 0,
   };
   const sampler = new VitalsSampler({
+    server: () => undefined,
     core: state as unknown as NodeCore,
     reserveBytes: GIB,
     totalBytes: () => totalBytes,

@@ -25,6 +25,8 @@ export interface VitalsSources {
   totalBytes(): number;
   walBytes(): number;
   damage(): Pick<DamageReport, 'mending' | 'lost' | 'findings'>;
+  /** Returns the number of clients and their limit. Undefined until the node listens. */
+  server(): { readonly clients: number; readonly clientsMax: number } | undefined;
 }
 
 /** The interval between samples. */
@@ -61,6 +63,7 @@ export class VitalsSampler {
       commitIndex: leader.replica.log.commitIndex,
       followers: leader.progress.values(),
     }));
+    const { clients = 0, clientsMax = 0 } = this.#sources.server() ?? {};
     this.latest = {
       diskFreeBytes: isKnown ? freeBytes : 0,
       diskTotalBytes: isKnown ? total : 0,
@@ -76,6 +79,8 @@ export class VitalsSampler {
         0,
       ),
       oldLocks: core.transactions.oldLocks(),
+      clients,
+      clientsMax,
       ...damageVitals(damage()),
     };
     this.#isReported = false;
@@ -117,6 +122,10 @@ export class VitalsSampler {
       "How far the node's clock is ahead of the majority's, or behind if negative. 0 unless they disagree.",
       () => this.#sources.core.clock.errorMs / 1_000,
     );
+    const clientsHelp = 'Streams of clients, which count against `--clients-max`.';
+    expose(registry, 'ringkeep_node_clients', clientsHelp, () => this.#sources.server()?.clients ?? 0);
+    const limitHelp = 'The limit on the streams of clients.';
+    expose(registry, 'ringkeep_node_clients_max', limitHelp, () => this.#sources.server()?.clientsMax ?? 0);
     const byFollower = (read: (lag: FollowerLag) => number) => (): MetricSeries[] =>
       (this.latest?.followers ?? []).map((lag) => [{ target: lag.node }, read(lag)]);
     expose(

@@ -45,6 +45,8 @@ export interface OpenCallOptions<Name extends StreamName> extends Route {
   onMessage(message: Received<Name>): void;
   /** Receives plain records. If absent, a frame of records ends the stream. */
   readonly onRecords?: OnRecords | undefined;
+  /** See `OpenOptions.isIdle`. A gRPC stream ignores it. */
+  readonly isIdle?: (() => boolean) | undefined;
   onEnd(error: RingkeepError): void;
 }
 
@@ -285,7 +287,12 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
       const onTimeout = () => this.#fail(unavailableError(`timeout: nothing received for ${timeoutMs} ms`));
       const shouldPing = (sinceSendMs: number, sinceReceiveMs: number) =>
         sinceReceiveMs > KEEPALIVE_MS || sinceSendMs >= SERVER_KEEPALIVE_MS / 2;
-      this.#keepalive = new Keepalive(this.#near, { timeoutMs, onTimeout, shouldPing });
+      this.#keepalive = new Keepalive(this.#near, {
+        timeoutMs,
+        onTimeout,
+        shouldPing,
+        isIdle: this.#options.isIdle,
+      });
     }
     return consumed;
   }

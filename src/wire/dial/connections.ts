@@ -84,6 +84,7 @@ class Connection<Item = never> {
   /** The TLS credentials. Null if the connection uses plain text, from the start or after a fallback. */
   #credentials: Credentials | null;
   readonly #handlers: Handlers;
+  readonly #isIdle: OpenOptions['isIdle'];
   #timer: NodeJS.Timeout | undefined;
   #call: Call<StreamName> | undefined;
   /** Stops waiting for a link with an injected fault. */
@@ -104,6 +105,7 @@ class Connection<Item = never> {
     this.#address = address;
     this.#hello = hello;
     this.#handlers = handlers;
+    this.#isIdle = options?.isIdle;
     this.#startConnectTimer(options?.connectTimeoutMs ?? CONNECT_TIMEOUT_MS);
   }
 
@@ -223,7 +225,15 @@ class Connection<Item = never> {
     const dial = (hello: Hello): void => {
       if (this.#ended) return;
       const onRecords: OnRecords | undefined = this.onRecords?.bind(this);
-      const callOptions = { ...route, name, first: first(hello), onMessage: receive, onRecords, onEnd };
+      const callOptions = {
+        ...route,
+        name,
+        first: first(hello),
+        onMessage: receive,
+        onRecords,
+        onEnd,
+        isIdle: this.#isIdle,
+      };
       try {
         this.#call =
           hello.protocolMax >= FRAMES_PROTOCOL ? new FramedCall(callOptions) : openGrpcCall(callOptions);

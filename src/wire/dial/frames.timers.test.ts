@@ -62,6 +62,38 @@ describe('frames', () => {
 describe('keepalives', () => {
   afterEach(() => void vi.useRealTimers());
 
+  it('are rare while the caller awaits nothing, and detect a dead peer in the usual time afterwards', () => {
+    vi.useFakeTimers();
+    const socket = new Socket();
+    const write = vi.spyOn(socket, 'write').mockReturnValue(true);
+    const onTimeout = vi.fn();
+    let isIdle = true;
+    const keepalive = new Keepalive(socket, {
+      timeoutMs: 1_500,
+      onTimeout,
+      shouldPing: (_, sinceReceiveMs) => sinceReceiveMs > 500,
+      isIdle: () => isIdle,
+    });
+    const pass = (ms: number, isPeerAlive: boolean): void => {
+      for (let ticks = 0; ticks < ms / SLOW_TICK_MS; ticks++) {
+        const pings = write.mock.calls.length;
+        vi.advanceTimersToNextTimer();
+        if (isPeerAlive && write.mock.calls.length > pings) keepalive.markReceived();
+      }
+    };
+    pass(2_000, true);
+    write.mockClear();
+    pass(40_000, true);
+    expect(write).toHaveBeenCalledTimes(10);
+    pass(5_000, false);
+    isIdle = false;
+    pass(1_000, false);
+    expect(onTimeout).not.toHaveBeenCalled();
+    pass(SLOW_TICK_MS, false);
+    expect(onTimeout).toHaveBeenCalledOnce();
+    socket.emit('close');
+  });
+
   it('are sent while the connection is idle, and their absence is detected', () => {
     vi.useFakeTimers();
     const socket = new Socket();

@@ -23,6 +23,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import { MESSAGE_BYTES_MAX } from '../../common/limits.ts';
 import { onSlowTick } from '../../common/slow-tick.ts';
 import { SLOW_TICK_MS } from '../../common/ticks.ts';
+import { IDLE_AFTER_MS, IDLE_KEEPALIVE_MS, KEEPALIVE_MS } from './intervals.ts';
 
 /** The preface that opens a framed connection, by stream method. */
 export const PREFACES = {
@@ -193,6 +194,11 @@ export interface KeepaliveOptions {
    * receive.
    */
   shouldPing(sinceSendMs: number, sinceReceiveMs: number): boolean;
+  /**
+   * Returns true if the caller awaits nothing. Once that has lasted IDLE_AFTER_MS, a ping is sent only every
+   * IDLE_KEEPALIVE_MS, and the timeout is twice that interval.
+   */
+  readonly isIdle?: (() => boolean) | undefined;
 }
 
 /** The part of a socket that a `Keepalive` uses. */
@@ -211,12 +217,20 @@ export class Keepalive {
   #sinceSendMs = 0;
   #sinceReceiveMs = 0;
 
-  constructor(socket: PingedSocket, { timeoutMs, onTimeout, shouldPing }: KeepaliveOptions) {
+  constructor(socket: PingedSocket, { timeoutMs, onTimeout, shouldPing, isIdle }: KeepaliveOptions) {
     this.#socket = socket;
+    let idleMs = 0;
     const stop = onSlowTick(() => {
+      const wasIdle = idleMs >= IDLE_AFTER_MS;
+      idleMs = isIdle?.() ? idleMs + SLOW_TICK_MS : 0;
+      // The silence of an idle period is expected. When that ends, the peer gets a ping and the usual time to answer it.
+      if (wasIdle && idleMs === 0) this.#sinceReceiveMs = Math.min(this.#sinceReceiveMs, KEEPALIVE_MS);
       this.#sinceSendMs += SLOW_TICK_MS;
       this.#sinceReceiveMs += SLOW_TICK_MS;
-      if (this.#sinceReceiveMs > timeoutMs) onTimeout();
+      if (idleMs >= IDLE_AFTER_MS) {
+        if (this.#sinceReceiveMs > 2 * IDLE_KEEPALIVE_MS) onTimeout();
+        else if (this.#sinceSendMs >= IDLE_KEEPALIVE_MS) this.ping();
+      } else if (this.#sinceReceiveMs > timeoutMs) onTimeout();
       else if (shouldPing(this.#sinceSendMs, this.#sinceReceiveMs)) this.ping();
     });
     socket.once('close', stop);

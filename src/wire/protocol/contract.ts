@@ -60,6 +60,8 @@ export interface OpenOptions {
    * PUSH_SEND_BYTES_MAX for `attachController`.
    */
   readonly sendBytesMax?: number;
+  /** Returns true while the caller awaits no reply. The connection then sends fewer keepalives. */
+  readonly isIdle?: () => boolean;
 }
 
 export interface RequestStreamHandlers extends EndHandler {

@@ -553,6 +553,8 @@ export interface NodeVitals {
   clockAheadMs?: number; // How far the node's clock is ahead of the majority's. 0 if they agree or there is no majority. Since protocol 8.
   clockBehindMs?: number; // Likewise, how far it is behind.
   logAheadMs?: number; // The most by which log time is ahead of the cluster's time in a partition that the node leads. Since protocol 8.
+  clients?: number; // The streams of clients on the node. Since protocol 9.
+  clientsMax?: number; // The limit on those streams. Since protocol 9.
 }
 /** The oldest lock of a transaction in one replica. */
 export interface OldLock {

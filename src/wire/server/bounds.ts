@@ -42,6 +42,8 @@ export const DEFAULT_LIMITS = {
   peerBytesMax: PEER_SEND_BYTES_MAX,
   pushBytesMax: PUSH_SEND_BYTES_MAX,
   streamsMax: limits.SERVER_STREAMS_MAX,
+  /** The number of connections beyond which a new one closes an unused one (connection-table.ts). */
+  connectionsMax: limits.SERVER_STREAMS_MAX + limits.RESERVED_CONNECTIONS,
   unaryMax: limits.UNARY_IN_FLIGHT_MAX,
   helloTimeoutMs: limits.HELLO_TIMEOUT_MS,
 };

@@ -28,9 +28,11 @@ export interface ServerContext {
   /**
    * Counts a long-lived stream or a unary call against the server's limit on concurrent streams or calls.
    * `evict` is called if the server later gives the slot to another caller.
-   * @throws RingkeepError OVERLOADED, SHUTTING_DOWN
+   * @throws RingkeepError SHUTTING_DOWN
    */
   takeSlot(kind: SlotKind, origin: CallOrigin, evict: Evict): Slot;
+  /** Records that a connection checks the server's health, so that it is not closed to make room for clients. */
+  keepProbe(origin: CallOrigin): void;
 }
 
 /**

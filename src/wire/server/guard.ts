@@ -7,6 +7,7 @@ import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { NO_USER } from '../../common/user-shares.ts';
 import type { CertificateIdentity } from '../dial/index.ts';
 import type { Caller, Hello, Services } from '../protocol/index.ts';
+import type { SlotOwner } from './slots.ts';
 
 /** The transport-level facts about a connection, which are known before its first message. */
 export interface ConnectionInfo {
@@ -79,6 +80,15 @@ export function isMember(caller: Caller | undefined): boolean {
 export function userIdOf(caller: Caller | undefined): number {
   if (caller?.kind !== 'user') return NO_USER;
   return 1 + createHash('sha256').update(caller.name).digest().readUIntLE(0, 6);
+}
+
+/**
+ * Returns whose limit a stream or call counts against. The role in the hello is believed only from a caller that did not
+ * have to authenticate.
+ */
+export function slotOwnerOf(caller: Caller | undefined, hello: Hello | null | undefined): SlotOwner {
+  const isAnonymous = caller === undefined || caller.kind === 'anonymous';
+  return isAnonymous && memberKind(hello?.role) !== null ? 'member' : userIdOf(caller);
 }
 
 /** Returns whether the connection presented a verified node or router certificate. */

@@ -18,6 +18,7 @@ import { methods } from '../codecs/index.ts';
 import { encodeFrame, PREFACES, parseAddress } from '../dial/index.ts';
 import { SERVER_KEEPALIVE_MS } from '../dial/intervals.ts';
 import { makeHello, type Request } from '../protocol/index.ts';
+import { UNUSED_CONNECTIONS_MIN } from './connection-table.ts';
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
@@ -137,5 +138,17 @@ describe('the port of a server', () => {
     await eventually('their ends', () => cut.every(({ ends }) => ends.length > 0), SERVER_KEEPALIVE_MS * 1.8);
     for (const { ends } of cut) expect(ends).toMatchObject([{ code: 'UNAVAILABLE', outcome: 'unknown' }]);
     expect(idle!.ends).toEqual([]);
+  });
+});
+
+describe('a server without TLS that is full of clients', () => {
+  it('closes unused connections to make room, and keeps those with a stream', async () => {
+    const server = await serve(recorder(receiptReply), { limits: { connectionsMax: 1, helloTimeoutMs: 60_000 } });
+    const client = openClient(server.address);
+    cleanups.push(() => client.session.close());
+    await eventually('the welcome', () => client.session.ready);
+    const idle = Array.from({ length: UNUSED_CONNECTIONS_MIN + 5 }, () => open(server.address).resume());
+    await eventually('five closed connections', () => idle.filter(({ destroyed }) => destroyed).length === 5);
+    expect([client.ends, server.stats().clients]).toEqual([[], 1]);
   });
 });

@@ -6,8 +6,10 @@
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
+import { HANDSHAKES_MAX } from '../../common/limits.ts';
 import { type Address, listenError, PREFACE_BYTES, PREFACES, type StreamName } from '../dial/index.ts';
 import type { Caller } from '../protocol/index.ts';
+import { ConnectionTable } from './connection-table.ts';
 import { type AuthRequest, type ConnectionInfo, type Guard, isMemberConnection } from './guard.ts';
 import { TlsAcceptor } from './tls-acceptor.ts';
 import { UnauthenticatedConnections } from './unauthenticated-connections.ts';
@@ -19,6 +21,13 @@ const TLS_HANDSHAKE = 0x16;
  * with an error that shows the cause.
  */
 const PLAINTEXT_ONLY_REPLY = 'this port speaks plain text\r\n';
+
+/**
+ * The number of connections that may wait to be accepted. The kernel drops further attempts, and their callers repeat them
+ * a second later. A longer queue would hold connections until their callers have given up, and the server would spend its
+ * time on those. TLS handshakes are slower, so their queue is shorter.
+ */
+const BACKLOG = { plain: 4_096, secure: 1_024 };
 
 interface Connection {
   readonly socket: Socket;
@@ -38,6 +47,8 @@ export function peerOf({ remoteAddress, remotePort }: Socket): string {
  */
 export interface PortOptions {
   readonly helloTimeoutMs: number;
+  /** The number of connections beyond which a new one closes an unused one. Defaults to HANDSHAKES_MAX. */
+  readonly connectionsMax?: number;
   /** Provides TLS and access control. If absent, the port does not accept TLS. */
   readonly guard: Guard | undefined;
   /** The ALPN protocol name for TLS connections that do not use the framed transport. */
@@ -72,12 +83,14 @@ export async function tryListen(address: Address): Promise<void> {
 export class Port {
   readonly #options: PortOptions;
   readonly #listeners: Server[] = [];
-  readonly #connections = new Map<string, Connection>();
+  readonly #connections: ConnectionTable<Connection>;
   readonly #unauthenticated: UnauthenticatedConnections;
   readonly #tlsAcceptor: TlsAcceptor | undefined;
 
   constructor(options: PortOptions) {
     this.#options = options;
+    const { connectionsMax = HANDSHAKES_MAX } = options;
+    this.#connections = new ConnectionTable(connectionsMax, ({ socket }) => socket.destroy());
     this.#unauthenticated = new UnauthenticatedConnections(
       options.helloTimeoutMs,
       options.guard !== undefined,
@@ -113,6 +126,16 @@ export class Port {
     return this.#connections.get(peer)?.info ?? undefined;
   }
 
+  /** Protects a connection from being closed to make room, until the returned function is called. */
+  use(peer: string): () => void {
+    return this.#connections.use(peer);
+  }
+
+  /** Protects a connection that checks the server's health in the same way. */
+  keepProbe(peer: string): void {
+    this.#connections.useForProbes(peer);
+  }
+
   get connections(): number {
     return this.#connections.size;
   }
@@ -124,12 +147,13 @@ export class Port {
    */
   async bind(wanted: Address): Promise<number> {
     let { port } = wanted;
+    const backlog = this.#tlsAcceptor === undefined ? BACKLOG.plain : BACKLOG.secure;
     try {
       let firstError: unknown;
       for (const host of new Set((await lookup(wanted.host, { all: true })).map(({ address }) => address))) {
         const listener = createServer({ noDelay: true }, (socket) => this.#accept(socket));
         try {
-          await once(listener.listen({ host, port, exclusive: true }), 'listening');
+          await once(listener.listen({ host, port, backlog, exclusive: true }), 'listening');
         } catch (error) {
           if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE') throw error;
           firstError ??= error;
@@ -169,9 +193,9 @@ export class Port {
     const peer = peerOf(socket);
     // Connections are keyed by remote address and port, but the same remote address and port can be connected
     // to two local addresses. The second connection is refused, so that it cannot be mistaken for the first.
-    if (this.#connections.has(peer)) return void socket.destroy();
+    if (this.#connections.get(peer) !== undefined) return void socket.destroy();
     const connection: Connection = { socket, info: null };
-    this.#connections.set(peer, connection);
+    this.#connections.add(peer, connection);
     this.#unauthenticated.add(socket);
     socket.once('close', () => {
       this.#unauthenticated.delete(socket);

@@ -248,7 +248,7 @@ describe('stop', () => {
     expect(client.replies.get(1)?.receipt).toBeTruthy();
     expect(client.ends[0]).toMatchObject({ code: 'SHUTTING_DOWN', outcome: 'unknown' });
     expect(handler.sessions[0]?.ends).toBe(1);
-    expect(server.stats()).toEqual({ streams: 0, sessions: 0, unary: 0, replyBytes: 0 });
+    expect(server.stats()).toMatchObject({ streams: 0, clients: 0, sessions: 0, unary: 0, replyBytes: 0 });
   });
 
   it('ends within its grace period although a request is never answered and a client stays connected', async () => {

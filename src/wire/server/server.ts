@@ -69,8 +69,11 @@ export interface ServerOptions {
 
 /** The server's statistics for metrics. */
 export interface ServerStats {
-  /** The number of long-lived streams that count against the server's limit on concurrent streams. */
+  /** The number of long-lived streams, including those of nodes and routers. */
   readonly streams: number;
+  /** The number of streams that count against `clientsMax`, the limit of clients. */
+  readonly clients: number;
+  readonly clientsMax: number;
   /**
    * The number of open request streams (KeyValue.Session), which `streams` includes. The field is named after
    * its metric.
@@ -157,6 +160,7 @@ class ListeningServer implements WireServer {
       splits,
       identity: () => splits.identity(),
       takeSlot: (kind, origin, evict) => this.#takeSlot(kind, origin.getPeer(), evict),
+      keepProbe: (origin) => this.#port.keepProbe(origin.getPeer()),
       ...(guard && {
         admit: (call, origin, hello) => {
           const authorization = String(origin.metadata?.get('authorization')[0] ?? '');
@@ -165,7 +169,11 @@ class ListeningServer implements WireServer {
       }),
     };
     const { streamsMax, unaryMax } = this.#context.limits;
-    this.#slots = { streams: new Slots('streams', streamsMax), calls: new Slots('calls', unaryMax) };
+    this.#slots = {
+      streams: new Slots('streams', streamsMax),
+      calls: new Slots('calls', unaryMax),
+      'administrative calls': new Slots('administrative calls', unaryMax),
+    };
     this.#server = new Server({ ...SERVER_OPTIONS, interceptors: [readGates] });
     const served = (Object.keys(services) as (keyof Services)[])
       .filter((name) => options.services[name] !== undefined)
@@ -176,6 +184,7 @@ class ListeningServer implements WireServer {
     this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
     this.#port = new Port({
       helloTimeoutMs: this.#context.limits.helloTimeoutMs,
+      connectionsMax: this.#context.limits.connectionsMax,
       guard,
       alpn: 'h2',
       acceptsFrames: (name) =>
@@ -228,10 +237,16 @@ class ListeningServer implements WireServer {
   stats(): ServerStats {
     return {
       streams: this.#slots.streams.size,
+      clients: this.#slots.streams.clients,
+      clientsMax: this.#context.limits.streamsMax,
       sessions: this.#requestStreams.size,
-      unary: this.#slots.calls.size,
+      unary: this.#unaryCalls,
       replyBytes: this.#context.load.replyBytes,
     };
+  }
+
+  get #unaryCalls(): number {
+    return this.#slots.calls.size + this.#slots['administrative calls'].size;
   }
 
   /** @throws RingkeepError ADDRESS_IN_USE, INVALID_ARGUMENT */
@@ -263,8 +278,8 @@ class ListeningServer implements WireServer {
     // Clients normally disconnect once they have been asked to send no new requests. The remaining streams
     // are ended once all have been idle for GOAWAY_IDLE_MS.
     let idleSince = performance.now();
-    while (performance.now() < deadline && this.#requestStreams.size + this.#slots.calls.size > 0) {
-      const busy = this.#slots.calls.size > 0 || [...this.#requestStreams].some((stream) => !stream.idle);
+    while (performance.now() < deadline && this.#requestStreams.size + this.#unaryCalls > 0) {
+      const busy = this.#unaryCalls > 0 || [...this.#requestStreams].some((stream) => !stream.idle);
       if (busy) idleSince = performance.now();
       else if (performance.now() - idleSince >= GOAWAY_IDLE_MS) break;
       await delay(STOP_POLL_MS);
@@ -286,21 +301,24 @@ class ListeningServer implements WireServer {
       const retryAfterMs = limits.OVERLOADED_RETRY_AFTER_MS;
       throw new RingkeepError('SHUTTING_DOWN', 'the process is stopping', 'not_applied', { retryAfterMs });
     }
-    const slots = this.#slots[kind];
-    if (this.#context.admit === undefined) return slots.take('anonymous', evict);
-    if (isMemberConnection(this.#port.connectionInfo(peer))) return slots.take('member', evict);
+    const isMember = isMemberConnection(this.#port.connectionInfo(peer));
+    let endUse: (() => void) | undefined;
     // An evicted stream counts against no limit, so a client that does not read its last messages must not
     // be able to keep it in memory.
     let destroyTimer: NodeJS.Timeout | undefined;
-    const { assign, release } = slots.take('unauthenticated', (error) => {
+    const { assign, release } = this.#slots[kind].take(isMember ? 'member' : 'unauthenticated', (error) => {
       const { helloTimeoutMs } = this.#context.limits;
       destroyTimer = setTimeout(() => this.#port.destroyConnection(peer), helloTimeoutMs).unref();
       evict(error);
     });
     return {
-      assign,
+      assign: (owner) => {
+        assign(owner);
+        endUse ??= this.#port.use(peer);
+      },
       release: () => {
         clearTimeout(destroyTimer);
+        endUse?.();
         release();
       },
     };

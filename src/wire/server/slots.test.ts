@@ -1,4 +1,6 @@
 import { expect, it } from 'vitest';
+import { PLAIN_MEMBER_SLOTS_MAX } from '../../common/limits.ts';
+import { NO_USER } from '../../common/user-shares.ts';
 import { type Slot, Slots } from './slots.ts';
 
 /** Returns functions that take slots as a secure server's callers do, and the names of evicted callers. */
@@ -56,6 +58,25 @@ it('replaces the oldest caller that has not authenticated, and no user', () => {
 
 it.each(['streams', 'calls'] as const)('gives all %s to the callers of an open server', (kind) => {
   const slots = new Slots(kind, 64);
-  for (let count = 0; count < 64; count++) slots.take('anonymous', () => expect.unreachable());
-  expect(() => slots.take('anonymous', () => {})).toThrow(`reached its limit of ${kind}`);
+  expect(secure(slots).fill(NO_USER)).toHaveLength(64);
+  expect(() => secure(slots).connect('late').assign(NO_USER)).toThrow(`reached its limit of ${kind} (64)`);
 });
+
+it.each(['streams', 'calls'] as const)(
+  'keeps separate, limited %s for members without a certificate',
+  (kind) => {
+    const slots = new Slots(kind, 2);
+    const { connect, fill, evicted } = secure(slots);
+    fill(NO_USER);
+    const join = (): Slot => {
+      const slot = connect('member');
+      slot.assign('member');
+      return slot;
+    };
+    const [first] = Array.from({ length: PLAIN_MEMBER_SLOTS_MAX }, join);
+    expect(join).toThrow('for nodes and routers');
+    first!.release();
+    join();
+    expect([slots.clients, evicted]).toEqual([2, []]);
+  },
+);

@@ -1,15 +1,20 @@
 /**
  * Limits the concurrent streams or unary calls of a server, and shares them among users
- * (common/user-shares.ts). Each stream or call holds one *slot*. On a secure server, a slot belongs to no
- * user until its caller has authenticated, and such slots have a separate limit of the same size.
+ * (common/user-shares.ts). Each stream or call holds one *slot*. A slot belongs to nobody until its caller has
+ * sent its hello and has authenticated, and such slots have a separate limit of the same size.
  * INVARIANT: neither one user nor callers who never authenticate can keep another user from getting a slot.
- * INVARIANT: nodes and routers are exempt from the limits, so that users cannot lock them out.
+ * INVARIANT: nodes and routers never count against the limit of clients, so that clients cannot lock them out.
+ * Without a certificate, their role is only a claim, so they have a limit of their own.
  */
 import { RingkeepError } from '../../common/errors.ts';
+import { PLAIN_MEMBER_SLOTS_MAX } from '../../common/limits.ts';
 import { NO_USER, UserUsage } from '../../common/user-shares.ts';
 import { overloaded } from './bounds.ts';
 
-export type SlotKind = 'streams' | 'calls';
+export type SlotKind = 'streams' | 'calls' | 'administrative calls';
+
+/** The id of a user, which is NO_USER for a client without one, or a node or router without a certificate. */
+export type SlotOwner = number | 'member';
 
 /** Ends a stream or call whose slot has been given to another caller. */
 export type Evict = (error: RingkeepError) => void;
@@ -17,10 +22,10 @@ export type Evict = (error: RingkeepError) => void;
 /** The place of one stream or unary call within the server's limit. */
 export interface Slot {
   /**
-   * Counts the slot against the share of the user who has authenticated. Only the first call has an effect.
+   * Counts the slot against the limit and the share of its owner. Only the first call has an effect.
    * @throws RingkeepError OVERLOADED
    */
-  assign(user: number): void;
+  assign(owner: SlotOwner): void;
   /** Frees the slot. Call it exactly once, even if the slot was refused by `assign` or was evicted. */
   release(): void;
 }
@@ -39,6 +44,8 @@ export class Slots {
   /** The holders whose callers have not authenticated yet, and those who have. Both are oldest first. */
   readonly #unauthenticated = new Set<Holder>();
   readonly #assigned = new Set<Holder>();
+  /** The holders that say they are nodes or routers, but have no certificate. */
+  readonly #plainMembers = new Set<Holder>();
   #size = 0;
 
   constructor(kind: SlotKind, max: number) {
@@ -51,19 +58,24 @@ export class Slots {
     return this.#size;
   }
 
+  /** The number of slots that count against the limit of clients. */
+  get clients(): number {
+    return this.#usage.total;
+  }
+
   /**
-   * Takes a slot for a new stream or call. `caller` is `member` for a node or router, `unauthenticated` for
-   * any other caller of a secure server, and `anonymous` on a server without authentication.
-   * @throws RingkeepError OVERLOADED
+   * Takes a slot for a new stream or call. `caller` is `member` if the connection has the certificate of a node or
+   * router, and otherwise `unauthenticated`.
    */
-  take(caller: 'member' | 'unauthenticated' | 'anonymous', evict: Evict): Slot {
+  take(caller: 'member' | 'unauthenticated', evict: Evict): Slot {
     const holder: Holder = { evict, user: null };
-    if (caller === 'anonymous') this.#assign(holder, NO_USER);
-    else if (caller === 'unauthenticated') this.#awaitAuthentication(holder);
+    if (caller === 'unauthenticated') this.#awaitAuthentication(holder);
     this.#size += 1;
     return {
-      assign: (user) => {
-        if (this.#unauthenticated.delete(holder)) this.#assign(holder, user);
+      assign: (owner) => {
+        if (!this.#unauthenticated.delete(holder)) return;
+        if (owner === 'member') this.#assignToMember(holder);
+        else this.#assign(holder, owner);
       },
       release: () => {
         this.#size -= 1;
@@ -74,21 +86,32 @@ export class Slots {
 
   /** Adds a holder to the unauthenticated ones. At their limit, it replaces the oldest. */
   #awaitAuthentication(holder: Holder): void {
-    const [oldest] = this.#unauthenticated;
-    if (oldest !== undefined && this.#unauthenticated.size >= this.#max)
-      this.#evict(oldest, overloaded(`too many ${this.#kind} are waiting for authentication`));
+    if (this.#unauthenticated.size >= this.#max) {
+      const [oldest] = this.#unauthenticated;
+      this.#evict(oldest!, overloaded(`too many ${this.#kind} are waiting for authentication`));
+    }
     this.#unauthenticated.add(holder);
+  }
+
+  #assignToMember(holder: Holder): void {
+    if (this.#plainMembers.size >= PLAIN_MEMBER_SLOTS_MAX) {
+      const limit = `its limit of ${this.#kind} for nodes and routers (${PLAIN_MEMBER_SLOTS_MAX})`;
+      throw overloaded(`the server has reached ${limit}`);
+    }
+    this.#plainMembers.add(holder);
   }
 
   #assign(holder: Holder, user: number): void {
     // A unary call is never evicted, because its caller could not safely repeat an interrupted write.
     const hasRoom =
-      this.#kind === 'calls'
+      this.#kind !== 'streams'
         ? this.#usage.fits(user, 1, this.#max)
         : this.#usage.total < this.#max || this.#evictStreamFor(user);
     if (!hasRoom) {
       const share = user === NO_USER ? '' : `, and this user has ${this.#usage.heldBy(user)} of them`;
-      throw overloaded(`the server has reached its limit of ${this.#kind}${share}`);
+      const advice =
+        this.#kind === 'streams' ? '; close unused clients, add a router, or raise --clients-max' : '';
+      throw overloaded(`the server has reached its limit of ${this.#kind} (${this.#max})${share}${advice}`);
     }
     holder.user = user;
     this.#usage.add(user, 1);
@@ -113,6 +136,7 @@ export class Slots {
 
   #remove(holder: Holder): void {
     this.#unauthenticated.delete(holder);
+    this.#plainMembers.delete(holder);
     if (this.#assigned.delete(holder)) this.#usage.add(holder.user!, -1);
   }
 }

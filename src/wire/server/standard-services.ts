@@ -89,7 +89,10 @@ function addLazily(server: Server, context: ServerContext, calls: Calls, add: Ad
           if (callback === undefined) call.emit('error', status);
           else callback(status);
         };
-        const serve = () => Reflect.apply(method().handle, undefined, [call, callback]);
+        const serve = (): void => {
+          if (calls === HEALTH) context.keepProbe(call);
+          Reflect.apply(method().handle, undefined, [call, callback]);
+        };
         whenAdmitted(context, [path.slice(path.lastIndexOf('.') + 1), call, null], serve, refuse);
       },
       (response) => method().responseSerialize(response),

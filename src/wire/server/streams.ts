@@ -4,7 +4,7 @@
  * client side is in dial/connections.ts.
  * INVARIANT: `onEnd` runs exactly once, in its own turn of the event loop, whichever side ended the stream.
  * Nothing is written after the final message.
- * INVARIANT: a stream counts against SERVER_STREAMS_MAX until the transport has finished with it, not just
+ * INVARIANT: a stream counts against the server's limit until the transport has finished with it, not just
  * until the server has ended it, so a client that does not read cannot accumulate ended streams. The
  * exception is a stream that was evicted (slots.ts), whose connection is destroyed if it does not finish.
  */
@@ -22,7 +22,7 @@ import {
   type Welcome,
 } from '../protocol/index.ts';
 import { type CallOrigin, runOrRefuse, type ServerContext, whenAdmitted } from './context.ts';
-import { userIdOf } from './guard.ts';
+import { slotOwnerOf } from './guard.ts';
 import type { Slot } from './slots.ts';
 
 /** The subset of a gRPC server call that streams use. framed-server-call.ts implements it too. */
@@ -81,8 +81,8 @@ export class ServerStream<Item, Message, Sink extends EndSink = EndSink> impleme
   #ended = false;
 
   /**
-   * Counts the stream against the server's limit on concurrent streams before the first message is read. If
-   * the limit is reached, the stream fails.
+   * Takes a slot before the first message is read. The hello decides which limit it counts against (slots.ts), and
+   * the stream fails if that limit is reached.
    */
   constructor(call: Call<Message>, context: ServerContext, options: StreamOptions<Item, Message>) {
     this.#call = call;
@@ -180,7 +180,7 @@ export class ServerStream<Item, Message, Sink extends EndSink = EndSink> impleme
       this.#deferredEvents = null;
       const welcome = answerHello(hello, this.#context.identity(), this.#context.limits.inFlightMax);
       assert(hello !== null, 'answerHello accepted a missing hello');
-      this.#slot!.assign(userIdOf(caller));
+      this.#slot!.assign(slotOwnerOf(caller, hello));
       const peer = {
         hello,
         protocol: welcome.protocol,

@@ -19,6 +19,7 @@ import { makeHello } from '../protocol/handshake.ts';
 import type { Hello, PartitionScrub, Reply, Request } from '../protocol/messages.ts';
 import { LINEARIZABLE_GET } from '../protocol/reads.ts';
 import { ClientIdPool, completeRequest } from './unary.ts';
+import type { AdminHandler } from '../protocol/index.ts';
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
@@ -291,15 +292,18 @@ describe('unary calls', () => {
     expect(completeRequest({ ...putRequest(1), timeLeftMs }, 'put', deadlineMs).timeLeftMs).toBe(expected);
   });
 
-  it('are bounded in number', async () => {
+  it('are bounded in number, apart from those of administrators', async () => {
     const handler = recorder();
-    const server = await listen({ keyValue: handler }, { limits: { unaryMax: 1 } });
+    const status = async () => ({ topology: null, nodes: [], replicas: [], json: '' });
+    const admin = { status } as unknown as AdminHandler;
+    const server = await listen({ keyValue: handler, admin }, { limits: { unaryMax: 1 } });
     cleanups.push(() => server.stop(0));
     const call = plainClient(server.address);
     const first = call(methods.put, { hello: null, request: putRequest(1) }, 60_000);
     await eventually('the first', () => server.stats().unary === 1);
     const second = await call(methods.put, { hello: null, request: putRequest(1) });
     expect('error' in second && failureOf(second.error).code).toBe('OVERLOADED');
+    expect(await call(methods.status, { hello: null })).toHaveProperty('response');
     const { connection, requests } = handler.sessions[0]!;
     connection.reply([receiptReply(requests[0]!)]);
     expect(await first).toHaveProperty('response');

@@ -48,7 +48,7 @@ import {
 } from '../protocol/index.ts';
 import { overloaded } from './bounds.ts';
 import { runOrRefuse, type ServerContext, whenAdmitted } from './context.ts';
-import { userIdOf } from './guard.ts';
+import { slotOwnerOf } from './guard.ts';
 import type { Slot } from './slots.ts';
 import { UnaryRetries } from './unary-retries.ts';
 
@@ -420,11 +420,11 @@ export class UnaryMethods {
         if (hasFailed) return;
         if (call.cancelled)
           throw new RingkeepError('CANCELLED', 'the caller cancelled the call or disconnected');
-        slot!.assign(userIdOf(caller));
+        slot!.assign(slotOwnerOf(caller, call.request.hello));
         serve(call, this.#peerOf(call, caller), { respond, fail, orFail });
       };
       orFail(() => {
-        slot = this.#context.takeSlot('calls', call, refuse);
+        slot = this.#context.takeSlot(service === 'Admin' ? 'administrative calls' : 'calls', call, refuse);
         whenAdmitted(this.#context, [name, call, call.request.hello], onAdmitted, refuse);
       });
     };
