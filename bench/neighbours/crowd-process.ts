@@ -1,6 +1,6 @@
 /**
- * A process that holds a part of the crowd of clients (crowd.ts). Each client is a real SDK client with its own connection
- * and the default timeouts. The process exits when its parent does.
+ * A process that holds a part of the crowd of clients (crowd.ts). Each client is a real SDK client with its own connection.
+ * The process exits when its parent does.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { type AccessOptions, connect } from '#src/client/index.ts';
@@ -30,14 +30,18 @@ export interface Tally {
 }
 
 const PACE_MS = 20;
+/** A burst is timed to its end. The paced calls have the SDK's default timeout. */
+const BURST_TIMEOUT_MS = 60_000;
 
-const puts: (() => Promise<unknown>)[] = [];
+type Put = (options: { timeoutMs?: number }) => Promise<unknown>;
+
+const puts: Put[] = [];
 let tally: Tally = { calls: 0, failed: 0, error: '' };
 let isPacing = false;
 let paced: Promise<unknown> = Promise.resolve();
 
-async function call(put: () => Promise<unknown>): Promise<void> {
-  await put().catch((error: Error) => {
+async function call(put: Put, options: Parameters<Put>[0] = {}): Promise<void> {
+  await put(options).catch((error: Error) => {
     tally.failed += 1;
     tally.error ||= error.message;
   });
@@ -56,9 +60,10 @@ async function obey(order: Order): Promise<void> {
   if (order.type === 'create') {
     for (let number = 0; number < order.count; number++) {
       const keyspace = connect(order.url, { ...order.access, mode: 'routed' }).keyspace(order.keyspace);
-      puts.push(() => keyspace.put(`${KEY_PREFIX}${process.pid}.${number}`, number));
+      puts.push((options) => keyspace.put(`${KEY_PREFIX}${process.pid}.${number}`, number, options));
     }
-  } else if (order.type === 'burst') await Promise.all(puts.map(call));
+  } else if (order.type === 'burst')
+    await Promise.all(puts.map((put) => call(put, { timeoutMs: BURST_TIMEOUT_MS })));
   else {
     isPacing = order.type === 'start';
     if (order.type === 'start') paced = pace(order.rate);

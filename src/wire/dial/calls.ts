@@ -6,7 +6,7 @@
  * INVARIANT: only the stream's first message is sent before the server has echoed the preface, so the retry
  * cannot deliver any other message twice.
  */
-import { connect, type Socket } from 'node:net';
+import { connect, getDefaultAutoSelectFamily, type Socket } from 'node:net';
 import { status as Status, type StatusObject } from '@grpc/grpc-js';
 import { RingkeepError } from '../../common/errors.ts';
 import { type Method, methods } from '../codecs/index.ts';
@@ -156,6 +156,8 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
   #keepalive: Keepalive | null = null;
   #grpcFallback: Call<Name> | null = null;
   #isCancelled = false;
+  /** True if nothing listens at the address, so that gRPC need not be tried. */
+  #isRefused = false;
   /** What has arrived since the last call of `pollInbound`. */
   #inbound: Inbound = 'nothing';
   #receivedBytes = 0;
@@ -194,10 +196,16 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
     this.#near = link === null ? this.#socket : new LinkedSocket(link, this.#socket);
     const onBroken = (error: RingkeepError): void =>
       link === null ? this.#fail(error) : void link.inbound.pass(() => this.#fail(error));
-    this.#socket.on('error', (error) => {
+    this.#socket.on('error', (error: NodeJS.ErrnoException) => {
+      // Without family selection, only the first IP address of a host name has been tried.
+      this.#isRefused =
+        error.syscall === 'connect' && error.code === 'ECONNREFUSED' && getDefaultAutoSelectFamily();
       const tlsError = hasSentPreface ? null : handshakeFailure(address, error);
       if (tlsError !== null) options.onEnd(tlsError);
-      else onBroken(unavailableError(`the connection broke: ${error.message}`, error));
+      else
+        onBroken(
+          unavailableError(this.#isRefused ? error.message : `the connection broke: ${error.message}`, error),
+        );
     });
     this.#socket.on('end', () => onBroken(unavailableError('the other side ended the stream')));
     if (credentials === null) sendPreface();
@@ -317,7 +325,7 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
 
   #fail(error: RingkeepError): void {
     this.#near.destroy();
-    if (this.#keepalive !== null) this.#options.onEnd(error);
+    if (this.#keepalive !== null || this.#isRefused) this.#options.onEnd(error);
     else if (!this.#isCancelled) this.#grpcFallback ??= openGrpcCall(this.#options);
   }
 }

@@ -55,6 +55,12 @@ import { Outbox, type OutboxOptions } from './outbox.ts';
 import { addAuthorization, type Route, routeOf } from './route.ts';
 import { isPlaintextPeerError } from './tls.ts';
 
+/**
+ * The connect timeout passes in this many steps, so that a stall of this process counts as one step at most. A process that
+ * opens thousands of connections at once would otherwise give them up unread, and open them all again.
+ */
+const CONNECT_TIMER_STEPS = 10;
+
 type Handlers = EndHandler & { onWelcome?(welcome: Welcome): void };
 /** The fields that a server's message may have on any stream. */
 type ServerEnvelope = { readonly failure: Failure | null; readonly welcome?: Welcome | null };
@@ -110,11 +116,15 @@ class Connection<Item = never> {
   }
 
   /** The timeout restarts while the server's first message is arriving, which may be a large topology. */
-  #startConnectTimer(timeoutMs: number): void {
-    this.#timer = setTimeout(() => {
-      if (this.pollInbound() === 'part') return this.#startConnectTimer(timeoutMs);
-      this.#end(new RingkeepError('UNAVAILABLE', `${this.#address} did not answer within ${timeoutMs} ms`));
-    }, timeoutMs);
+  #startConnectTimer(timeoutMs: number, steps = CONNECT_TIMER_STEPS): void {
+    this.#timer = setTimeout(
+      () => {
+        if (steps > 1) return this.#startConnectTimer(timeoutMs, steps - 1);
+        if (this.pollInbound() === 'part') return this.#startConnectTimer(timeoutMs);
+        this.#end(new RingkeepError('UNAVAILABLE', `${this.#address} did not answer within ${timeoutMs} ms`));
+      },
+      Math.ceil(timeoutMs / CONNECT_TIMER_STEPS),
+    );
   }
 
   pollInbound(): Inbound {

@@ -9,9 +9,12 @@ it.each([
   [65_536, GIB / 2, 6_144, 8_192],
   [16_384, GIB, 10_240, 12_288],
   [1_024, GIB, 576, 768],
-])('gives %s descriptors and %i bytes %i clients', (openFilesMax, memoryBytes, streamsMax, connectionsMax) => {
-  expect(capacityOf({ openFilesMax, memoryBytes })).toEqual({ streamsMax, connectionsMax });
-});
+])(
+  'gives %s descriptors and %i bytes %i clients',
+  (openFilesMax, memoryBytes, streamsMax, connectionsMax) => {
+    expect(capacityOf({ openFilesMax, memoryBytes })).toEqual({ streamsMax, connectionsMax });
+  },
+);
 
 it('lets the flag exceed the memory, but not the descriptors, and says how many it needs', () => {
   const capacity = (openFilesMax: number) => capacityOf({ openFilesMax, memoryBytes: GIB }, 20_000);

@@ -15,7 +15,7 @@ import {
 import { eventually } from '../../../test/support/wait.ts';
 import { MESSAGE_BYTES_MAX } from '../../common/limits.ts';
 import { methods } from '../codecs/index.ts';
-import { encodeFrame, PREFACES, parseAddress } from '../dial/index.ts';
+import { encodeFrame, grpcConnector, PREFACES, parseAddress } from '../dial/index.ts';
 import { SERVER_KEEPALIVE_MS } from '../dial/intervals.ts';
 import { makeHello, type Request } from '../protocol/index.ts';
 import { UNUSED_CONNECTIONS_MIN } from './connection-table.ts';
@@ -141,9 +141,23 @@ describe('the port of a server', () => {
   });
 });
 
+it('does not count a stall of the caller against the connect timeout', async () => {
+  const server = await serve();
+  const welcome = new Promise((onWelcome, onEnd) => {
+    const handlers = { onWelcome, onEnd, onReplies: () => {}, onGoaway: () => {} };
+    const hello = makeHello({ role: 'client' });
+    const stream = grpcConnector.openStream(server.address, hello, handlers, { connectTimeoutMs: 1_000 });
+    cleanups.push(() => stream.close());
+  });
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_100);
+  expect(await welcome).toHaveProperty('protocol');
+});
+
 describe('a server without TLS that is full of clients', () => {
   it('closes unused connections to make room, and keeps those with a stream', async () => {
-    const server = await serve(recorder(receiptReply), { limits: { connectionsMax: 1, helloTimeoutMs: 60_000 } });
+    const server = await serve(recorder(receiptReply), {
+      limits: { connectionsMax: 1, helloTimeoutMs: 60_000 },
+    });
     const client = openClient(server.address);
     cleanups.push(() => client.session.close());
     await eventually('the welcome', () => client.session.ready);

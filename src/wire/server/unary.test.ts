@@ -16,10 +16,10 @@ import { FAILURE_TRAILER } from '../dial/channel.ts';
 import { grpcConnector } from '../dial/connections.ts';
 import { fromFailure, toFailure } from '../protocol/failure.ts';
 import { makeHello } from '../protocol/handshake.ts';
+import type { AdminHandler } from '../protocol/index.ts';
 import type { Hello, PartitionScrub, Reply, Request } from '../protocol/messages.ts';
 import { LINEARIZABLE_GET } from '../protocol/reads.ts';
 import { ClientIdPool, completeRequest } from './unary.ts';
-import type { AdminHandler } from '../protocol/index.ts';
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
