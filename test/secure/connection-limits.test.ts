@@ -95,7 +95,7 @@ it('accepts the call of a member when users have all slots', async () => {
   const ask = (connector: Connector) => outcomeOf(connector.adminStatus(server.address, CLIENT, 30_000));
   const ofUser = ask(site.connector());
   await eventually('the call of the user', () => server.stats().unary === 1);
-  expect(await ask(site.connector())).toMatch(/^OVERLOADED: .*reached its limit of calls/);
+  expect(await ask(site.connector())).toMatch(/^OVERLOADED: .*reached its limit of administrative calls/);
   const ofRouter = ask(asRouter);
   await eventually('the call of the router', () => server.stats().unary === 2);
   answer();
