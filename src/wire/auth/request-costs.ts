@@ -58,9 +58,16 @@ export function plainCost({ keyspace, items }: PlainRequests): Cost {
   return { keyspace, items: items.count, calls: items.count, bytes };
 }
 
+/** Returns whether a request asks where ranges have changed. It reads no data, and belongs to no single keyspace. */
+export function isOnlySubscription({ operation, watch }: Request): boolean {
+  return operation === 'watch' && Boolean(watch?.subscription);
+}
+
 /** Returns the costs of a request. `shared` returns the count of its calls on shared keyspaces. */
 export function costsOf(request: Request, shared: () => SharedCount): Cost[] {
   const { keyspace, batch, gets } = request;
+  // The SDK repeats the ranges of its idle watches at every change of one, which must not use up a byte limit.
+  if (isOnlySubscription(request)) return [{ keyspace, items: 1, calls: 1, bytes: 0 }];
   const items = transactionItems(request) ?? (belongsToRegions(keyspace) ? regionItems(request) : null);
   if (items !== null) return items.map((item) => costOfItem(item, shared));
   const calls = batch?.items.length || gets?.keys.length || 1;

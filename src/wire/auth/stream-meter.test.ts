@@ -38,7 +38,8 @@ function serverWith(isPlain: boolean, ...limits: (Pick<Rate, 'of' | 'name'> & Pa
     rates,
     audit: new AuditLog(undefined, 'r1', silentLog),
     streams: new Set(),
-    rightsOf: ({ name }: AuthenticatedUser) => rightsOf(name === 'admin' ? RIGHTS : ['read', 'write']),
+    rightsOf: ({ name }: AuthenticatedUser) =>
+      rightsOf(name === 'admin' ? RIGHTS : ['read', 'write', 'watch']),
   } as unknown as AuthContext;
   return (name: string) => {
     const replies: Reply[] = [];
@@ -118,6 +119,17 @@ describe.each([false, true])('with plain records %s', (isPlain) => {
     expect([ada.send(), ada.send(commit('', ['k'.repeat(3_000)]))]).toEqual([true, true]);
     ada.answer(large);
     expect(ada.replies[0]!.value).toBeTruthy();
+  });
+
+  it('charges a subscription as one request of its user, and neither its ranges nor the default keyspace', () => {
+    const limits = [
+      { of: 'user', name: 'ada', requests: 10, bytes: 100 },
+      { of: 'keyspace', name: '', requests: 1 },
+    ] as const;
+    const ada = serverWith(isPlain, ...limits)('ada');
+    const range = { keyspace: 'shop', from: Buffer.from('a'), to: Buffer.from('b'), logs: Buffer.of(1) };
+    const watch = { waitMs: 1_000, subscription: { ranges: times(64, () => range), logs: [] } };
+    expect(count(20, () => ada.send({ operation: 'watch', get: null, watch }))).toBe(10);
   });
 
   it('charges coalesced gets only the bytes of their keys', () => {

@@ -17,7 +17,7 @@ import {
 } from '../protocol/index.ts';
 import type { RateLimiter } from './rate-limiter.ts';
 import type { RateLimits } from './rates.ts';
-import { type Cost, costsOf, plainCost } from './request-costs.ts';
+import { type Cost, costsOf, isOnlySubscription, plainCost } from './request-costs.ts';
 import type { SharedCount } from './shared-calls.ts';
 
 /** What one request is charged in one limit. */
@@ -42,8 +42,8 @@ interface OpenRead {
 interface Metered extends Pick<Request, 'id' | 'keyspace' | 'attempt'> {
   /** A watch pays no advance, because it may wait for long and then return nothing. */
   readonly reply: 'none' | 'value' | 'values' | 'changes';
-  /** True for the work of a link or a backup. */
-  readonly isCopy: boolean;
+  /** True for the work of a link or a backup, and for a subscription. */
+  readonly skipsKeyspace: boolean;
   /** The number of requests that the call sends at once. If all are refused, they share one place in the queue of retries. */
   readonly siblings: number;
 }
@@ -101,7 +101,7 @@ export class StreamMeter {
       keyspace,
       attempt,
       reply: replyKind(request),
-      isCopy,
+      skipsKeyspace: isCopy || isOnlySubscription(request),
       siblings: shared?.regions ?? 1,
     };
     const error = this.#charge(metered, costs, isAdmin, now);
@@ -120,7 +120,7 @@ export class StreamMeter {
       keyspace,
       attempt,
       reply: isWrite ? 'none' : readReply,
-      isCopy: false,
+      skipsKeyspace: false,
       siblings: 1,
     };
     return this.#charge(metered, [plainCost(request)], isAdmin, performance.now());
@@ -170,7 +170,7 @@ export class StreamMeter {
   }
 
   #chargesOf(
-    { reply, isCopy }: Metered,
+    { reply, skipsKeyspace }: Metered,
     costs: readonly Cost[],
     isAdmin: boolean,
     now: number,
@@ -192,7 +192,7 @@ export class StreamMeter {
     for (const cost of costs) {
       add(ofUser, cost.calls, cost);
       // A link or a backup that a keyspace's limit held back would fall behind the writes that the limit has admitted.
-      if (isCopy) continue;
+      if (skipsKeyspace) continue;
       add(rates.ofKeyspace(cost.keyspace, user, now), cost.items, cost);
       if (cost.sharedName !== undefined)
         add(rates.ofSharedKeyspace(cost.sharedName, user, now), cost.calls, cost);
