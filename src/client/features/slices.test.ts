@@ -29,6 +29,7 @@ const context = {
   name: '',
   requestTimeoutMs: 1_000,
   watchSlots: new WatchSlots(),
+  subscriptions: { observe: () => {} },
 } as unknown as KeyspaceContext;
 
 function feedAt(cursor: Uint8Array | null): WatchFeed {
