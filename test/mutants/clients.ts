@@ -151,7 +151,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     edits: [
       { in: 'ServerRequestStream.dispatch', call: 'overloaded', to: 'accepted.push(request), $' },
       {
-        in: 'StreamAdmission.resume',
+        in: 'StreamAdmission.resumeLane',
         call: 'expired.push',
         to: '$, resumed.requests.push({ ...request, timeLeftMs: 0 })',
       },
