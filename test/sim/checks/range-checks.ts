@@ -126,8 +126,9 @@ export class RangeChecks {
     for (const [position, row] of page.rows.entries())
       this.row(scanState, ghost, page, row, expected[position]!, at);
     if (view === null) {
-      // A new view must also be current for the keys that only its later pages show.
-      const covers = scan.viewUse === 'VIEW_OPEN' ? () => true : isCovered;
+      // A new view must also be current for the keys that only its later pages show. It shows no other keyspace.
+      const isInView = (key: string): boolean => scan.allKeyspaces || key.startsWith('\0');
+      const covers = scan.viewUse === 'VIEW_OPEN' ? isInView : isCovered;
       this.clients.transactions.checkFresh(client, at, partition, page.index, covers);
     }
     if (isCut) world.count('scan stopped at a lock');
