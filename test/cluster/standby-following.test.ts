@@ -1,5 +1,6 @@
 /** Tests what a standby holds while it copies and follows. standby-roles.test.ts has the changes of roles. */
 
+import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { OperationSpec } from '../../src/client/calls/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
@@ -468,5 +469,21 @@ describe('adding a standby', () => {
     const complaint = /eu accepts values of 1048576 bytes, and us only of 4096/;
     await soon(async () => expect((await pair.status()).waitingFor).toMatch(complaint));
     await expect(pair.add()).rejects.toThrow(complaint);
+  });
+
+  it('waits for the limit on values of a router that has not reached a node yet', async () => {
+    const standby = new InProcessCluster();
+    await standby.router('r1', { initialNodes: 1, replicationFactor: 1 });
+    await standby.startNodes(['r1'], ['n1']);
+    await standby.client('r1').count();
+    for (const id of ['r1', 'n1']) await standby.kill(id);
+    await standby.router('r1', { initialNodes: 1, replicationFactor: 1 });
+    const pair = new Pair((await temporaryCluster()).url, standby.url('r1'));
+    await pair.us.client.ready();
+    const [limit] = await Promise.all([
+      pair.us.readValueLimit(),
+      delay(300).then(() => standby.startNodes(['r1'], ['n1'])),
+    ]);
+    expect(limit).toBe(VALUE_BYTES_MAX);
   });
 });

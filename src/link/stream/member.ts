@@ -169,11 +169,13 @@ export class Member {
     void this.report({ peerId, direction, state: 'unknown', lagMs: 0, waitingFor, isAdvancing: false });
   }
 
-  /** Resolves with the size of the largest value. A router that had just started has told the client only the ceiling. */
+  /** Resolves with the size of the largest value. A router that has not reached a node yet tells a client only the ceiling. */
   async readValueLimit(): Promise<number> {
     const { valueBytesMax } = this.context.cluster;
     if (valueBytesMax < VALUE_BYTES_CEILING) return valueBytesMax;
     if (performance.now() - this.#valueLimit.readAt >= VALUE_LIMIT_KEPT_MS) {
+      // After a node's answer, the router knows the limit.
+      await this.logEnds(new AbortController().signal).catch(() => undefined);
       const client = this.#connect();
       await client.ready().finally(() => client.destroy());
       this.#valueLimit = { bytes: client.context.cluster.valueBytesMax, readAt: performance.now() };
