@@ -11,6 +11,8 @@ export interface JsonExtent {
   readonly end: number;
   /** A lower bound of the value's size in the codec `msgpack`. */
   readonly packedBytesMin: number;
+  /** The greatest number of arrays and objects within each other. */
+  readonly levels: number;
 }
 
 const QUOTE = 0x22;
@@ -43,11 +45,18 @@ export function endOfString(text: string, from: number): number {
 }
 
 /**
- * Measures the first array or object at or after `from`, or the rest of the text if there is none.
+ * Returns the least size of measured JSON after its conversion to MessagePack.
  * @throws RingkeepError INVALID_ARGUMENT if it exceeds VALUE_NESTING_MAX
  */
+export function convertedBytesMin({ packedBytesMin, levels }: Omit<JsonExtent, 'end'>): number {
+  if (levels > VALUE_NESTING_MAX) throw nestingError();
+  return packedBytesMin;
+}
+
+/** Measures the first array or object at or after `from`, or the rest of the text if there is none. */
 export function measureJson(text: string, from = 0): JsonExtent {
   let depth = 0;
+  let levels = 0;
   let packedBytesMin = 0;
   let isInLiteral = false;
   for (let at = from; at < text.length; at++) {
@@ -59,14 +68,14 @@ export function measureJson(text: string, from = 0): JsonExtent {
       packedBytesMin += 1 + Math.floor((end - at - 2) / CHARACTERS_PER_BYTE_MAX);
       at = end - 1;
     } else if (char === OPEN_ARRAY || char === OPEN_OBJECT) {
-      if (++depth > VALUE_NESTING_MAX) throw nestingError();
+      levels = Math.max(levels, ++depth);
       packedBytesMin += char === OPEN_ARRAY ? 1 : OBJECT_HEADER_BYTES;
     } else if (char === CLOSE_ARRAY || char === CLOSE_OBJECT) {
-      if (--depth <= 0) return { end: at + 1, packedBytesMin };
+      if (--depth <= 0) return { end: at + 1, packedBytesMin, levels };
     } else if (char > 0x20 && char !== COMMA && char !== COLON) {
       if (!wasInLiteral) packedBytesMin += 1;
       isInLiteral = true;
     }
   }
-  return { end: text.length, packedBytesMin };
+  return { end: text.length, packedBytesMin, levels };
 }

@@ -19,8 +19,9 @@ export const KEYSPACE_BYTES_MAX = 64;
 export const VALUE_BYTES_MAX = 1024 * 1024;
 export const VALUE_BYTES_CEILING = 8 * 1024 * 1024;
 /**
- * Maximum number of levels of arrays and objects in a value of the codecs `json` and `msgpack`. It is above what a
- * recursive encoder or decoder reaches with the default stack of Node.js. A deeper value gets INVALID_ARGUMENT.
+ * Maximum number of levels of arrays and objects in a value that is encoded or converted. It is above what a recursive
+ * encoder or decoder reaches with the default stack of Node.js. A deeper value gets INVALID_ARGUMENT. JSON text that the
+ * gateway stores unchanged is limited only by its size.
  */
 export const VALUE_NESTING_MAX = 16_384;
 /**
@@ -896,6 +897,8 @@ export const GATEWAY_JSON_BYTES_MAX = 16 * 1024;
  * requests get 503.
  */
 export const GATEWAY_BODIES_BYTES_MAX = 256 * 1024 * 1024;
+/** Maximum size of the large changes that all watches are sending. One caller may use half of it. Further changes wait. */
+export const GATEWAY_CHANGES_BYTES_MAX = 128 * 1024 * 1024;
 /** The time within which a request's headers must arrive. A slower request gets 408. */
 export const GATEWAY_HEADERS_TIMEOUT_MS = 10_000;
 /**

@@ -7,7 +7,12 @@ import type { RequestListener } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
 import { RingkeepError } from '../common/errors.ts';
-import { GATEWAY_CLIENTS_MAX, GATEWAY_DRAIN_MS, GATEWAY_LIVE_STREAMS_MAX } from '../common/limits.ts';
+import {
+  GATEWAY_CHANGES_BYTES_MAX,
+  GATEWAY_CLIENTS_MAX,
+  GATEWAY_DRAIN_MS,
+  GATEWAY_LIVE_STREAMS_MAX,
+} from '../common/limits.ts';
 import { openFilesLimit } from '../disk/host-report.ts';
 import { exposeCertificate } from '../wire/auth/index.ts';
 import {
@@ -136,6 +141,7 @@ export async function startGateway(options: GatewayOptions): Promise<RunningGate
     receives,
     checkRoomToWait: () => checkRoomToWait(listener?.connections() ?? 0, connectionsMax),
     bodies: new BodyBudget(),
+    changes: new BodyBudget(GATEWAY_CHANGES_BYTES_MAX),
     conversions: new ConversionTurns(),
     up,
     log,

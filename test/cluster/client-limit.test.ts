@@ -7,6 +7,7 @@ import { connect } from '../../src/client/index.ts';
 import { silentLog } from '../../src/common/log.ts';
 import { startNode } from '../../src/node/node.ts';
 import { startRouter } from '../../src/router/index.ts';
+import { runInProcess } from '../support/in-process-command.ts';
 import { soon } from '../support/wait.ts';
 
 it('refuses further clients, reports that, and still admits a restarted node and an administrator', async () => {
@@ -39,6 +40,10 @@ it('refuses further clients, reports that, and still admits a restarted node and
     const crowded = problems.filter(({ kind }) => kind === 'clients_near_limit');
     expect(crowded.map(({ subject }) => subject).sort()).toEqual(['n1', 'router']);
   });
+  for (const command of ['slow', 'hot'])
+    expect(
+      await runInProcess(command, '--url', `ringkeep://${router.address}`, '--connect-timeout', '500ms'),
+    ).toMatchObject({ status: 0 });
   await routed.close();
   expect(await late.get('b')).toBe(2);
 });

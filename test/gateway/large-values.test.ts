@@ -44,19 +44,21 @@ describe.each(['json', 'msgpack'])('with the codec %s', (codec) => {
   };
 
   it.each(Object.entries(routes))(
-    'a %s takes a value at the nesting limit, and names the limit beyond it',
+    'a %s takes a value at the nesting limit, and a deeper one only if it is not converted',
     async (_, write) => {
       expect((await write(nested(VALUE_NESTING_MAX))).status).toBe(200);
-      expect((await write(nested(VALUE_NESTING_MAX + 1))).json).toMatchObject({
+      const refusal = {
         status: 400,
-        outcome: 'not_applied',
-        detail: expect.stringContaining(`${VALUE_NESTING_MAX} levels`),
-      });
+        json: { outcome: 'not_applied', detail: expect.stringContaining(`${VALUE_NESTING_MAX} levels`) },
+      };
+      expect(await write(nested(VALUE_NESTING_MAX + 1))).toMatchObject(
+        codec === 'json' ? { status: 200 } : refusal,
+      );
     },
   );
 
-  it('returns a value at the nesting limit', async () => {
-    const value = nested(VALUE_NESTING_MAX);
+  it('returns a very deep value', async () => {
+    const value = nested(codec === 'json' ? 200_000 : VALUE_NESTING_MAX);
     await routes.batch(value);
     expect((await gateway.http.send('GET', '/v1/keys/k')).text).toBe(value);
     expect((await gateway.http.send('GET', '/v1/keys?prefix=k')).text).toContain(

@@ -77,6 +77,26 @@ it("acts with its caller's rights, and never with credentials from its environme
   expect(await outcomeOf(withGatewayCertificate.get('cart:1'))).toContain('UNAUTHENTICATED');
 });
 
+it('refuses a large value without rights unparsed, and has the cluster audit that', async () => {
+  const { cluster, http } = await start();
+  const { headers } = bearer(await cluster.user('ada', CART));
+  const options = {
+    headers: { ...headers, 'content-type': 'application/json' },
+    body: `[${'1,'.repeat(20_000)}?]`,
+  };
+  for (const [method, path, keyspace] of [
+    ['PUT', 'keys/other', ''],
+    ['POST', 'queues/q/messages', '@queue:q'],
+  ] as const) {
+    expect((await http.send(method, `/v1/${path}`, options)).json.code).toBe('PERMISSION_DENIED');
+    await cluster.waitForAuditLine(
+      'r1',
+      (line) =>
+        line.user === 'ada' && line.code === 'PERMISSION_DENIED' && (line.keyspace ?? '') === keyspace,
+    );
+  }
+});
+
 it('logs in and out, and ends the watch of a revoked token', async () => {
   const { http, addUser } = await start();
   await addUser('ada');

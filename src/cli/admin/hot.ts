@@ -15,7 +15,7 @@ import {
   integerParser,
   print,
   READS,
-  withClient,
+  withAdmin,
   withCluster,
 } from '../shared/index.ts';
 import { saltsTable } from './format-salts.ts';
@@ -77,7 +77,7 @@ export function addHotCommand(program: Command): void {
     .addHelpText('after', '\nRates are operations per second over about the last half minute.\n')
     .action(async (flags: HotFlags) => {
       const { limit, timeout } = flags;
-      const stats = await withClient(flags, (client) => client.admin.hot({ limit, timeoutMs: timeout }));
+      const stats = await withAdmin(flags, (client) => client.admin.hot({ limit, timeoutMs: timeout }));
       await print(flags.json ? escapeJsonControls(formatHotJson(stats)) : hotText(stats));
     });
 }

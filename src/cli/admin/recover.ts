@@ -16,7 +16,7 @@ import {
   printNote,
   printResult,
   type SetStatus,
-  withClient,
+  withAdmin,
   withCluster,
 } from '../shared/index.ts';
 import { linkNotes, planText, recoveryWarning, resultText } from './format-recovery.ts';
@@ -40,7 +40,11 @@ async function confirmRecovery(): Promise<boolean> {
 }
 
 /** Runs the command, and resolves with its exit status. */
-async function recover({ admin }: RingkeepClient, lostNodes: string[], flags: RecoverFlags): Promise<number> {
+async function recover(
+  { admin }: Pick<RingkeepClient, 'admin'>,
+  lostNodes: string[],
+  flags: RecoverFlags,
+): Promise<number> {
   const { allowEmpty, dryRun, yes, json } = flags;
   const plan = await admin.planRecovery({ lostNodes, allowEmpty });
   const { partitions, refusals } = plan;
@@ -87,6 +91,6 @@ export function addRecoverCommand(program: Command, setStatus: SetStatus): void 
     .option('--yes', 'do not ask for confirmation', false)
     .addHelpText('after', formatHelp(['recover n2 n3 --dry-run', 'recover n2 n3', 'recover'], HELP))
     .action(async (nodes: string[], flags: RecoverFlags) =>
-      setStatus(await withClient(flags, (client) => recover(client, nodes, flags))),
+      setStatus(await withAdmin(flags, (client) => recover(client, nodes, flags))),
     );
 }

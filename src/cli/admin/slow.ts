@@ -24,7 +24,7 @@ import {
   integerParser,
   print,
   READS,
-  withClient,
+  withAdmin,
   withCluster,
 } from '../shared/index.ts';
 import { saveCpuProfile } from './cpu-profile.ts';
@@ -98,7 +98,7 @@ export function addSlowCommand(program: Command): void {
         );
       if (seconds !== undefined || output !== undefined)
         command.error("error: options '--seconds' and '--output' require '--profile'");
-      const slow = await withClient(flags, (client) => client.admin.slow({ limit, timeoutMs: timeout }));
+      const slow = await withAdmin(flags, (client) => client.admin.slow({ limit, timeoutMs: timeout }));
       await print(flags.json ? escapeJsonControls(JSON.stringify(slow)) : slowText(slow));
     });
 }

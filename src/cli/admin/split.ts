@@ -31,7 +31,7 @@ import {
   type SetStatus,
   showStatusLine,
   sizeParser,
-  withClient,
+  withAdmin,
   withCluster,
 } from '../shared/index.ts';
 import { splitOverviewText, splitPlanText, splitProgressText, splitStatusText } from './format-splits.ts';
@@ -99,7 +99,7 @@ async function approve(plan: SplitPlan, { force, yes, json }: SplitFlags): Promi
 
 /** Orders the planned split, and shows its progress until it ends. */
 async function runSplit(
-  { admin }: RingkeepClient,
+  { admin }: Pick<RingkeepClient, 'admin'>,
   plan: SplitPlan,
   { force, wait, json }: SplitFlags,
 ): Promise<SplitStatus> {
@@ -131,7 +131,7 @@ function stopText({ state, partitions, target, settings }: SplitStatus): string 
 }
 
 /** Runs the command, and resolves with its exit status. */
-async function split(client: RingkeepClient, flags: SplitFlags): Promise<number> {
+async function split(client: Pick<RingkeepClient, 'admin'>, flags: SplitFlags): Promise<number> {
   const { admin } = client;
   const report = (status: SplitStatus, textOf: (status: SplitStatus) => string): Promise<number> =>
     printResult(flags, status, textOf(status)).then(() => EXIT.OK);
@@ -200,6 +200,6 @@ export function addSplitCommand(program: Command, setStatus: SetStatus): void {
     .addHelpText('after', formatHelp(EXAMPLES, HELP))
     .action(async (flags: SplitFlags) => {
       checkUsage(command, flags);
-      setStatus(await withClient(flags, (client) => split(client, flags)));
+      setStatus(await withAdmin(flags, (client) => split(client, flags)));
     });
 }

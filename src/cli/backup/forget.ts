@@ -9,7 +9,7 @@ import {
   invalidArgument,
   printResult,
   REMOVES,
-  withClient,
+  withAdmin,
   withCluster,
 } from '../shared/index.ts';
 import { displayLocation } from './options.ts';
@@ -18,7 +18,7 @@ const HELP = `The cluster stops warning about the target, and the nodes stop kee
 is deleted. Stop \`ringkeep backup run\` first, because a running service adds its target again.`;
 
 async function forget(location: string, flags: ClusterOptions): Promise<void> {
-  const forgotten = await withClient(flags, async ({ admin }) => {
+  const forgotten = await withAdmin(flags, async ({ admin }) => {
     const exact = await admin.forgetBackup(location);
     if (exact.length > 0) return exact;
     return admin.forgetBackup(displayLocation(location));

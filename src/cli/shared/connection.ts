@@ -78,10 +78,33 @@ export function connectionError({ url, context }: ClusterEndpoint, original: Rin
  * it starts.
  * @throws RingkeepError UNAVAILABLE if the cluster cannot be reached, and any error that `use` throws
  */
-export async function withClient<T>(
+export function withClient<T>(
   options: ClusterOptions,
   use: (client: RingkeepClient) => Promise<T>,
   more: Partial<ConnectOptions> = {},
+): Promise<T> {
+  return runConnected(options, use, more, true);
+}
+
+/** Works like `withClient` for administrative calls, which a server also accepts when it has no room for another client. */
+export function withAdmin<T>(
+  options: ClusterOptions,
+  use: (client: Pick<RingkeepClient, 'admin'>) => Promise<T>,
+): Promise<T> {
+  return runConnected(options, use, {}, false);
+}
+
+function isRefusedAsOverloaded(error: unknown): boolean {
+  return (
+    error instanceof RingkeepError && (error.code === 'OVERLOADED' || isRefusedAsOverloaded(error.cause))
+  );
+}
+
+async function runConnected<T>(
+  options: ClusterOptions,
+  use: (client: RingkeepClient) => Promise<T>,
+  more: Partial<ConnectOptions>,
+  needsStream: boolean,
 ): Promise<T> {
   const endpoint = resolveCluster(options);
   const client = connect(endpoint.url, {
@@ -93,8 +116,10 @@ export async function withClient<T>(
   try {
     await client.ready({ timeoutMs: firstReplyTimeoutMs(options, endpoint) });
   } catch (error) {
-    client.destroy();
-    throw error instanceof RingkeepError ? connectionError(endpoint, error) : error;
+    if (needsStream || !isRefusedAsOverloaded(error)) {
+      client.destroy();
+      throw error instanceof RingkeepError ? connectionError(endpoint, error) : error;
+    }
   }
   try {
     const result = await use(client);

@@ -21,7 +21,7 @@ import {
   READS,
   resolveCluster,
   type SetStatus,
-  withClient,
+  withAdmin,
   withCluster,
   writeVerbatim,
 } from '../shared/index.ts';
@@ -125,7 +125,7 @@ export function addTopCommand(program: Command, setStatus: SetStatus): void {
     .option('--count <n>', 'print this many frames and exit', integerParser(1, 2 ** 31))
     .addHelpText('after', formatHelp(['top', 'top --count 1', 'top --json --interval 10s | jq .total'], HELP))
     .action((flags: TopFlags) =>
-      withClient(flags, async ({ admin }) => {
+      withAdmin(flags, async ({ admin }) => {
         const monitor = new Monitor(admin, { hotKeys: HOT_KEYS, timeoutMs: flags.timeout });
         setStatus(await display(monitor, await monitor.next(), flags));
       }),

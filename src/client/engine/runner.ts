@@ -264,7 +264,7 @@ export class OperationRunner {
       return;
     }
     operation.calledAt = this.#options.recorder?.clock() ?? 0;
-    this.#timeouts.start();
+    this.#timeouts.start(operation);
     if (operation.spec.signal !== null) this.#aborts.add(operation.spec.signal, operation);
     if (mustWait) this.#backlog.add(operation, this.#clock.now());
     else this.#begin(operation, this.#clock.now());

@@ -1,11 +1,13 @@
 /**
  * Enforces the timeouts of operations and attempts, and everything else that is due after some time: retries, hedges
  * and the end of a wait for the connection. One periodic check covers all operations, so they need no timers of their
- * own. It runs only while something is pending, so an idle client does not keep the process alive.
+ * own. It runs only while something is pending, so an idle client does not keep the process alive. It slows down while
+ * the client only waits for a connection or for changes, because one process may have thousands of such clients.
  * INVARIANT: an operation ends at the latest in the first check after its deadline.
  */
-import { type Clock, every } from '../../common/clock.ts';
+import type { Clock } from '../../common/clock.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
+import { isSubscription } from '../../wire/protocol/index.ts';
 import { runDetached } from './async-context.ts';
 import type { AttemptSender } from './attempt-sender.ts';
 import type { Backlog } from './backlog.ts';
@@ -20,6 +22,9 @@ import type { Routes } from './routes.ts';
 
 /** The interval of the check, and thus the granularity of all timeouts, in ms. */
 const SWEEP_MS = 20;
+/** While the client only waits, the interval grows to this fraction of the time that it has waited, up to SWEEP_MS_MAX. */
+const WAITED_FRACTION = 1 / 8;
+const SWEEP_MS_MAX = 200;
 /**
  * The maximum time subtracted from the timeout sent to the server, in ms, so that the server's own timeout
  * error arrives before the client abandons the attempt.
@@ -49,19 +54,33 @@ export class Timeouts {
   readonly #host: TimeoutsHost;
   readonly #onTick = (): void => this.#sweep();
   #cancel: (() => void) | null = null;
+  /** The time until the scheduled check, or 0 if none is scheduled. */
+  #intervalMs = 0;
+  /** Since when the client has only waited. Infinity if it has other work. */
+  #waitingSince = Number.POSITIVE_INFINITY;
 
   constructor(host: TimeoutsHost) {
     this.#host = host;
   }
 
-  /** Starts the periodic check, unless it is running. */
-  start(): void {
-    this.#cancel ??= runDetached(() => every(this.#host.clock, SWEEP_MS, this.#onTick));
+  /** Runs the periodic check at its full rate. For a subscription, any rate is enough. */
+  start(operation?: Operation): void {
+    if (this.#intervalMs === SWEEP_MS) return;
+    if (this.#intervalMs > 0 && operation !== undefined && isSubscription(operation.spec)) return;
+    this.#waitingSince = Number.POSITIVE_INFINITY;
+    this.#schedule(SWEEP_MS);
   }
 
   stop(): void {
     this.#cancel?.();
     this.#cancel = null;
+    this.#intervalMs = 0;
+  }
+
+  #schedule(intervalMs: number): void {
+    this.#cancel?.();
+    this.#intervalMs = intervalMs;
+    this.#cancel = runDetached(() => this.#host.clock.after(intervalMs, this.#onTick));
   }
 
   /**
@@ -71,6 +90,7 @@ export class Timeouts {
   startAttempt(attempt: Attempt): number {
     const { clock, retry, backlog } = this.#host;
     const { operation } = attempt;
+    if (this.#intervalMs > SWEEP_MS) this.start(operation);
     const now = clock.now();
     const remainingMs = operation.deadline - now;
     const usesAllTime = operation.waitsForAll || operation.namedPartition !== undefined;
@@ -95,6 +115,8 @@ export class Timeouts {
   #sweep(): void {
     const { clock, dialer, backlog, inFlight, routes, ready } = this.#host;
     const now = clock.now();
+    this.#cancel = null;
+    this.#schedule(SWEEP_MS);
     dialer.pollTransfers(now);
     backlog.sweep(now);
     for (const operation of inFlight.toArray()) if (inFlight.has(operation)) this.#check(operation, now);
@@ -105,6 +127,27 @@ export class Timeouts {
     }
     // A probe of the circuit breaker is in flight without counting as a call.
     if (this.#host.isIdle() && inFlight.size === 0 && ready.size === 0) this.stop();
+    else if (this.#cancel !== null) this.#slowDown(now);
+  }
+
+  #slowDown(now: number): void {
+    const dueAt = this.#waitEndsAt(now);
+    this.#waitingSince = dueAt > now ? Math.min(this.#waitingSince, now) : Number.POSITIVE_INFINITY;
+    const intervalMs = Math.min(SWEEP_MS_MAX, (now - this.#waitingSince) * WAITED_FRACTION, dueAt - now);
+    // Node.js keeps one list of timers for each duration.
+    if (intervalMs >= 2 * SWEEP_MS) this.#schedule(Math.floor(intervalMs / SWEEP_MS) * SWEEP_MS);
+  }
+
+  /** Returns when something is due next if the client only waits for connections or changes, and otherwise `now`. */
+  #waitEndsAt(now: number): number {
+    const { backlog, inFlight, ready } = this.#host;
+    if (backlog.size > 0 || inFlight.size === 0 || ready.size > 0) return now;
+    let dueAt = Number.POSITIVE_INFINITY;
+    for (const { state, retries, spec, deadline } of inFlight.toArray()) {
+      if (state !== 'parked' && !isSubscription(spec)) return now;
+      dueAt = Math.min(dueAt, deadline, state === 'parked' ? retries.wakeAt : deadline);
+    }
+    return dueAt;
   }
 
   #check(operation: Operation, now: number): void {

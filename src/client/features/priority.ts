@@ -16,10 +16,10 @@ export function withPriority<C extends KeyspaceContext>(context: C, priority: Op
   return { ...context, priority, runner };
 }
 
-/** Returns the context for a call that is bulk work on any client. An explicit `timeoutMs` holds under overload too. */
+/** Returns the context for a call that is bulk work on any client. With an explicit `timeoutMs`, it keeps the client's priority. */
 export function forBulkCall<C extends KeyspaceContext>(context: C, options: CallOptions): C {
   // The call has not validated its options yet.
-  return withPriority(context, options?.timeoutMs === undefined ? 'bulk' : 'low');
+  return options?.timeoutMs === undefined ? withPriority(context, 'bulk') : context;
 }
 
 /** Returns the context for the bulk work of a command, which has chosen the priority of its whole client. */

@@ -1,4 +1,5 @@
 /** Bounds the memory that the bodies of requests and responses take, and parses JSON bodies. */
+import { setTimeout as delay } from 'node:timers/promises';
 import { RingkeepError } from '../../common/errors.ts';
 import { GATEWAY_BODIES_BYTES_MAX, OVERLOADED_RETRY_AFTER_MS } from '../../common/limits.ts';
 import { textOf } from '../../common/text.ts';
@@ -19,12 +20,22 @@ export class BodyBudget {
    * @throws RingkeepError OVERLOADED
    */
   reserve(user: string, bytes: number): () => void {
-    if (!this.#bytes.fitsTotal(bytes) || !this.#bytes.fitsShare(user, bytes)) {
+    if (!this.#fits(user, bytes)) {
       const text = 'the gateway is transferring too many large bodies at once';
       throw new RingkeepError('OVERLOADED', text, 'not_applied', { retryAfterMs: OVERLOADED_RETRY_AFTER_MS });
     }
     this.#bytes.add(user, bytes);
     return () => this.#bytes.add(user, -bytes);
+  }
+
+  /** Works like `reserve`, but waits for room. Resolves with null if `signal` is aborted first. */
+  async reserveWhenFree(user: string, bytes: number, signal: AbortSignal): Promise<(() => void) | null> {
+    while (!signal.aborted && !this.#fits(user, bytes)) await delay(OVERLOADED_RETRY_AFTER_MS);
+    return signal.aborted ? null : this.reserve(user, bytes);
+  }
+
+  #fits(user: string, bytes: number): boolean {
+    return this.#bytes.fitsTotal(bytes) && this.#bytes.fitsShare(user, bytes);
   }
 }
 

@@ -3,16 +3,14 @@
  * goes, so that rights and sizes can be checked before any value is parsed.
  * INVARIANT: in an envelope, every array or object that was a field named `value` is replaced by `[INDEX]`.
  */
-import { endOfString, measureJson } from '../../common/json-extent.ts';
+import { endOfString, type JsonExtent, measureJson } from '../../common/json-extent.ts';
 import { parseJson } from '../../common/json-source.ts';
 import { GATEWAY_ENVELOPE_ITEMS_MAX } from '../../common/limits.ts';
 import { Problem } from './problems.ts';
 
 /** An array or an object that was taken out of a body. It may not be valid JSON. */
-export interface DetachedValue {
+export interface DetachedValue extends Omit<JsonExtent, 'end'> {
   readonly source: string;
-  /** A lower bound of its size in the codec `msgpack`. */
-  readonly packedBytesMin: number;
 }
 
 /** The length of `"value"` if each letter is an escape. */
@@ -27,7 +25,7 @@ function isValueName(name: string): boolean {
 
 /**
  * Returns the envelope of a body, and the values by their index.
- * @throws Problem or RingkeepError if the envelope has too many items, or a value is nested too deeply
+ * @throws Problem if the envelope has too many items
  */
 export function detachValues(text: string): { envelope: string; values: DetachedValue[] } {
   const values: DetachedValue[] = [];
@@ -46,9 +44,9 @@ export function detachValues(text: string): { envelope: string; values: Detached
     colonAndContainer.lastIndex = nameEnd;
     if (!isValueName(text.slice(at, nameEnd)) || !colonAndContainer.test(text)) continue;
     const start = colonAndContainer.lastIndex;
-    const { end, packedBytesMin } = measureJson(text, start);
+    const { end, ...extent } = measureJson(text, start);
     envelope += `${text.slice(copied, start)}[${values.length}]`;
-    values.push({ source: text.slice(start, end), packedBytesMin });
+    values.push({ source: text.slice(start, end), ...extent });
     copied = end;
     structure.lastIndex = end;
   }

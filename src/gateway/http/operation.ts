@@ -31,6 +31,8 @@ export interface GatewayContext {
   readonly liveStreams: StreamSlots;
   readonly receives: ReceiveSlots;
   readonly bodies: BodyBudget;
+  /** The large changes that watches are sending. */
+  readonly changes: BodyBudget;
   readonly conversions: ConversionTurns;
   /** Null unless `ringkeep up` has started the gateway. */
   readonly up: UpRelay | null;

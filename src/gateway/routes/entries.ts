@@ -6,6 +6,7 @@
 import { CODEC_TAGS, EncodedValue, encodeValue } from '../../client/calls/index.ts';
 import type { Stored } from '../../client/features/index.ts';
 import { asBuffer } from '../../common/bytes.ts';
+import { convertedBytesMin } from '../../common/json-extent.ts';
 import { fieldSource, isJson } from '../../common/json-source.ts';
 import { textOf } from '../../common/text.ts';
 import { type Call, type DetachedValue, invalid, parseJsonBody, schema } from '../http/index.ts';
@@ -90,7 +91,7 @@ function bytesMinOf(call: Call, fields: EntryFields): number {
   const { value, valueBase64, codec } = fields;
   const detached = detachedValueOf(call, fields);
   if (detached !== undefined)
-    return codec === 'msgpack' ? detached.packedBytesMin : Buffer.byteLength(detached.source);
+    return codec === 'msgpack' ? convertedBytesMin(detached) : Buffer.byteLength(detached.source);
   return typeof value === 'string' ? value.length : Buffer.byteLength(valueBase64 ?? '', 'base64');
 }
 

@@ -27,9 +27,7 @@ function mayWrite(rights: Rights, destination: Destination): boolean {
   if ('key' in destination)
     return rights.roleForKey('write', destination.keyspace, Buffer.from(destination.key)) !== undefined;
   if ('queue' in destination)
-    return (
-      rights.roleForAnyKey('write', managedKeyspace({ kind: 'queue', name: destination.queue })) !== undefined
-    );
+    return rights.roleForAnyKey('write', placeOf(destination).keyspace) !== undefined;
   return rights.keyspacesWith('write')?.some((name) => name.startsWith(REGION_PREFIX)) ?? true;
 }
 
@@ -41,7 +39,22 @@ function describe(destination: Destination): string {
   return `the ${kind} ${JSON.stringify(name.slice(0, 64))}`;
 }
 
-async function checkRights({ caller, context }: Call, values: readonly PlannedValue[]): Promise<void> {
+/** Returns a key that stands for the destination. */
+function placeOf(destination: Destination): { keyspace: string; key: string | Uint8Array } {
+  if ('key' in destination) return destination;
+  if ('shared' in destination) return { keyspace: REGION_PREFIX, key: destination.shared };
+  return { keyspace: managedKeyspace({ kind: 'queue', name: destination.queue }), key: destination.queue };
+}
+
+/** Makes the cluster record a denial in its audit log, with an empty put whose condition never holds. */
+async function recordDenial({ caller: { db } }: Call, destination: Destination): Promise<void> {
+  const { keyspace, key } = placeOf(destination);
+  const keys = keyspace === '' ? db : db.keyspace(keyspace);
+  await keys.put(key, '', { ifVersion: Number.MAX_SAFE_INTEGER }).catch(() => undefined);
+}
+
+async function checkRights(call: Call, values: readonly PlannedValue[]): Promise<void> {
+  const { caller, context } = call;
   const findRefused = (rights: Rights | null): PlannedValue | undefined =>
     rights === null ? undefined : values.find(({ destination }) => !mayWrite(rights, destination));
   if (caller === context.pool.everybody || (!caller.areRightsStale && !findRefused(caller.rights))) return;
@@ -50,8 +63,7 @@ async function checkRights({ caller, context }: Call, values: readonly PlannedVa
   const refused = findRefused(caller.rights);
   if (refused === undefined) return;
   const text = `no role of user ${caller.user} grants the write right on ${describe(refused.destination)}`;
-  // The request does not reach the cluster's audit log.
-  context.log.warn('write_denied', { user: caller.user, reason: text });
+  await recordDenial(call, refused.destination);
   throw new RingkeepError('PERMISSION_DENIED', text);
 }
 

@@ -8,7 +8,7 @@
 import { isUtf8 } from 'node:buffer';
 import { CODEC_TAGS, decodeValue, EncodedValue, encodeValue, formatValue } from '../../client/calls/index.ts';
 import type { Stored } from '../../client/features/index.ts';
-import { measureJson, nestingError } from '../../common/json-extent.ts';
+import { convertedBytesMin, measureJson, nestingError } from '../../common/json-extent.ts';
 import { parseExact } from '../../common/json-source.ts';
 import { GATEWAY_UNCHECKED_BYTES_MAX } from '../../common/limits.ts';
 import { CODEC_COUNTER, parseCounter } from '../../common/text.ts';
@@ -134,8 +134,8 @@ export async function fromRequestBody(
   const text = sentAs === 'json' ? textIn(body, contentType) : null;
   if (body.length > GATEWAY_UNCHECKED_BYTES_MAX) {
     await context.conversions.take(body.length);
-    const packedBytesMin = text === null ? body.length : measureJson(text).packedBytesMin;
-    await checkValues(call, [{ destination, bytesMin: codec === 'json' ? body.length : packedBytesMin }]);
+    const bytesMin = text === null || codec === 'json' ? body.length : convertedBytesMin(measureJson(text));
+    await checkValues(call, [{ destination, bytesMin }]);
   }
   await context.conversions.take(body.length);
   if (text === null) {

@@ -120,16 +120,19 @@ async function sendChanges(
     } of watch) {
       const fields = { type, version, expiresAt, partition, initial, transaction };
       const bytes = value?.value.length ?? 0;
-      const release =
-        bytes > GATEWAY_JSON_BYTES_MAX ? call.context.bodies.reserve(call.caller.user, bytes) : null;
       isSending = true;
+      const release =
+        bytes > GATEWAY_JSON_BYTES_MAX
+          ? await call.context.changes.reserveWhenFree(call.caller.user, bytes, signal)
+          : () => {};
+      if (release === null) return;
       try {
         // In valid JSON, a line break can only be whitespace.
         const data = (await formatEntry(call, keyBytes, fields, value)).replace(/[\r\n]/g, ' ');
         if (!response.write(format.change(data))) await drain(response, signal);
       } finally {
         isSending = false;
-        release?.();
+        release();
       }
     }
   } finally {

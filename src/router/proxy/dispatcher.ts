@@ -525,7 +525,9 @@ export class Dispatcher {
       for (const forward of open) {
         if (forward.state === 'sent') {
           this.#extendWhileMoving(forward, now);
-          if (now - forward.sentAt >= STUCK_AFTER_MS && !forward.request.watch) this.#markStuck(forward.node);
+          // A healthy node holds watches and low-priority requests too.
+          const mayBeHeld = forward.request.watch || forward.request.lowPriority;
+          if (now - forward.sentAt >= STUCK_AFTER_MS && !mayBeHeld) this.#markStuck(forward.node);
           if (now >= forward.replyDeadline + DEADLINE_GRACE_MS)
             this.abandon(forward, 'DEADLINE_EXCEEDED', `node ${forward.node} did not answer in time`);
         } else if (now >= forward.sendDeadline && !isWaitingForTransfer(forward, now)) {

@@ -5,6 +5,7 @@
  * INVARIANT: debts are never paid off faster than the rate, and a user whose own debt has reached one second's
  * allowance is refused.
  * INVARIANT: however much one user owes, and however many of its requests wait, half of the allowance is left to others.
+ * INVARIANT: however much others owe, a user waits for them no longer than its own request takes at an equal share.
  */
 import { getOrCreate } from '../../common/buckets.ts';
 import { RingkeepError } from '../../common/errors.ts';
@@ -19,6 +20,8 @@ const EPSILON = 1e-6;
 
 interface Debtor {
   debt: number;
+  /** The time from which one request may overdraw the limit whatever others owe. Infinity without such a turn. */
+  turnAt: number;
 }
 
 /** One limit on the requests or bytes per second of a user or a keyspace. */
@@ -28,6 +31,8 @@ export class RateLimit {
   readonly perSecond: number;
   readonly #limiters = new Map<string, RateLimiter>();
   readonly #debtors = new Set<Debtor>();
+  /** The times of the turns that have been given out. */
+  #turns: number[] = [];
   #paidAt: number;
 
   constructor(subject: string, unit: 'requests' | 'bytes', perSecond: number, now: number) {
@@ -46,6 +51,7 @@ export class RateLimit {
   charge(debtor: Debtor, amount: number, now: number): void {
     this.#payOff(now);
     debtor.debt = Math.max(0, debtor.debt + amount);
+    if (now >= debtor.turnAt && debtor.debt > this.shareOf(debtor)) debtor.turnAt = Number.POSITIVE_INFINITY;
     if (debtor.debt > 0) this.#debtors.add(debtor);
     else this.#debtors.delete(debtor);
   }
@@ -53,15 +59,27 @@ export class RateLimit {
   /**
    * Returns the part of one second's allowance that other users leave to `debtor`. Each of them counts with at most an
    * equal share. If `cost` exceeds such a share, each counts with up to half, so that only two users at a time can
-   * overdraw the limit.
+   * overdraw the limit, besides those whose turn has come.
    */
   roomFor(debtor: Debtor, cost: number, now: number): number {
     this.#payOff(now);
     const share = this.shareOf(debtor);
-    const countedMax = cost <= share ? share : this.perSecond / 2;
+    const isInTurn = cost <= share || now >= debtor.turnAt;
+    const countedMax = isInTurn ? share : this.perSecond / 2;
     let room = this.perSecond;
     for (const other of this.#debtors) if (other !== debtor) room -= Math.min(other.debt, countedMax);
-    return room;
+    return isInTurn ? Math.max(1, room) : room;
+  }
+
+  /** Gives a turn to a debtor for whom the others leave no room, unless it has one. Returns the time of the turn. */
+  bookTurn(debtor: Debtor, cost: number, now: number): number {
+    if (debtor.turnAt === Number.POSITIVE_INFINITY) {
+      this.#turns = this.#turns.filter((turnAt) => turnAt > now);
+      const competitors = this.#debtors.size + this.#turns.length + 1;
+      debtor.turnAt = now + (Math.max(debtor.debt, cost) * competitors * 1_000) / this.perSecond;
+      this.#turns.push(debtor.turnAt);
+    }
+    return debtor.turnAt;
   }
 
   /** Returns the rate per second at which a debt of `debtor` is paid off while the others' debts last. */
@@ -101,7 +119,7 @@ export class RateLimit {
 export class RateLimiter {
   readonly countsBytes: boolean;
   readonly #limit: RateLimit;
-  readonly #debtor: Debtor = { debt: 0 };
+  readonly #debtor: Debtor = { debt: 0, turnAt: Number.POSITIVE_INFINITY };
   /**
    * The earliest retry time for the next refused request: the retry time given to the previous one, plus the
    * time that it takes up at the allowed rate.
@@ -165,7 +183,9 @@ export class RateLimiter {
 
   #refuse(cost: number, room: number, now: number): RingkeepError {
     const { subject, unit, perSecond } = this.#limit;
-    const refillMs = this.#limit.waitMs(this.#debtor, room, 1);
+    const untilTurnMs =
+      room < 1 ? this.#limit.bookTurn(this.#debtor, cost, now) - now : Number.POSITIVE_INFINITY;
+    const refillMs = Math.min(untilTurnMs, this.#limit.waitMs(this.#debtor, room, 1));
     const retryAt = Math.max(now + refillMs, Math.min(this.#queuedUntil, now + QUEUE_MS_MAX));
     this.#queuedUntil = retryAt + (cost * 1_000) / this.#limit.shareOf(this.#debtor);
     const retryAfterMs = Math.min(2 ** 31, Math.max(1, Math.ceil(retryAt - now)));

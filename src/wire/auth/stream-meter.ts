@@ -53,9 +53,9 @@ export interface RefusedReply extends Pick<Request, 'id' | 'keyspace'> {
   readonly error: RingkeepError;
 }
 
-/** Returns whether a reply has stored data. Other replies are small, and may be the only news of an opened read view. */
+/** Returns whether a reply has stored data, and is not the only news of an opened read view. Other replies are never refused. */
 function hasData({ value, values, rows, changes }: Reply): boolean {
-  if (rows) return Boolean(rows.rows.length || rows.packed?.length || rows.backup?.length);
+  if (rows) return !rows.view && Boolean(rows.rows.length || rows.packed?.length || rows.backup?.length);
   if (changes) return Boolean(changes.changes.length || changes.archive?.length);
   return Boolean(value ?? values);
 }

@@ -63,6 +63,11 @@ const FREE_REPLY_FRACTION = 1 / 2;
 const COALESCED_CALLS_PER_UNIT = 4;
 /** Low-priority requests may wait only within this fraction of a stream's credit and of the server's queue memory. */
 const LOW_PRIORITY_FRACTION = 1 / 2;
+/**
+ * A low-priority request is refused after this fraction of its timeout in the queue. The refusal, which restarts the timeout
+ * of bulk work, then arrives before the client abandons the attempt.
+ */
+const LOW_PRIORITY_WAIT_FRACTION = 3 / 4;
 /** A stream floods if it uses more than this fraction of its credit. An SDK uses at most half of the default credit. */
 const FLOOD_FRACTION = 3 / 4;
 
@@ -140,6 +145,12 @@ class Lane {
 /** Returns whether the request yields to others. A watch never does, because it costs no work units. */
 function isLowPriority(request: Request): boolean {
   return request.lowPriority === true && request.operation !== 'watch';
+}
+
+/** Returns whether a request has waited for too long. A `timeLeftMs` of 0 requests the default timeout, and never expires. */
+function hasExpired({ request, since }: QueuedRequest, now: number): boolean {
+  const waitMsMax = request.timeLeftMs * (isLowPriority(request) ? LOW_PRIORITY_WAIT_FRACTION : 1);
+  return request.timeLeftMs > 0 && Math.ceil(now - since) >= waitMsMax;
 }
 
 function unitsOfRequest(request: Request): number {
@@ -322,7 +333,7 @@ export class StreamAdmission {
   #mayResume(lane: Lane, now: number): boolean {
     if (lane.waiting.size === 0) return false;
     const [first] = lane.waiting.values();
-    return this.#hasCapacity(lane, usesReplyBudget(first!.request.operation), now);
+    return hasExpired(first!, now) || this.#hasCapacity(lane, usesReplyBudget(first!.request.operation), now);
   }
 
   /** Returns the time in ms until the next end of a pause for which queued requests wait, or 0 if none does. */
@@ -387,21 +398,20 @@ export class StreamAdmission {
   }
 
   #resumeLane(lane: Lane, now: number, countMax: number, resumed: ResumeResult): void {
-    for (const [id, { request, since, credits }] of lane.waiting) {
+    for (const [id, queued] of lane.waiting) {
+      const { request, since, credits } = queued;
+      if (hasExpired(queued, now)) {
+        this.withdraw(id, now);
+        resumed.expired.push(id);
+        continue;
+      }
       if (
         !this.#hasCapacity(lane, usesReplyBudget(request.operation), now) ||
         resumed.requests.length >= countMax
       )
         break;
       this.#dequeue(id);
-      const left = request.timeLeftMs - Math.ceil(now - since);
-      // A `timeLeftMs` of 0 requests the default timeout, so such a request does not expire in the queue.
-      if (request.timeLeftMs > 0 && left < 1) {
-        lane.share.removeRequest(unitsOfRequest(request), now);
-        resumed.expired.push(id);
-        continue;
-      }
-      if (request.timeLeftMs > 0) request.timeLeftMs = left;
+      if (request.timeLeftMs > 0) request.timeLeftMs -= Math.ceil(now - since);
       this.#begin(lane, id, unitsOfRequest(request), usesReplyBudget(request.operation), now);
       if (isSubscription(request)) this.#subscriptions.add(id);
       resumed.requests.push(request);

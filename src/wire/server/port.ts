@@ -25,9 +25,9 @@ const PLAINTEXT_ONLY_REPLY = 'this port speaks plain text\r\n';
 /**
  * The number of connections that may wait to be accepted. The kernel drops further attempts, and their callers repeat them
  * a second later. A longer queue would hold connections until their callers have given up, and the server would spend its
- * time on those. TLS handshakes are slower, so their queue is shorter.
+ * time on those.
  */
-const BACKLOG = { plain: 4_096, secure: 1_024 };
+const BACKLOG = 1_024;
 
 interface Connection {
   readonly socket: Socket;
@@ -147,13 +147,12 @@ export class Port {
    */
   async bind(wanted: Address): Promise<number> {
     let { port } = wanted;
-    const backlog = this.#tlsAcceptor === undefined ? BACKLOG.plain : BACKLOG.secure;
     try {
       let firstError: unknown;
       for (const host of new Set((await lookup(wanted.host, { all: true })).map(({ address }) => address))) {
         const listener = createServer({ noDelay: true }, (socket) => this.#accept(socket));
         try {
-          await once(listener.listen({ host, port, backlog, exclusive: true }), 'listening');
+          await once(listener.listen({ host, port, backlog: BACKLOG, exclusive: true }), 'listening');
         } catch (error) {
           if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE') throw error;
           firstError ??= error;

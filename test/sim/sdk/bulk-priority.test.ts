@@ -67,12 +67,11 @@ describe('clear', () => {
       expect(await outlast(overload, clearing)).toBe(1);
     }));
 
-  it('keeps an explicit timeout', () =>
+  it('does not yield if it has an explicit timeout', () =>
     run(async (db, overload) => {
-      overload.sheds = 'scan';
-      const startedAt = performance.now();
-      await expect(db.clear('', { timeoutMs: 300 })).rejects.toMatchObject({ code: 'OVERLOADED' });
-      expect(performance.now() - startedAt).toBeLessThan(TIMEOUT_MS);
+      await db.put('old', 1);
+      overload.sheds = 'scan|delete|batch';
+      expect(await db.clear('', { timeoutMs: 300 })).toBe(1);
     }));
 });
 
