@@ -799,7 +799,8 @@ export const HELLO_ID_LENGTH_MAX = 256;
 export const CODEC_TAG_MAX = 255;
 /**
  * The default of `connectTimeoutMs` and `--connect-timeout`: how long a client waits for the server's welcome
- * message after opening a stream, unless that message is still arriving.
+ * message after opening a stream, unless that message is still arriving. After a failed attempt, a TCP connection that is
+ * established gets three times as long.
  */
 export const CONNECT_TIMEOUT_MS = 3_000;
 /** Highest configurable connect timeout. It is a sanity limit. */

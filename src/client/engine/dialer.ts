@@ -33,6 +33,8 @@ export class Dialer {
   readonly #sink: PipelineSink;
   readonly #pipelines = new Set<RequestPipeline>();
   readonly #closeWaiters: (() => void)[] = [];
+  /** The addresses whose latest pipeline has ended before its handshake. */
+  readonly #failedAddresses = new Set<string>();
   #isClosed = false;
 
   constructor(options: DialOptions, cluster: ClusterInfo, sink: PipelineSink) {
@@ -54,10 +56,11 @@ export class Dialer {
         address,
         hello,
         { ...handlers, onSplit },
-        { connectTimeoutMs, isIdle: this.#isIdle },
+        { connectTimeoutMs, isRetry: this.#failedAddresses.delete(address), isIdle: this.#isIdle },
       );
     const ended = (pipeline: RequestPipeline, error: RingkeepError): void => {
       this.#pipelines.delete(pipeline);
+      if (!pipeline.wasOpened) this.#failedAddresses.add(address);
       owner.onEnd(pipeline, this.#cluster.explainRefusal(address, error));
       this.#finishClose();
     };

@@ -126,13 +126,13 @@ export class RoutedRoutes implements Routes {
 
   /**
    * Opens a stream to another router address, if the directory has one to try now. `avoided` is a stream
-   * whose router has just asked the client to leave; its address is used only if no other is available.
+   * whose router has just asked the client to leave; that router is stopping, so only a later call dials it.
    */
   #dial(now: number, avoided?: Dial): void {
     if (this.#closed) return;
-    const other =
-      avoided && this.#directory.nextAddress(now, [{ ...avoided, since: Number.NEGATIVE_INFINITY }]);
-    const address = other ?? this.#nextAddress(now);
+    const address = avoided
+      ? this.#directory.nextAddress(now, [{ ...avoided, since: Number.NEGATIVE_INFINITY }])
+      : this.#nextAddress(now);
     if (address === null) return;
     const pipeline = this.#host.dialer.openPipeline(address, '', {
       onOpen: (_, welcome) => this.#onOpen(link, welcome),

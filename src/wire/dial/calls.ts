@@ -59,6 +59,8 @@ export interface Call<Name extends StreamName> {
   write(message: Sent<Name>, onWritten: () => void): void;
   /** Null if the transport is gRPC, which cannot carry plain records. Final once a message has been received. */
   readonly recordWriter: RecordWriter | null;
+  /** True if a TCP connection is known to be established. The server may not have accepted it yet. */
+  readonly isEstablished?: boolean;
   /** Returns what has arrived since the previous call. */
   pollInbound(): Inbound;
   /** Returns the number of bytes received so far, including keepalives. */
@@ -222,6 +224,10 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
     }
     // This may call `onWritten`, whose errors must not be taken for those of the stream.
     writeFrame(this.#socket, this.#writer, bytes, onWritten);
+  }
+
+  get isEstablished(): boolean {
+    return !this.#socket.connecting && !this.#socket.destroyed;
   }
 
   get recordWriter(): RecordWriter | null {

@@ -60,6 +60,11 @@ import { isPlaintextPeerError } from './tls.ts';
  * opens thousands of connections at once would otherwise give them up unread, and open them all again.
  */
 const CONNECT_TIMER_STEPS = 10;
+/**
+ * How often the timeout of a retry restarts while its TCP connection is established. When thousands of clients connect at once,
+ * one that gives up loses its place in the server's queue, and the server still spends a handshake on it.
+ */
+const RETRY_EXTENSIONS = 2;
 
 type Handlers = EndHandler & { onWelcome?(welcome: Welcome): void };
 /** The fields that a server's message may have on any stream. */
@@ -92,6 +97,7 @@ class Connection<Item = never> {
   readonly #handlers: Handlers;
   readonly #isIdle: OpenOptions['isIdle'];
   #timer: NodeJS.Timeout | undefined;
+  #extensionsLeft: number;
   #call: Call<StreamName> | undefined;
   /** Stops waiting for a link with an injected fault. */
   #cancelDial: (() => void) | undefined;
@@ -112,6 +118,7 @@ class Connection<Item = never> {
     this.#hello = hello;
     this.#handlers = handlers;
     this.#isIdle = options?.isIdle;
+    this.#extensionsLeft = options?.isRetry ? RETRY_EXTENSIONS : 0;
     this.#startConnectTimer(options?.connectTimeoutMs ?? CONNECT_TIMEOUT_MS);
   }
 
@@ -121,6 +128,8 @@ class Connection<Item = never> {
       () => {
         if (steps > 1) return this.#startConnectTimer(timeoutMs, steps - 1);
         if (this.pollInbound() === 'part') return this.#startConnectTimer(timeoutMs);
+        if (this.#call?.isEstablished && this.#extensionsLeft-- > 0)
+          return this.#startConnectTimer(timeoutMs);
         this.#end(new RingkeepError('UNAVAILABLE', `${this.#address} did not answer within ${timeoutMs} ms`));
       },
       Math.ceil(timeoutMs / CONNECT_TIMER_STEPS),

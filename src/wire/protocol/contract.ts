@@ -55,6 +55,8 @@ export interface EndHandler {
 export interface OpenOptions {
   /** How long to wait for the server's handshake reply (`Welcome`). Defaults to CONNECT_TIMEOUT_MS. */
   readonly connectTimeoutMs?: number;
+  /** True if the previous attempt at this address has failed. An established TCP connection then gets more time. */
+  readonly isRetry?: boolean;
   /**
    * Limit on unsent bytes, beyond which `send` returns false. Defaults to STREAM_SEND_BYTES_MAX, or to
    * PUSH_SEND_BYTES_MAX for `attachController`.
