@@ -158,8 +158,8 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
   #keepalive: Keepalive | null = null;
   #grpcFallback: Call<Name> | null = null;
   #isCancelled = false;
-  /** True if nothing listens at the address, so that gRPC need not be tried. */
-  #isRefused = false;
+  /** True if gRPC would fail too, because nothing listens at the address or the TLS handshake is unfinished. */
+  #skipsGrpc = false;
   /** What has arrived since the last call of `pollInbound`. */
   #inbound: Inbound = 'nothing';
   #receivedBytes = 0;
@@ -183,12 +183,15 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
       ...parseAddress(address),
       lookup: socketLookup,
       noDelay: true,
+      // With this offer, the handshakes of nodes and routers go ahead of those of clients (server/handshake-queue.ts).
+      ...(credentials?.isMember && { ALPNProtocols: ['h2'] }),
       onread: { buffer, callback },
     };
     const first = encodeFrame(this.#method.requestSerialize(options.first));
     let hasSentPreface = false;
     const sendPreface = (): void => {
       hasSentPreface = true;
+      this.#skipsGrpc = false;
       this.#socket.setNoDelay();
       this.#near.write(Buffer.concat([Buffer.from(PREFACES[options.name]), first]));
     };
@@ -200,17 +203,22 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
       link === null ? this.#fail(error) : void link.inbound.pass(() => this.#fail(error));
     this.#socket.on('error', (error: NodeJS.ErrnoException) => {
       // Without family selection, only the first IP address of a host name has been tried.
-      this.#isRefused =
+      const isRefused =
         error.syscall === 'connect' && error.code === 'ECONNREFUSED' && getDefaultAutoSelectFamily();
+      this.#skipsGrpc ||= isRefused;
       const tlsError = hasSentPreface ? null : handshakeFailure(address, error);
       if (tlsError !== null) options.onEnd(tlsError);
       else
         onBroken(
-          unavailableError(this.#isRefused ? error.message : `the connection broke: ${error.message}`, error),
+          unavailableError(isRefused ? error.message : `the connection broke: ${error.message}`, error),
         );
     });
     this.#socket.on('end', () => onBroken(unavailableError('the other side ended the stream')));
     if (credentials === null) sendPreface();
+    else
+      this.#socket.once('connect', () => {
+        this.#skipsGrpc = true;
+      });
   }
 
   write(message: Sent<Name>, onWritten: () => void): void {
@@ -331,7 +339,7 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
 
   #fail(error: RingkeepError): void {
     this.#near.destroy();
-    if (this.#keepalive !== null || this.#isRefused) this.#options.onEnd(error);
+    if (this.#keepalive !== null || this.#skipsGrpc) this.#options.onEnd(error);
     else if (!this.#isCancelled) this.#grpcFallback ??= openGrpcCall(this.#options);
   }
 }

@@ -1,7 +1,8 @@
 /**
  * The listening port of a server. It detects TLS from the first byte of a connection, and tells framed
  * connections (dial/frames.ts) from gRPC or HTTP by the first bytes of application data.
- * INVARIANT: a connection whose protocol is not identified within `helloTimeoutMs` is closed.
+ * INVARIANT: a connection whose protocol is not identified within `helloTimeoutMs` is closed. The time restarts with
+ * its TLS handshake.
  */
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
@@ -11,6 +12,7 @@ import { type Address, listenError, PREFACE_BYTES, PREFACES, type StreamName } f
 import type { Caller } from '../protocol/index.ts';
 import { ConnectionTable } from './connection-table.ts';
 import { type AuthRequest, type ConnectionInfo, type Guard, isMemberConnection } from './guard.ts';
+import { HandshakeQueue } from './handshake-queue.ts';
 import { TlsAcceptor } from './tls-acceptor.ts';
 import { UnauthenticatedConnections } from './unauthenticated-connections.ts';
 
@@ -86,6 +88,13 @@ export class Port {
   readonly #connections: ConnectionTable<Connection>;
   readonly #unauthenticated: UnauthenticatedConnections;
   readonly #tlsAcceptor: TlsAcceptor | undefined;
+  readonly #handshakes = new HandshakeQueue(
+    (socket) => {
+      this.#unauthenticated.add(socket);
+      this.#tlsAcceptor!.accept(socket);
+    },
+    () => this.#unauthenticated.size,
+  );
 
   constructor(options: PortOptions) {
     this.#options = options;
@@ -189,6 +198,7 @@ export class Port {
   #accept(socket: Socket): void {
     // Socket errors are ignored, because a 'close' event follows and cleans up.
     socket.on('error', () => {});
+    this.#handshakes.noteAccepted();
     const peer = peerOf(socket);
     // Connections are keyed by remote address and port, but the same remote address and port can be connected
     // to two local addresses. The second connection is refused, so that it cannot be mistaken for the first.
@@ -202,17 +212,15 @@ export class Port {
       if (connection.info?.isSecure === false) this.#options.guard?.countPlain(-1);
     });
     socket.once('data', (chunk: Buffer) => {
-      if (chunk[0] === TLS_HANDSHAKE && this.#tlsAcceptor === undefined)
-        return void socket.end(PLAINTEXT_ONLY_REPLY);
-      socket.pause().unshift(chunk);
-      if (chunk[0] === TLS_HANDSHAKE) this.#tlsAcceptor!.accept(socket);
-      else
-        this.#detectProtocol(socket, {
-          host: socket.remoteAddress ?? '',
-          isSecure: false,
-          certificate: null,
-          certificateError: '',
-        });
+      if (chunk[0] !== TLS_HANDSHAKE) {
+        socket.pause().unshift(chunk);
+        const host = socket.remoteAddress ?? '';
+        this.#detectProtocol(socket, { host, isSecure: false, certificate: null, certificateError: '' });
+      } else if (this.#tlsAcceptor === undefined) socket.end(PLAINTEXT_ONLY_REPLY);
+      else {
+        this.#unauthenticated.delete(socket);
+        this.#handshakes.add(socket, chunk);
+      }
     });
   }
 

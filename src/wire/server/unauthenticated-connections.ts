@@ -37,6 +37,11 @@ export class UnauthenticatedConnections {
     this.#isBounded = isBounded;
   }
 
+  /** The number of connections that count against HANDSHAKES_MAX. */
+  get size(): number {
+    return this.#timers.size;
+  }
+
   add(socket: Socket): void {
     if (this.#isBounded && this.#timers.size >= HANDSHAKES_MAX) this.#drop(this.#timers.keys().next().value!);
     this.#startTimer(socket);
