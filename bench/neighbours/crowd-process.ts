@@ -31,7 +31,7 @@ export interface Tally {
 
 const PACE_MS = 20;
 /** A burst is timed to its end. The paced calls have the SDK's default timeout. */
-const BURST_TIMEOUT_MS = 60_000;
+const BURST_TIMEOUT_MS = 120_000;
 
 type Put = (options: { timeoutMs?: number }) => Promise<unknown>;
 

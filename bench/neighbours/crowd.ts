@@ -15,8 +15,11 @@ import type { Order, Tally } from './crowd-process.ts';
 const PROGRAM = fileURLToPath(new URL('./crowd-process.js', import.meta.url));
 /** Each client takes a descriptor, and a process may be limited to 4,096. */
 const PROCESS_CLIENTS_MAX = 2_500;
-/** The puts per second of the whole crowd during the rolling restart. */
-const RESTART_RATE = 500;
+/**
+ * The puts per second of the whole crowd during the rolling restart. Each needs a new connection after the router's restart,
+ * and two cores complete only about 300 TLS handshakes a second for both sides.
+ */
+const RESTART_RATE = { plain: 500, secure: 200 };
 /** Clients send fewer keepalives once they have been idle for two seconds. */
 const SETTLE_SECONDS = 3;
 
@@ -87,7 +90,10 @@ export async function measureCrowd(
       (await Promise.all([cluster.restart('router', 'SIGKILL'), askAll({ type: 'burst' })]))[1];
     record('all reconnect', await measure(reconnect));
     const rolling = await measure(async () => {
-      await askAll({ type: 'start', rate: Math.min(clients, RESTART_RATE) / children.length });
+      await askAll({
+        type: 'start',
+        rate: Math.min(clients, RESTART_RATE[size.secure ? 'secure' : 'plain']) / children.length,
+      });
       for (const { name } of cluster.servers()) {
         await cluster.restart(name, 'SIGTERM');
         await cluster.waitUntilHealthy();
