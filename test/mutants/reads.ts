@@ -125,7 +125,10 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'a subscription does not search the entries before its arrival',
     breaks: ['ranges'],
-    edits: [{ in: 'WatchHits.search', returns: 'undefined' }],
+    edits: [
+      { in: 'WatchHits.search', returns: 'undefined' },
+      { in: 'TrackedRange.noteChange', returns: 'undefined' },
+    ],
     test: 'names the first change that has preceded the request',
   },
   {

@@ -24,7 +24,6 @@ function sharedPrefix(from: string, to: string): string {
 
 /** A set of key ranges, each with a value. */
 export class RangeIndex<T> {
-  size = 0;
   readonly #byPrefix = new Map<string, Set<IndexedRange<T>>>();
   /** The number of prefixes of each length. */
   readonly #lengths = new Map<number, number>();
@@ -40,7 +39,6 @@ export class RangeIndex<T> {
       this.#count(prefix.length, 1);
     }
     ranges.add(indexed);
-    this.size += 1;
     return indexed;
   }
 
@@ -48,7 +46,6 @@ export class RangeIndex<T> {
   delete(indexed: IndexedRange<T>): void {
     const ranges = this.#byPrefix.get(indexed.prefix)!;
     ranges.delete(indexed);
-    this.size -= 1;
     if (ranges.size > 0) return;
     this.#byPrefix.delete(indexed.prefix);
     this.#count(indexed.prefix.length, -1);

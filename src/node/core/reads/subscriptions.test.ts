@@ -4,6 +4,7 @@ import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
 import { NO_BYTES } from '../../../common/bytes.ts';
 import { WATCH_PROGRESS_MS } from '../../../common/limits.ts';
 import type { WatchedRange, WatchNews, WatchOperation } from '../../../wire/protocol/index.ts';
+import { TRACKED_MS } from './tracked-ranges.ts';
 
 const rangeOf = (key: string, logs = 1): WatchedRange => ({
   keyspace: '',
@@ -87,6 +88,27 @@ it('leaves out a log whose entries are not in memory, which a request without a 
     logs: [{ index: bench.end }],
     hits: [{ range: 0, after: end + 1 }],
   });
+});
+
+it('lets a late client continue without a search, unless its range is new or was forgotten', () => {
+  const bench = new Bench();
+  const { end } = bench;
+  bench.subscribe([rangeOf('k'), rangeOf('twice'), rangeOf('quiet'), rangeOf('first')], end);
+  for (const key of ['first', 'x', 'k', 'twice', 'twice', 'new']) bench.write(key);
+  bench.advance(3_000);
+  // The entries leave the memory with the store's next batch.
+  bench.write('x');
+  bench.advance(3_000);
+  expect(bench.subscribe([rangeOf('quiet'), rangeOf('k'), rangeOf('twice')], end + 1)()).toMatchObject({
+    logs: [{ index: bench.end }],
+    hits: [
+      { range: 1, after: end + 2 },
+      { range: 2, after: end + 1 },
+    ],
+  });
+  expect(bench.subscribe([rangeOf('new')], end + 1)()).toEqual({ logs: [], hits: [] });
+  bench.advance(TRACKED_MS + 200);
+  expect(bench.subscribe([rangeOf('k')], end + 1)()).toEqual({ logs: [], hits: [] });
 });
 
 it('does not wait at a follower, or at a former leader', () => {

@@ -13,7 +13,7 @@ import type { WatchedLog, WatchOperation } from '../../../wire/protocol/index.ts
 import type { Host, RequestHandle } from '../host/index.ts';
 import type { Leader } from '../replication/index.ts';
 import { DamagedRowError, decodeEffects, type KeyEffect } from '../state/index.ts';
-import { RangeIndex } from './range-index.ts';
+import { TRACKED_MS, type TrackedLog, type TrackedRange, TrackedRanges } from './tracked-ranges.ts';
 import { type SubscribedRange, WatchHits } from './watch-hits.ts';
 import {
   isInMemory,
@@ -32,18 +32,21 @@ const SWEEP_MS = 100;
 const PROGRESS_MS_PER_SUBSCRIPTION = 2;
 const PROGRESS_MS_PER_RANGE = 0.25;
 
-/** A partition whose log has subscribers. */
-interface Tail {
+/** A partition whose log has subscribers, or has had some lately. */
+interface Tail extends TrackedLog {
   readonly leader: Leader;
   readonly modulus: number;
-  /** The last entry that has been searched for all of them. */
   index: number;
+  /** When a subscription has last named it or was answered. */
+  usedAt: number;
   readonly subscribers: Map<WatchHits, { readonly subscriber: Subscriber; readonly log: number }>;
 }
 
 interface Subscriber {
   readonly handle: RequestHandle;
   readonly hits: WatchHits;
+  /** In the order of `hits.ranges`. */
+  readonly tracked: readonly TrackedRange<SubscribedRange>[];
   /** The logs that it waits for, with the indexes of its request. */
   readonly logs: { readonly tail: Tail; readonly after: number }[];
   readonly replyAt: number;
@@ -67,13 +70,33 @@ function effectsAt({ replica }: Leader, index: number): readonly KeyEffect[] | n
   }
 }
 
+/** Finds a subscriber's hits in the entries that the tail has passed since `after`. Returns false if only a watch can. */
+function catchUp({ hits, tracked }: Subscriber, tail: Tail, log: number, after: number): boolean {
+  if (tracked.every((range) => range.covers(tail, after))) {
+    for (const [at, range] of tracked.entries()) {
+      const index = range.firstChange(tail, after);
+      if (index !== null) hits.add(hits.ranges[at]!, log, index);
+    }
+    return true;
+  }
+  if (tail.index - after > MEMORY_ENTRIES_MAX) return false;
+  for (let index = after + 1; index <= tail.index; index++) {
+    const effects = effectsAt(tail.leader, index);
+    if (effects === null) return false;
+    hits.search(effects, log, index);
+  }
+  return true;
+}
+
 /** The waiting subscriptions of one node. */
 export class Subscriptions {
   readonly #host: Host;
   readonly #leaderOf: (partition: number) => Leader | undefined;
-  readonly #index = new RangeIndex<SubscribedRange>();
+  readonly #ranges = new TrackedRanges<SubscribedRange>();
   readonly #tails = new Map<number, Tail>();
   readonly #subscribers = new Map<RequestHandle, Subscriber>();
+  /** The ranges of all subscribers together. */
+  #rangeCount = 0;
   #sweepAt = 0;
 
   constructor(host: Host, leaderOf: (partition: number) => Leader | undefined) {
@@ -86,16 +109,19 @@ export class Subscriptions {
     const { now, appendedBytes } = this.#host;
     const { ranges, logs } = subscription!;
     for (const { partition } of logs) this.serve(partition);
-    const hits = new WatchHits(ranges, this.#index);
+    const hits = new WatchHits(ranges);
+    const startIndexes = new WeakMap([...this.#tails.values()].map((tail) => [tail, tail.index]));
+    const tracked = hits.ranges.map((range) => this.#ranges.listen(range.keys, range, startIndexes));
+    this.#rangeCount += tracked.length;
     const replyAt = replyTimeOf(handle, waitMs, now);
-    const subscriber: Subscriber = { handle, hits, logs: [], replyAt, addedAt: now, appendedBytes };
+    const subscriber: Subscriber = { handle, hits, tracked, logs: [], replyAt, addedAt: now, appendedBytes };
     this.#subscribers.set(handle, subscriber);
     for (const [at, log] of logs.entries())
       if (hits.list.length < SUBSCRIPTION_RANGES_MAX) this.#join(subscriber, log, at);
     if (hits.list.length > 0 || subscriber.logs.length < logs.length) this.answer(handle);
   }
 
-  /** Searches the entries of a log that its other subscribers have passed, and adds the subscriber to those if it can. */
+  /** Adds a subscriber to those of a log, if it can catch up with them. */
   #join(subscriber: Subscriber, { partition, modulus, index: after }: WatchedLog, log: number): void {
     const { hits } = subscriber;
     const leader = this.#leaderOf(partition);
@@ -104,16 +130,14 @@ export class Subscriptions {
     const tail = this.#tails.get(partition) ?? {
       leader,
       modulus,
+      startIndex: decidedIndex,
       index: decidedIndex,
+      usedAt: 0,
       subscribers: new Map(),
     };
-    if (after > tail.index || tail.index - after > MEMORY_ENTRIES_MAX || tail.subscribers.has(hits)) return;
-    for (let index = after + 1; index <= tail.index; index++) {
-      const effects = effectsAt(leader, index);
-      if (effects === null) return;
-      hits.search(effects, log, index);
-    }
+    tail.usedAt = this.#host.now;
     this.#tails.set(partition, tail);
+    if (after > tail.index || tail.subscribers.has(hits) || !catchUp(subscriber, tail, log, after)) return;
     tail.subscribers.set(hits, { subscriber, log });
     subscriber.logs.push({ tail, after });
   }
@@ -127,17 +151,20 @@ export class Subscriptions {
     const { decidedIndex } = leader.replica.machine;
     if (tail.index === decidedIndex) return;
     const changed = new Set<RequestHandle>();
-    const visit = (range: SubscribedRange): void => {
-      const joined = subscribers.get(range.hits);
-      if (joined === undefined) return;
-      range.hits.add(range, joined.log, tail.index);
-      if (range.hits.list.length > 0) changed.add(joined.subscriber.handle);
+    const visit = (tracked: TrackedRange<SubscribedRange>): void => {
+      tracked.noteChange(tail);
+      for (const range of tracked.listeners) {
+        const joined = subscribers.get(range.hits);
+        if (joined === undefined) continue;
+        range.hits.add(range, joined.log, tail.index);
+        if (range.hits.list.length > 0) changed.add(joined.subscriber.handle);
+      }
     };
     while (tail.index < decidedIndex) {
       const effects = effectsAt(leader, tail.index + 1);
       if (effects === null) return this.release(partition);
       tail.index += 1;
-      for (const { key } of effects) this.#index.find(key, visit);
+      for (const { key } of effects) this.#ranges.find(key, visit);
     }
     for (const handle of changed) this.answer(handle);
   }
@@ -146,6 +173,7 @@ export class Subscriptions {
   release(partition: number): void {
     for (const { subscriber } of this.#tails.get(partition)?.subscribers.values() ?? [])
       this.answer(subscriber.handle);
+    this.#tails.delete(partition);
   }
 
   /** Answers the subscriptions whose wait has ended or whose progress is due, and forgets those of closed connections. */
@@ -153,12 +181,15 @@ export class Subscriptions {
     const host = this.#host;
     if (host.now < this.#sweepAt) return;
     this.#sweepAt = host.now + SWEEP_MS;
-    for (const [partition, { leader }] of this.#tails)
-      if (leader.hasQuorumContact()) this.serve(partition);
+    this.#ranges.forgetUnused(host.now);
+    for (const [partition, { leader, subscribers, usedAt }] of this.#tails) {
+      const isUsed = subscribers.size > 0 || host.now < usedAt + TRACKED_MS;
+      if (isUsed && leader.hasQuorumContact()) this.serve(partition);
       else this.release(partition);
+    }
     const progressMs = Math.max(
       WATCH_PROGRESS_MS,
-      PROGRESS_MS_PER_SUBSCRIPTION * this.#subscribers.size + PROGRESS_MS_PER_RANGE * this.#index.size,
+      PROGRESS_MS_PER_SUBSCRIPTION * this.#subscribers.size + PROGRESS_MS_PER_RANGE * this.#rangeCount,
     );
     for (const { handle, logs, replyAt, addedAt, appendedBytes } of this.#subscribers.values()) {
       const isDue = ({ tail, after }: Subscriber['logs'][number]): boolean =>
@@ -170,16 +201,19 @@ export class Subscriptions {
 
   /** Answers a waiting subscription with what it has found so far. */
   answer(handle: RequestHandle): void {
-    const { hits, logs } = this.#subscribers.get(handle)!;
+    const { now } = this.#host;
+    const { hits, tracked, logs } = this.#subscribers.get(handle)!;
     this.#subscribers.delete(handle);
-    hits.close();
-    const reached = logs.map(({ tail: { leader, modulus, index, subscribers } }): WatchedLog => {
+    for (const [at, range] of tracked.entries()) this.#ranges.leave(range, hits.ranges[at]!, now);
+    this.#rangeCount -= tracked.length;
+    const reached = logs.map(({ tail }): WatchedLog => {
+      const { leader, modulus, index, subscribers } = tail;
       const { partition } = leader.replica;
       const { log } = subscribers.get(hits)!;
       // The client asks for the entry of a hit next, and for the following entries in any case.
-      leader.watched.onReply(hits.list.find((hit) => hit.log === log)?.after ?? index, this.#host.now);
+      leader.watched.onReply(hits.list.find((hit) => hit.log === log)?.after ?? index, now);
       subscribers.delete(hits);
-      if (subscribers.size === 0) this.#tails.delete(partition);
+      tail.usedAt = now;
       return { partition, modulus, index };
     });
     const news = { logs: reached, hits: hits.list };

@@ -4,12 +4,13 @@ import { toLatin1 } from '../../../common/bytes.ts';
 import { PARTITIONS_MAX } from '../../../common/limits.ts';
 import type { WatchedRange, WatchHit } from '../../../wire/protocol/index.ts';
 import type { KeyEffect } from '../state/index.ts';
-import { rangeOf } from './key-range.ts';
-import { type IndexedRange, RangeIndex } from './range-index.ts';
+import { type KeyRange, rangeOf } from './key-range.ts';
+import { RangeIndex } from './range-index.ts';
 
-/** A range of a subscription, as an index holds it. */
+/** A range of a subscription. */
 export interface SubscribedRange {
   readonly hits: WatchHits;
+  readonly keys: KeyRange;
   /** Its position in the subscription. */
   readonly at: number;
   /** `WatchedRange.logs`, with one character for each byte. */
@@ -19,20 +20,18 @@ export interface SubscribedRange {
 /** The hits of one request. */
 export class WatchHits {
   readonly list: WatchHit[] = [];
-  readonly #index: RangeIndex<SubscribedRange>;
-  readonly #ranges: IndexedRange<SubscribedRange>[];
+  readonly ranges: readonly SubscribedRange[];
+  /** Null until the first search. */
+  #index: RangeIndex<SubscribedRange> | null = null;
   readonly #found = new Set<number>();
 
-  /** Adds the ranges to `index`, which may be shared with other requests until `close` is called. */
-  constructor(ranges: readonly WatchedRange[], index = new RangeIndex<SubscribedRange>()) {
-    this.#index = index;
-    this.#ranges = ranges.map(({ keyspace, from, to, logs }, at) =>
-      index.add(rangeOf(keyspace, { allKeyspaces: false, from, to }), {
-        hits: this,
-        at,
-        logs: toLatin1(logs),
-      }),
-    );
+  constructor(ranges: readonly WatchedRange[]) {
+    this.ranges = ranges.map(({ keyspace, from, to, logs }, at) => ({
+      hits: this,
+      keys: rangeOf(keyspace, { allKeyspaces: false, from, to }),
+      at,
+      logs: toLatin1(logs),
+    }));
   }
 
   /** Notes that the entry `index` of the subscription's log number `log` has changed a key of one of its ranges. */
@@ -45,12 +44,10 @@ export class WatchHits {
 
   /** Searches the effects of one entry for this request alone. */
   search(effects: readonly KeyEffect[], log: number, index: number): void {
-    for (const { key } of effects)
-      this.#index.find(key, (range) => range.hits === this && this.add(range, log, index));
-  }
-
-  /** Removes the ranges from the index. Call it at most once. */
-  close(): void {
-    for (const range of this.#ranges) this.#index.delete(range);
+    if (this.#index === null) {
+      this.#index = new RangeIndex();
+      for (const range of this.ranges) this.#index.add(range.keys, range);
+    }
+    for (const { key } of effects) this.#index.find(key, (range) => this.add(range, log, index));
   }
 }

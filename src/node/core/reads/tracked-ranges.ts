@@ -1,0 +1,113 @@
+/**
+ * Holds the key ranges of a node's subscriptions, and remembers where each has last changed. A range stays for a while after
+ * its last subscription was answered. The client's next request then needs no search of the entries in between, which would
+ * cost more the busier the node is, and would make the clients later still.
+ * INVARIANT: a range has seen every entry that a log has passed since both were tracked.
+ */
+import { toLatin1 } from '../../../common/bytes.ts';
+import type { KeyRange } from './key-range.ts';
+import { type IndexedRange, RangeIndex } from './range-index.ts';
+
+/** How long a range or a log is tracked without a subscription. */
+export const TRACKED_MS = 10_000;
+/** The limit on the memory of the ranges without a subscription. Beyond it, the oldest are forgotten. */
+const UNUSED_BYTES_MAX = 16 * 1024 * 1024;
+/** The memory of a range, without its bounds. */
+const RANGE_BYTES = 400;
+
+/** The log of one partition, for as long as its entries are looked up without a gap. */
+export interface TrackedLog {
+  /** The entries after this index have been looked up. */
+  readonly startIndex: number;
+  /** The last entry that has been looked up. */
+  readonly index: number;
+}
+
+/** One range, which any number of subscriptions share. */
+export class TrackedRange<Listener> {
+  readonly id: string;
+  readonly listeners = new Set<Listener>();
+  /** When its last listener left. */
+  unusedAt = 0;
+  /** The index of each log that was tracked before this range. */
+  readonly #startIndexes: WeakMap<TrackedLog, number>;
+  /** The last two entries of each log that have changed the range. */
+  #changes: WeakMap<TrackedLog, { readonly last: number; readonly previous: number }> | null = null;
+
+  constructor(id: string, startIndexes: WeakMap<TrackedLog, number>) {
+    this.id = id;
+    this.#startIndexes = startIndexes;
+  }
+
+  /** Returns whether the range has seen all entries of a log after the index `after`. */
+  covers(log: TrackedLog, after: number): boolean {
+    return after >= (this.#startIndexes.get(log) ?? log.startIndex);
+  }
+
+  /** Notes that the log's current entry has changed the range. */
+  noteChange(log: TrackedLog): void {
+    this.#changes ??= new WeakMap();
+    const previous = this.#changes.get(log)?.last ?? 0;
+    if (previous < log.index) this.#changes.set(log, { last: log.index, previous });
+  }
+
+  /** Returns the earliest entry after `after` that may have changed the range, or null if none has. It needs `covers`. */
+  firstChange(log: TrackedLog, after: number): number | null {
+    const changes = this.#changes?.get(log);
+    if (changes === undefined || changes.last <= after) return null;
+    return changes.previous <= after ? changes.last : after + 1;
+  }
+}
+
+const bytesOf = ({ id }: { readonly id: string }): number => RANGE_BYTES + 2 * id.length;
+
+/** The tracked ranges of one node. */
+export class TrackedRanges<Listener> {
+  readonly #index = new RangeIndex<TrackedRange<Listener>>();
+  readonly #byId = new Map<string, IndexedRange<TrackedRange<Listener>>>();
+  /** The ranges without a listener, oldest first. */
+  readonly #unused = new Set<TrackedRange<Listener>>();
+  #unusedBytes = 0;
+
+  /** Adds a listener to a range. `startIndexes` has the current index of every tracked log. */
+  listen(
+    range: KeyRange,
+    listener: Listener,
+    startIndexes: WeakMap<TrackedLog, number>,
+  ): TrackedRange<Listener> {
+    const id = `${range.from.length}:${toLatin1(range.from)}${toLatin1(range.to)}`;
+    const indexed = this.#byId.get(id) ?? this.#index.add(range, new TrackedRange(id, startIndexes));
+    this.#byId.set(id, indexed);
+    this.#markUsed(indexed.value);
+    indexed.value.listeners.add(listener);
+    return indexed.value;
+  }
+
+  leave(range: TrackedRange<Listener>, listener: Listener, now: number): void {
+    range.listeners.delete(listener);
+    if (range.listeners.size > 0) return;
+    range.unusedAt = now;
+    this.#unused.add(range);
+    this.#unusedBytes += bytesOf(range);
+    if (this.#unusedBytes > UNUSED_BYTES_MAX) this.forgetUnused(now);
+  }
+
+  /** Calls `visit` with each range that contains a key. */
+  find(key: Uint8Array, visit: (range: TrackedRange<Listener>) => void): void {
+    this.#index.find(key, visit);
+  }
+
+  /** Forgets the ranges that have had no listener for too long, or that take too much memory. */
+  forgetUnused(now: number): void {
+    for (const range of this.#unused) {
+      if (now < range.unusedAt + TRACKED_MS && this.#unusedBytes <= UNUSED_BYTES_MAX) return;
+      this.#markUsed(range);
+      this.#index.delete(this.#byId.get(range.id)!);
+      this.#byId.delete(range.id);
+    }
+  }
+
+  #markUsed(range: TrackedRange<Listener>): void {
+    if (this.#unused.delete(range)) this.#unusedBytes -= bytesOf(range);
+  }
+}
