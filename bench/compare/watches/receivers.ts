@@ -5,6 +5,7 @@
 import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { createInterface } from 'node:readline';
+import { setTimeout as delay } from 'node:timers/promises';
 import { credentials, Client as GrpcClient } from '@grpc/grpc-js';
 import protobuf from 'protobufjs';
 import { KEYSPACE, loadSdk } from '../ringkeep.ts';
@@ -38,11 +39,15 @@ async function connectWatches({ url, checkout }: Endpoint): Promise<Subscribe> {
   };
 }
 
+/** A worker's start takes about 70 requests, and it does not tell when it is ready. Each client starts one in this time. */
+const WORKER_START_MS = 1_500;
+
 async function connectWorkers({ url, checkout }: Endpoint): Promise<Subscribe> {
   const client = (await loadSdk(checkout)).connect(url);
   await client.partitions();
   return async (queue, { arrived, failed }) => {
     client.queue<string>(queue).consume(({ value }) => arrived(value), { onError: failed });
+    await delay(WORKER_START_MS);
   };
 }
 

@@ -20,6 +20,7 @@ import {
 } from '../messages/index.ts';
 import { isFatal, pause, RETRY_PAUSE_MS, retryTransient } from './background.ts';
 import { Claim, type Delivery, readBody } from './claim.ts';
+import { Crowding } from './crowding.ts';
 import { ExpiredClaims } from './expired-claims.ts';
 import { HeldClaims, isClaim } from './held-claims.ts';
 import { outagesOf } from './outages.ts';
@@ -76,6 +77,7 @@ export class Receiver {
   readonly #stopController = new AbortController();
   readonly #subscribers = new Set<Subscriber>();
   readonly #expired: ExpiredClaims;
+  readonly #crowding = new Crowding();
   readonly #held = new HeldClaims((claim, claimMs) => this.#expired.attemptsOf(claim, claimMs));
   /** The shards in which a write has failed, until one succeeds. A claim there would block a handler's slot. */
   readonly #suspended = new Set<number>();
@@ -99,6 +101,7 @@ export class Receiver {
     const listener: FeedListener = {
       onChange: () => this.#notify(),
       onError: (error) => this.#report(error),
+      crowding: this.#crowding,
       // With competitors, an outdated window would lose more races.
       pollPauseMs: () => (this.#isContended ? 0 : POLL_PAUSE_SHARE * this.#backlogMs),
     };
@@ -265,6 +268,7 @@ export class Receiver {
   async #claim(candidate: Candidate, key: string, policy: ClaimPolicy): Promise<Delivery | null> {
     const { shard, version } = candidate;
     const row = { ...candidate.row, attempts: this.#expired.attemptsOf(candidate, policy.claimMs) };
+    const startedAt = performance.now();
     const claiming = this.#writer.commit(
       'claim',
       shard,
@@ -274,6 +278,7 @@ export class Receiver {
     const readsEarly = typeof row.body === 'number' && !this.#isContended;
     const reading = readsEarly ? readBody(this.#context, candidate).catch(() => undefined) : undefined;
     const claimed = await claiming;
+    if (!this.isStopped) this.#crowding.recordClaim(performance.now() - startedAt, claimed !== REFUSED);
     if (claimed === REFUSED) {
       this.#contendedUntil = performance.now() + CONTENDED_MS;
       return null;
@@ -381,6 +386,7 @@ export class Receiver {
   #stop(): void {
     this.#stopController.abort();
     this.#timer?.cancel();
+    this.#crowding.reset();
   }
 }
 

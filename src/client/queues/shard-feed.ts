@@ -27,6 +27,7 @@ import {
 import { type Head, keysOf, type ShardKeys, shardClocksOf, unpackRow } from '../messages/index.ts';
 import { SCHEDULE_SHARD, Scheduler } from '../schedules/index.ts';
 import { isFatal, pause, RETRY_PAUSE_MS } from './background.ts';
+import type { Crowding } from './crowding.ts';
 import { PAGE_ROWS, ShardWindow } from './shard-window.ts';
 
 /** The duration of a long poll. */
@@ -39,6 +40,7 @@ const BEGINNING: Head = [0, 0];
 
 /** Receives the events of a feed. */
 export interface FeedListener {
+  readonly crowding: Crowding;
   /** The window or the feed's state has changed. */
   onChange(): void;
   /** A request has failed, and the feed starts again. */
@@ -137,6 +139,7 @@ export class ShardFeed {
       if (end !== window.end) watch = this.#watch(watch, window.end);
       end = window.end;
       await this.#pauseDuringBacklog(window);
+      if (this.#listener.crowding.pauseMs > 0) await this.#listener.crowding.pause();
       const changes = await unlessSplit(watch.nextInPlace());
       // A shard has one hash tag, so a split leaves it in one of the halves.
       if (changes === null) watch = watch.fork()[0]!;

@@ -27,10 +27,12 @@ import {
 const SWEEP_MS = 100;
 /**
  * Progress is reported less often if there are many subscriptions or ranges, because clients then send them again. These
- * times bound the cost of that to 500 requests and 4,000 ranges a second.
+ * times bound the cost of that to 500 requests and 2,000 ranges a second.
  */
 const PROGRESS_MS_PER_SUBSCRIPTION = 2;
-const PROGRESS_MS_PER_RANGE = 0.25;
+const PROGRESS_MS_PER_RANGE = 0.5;
+/** One sweep may always report the progress of this many subscriptions. */
+const SWEEP_REPORTS_MIN = 4;
 
 /** A partition whose log has subscribers, or has had some lately. */
 interface Tail extends TrackedLog {
@@ -191,11 +193,16 @@ export class Subscriptions {
       WATCH_PROGRESS_MS,
       PROGRESS_MS_PER_SUBSCRIPTION * this.#subscribers.size + PROGRESS_MS_PER_RANGE * this.#rangeCount,
     );
+    // Subscriptions that began together would otherwise stay in step, and stall a client that has many of them.
+    let reportsLeft = Math.max(SWEEP_REPORTS_MIN, (2 * this.#subscribers.size * SWEEP_MS) / progressMs);
     for (const { handle, logs, replyAt, addedAt, appendedBytes } of this.#subscribers.values()) {
       const isDue = ({ tail, after }: Subscriber['logs'][number]): boolean =>
         tail.index > after &&
-        (host.now >= addedAt + progressMs || isProgressUrgent(tail.leader, after, appendedBytes));
-      if (host.now >= replyAt || !host.isOpen(handle) || logs.some(isDue)) this.answer(handle);
+        ((reportsLeft >= 1 && host.now >= addedAt + progressMs) ||
+          isProgressUrgent(tail.leader, after, appendedBytes));
+      if (host.now < replyAt && host.isOpen(handle) && !logs.some(isDue)) continue;
+      reportsLeft -= 1;
+      this.answer(handle);
     }
   }
 
