@@ -1,17 +1,23 @@
 /**
- * Keeps many idle consumers of one queue from racing for every message, which would slow down the one that wins. A consumer
- * whose lost claims take long looks at the queue less often. It returns to its full rate as soon as it wins a message.
- * INVARIANT: a consumer whose claims are as fast as usual never pauses, so a few competitors delay no message.
+ * Keeps the idle workers of many clients from racing for every message of a queue, which would overload the cluster. A client
+ * that keeps losing claims, and finds them slow, looks at the queue less often. It returns to its full rate when it wins again.
+ * INVARIANT: a client whose claims are fast never pauses, so a few competitors delay no message.
  */
 
 import { allowManyListeners } from '../calls/index.ts';
 import { pause } from './background.ts';
 
-/** A lost claim is slow if it takes twice as long as the fastest claim, and this much more. */
+/** A lost claim is slow if it takes twice as long as the fastest claim, and this much more, or at least SLOW_MS. */
 const SLOW_MARGIN_MS = 10;
+const SLOW_MS = 50;
+/** A lost claim that takes this long counts twice. */
+const VERY_SLOW_MS = 250;
+/** A client pauses from the first count of losses on, and counts up to the second. Each won claim takes one off. */
+const LOSSES_MIN = 3;
+const LOSSES_MAX = 6;
 /** After a slow claim, the pause is at least this multiple of the claim's time. */
 const PAUSE_FACTOR = 10;
-const PAUSE_MS_MAX = 1_000;
+const PAUSE_MS_MAX = 2_000;
 /** The pause halves in this time. */
 const HALF_LIFE_MS = 10_000;
 const PAUSE_MS_MIN = 20;
@@ -22,6 +28,9 @@ export class Crowding {
   /** The pause as it was at `#raisedAt`. */
   #raisedMs = 0;
   #raisedAt = 0;
+  /** Counts only lost claims that began after the end of the previous one. */
+  #losses = 0;
+  #lostAt = Number.NEGATIVE_INFINITY;
   /** Aborted to end the pauses in progress. Null if none has begun. */
   #pauses: AbortController | null = null;
 
@@ -31,13 +40,34 @@ export class Crowding {
     return pauseMs < PAUSE_MS_MIN ? 0 : pauseMs;
   }
 
-  /** Records the end of a claim that has taken `ms`. */
-  recordClaim(ms: number, hasWon: boolean): void {
+  /** The factor by which a client that pauses widens its random choice among the oldest messages. */
+  get spread(): number {
+    return this.pauseMs === 0 ? 1 : 2 ** (this.#losses - 1);
+  }
+
+  /** Returns how long a window that was last updated at `polledAt` must not be used, unless it is updated again, in ms. */
+  restMs(polledAt: number): number {
+    if (this.#raisedMs === 0 || polledAt > this.#lostAt) return 0;
+    // By then a poll is waiting, which shows that the window is current.
+    return Math.max(0, this.#lostAt + 2 * this.pauseMs - performance.now());
+  }
+
+  /** Records the end of a claim that began at `startedAt`, on the process's monotonic clock. */
+  recordClaim(startedAt: number, hasWon: boolean): void {
+    const now = performance.now();
+    const ms = now - startedAt;
     this.#fastestMs = Math.min(this.#fastestMs, ms);
-    if (hasWon) return this.reset();
-    if (ms <= 2 * this.#fastestMs + SLOW_MARGIN_MS) return;
+    if (hasWon) {
+      this.#losses = Math.max(0, this.#losses - 1);
+      if (this.#losses < LOSSES_MIN) this.reset();
+      return;
+    }
+    if (startedAt < this.#lostAt) return;
+    this.#lostAt = now;
+    this.#losses = Math.min(LOSSES_MAX, this.#losses + (ms < VERY_SLOW_MS ? 1 : 2));
+    if (this.#losses < LOSSES_MIN || ms < Math.min(SLOW_MS, 2 * this.#fastestMs + SLOW_MARGIN_MS)) return;
     this.#raisedMs = Math.min(PAUSE_MS_MAX, Math.max(2 * this.pauseMs, PAUSE_FACTOR * ms));
-    this.#raisedAt = performance.now();
+    this.#raisedAt = now;
   }
 
   /** Ends all pauses. */

@@ -27,7 +27,7 @@ import { outagesOf } from './outages.ts';
 import type { QueueWriter } from './queue-writer.ts';
 import { newKeyForReceipt } from './receipts.ts';
 import { type FeedListener, ShardFeed } from './shard-feed.ts';
-import type { Candidate } from './shard-window.ts';
+import type { Candidate, ShardWindow } from './shard-window.ts';
 import { QueuePausedError, REFUSED, STEPS_MAX } from './step-batcher.ts';
 
 /** A new receiver waits this long for its slowest shards, so that it begins with the oldest message. */
@@ -202,15 +202,23 @@ export class Receiver {
     return leftMs > 0;
   }
 
-  #available({ shard, window }: ShardFeed, count: number, policy: ClaimPolicy): Candidate[] {
-    if (window === null || this.#suspended.has(shard) || this.#writer.isClaimSlow(shard)) return [];
-    return window.available(count, this.#clocks.of(shard).earliest(), (claim) =>
+  /** Returns a feed's window, unless no claim may be made in it now. The end of that state wakes the subscribers. */
+  #openWindow({ shard, window, polledAt }: ShardFeed): ShardWindow | null {
+    const restMs = this.#crowding.restMs(polledAt);
+    if (restMs > 0) this.#wakeAfter(restMs);
+    return restMs > 0 || this.#suspended.has(shard) || this.#writer.isClaimSlow(shard) ? null : window;
+  }
+
+  #available(feed: ShardFeed, count: number, policy: ClaimPolicy): Candidate[] {
+    const window = this.#openWindow(feed);
+    if (window === null) return [];
+    return window.available(count, this.#clocks.of(feed.shard).earliest(), (claim) =>
       this.#held.allows(claim, policy),
     );
   }
 
   get #isContended(): boolean {
-    return performance.now() < this.#contendedUntil;
+    return performance.now() < this.#contendedUntil || this.#crowding.pauseMs > 0;
   }
 
   /** Returns up to `count` rows of one shard, which one transaction can claim together. */
@@ -222,7 +230,7 @@ export class Receiver {
       return this.#available(this.#feeds[oldest.shard]!, count, policy);
     }
     const { shard } = firsts[Math.floor(Math.random() * firsts.length)]!;
-    const rows = this.#available(this.#feeds[shard]!, 4 * count, policy);
+    const rows = this.#available(this.#feeds[shard]!, 4 * count * this.#crowding.spread, policy);
     const start = count * Math.floor(Math.random() * Math.ceil(rows.length / count));
     return rows.slice(start, start + count);
   }
@@ -237,7 +245,7 @@ export class Receiver {
     const key = hold ? keysOf(shard).claim(time, newId()) : newKeyForReceipt(this.#context, shard, time);
     if (hold) this.#held.add(key, candidate, policy);
     try {
-      const delivery = await this.#claim(candidate, key, policy);
+      const delivery = await this.#claim(candidate, key, policy, hold);
       if (delivery !== null) return delivery;
     } catch (error) {
       if (error instanceof QueuePausedError) await pause(PAUSE_REPORT_MS, this.#stopController.signal);
@@ -265,7 +273,12 @@ export class Receiver {
     retryTransient(giveBack, this.#stopController.signal, () => {}).catch(() => undefined);
   }
 
-  async #claim(candidate: Candidate, key: string, policy: ClaimPolicy): Promise<Delivery | null> {
+  async #claim(
+    candidate: Candidate,
+    key: string,
+    policy: ClaimPolicy,
+    hold: boolean,
+  ): Promise<Delivery | null> {
     const { shard, version } = candidate;
     const row = { ...candidate.row, attempts: this.#expired.attemptsOf(candidate, policy.claimMs) };
     const startedAt = performance.now();
@@ -278,7 +291,7 @@ export class Receiver {
     const readsEarly = typeof row.body === 'number' && !this.#isContended;
     const reading = readsEarly ? readBody(this.#context, candidate).catch(() => undefined) : undefined;
     const claimed = await claiming;
-    if (!this.isStopped) this.#crowding.recordClaim(performance.now() - startedAt, claimed !== REFUSED);
+    if (hold && !this.isStopped) this.#crowding.recordClaim(startedAt, claimed !== REFUSED);
     if (claimed === REFUSED) {
       this.#contendedUntil = performance.now() + CONTENDED_MS;
       return null;
@@ -319,11 +332,9 @@ export class Receiver {
 
   #wakeForNextRow(): void {
     let waitMs = Number.POSITIVE_INFINITY;
-    for (const { shard, window } of this.#feeds) {
-      // The end of a slow claim wakes its consumer.
-      if (window === null || this.#suspended.has(shard) || this.#writer.isClaimSlow(shard)) continue;
-      const time = window.nextTime();
-      if (time < Number.POSITIVE_INFINITY) waitMs = Math.min(waitMs, this.#timeUntil(shard, time));
+    for (const feed of this.#feeds) {
+      const time = this.#openWindow(feed)?.nextTime() ?? Number.POSITIVE_INFINITY;
+      if (time < Number.POSITIVE_INFINITY) waitMs = Math.min(waitMs, this.#timeUntil(feed.shard, time));
     }
     if (waitMs < Number.POSITIVE_INFINITY) this.#wakeAfter(Math.min(waitMs, TIMER_MS_MAX));
   }

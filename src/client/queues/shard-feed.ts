@@ -58,6 +58,8 @@ export class ShardFeed {
   hasHead = false;
   /** The error that has ended the last start, until another start succeeds. */
   failure: { readonly error: unknown } | null = null;
+  /** When a long poll has last updated the window, on the process's monotonic clock. */
+  polledAt = 0;
   readonly #context: KeyspaceContext;
   readonly #keys: ShardKeys;
   readonly #signal: AbortSignal;
@@ -141,6 +143,7 @@ export class ShardFeed {
       await this.#pauseDuringBacklog(window);
       if (this.#listener.crowding.pauseMs > 0) await this.#listener.crowding.pause();
       const changes = await unlessSplit(watch.nextInPlace());
+      this.polledAt = performance.now();
       // A shard has one hash tag, so a split leaves it in one of the halves.
       if (changes === null) watch = watch.fork()[0]!;
       else this.#apply(window, changes);

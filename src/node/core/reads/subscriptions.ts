@@ -11,17 +11,11 @@
 import { SUBSCRIPTION_RANGES_MAX, WATCH_PROGRESS_MS } from '../../../common/limits.ts';
 import type { WatchedLog, WatchOperation } from '../../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
-import type { Leader } from '../replication/index.ts';
+import { type Leader, MEMORY_ENTRIES_MAX } from '../replication/index.ts';
 import { DamagedRowError, decodeEffects, type KeyEffect } from '../state/index.ts';
 import { TRACKED_MS, type TrackedLog, type TrackedRange, TrackedRanges } from './tracked-ranges.ts';
 import { type SubscribedRange, WatchHits } from './watch-hits.ts';
-import {
-  isInMemory,
-  isProgressUrgent,
-  MEMORY_ENTRIES_MAX,
-  replyTimeOf,
-  subscribingNodeOf,
-} from './watch-rules.ts';
+import { isInMemory, isProgressUrgent, replyTimeOf, subscribingNodeOf } from './watch-rules.ts';
 
 /** The interval at which the waits of subscriptions are checked. */
 const SWEEP_MS = 100;
@@ -217,8 +211,9 @@ export class Subscriptions {
       const { leader, modulus, index, subscribers } = tail;
       const { partition } = leader.replica;
       const { log } = subscribers.get(hits)!;
-      // The client asks for the entry of a hit next, and for the following entries in any case.
-      leader.watched.onReply(hits.list.find((hit) => hit.log === log)?.after ?? index, now);
+      // The client asks for the entry of a hit next.
+      const hit = hits.list.find((each) => each.log === log);
+      if (hit !== undefined) leader.watched.onReply(hit.after, now);
       subscribers.delete(hits);
       tail.usedAt = now;
       return { partition, modulus, index };

@@ -6,11 +6,6 @@ import type { Changes } from '../../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
 import type { Leader, Replica } from '../replication/index.ts';
 
-/**
- * Maximum number of entries that a watch scans from memory in one pass. A longer backlog is read from the
- * WAL, which lets other work run in between.
- */
-export const MEMORY_ENTRIES_MAX = 1_024;
 /** A watch is answered this long before its request's deadline. */
 const DEADLINE_MARGIN_MS = 50;
 /**

@@ -23,7 +23,7 @@ import type { Change, Changes, LeaderClock, LogStamp, Request } from '../../../w
 import type { Page, StoreRow } from '../../store/index.ts';
 import type { WalEntry } from '../../wal/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
-import type { Leader, Replica } from '../replication/index.ts';
+import { type Leader, MEMORY_ENTRIES_MAX, type Replica } from '../replication/index.ts';
 import {
   DamagedRowError,
   damagedReadError,
@@ -44,13 +44,7 @@ import { rangeOf } from './key-range.ts';
 import { pageBytes } from './scans.ts';
 import { WatchHits } from './watch-hits.ts';
 import type { WatchLimiter } from './watch-limiter.ts';
-import {
-  isInMemory,
-  isProgressUrgent,
-  MEMORY_ENTRIES_MAX,
-  replyTimeOf,
-  subscribingNodeOf,
-} from './watch-rules.ts';
+import { isInMemory, isProgressUrgent, replyTimeOf, subscribingNodeOf } from './watch-rules.ts';
 
 interface Watcher extends WatchFilter {
   readonly handle: RequestHandle;

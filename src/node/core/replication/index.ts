@@ -21,4 +21,5 @@ export { fenceOf, isInGroup, stepLeadMs } from './role-rules.ts';
 export { isJumpDue, SoleVoterJump } from './sole-voter-jump.ts';
 export { Splitter } from './splitter.ts';
 export { WalRelease } from './wal-release.ts';
+export { MEMORY_ENTRIES_MAX } from './watched-entries.ts';
 export { toReceiptItem, WritePath } from './write-path.ts';

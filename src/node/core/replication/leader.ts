@@ -327,7 +327,10 @@ export class Leader {
 
   /** Returns the highest index that every follower and learner has on disk, and that backups and watches have read. */
   evictableIndex(): number {
-    let match = Math.min(this.archive.readIndex, this.watched.readIndex(this.#host.now));
+    let match = Math.min(
+      this.archive.readIndex,
+      this.watched.readIndex(this.#host.now, this.replica.machine.decidedIndex),
+    );
     for (const progress of this.followers) match = Math.min(match, progress.match);
     return match;
   }

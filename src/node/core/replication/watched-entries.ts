@@ -4,8 +4,14 @@
  * and the outcomes table. The node's limit on cached entries still applies.
  */
 
-/** The position of a reply counts for one to two periods of this length. */
-const PERIOD_MS = 250;
+/** The position of a reply counts for one to two periods of this length. A queue worker in a crowd pauses for almost one. */
+const PERIOD_MS = 2_500;
+
+/**
+ * Maximum number of entries that a watch scans from memory in one pass. A longer backlog is read from the
+ * WAL, which lets other work run in between.
+ */
+export const MEMORY_ENTRIES_MAX = 1_024;
 
 /** The lowest log index at which a recent reply to a watch has ended. */
 export class WatchedEntries {
@@ -19,10 +25,10 @@ export class WatchedEntries {
     this.#lowest = Math.min(this.#lowest, index);
   }
 
-  /** Returns the index up to which all recent watches have read. Infinity if there were none. */
-  readIndex(now: number): number {
+  /** Returns the index up to which recent watches need no entries in a log that ends at `end`. Infinity if there were none. */
+  readIndex(now: number, end: number): number {
     this.#advance(now);
-    return Math.min(this.#lowest, this.#lowestBefore);
+    return Math.max(Math.min(this.#lowest, this.#lowestBefore), end - MEMORY_ENTRIES_MAX);
   }
 
   #advance(now: number): void {
