@@ -95,10 +95,10 @@ it('lets a late client continue without a search, unless its range is new or was
   const { end } = bench;
   bench.subscribe([rangeOf('k'), rangeOf('twice'), rangeOf('quiet'), rangeOf('first')], end);
   for (const key of ['first', 'x', 'k', 'twice', 'twice', 'new']) bench.write(key);
-  bench.advance(3_000);
+  bench.advance(5_000);
   // The entries leave the memory with the store's next batch.
   bench.write('x');
-  bench.advance(3_000);
+  bench.advance(2_000);
   expect(bench.subscribe([rangeOf('quiet'), rangeOf('k'), rangeOf('twice')], end + 1)()).toMatchObject({
     logs: [{ index: bench.end }],
     hits: [

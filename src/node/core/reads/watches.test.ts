@@ -66,7 +66,7 @@ describe('a watch', () => {
     const told = machine.decidedIndex;
     applyPut(3);
     expect(log.firstInMemory).toBe(told + 1);
-    bench.advance(500);
+    bench.advance(5_000);
     applyPut(4);
     expect(log.firstInMemory).toBeGreaterThan(told + 1);
   });
