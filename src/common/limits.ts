@@ -308,7 +308,7 @@ export const READ_VIEW_IDLE_MS = 60_000;
 export const WATCHES_WAITING_MAX = 1_024;
 /**
  * Maximum memory of the subscriptions on one node or router, which wait for idle watches, workers and consumers. Each such
- * watch takes about 450 bytes for every node. Beyond this limit, clients poll every 200 ms.
+ * watch takes about 850 bytes for every node. Beyond this limit, clients poll every 200 ms.
  */
 export const SUBSCRIPTION_BYTES_MAX = 128 * 1024 * 1024;
 /** Maximum number of key ranges in one subscription. A client sends as many subscriptions as it needs. */
@@ -799,8 +799,8 @@ export const HELLO_ID_LENGTH_MAX = 256;
 export const CODEC_TAG_MAX = 255;
 /**
  * The default of `connectTimeoutMs` and `--connect-timeout`: how long a client waits for the server's welcome
- * message after opening a stream, unless that message is still arriving. After a failed attempt, a TCP connection that is
- * established gets three times as long.
+ * message after opening a stream, unless that message is still arriving. With the default, an established TCP connection
+ * gets twice as long after a failed attempt.
  */
 export const CONNECT_TIMEOUT_MS = 3_000;
 /** Highest configurable connect timeout. It is a sanity limit. */
@@ -816,7 +816,8 @@ export const HELLO_TIMEOUT_MS = 5_000;
  */
 export const AUTHORIZATION_BYTES_MAX = 16 * 1024;
 /**
- * Maximum number of unauthenticated connections to a TLS port. A further connection closes the oldest one.
+ * Maximum number of unauthenticated connections to a TLS port. A further connection closes the oldest one. Those that
+ * have sent a whole TLS hello and wait for the server to begin their handshake do not count, and are closed after 10 s.
  */
 export const HANDSHAKES_MAX = 1_024;
 /**

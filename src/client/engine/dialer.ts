@@ -5,6 +5,7 @@
  */
 
 import type { RingkeepError } from '../../common/errors.ts';
+import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
 import {
   type Connector,
   makeHello,
@@ -50,13 +51,15 @@ export class Dialer {
   openPipeline(address: string, expectedNode: string, owner: PipelineOwner): RequestPipeline {
     const { transport, clientId, connectTimeoutMs } = this.#options;
     const hello = makeHello({ role: 'client', clusterId: this.#cluster.clusterId, clientId, expectedNode });
+    // A timeout that the application has chosen is never extended.
+    const isRetry = this.#failedAddresses.delete(address) && connectTimeoutMs === CONNECT_TIMEOUT_MS;
     const onSplit = (partitions: number): void => this.#cluster.raiseCount(partitions);
     const open = (handlers: RequestStreamHandlers) =>
       transport.openStream(
         address,
         hello,
         { ...handlers, onSplit },
-        { connectTimeoutMs, isRetry: this.#failedAddresses.delete(address), isIdle: this.#isIdle },
+        { connectTimeoutMs, isRetry, isIdle: this.#isIdle },
       );
     const ended = (pipeline: RequestPipeline, error: RingkeepError): void => {
       this.#pipelines.delete(pipeline);

@@ -12,9 +12,10 @@ function claim(crowding: Crowding, count: number, ms: number, hasWon: boolean): 
   }
 }
 
-it('does not pause after fast losses, or while it wins every other slow claim', () => {
+it('does not pause after losses of the usual time, or while it wins every other slow claim', () => {
   const [few, slow] = [new Crowding(), new Crowding()];
-  claim(few, 100, 3, false);
+  claim(few, 100, 60, false);
+  claim(slow, 1, 3, true);
   for (let round = 0; round < 50; round++) {
     claim(slow, 1, 100, false);
     expect(slow.pauseMs).toBe(0);
@@ -25,6 +26,7 @@ it('does not pause after fast losses, or while it wins every other slow claim', 
 
 it('pauses after slow losses, rests only outdated windows, and ends the pause when it wins', async () => {
   const crowding = new Crowding();
+  claim(crowding, 1, 3, true);
   claim(crowding, 3, 100, false);
   expect(crowding.pauseMs).toBe(1_000);
   expect([crowding.restMs(0), crowding.restMs(performance.now() + 1)]).toEqual([2_000, 0]);

@@ -1,15 +1,16 @@
 /**
  * Keeps the idle workers of many clients from racing for every message of a queue, which would overload the cluster. A client
  * that keeps losing claims, and finds them slow, looks at the queue less often. It returns to its full rate when it wins again.
- * INVARIANT: a client whose claims are fast never pauses, so a few competitors delay no message.
+ * INVARIANT: a client whose claims are as fast as usual, and below SLOW_MS, never pauses, so a few competitors delay no message.
  */
 
 import { allowManyListeners } from '../calls/index.ts';
 import { pause } from './background.ts';
 
-/** A lost claim is slow if it takes twice as long as the fastest claim, and this much more, or at least SLOW_MS. */
+/** A lost claim is slow if it takes twice as long as the fastest claim, and this much more. */
 const SLOW_MARGIN_MS = 10;
-const SLOW_MS = 50;
+/** It is also slow from this time on, because in a crowd even the fastest claim may have been slow. */
+const SLOW_MS = 100;
 /** A lost claim that takes this long counts twice. */
 const VERY_SLOW_MS = 250;
 /** A client pauses from the first count of losses on, and counts up to the second. Each won claim takes one off. */
@@ -28,8 +29,9 @@ export class Crowding {
   /** The pause as it was at `#raisedAt`. */
   #raisedMs = 0;
   #raisedAt = 0;
-  /** Counts only lost claims that began after the end of the previous one. */
+  /** Counts only slow lost claims that began after the end of the previous one. */
   #losses = 0;
+  #countedAt = 0;
   #lostAt = Number.NEGATIVE_INFINITY;
   /** Aborted to end the pauses in progress. Null if none has begun. */
   #pauses: AbortController | null = null;
@@ -64,8 +66,11 @@ export class Crowding {
     }
     if (startedAt < this.#lostAt) return;
     this.#lostAt = now;
+    if (ms < Math.min(SLOW_MS, 2 * this.#fastestMs + SLOW_MARGIN_MS)) return;
+    if (this.pauseMs === 0 && now - this.#countedAt > HALF_LIFE_MS) this.#losses = 0;
+    this.#countedAt = now;
     this.#losses = Math.min(LOSSES_MAX, this.#losses + (ms < VERY_SLOW_MS ? 1 : 2));
-    if (this.#losses < LOSSES_MIN || ms < Math.min(SLOW_MS, 2 * this.#fastestMs + SLOW_MARGIN_MS)) return;
+    if (this.#losses < LOSSES_MIN) return;
     this.#raisedMs = Math.min(PAUSE_MS_MAX, Math.max(2 * this.pauseMs, PAUSE_FACTOR * ms));
     this.#raisedAt = now;
   }

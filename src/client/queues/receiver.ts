@@ -142,6 +142,8 @@ export class Receiver {
   take(count: number, policy: ClaimPolicy, hold: boolean): Promise<Delivery | null>[] {
     const deliveries: Promise<Delivery | null>[] = [];
     if (this.isStopped || this.#isStarting()) return deliveries;
+    // A caller of `receive` may not wait, so it must see every due message.
+    if (!hold) this.#crowding.reset();
     if (performance.now() > this.#sweepBy) void this.#sweep();
     for (
       let bytesLeft = policy.bytesMax ?? Number.POSITIVE_INFINITY;

@@ -71,14 +71,13 @@ export class RateLimit {
     return isInTurn ? Math.max(1, room) : room;
   }
 
-  /** Gives a turn to a debtor for whom the others leave no room, unless it has one. Returns the time of the turn. */
+  /** Gives a turn to a debtor for whom the others leave no room, unless it has an earlier one. Returns the time of the turn. */
   bookTurn(debtor: Debtor, cost: number, now: number): number {
-    if (debtor.turnAt === Number.POSITIVE_INFINITY) {
-      this.#turns = this.#turns.filter((turnAt) => turnAt > now);
-      const competitors = this.#debtors.size + this.#turns.length + 1;
-      debtor.turnAt = now + (Math.max(debtor.debt, cost) * competitors * 1_000) / this.perSecond;
-      this.#turns.push(debtor.turnAt);
-    }
+    this.#turns = this.#turns.filter((turnAt) => turnAt > now);
+    const competitors = this.#debtors.size + this.#turns.length + 1;
+    const turnAt = now + (Math.max(debtor.debt, cost) * competitors * 1_000) / this.perSecond;
+    if (debtor.turnAt === Number.POSITIVE_INFINITY) this.#turns.push(turnAt);
+    debtor.turnAt = Math.min(debtor.turnAt, turnAt);
     return debtor.turnAt;
   }
 

@@ -23,10 +23,10 @@ async function dial(connector: Connector, options: OpenOptions, serve: (socket: 
   return { code: error.code, connections, elapsedMs: performance.now() - startedAt };
 }
 
-it('lets a retry wait three times as long on an established connection', async () => {
+it('lets a retry wait twice as long on an established connection', async () => {
   const { code, elapsedMs } = await dial(grpcConnector, { connectTimeoutMs: 100, isRetry: true }, () => {});
   expect(code).toBe('UNAVAILABLE');
-  expect(elapsedMs).toBeGreaterThan(250);
+  expect(elapsedMs).toBeGreaterThan(170);
 });
 
 it('does not try gRPC after a server has closed the connection during the TLS handshake', async () => {

@@ -64,7 +64,7 @@ const CONNECT_TIMER_STEPS = 10;
  * How often the timeout of a retry restarts while its TCP connection is established. When thousands of clients connect at once,
  * one that gives up loses its place in the server's queue, and the server still spends a handshake on it.
  */
-const RETRY_EXTENSIONS = 2;
+const RETRY_EXTENSIONS = 1;
 
 type Handlers = EndHandler & { onWelcome?(welcome: Welcome): void };
 /** The fields that a server's message may have on any stream. */

@@ -143,6 +143,8 @@ export const CREDIT_BYTES = NESTED + 2 * NUMBER;
 export const ITEM_MEMORY_BYTES = 400;
 /** The fixed memory of a subscription, counted in such items. */
 const SUBSCRIPTION_ITEMS = 2;
+/** A range takes memory in its request and in the node's index. */
+const RANGE_MEMORY_BYTES = 2 * ITEM_MEMORY_BYTES;
 /** Upper bound of the encoded size of a log or a hit of a subscription. Like the keys of gets, it is overestimated. */
 const WATCH_ITEM_BYTES = NESTED + 5 * NUMBER;
 
@@ -165,7 +167,7 @@ export function requestMemoryBytes(request: Request): number {
     size += (SUBSCRIPTION_ITEMS + logs.length) * ITEM_MEMORY_BYTES;
     for (const each of ranges)
       size +=
-        2 * each.keyspace.length + each.from.length + each.to.length + each.logs.length + ITEM_MEMORY_BYTES;
+        2 * each.keyspace.length + each.from.length + each.to.length + each.logs.length + RANGE_MEMORY_BYTES;
   }
   for (const name of scan?.readable?.names ?? []) size += name.length + ITEM_MEMORY_BYTES;
   for (const item of batch?.items ?? []) {

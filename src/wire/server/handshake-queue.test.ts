@@ -40,7 +40,7 @@ it('starts a caller that offers HTTP/2 at once, then the newest client, and none
   expect(started.map((socket) => socket.read())).toEqual([member, client, client]);
 });
 
-it('starts a caller once, with all its bytes, when it sends more than may wait', async () => {
+it('starts a caller once, with all its bytes, when it sends more than its hello', async () => {
   const hello = await clientHello();
   const { started, add } = startQueue();
   const talker = add(hello);

@@ -3,15 +3,19 @@
  * only one connection in each turn of its event loop. When thousands of clients connect at once, they would therefore fill
  * the kernel's queue, where a node cannot overtake them. They wait here instead, and those that give up cost no handshake.
  * INVARIANT: a caller that offers HTTP/2, as nodes, routers, probes and administrative calls do, never waits.
- * INVARIANT: a waiting connection holds at most WAITING_BYTES_MAX. The port's limit on connections bounds their number.
+ * INVARIANT: a waiting connection holds at most WAITING_BYTES_MAX, for at most WAITING_MS_MAX. The port's limit on connections
+ * bounds their number.
  */
 import type { Socket } from 'node:net';
 import { HANDSHAKES_MAX, HELLO_TIMEOUT_MS } from '../../common/limits.ts';
 
 /** The extension of a TLS ClientHello that offers only the application protocol `h2` (RFC 7301). */
 const OFFERS_HTTP2 = Buffer.from('001000050003026832', 'hex');
-/** A ClientHello is smaller. A caller that sends more stops waiting, so that the limits on handshakes apply to it. */
+/** The header ends with the record's length. */
+const RECORD_HEADER_BYTES = 5;
+/** A ClientHello is smaller. */
 const WAITING_BYTES_MAX = 4_096;
+const WAITING_MS_MAX = 2 * HELLO_TIMEOUT_MS;
 /** While connections keep arriving, accepting them goes first for this many ms after each handshake. */
 const ACCEPTING_MS = 4;
 /** The pause between handshakes while many are unfinished. At this pace, none is closed for room before its timeout. */
@@ -50,17 +54,20 @@ export class HandshakeQueue {
     let hasStarted = false;
     const onData = (chunk: Buffer): void => {
       received = Buffer.concat([received, chunk]);
-      if (mustNotWait(received)) start();
+      start();
     };
+    let timer: NodeJS.Timeout | undefined;
     const start = (): void => {
       if (hasStarted) return;
       hasStarted = true;
+      clearTimeout(timer);
       socket.off('data', onData).off('close', this.#onClose).pause().unshift(received);
       this.#start(socket);
     };
     if (mustNotWait(received)) return start();
     // Reading goes on, so that a caller's departure is noticed.
     socket.on('data', onData).once('close', this.#onClose);
+    timer = setTimeout(() => socket.destroy(), WAITING_MS_MAX).unref();
     this.#waiters.push({ socket, start });
     this.#schedule();
   }
@@ -94,6 +101,10 @@ export class HandshakeQueue {
   }
 }
 
+/** Only exactly one TLS record waits. Anything else falls under the limits on unauthenticated connections at once. */
 function mustNotWait(received: Buffer): boolean {
-  return received.length > WAITING_BYTES_MAX || received.includes(OFFERS_HTTP2);
+  const { length } = received;
+  const isOneRecord =
+    length > RECORD_HEADER_BYTES && length === RECORD_HEADER_BYTES + received.readUInt16BE(3);
+  return !isOneRecord || length > WAITING_BYTES_MAX || received.includes(OFFERS_HTTP2);
 }

@@ -13,7 +13,13 @@ import type { WatchedLog, WatchOperation } from '../../../wire/protocol/index.ts
 import type { Host, RequestHandle } from '../host/index.ts';
 import { type Leader, MEMORY_ENTRIES_MAX } from '../replication/index.ts';
 import { DamagedRowError, decodeEffects, type KeyEffect } from '../state/index.ts';
-import { TRACKED_MS, type TrackedLog, type TrackedRange, TrackedRanges } from './tracked-ranges.ts';
+import {
+  StartIndexes,
+  TRACKED_MS,
+  type TrackedLog,
+  type TrackedRange,
+  TrackedRanges,
+} from './tracked-ranges.ts';
 import { type SubscribedRange, WatchHits } from './watch-hits.ts';
 import { isInMemory, isProgressUrgent, replyTimeOf, subscribingNodeOf } from './watch-rules.ts';
 
@@ -106,7 +112,7 @@ export class Subscriptions {
     const { ranges, logs } = subscription!;
     for (const { partition } of logs) this.serve(partition);
     const hits = new WatchHits(ranges);
-    const startIndexes = new WeakMap([...this.#tails.values()].map((tail) => [tail, tail.index]));
+    const startIndexes = new StartIndexes([...this.#tails.values()]);
     const tracked = hits.ranges.map((range) => this.#ranges.listen(range.keys, range, startIndexes));
     this.#rangeCount += tracked.length;
     const replyAt = replyTimeOf(handle, waitMs, now);

@@ -12,8 +12,9 @@ import { type IndexedRange, RangeIndex } from './range-index.ts';
 export const TRACKED_MS = 10_000;
 /** The limit on the memory of the ranges without a subscription. Beyond it, the oldest are forgotten. */
 const UNUSED_BYTES_MAX = 16 * 1024 * 1024;
-/** The memory of a range, without its bounds. */
+/** The memory of a range, without its bounds, and that of each start index. */
 const RANGE_BYTES = 400;
+const START_INDEX_BYTES = 20;
 
 /** The log of one partition, for as long as its entries are looked up without a gap. */
 export interface TrackedLog {
@@ -23,25 +24,43 @@ export interface TrackedLog {
   readonly index: number;
 }
 
+/** The indexes that the tracked logs had at one moment. */
+export class StartIndexes {
+  readonly count: number;
+  readonly #indexes: WeakMap<TrackedLog, number>;
+
+  constructor(logs: readonly TrackedLog[]) {
+    this.count = logs.length;
+    this.#indexes = new WeakMap(logs.map((log) => [log, log.index]));
+  }
+
+  /** Returns the index from which a log has been tracked since that moment. */
+  of(log: TrackedLog): number {
+    return this.#indexes.get(log) ?? log.startIndex;
+  }
+}
+
 /** One range, which any number of subscriptions share. */
 export class TrackedRange<Listener> {
   readonly id: string;
   readonly listeners = new Set<Listener>();
   /** When its last listener left. */
   unusedAt = 0;
-  /** The index of each log that was tracked before this range. */
-  readonly #startIndexes: WeakMap<TrackedLog, number>;
+  /** An estimate of its memory. */
+  readonly bytes: number;
+  readonly #startIndexes: StartIndexes;
   /** The last two entries of each log that have changed the range. */
   #changes: WeakMap<TrackedLog, { readonly last: number; readonly previous: number }> | null = null;
 
-  constructor(id: string, startIndexes: WeakMap<TrackedLog, number>) {
+  constructor(id: string, startIndexes: StartIndexes) {
     this.id = id;
+    this.bytes = RANGE_BYTES + 2 * id.length + START_INDEX_BYTES * startIndexes.count;
     this.#startIndexes = startIndexes;
   }
 
   /** Returns whether the range has seen all entries of a log after the index `after`. */
   covers(log: TrackedLog, after: number): boolean {
-    return after >= (this.#startIndexes.get(log) ?? log.startIndex);
+    return after >= this.#startIndexes.of(log);
   }
 
   /** Notes that the log's current entry has changed the range. */
@@ -59,8 +78,6 @@ export class TrackedRange<Listener> {
   }
 }
 
-const bytesOf = ({ id }: { readonly id: string }): number => RANGE_BYTES + 2 * id.length;
-
 /** The tracked ranges of one node. */
 export class TrackedRanges<Listener> {
   readonly #index = new RangeIndex<TrackedRange<Listener>>();
@@ -70,11 +87,7 @@ export class TrackedRanges<Listener> {
   #unusedBytes = 0;
 
   /** Adds a listener to a range. `startIndexes` has the current index of every tracked log. */
-  listen(
-    range: KeyRange,
-    listener: Listener,
-    startIndexes: WeakMap<TrackedLog, number>,
-  ): TrackedRange<Listener> {
+  listen(range: KeyRange, listener: Listener, startIndexes: StartIndexes): TrackedRange<Listener> {
     const id = `${range.from.length}:${toLatin1(range.from)}${toLatin1(range.to)}`;
     const indexed = this.#byId.get(id) ?? this.#index.add(range, new TrackedRange(id, startIndexes));
     this.#byId.set(id, indexed);
@@ -88,7 +101,7 @@ export class TrackedRanges<Listener> {
     if (range.listeners.size > 0) return;
     range.unusedAt = now;
     this.#unused.add(range);
-    this.#unusedBytes += bytesOf(range);
+    this.#unusedBytes += range.bytes;
     if (this.#unusedBytes > UNUSED_BYTES_MAX) this.forgetUnused(now);
   }
 
@@ -108,6 +121,6 @@ export class TrackedRanges<Listener> {
   }
 
   #markUsed(range: TrackedRange<Listener>): void {
-    if (this.#unused.delete(range)) this.#unusedBytes -= bytesOf(range);
+    if (this.#unused.delete(range)) this.#unusedBytes -= range.bytes;
   }
 }
