@@ -800,7 +800,7 @@ export const CODEC_TAG_MAX = 255;
 /**
  * The default of `connectTimeoutMs` and `--connect-timeout`: how long a client waits for the server's welcome
  * message after opening a stream, unless that message is still arriving. With the default, an established TCP connection
- * gets twice as long after a failed attempt.
+ * gets twice as long after a failed attempt, or three times with TLS.
  */
 export const CONNECT_TIMEOUT_MS = 3_000;
 /** Highest configurable connect timeout. It is a sanity limit. */

@@ -369,4 +369,15 @@ export const EXCEPTIONS: readonly Exception[] = [
         "expected [ 'gap' ] to deeply equal []",
     },
   },
+  {
+    commits: ['52e083ce'],
+    file: 'test/secure/rate-limits.test.ts',
+    kind: 'corrected wrong result',
+    reason:
+      "It expects one user's excess in a keyspace to lock out another user, who now keeps a share of the limit.",
+    tests: {
+      'counts the bytes of a keyspace, written and read, over all its users, and reports the time to wait':
+        "to match object { code: 'RATE_LIMITED'",
+    },
+  },
 ];

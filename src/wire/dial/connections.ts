@@ -64,7 +64,7 @@ const CONNECT_TIMER_STEPS = 10;
  * How often the timeout of a retry restarts while its TCP connection is established. When thousands of clients connect at once,
  * one that gives up loses its place in the server's queue, and the server still spends a handshake on it.
  */
-const RETRY_EXTENSIONS = 1;
+const RETRY_EXTENSIONS = { plain: 1, secure: 2 };
 
 type Handlers = EndHandler & { onWelcome?(welcome: Welcome): void };
 /** The fields that a server's message may have on any stream. */
@@ -118,7 +118,7 @@ class Connection<Item = never> {
     this.#hello = hello;
     this.#handlers = handlers;
     this.#isIdle = options?.isIdle;
-    this.#extensionsLeft = options?.isRetry ? RETRY_EXTENSIONS : 0;
+    this.#extensionsLeft = options?.isRetry ? RETRY_EXTENSIONS[credentials === null ? 'plain' : 'secure'] : 0;
     this.#startConnectTimer(options?.connectTimeoutMs ?? CONNECT_TIMEOUT_MS);
   }
 
