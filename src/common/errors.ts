@@ -224,6 +224,11 @@ export class RingkeepError extends Error implements ErrorDetails {
 
 recognizeAcrossCopies(RingkeepError, 'RingkeepError');
 
+/** Returns whether an error, or one that has caused it, is a refusal with `OVERLOADED`. */
+export function isCausedByOverload(error: unknown): boolean {
+  return error instanceof RingkeepError && (error.code === 'OVERLOADED' || isCausedByOverload(error.cause));
+}
+
 /** Returns `error`'s text without the code that RingkeepError puts in front. */
 export function messageWithoutCode(error: RingkeepError): string {
   const prefix = `${error.code}: `;

@@ -49,12 +49,13 @@ async function startUnderLoad(mode: 'routed' | 'direct' = 'routed'): Promise<Sce
 
 /**
  * Injects a fault, and returns the slowest request that `seenBy` recorded from then on. A busy machine adds slow
- * requests of its own, but shorter ones.
+ * requests of its own, but shorter ones. With `repeats`, the fault is injected again until a request has met it.
  */
 async function slowestAfter(
   { cluster }: Scene,
   seenBy: string,
   inject: () => Promise<unknown>,
+  repeats = false,
 ): Promise<SlowRequest> {
   const since = Date.now();
   await inject();
@@ -68,6 +69,7 @@ async function slowestAfter(
           time >= since && process === seenBy && durationMs >= STALL_MS * 0.8,
       )
       .sort((a, b) => b.durationMs - a.durationMs);
+    if (slowest === undefined && repeats) await inject();
     return slowest ?? notYet(stdout);
   });
 }
@@ -107,7 +109,8 @@ it('names a paused leader whose client bypasses the router', async () => {
 
 it('names a paused router', async () => {
   const scene = await startUnderLoad();
-  const slowest = await slowestAfter(scene, 'router', () => pause(scene.cluster.router));
+  // A router that is paused while it writes a reply has already timed that request, and the only client sends no other.
+  const slowest = await slowestAfter(scene, 'router', () => pause(scene.cluster.router), true);
   expect(slowest).toMatchObject({ stage: 'stall', causes: ['paused'], stalledProcess: 'router' });
 });
 

@@ -11,7 +11,7 @@ import {
   surveyCluster,
 } from '../../admin/survey/index.ts';
 import { type ConnectOptions, connect, type Keyspace, type RingkeepClient } from '../../client/index.ts';
-import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { isCausedByOverload, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
 import { maskUrl } from '../../common/secrets.ts';
 import type { ClusterEndpoint } from '../../tools/shared/index.ts';
@@ -94,12 +94,6 @@ export function withAdmin<T>(
   return runConnected(options, use, {}, false);
 }
 
-function isRefusedAsOverloaded(error: unknown): boolean {
-  return (
-    error instanceof RingkeepError && (error.code === 'OVERLOADED' || isRefusedAsOverloaded(error.cause))
-  );
-}
-
 async function runConnected<T>(
   options: ClusterOptions,
   use: (client: RingkeepClient) => Promise<T>,
@@ -116,7 +110,7 @@ async function runConnected<T>(
   try {
     await client.ready({ timeoutMs: firstReplyTimeoutMs(options, endpoint) });
   } catch (error) {
-    if (needsStream || !isRefusedAsOverloaded(error)) {
+    if (needsStream || !isCausedByOverload(error)) {
       client.destroy();
       throw error instanceof RingkeepError ? connectionError(endpoint, error) : error;
     }

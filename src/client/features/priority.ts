@@ -1,5 +1,5 @@
 /** Gives a feature's requests another priority than the rest of its client's. */
-import { RingkeepError } from '../../common/errors.ts';
+import { isCausedByOverload } from '../../common/errors.ts';
 import { OVERLOADED_RETRY_AFTER_MS, REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
 import type { CallOptions } from '../calls/index.ts';
 import type { OperationPriority } from '../engine/index.ts';
@@ -27,10 +27,6 @@ export function forBulkCommand<C extends KeyspaceContext>(context: C): C {
   return context.priority === 'low' ? withPriority(context, 'bulk') : context;
 }
 
-function wasShed(error: unknown): boolean {
-  return error instanceof RingkeepError && (error.code === 'OVERLOADED' || wasShed(error.cause));
-}
-
 /**
  * Runs a step whose requests share one deadline, such as a transaction. In bulk work, repeats it while it fails from
  * overload, for as long as a single request would wait. The step must be safe to repeat after an unknown outcome.
@@ -45,7 +41,7 @@ export async function repeatWhileShed<R>(
     try {
       return await step(withPriority(context, 'low'));
     } catch (error) {
-      if (!wasShed(error) || clock.now() >= deadline) throw error;
+      if (!isCausedByOverload(error) || clock.now() >= deadline) throw error;
     }
     await new Promise((resolve) => setTimeout(resolve, OVERLOADED_RETRY_AFTER_MS));
   }

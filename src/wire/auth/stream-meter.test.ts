@@ -92,6 +92,22 @@ function commit(keyspace: string, keys: string[], fields: object = {}): object {
 
 const large = (id: number): Reply => valueReply(id, Buffer.alloc(10_000));
 
+it('never refuses the page that names a new read view, which nobody could close otherwise', () => {
+  const ada = serverWith(false, { of: 'user', name: 'ada', bytes: 1_000 })('ada');
+  expect(count(3, () => ada.send({ operation: 'scan', get: null, scan: { cursor: Buffer.of() } }))).toBe(3);
+  ada.answer((id) => {
+    const rows = {
+      rows: [],
+      cursor: Buffer.of(),
+      packed: Buffer.alloc(10_000),
+      view: id === 3 ? 'view' : '',
+    };
+    return { id, end: true, result: 'rows', rows } as unknown as Reply;
+  });
+  const failures = ada.replies.sort((a, b) => a.id - b.id).map(({ failure }) => failure?.code);
+  expect(failures).toEqual([undefined, 'RATE_LIMITED', undefined]);
+});
+
 describe.each([false, true])('with plain records %s', (isPlain) => {
   it('sends concurrent reads no more than a byte limit allows, and executes only the retries that fit', () => {
     const ada = serverWith(isPlain, { of: 'user', name: 'ada', bytes: 95_000 })('ada');

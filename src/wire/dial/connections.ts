@@ -49,6 +49,7 @@ import { type Call, FramedCall, openGrpcCall, type Received, type Sent } from '.
 import { callOnce } from './channel.ts';
 import { ChannelPool } from './channel-pool.ts';
 import type { Credentials } from './credentials.ts';
+import { dialInTurn } from './dial-turns.ts';
 import { linkTo } from './faulty-links.ts';
 import type { OnRecords, StreamName } from './frames.ts';
 import { Outbox, type OutboxOptions } from './outbox.ts';
@@ -101,6 +102,8 @@ class Connection<Item = never> {
   #call: Call<StreamName> | undefined;
   /** Stops waiting for a link with an injected fault. */
   #cancelDial: (() => void) | undefined;
+  /** Stops waiting for a turn in which to dial. The connect timeout does not run during that wait. */
+  #cancelTurn: (() => void) | undefined;
   #outbox: Outbox<Item> | undefined;
   #welcomed = false;
   #carriesRecords = false;
@@ -126,6 +129,7 @@ class Connection<Item = never> {
   #startConnectTimer(timeoutMs: number, steps = CONNECT_TIMER_STEPS): void {
     this.#timer = setTimeout(
       () => {
+        if (this.#cancelTurn !== undefined) return this.#startConnectTimer(timeoutMs);
         if (steps > 1) return this.#startConnectTimer(timeoutMs, steps - 1);
         if (this.pollInbound() === 'part') return this.#startConnectTimer(timeoutMs);
         if (this.#call?.isEstablished && this.#extensionsLeft-- > 0)
@@ -242,7 +246,10 @@ class Connection<Item = never> {
       if (!this.#ended) onMessage(message);
     };
     const dial = (hello: Hello): void => {
-      if (this.#ended) return;
+      if (!this.#ended) this.#cancelTurn = dialInTurn(() => dialNow(hello));
+    };
+    const dialNow = (hello: Hello): void => {
+      this.#cancelTurn = undefined;
       const onRecords: OnRecords | undefined = this.onRecords?.bind(this);
       const callOptions = {
         ...route,
@@ -294,6 +301,7 @@ class Connection<Item = never> {
     this.#ended = true;
     clearTimeout(this.#timer);
     this.#cancelDial?.();
+    this.#cancelTurn?.();
     this.#call?.cancel();
     this.#outbox?.close();
     const endError = this.#welcomed || error.outcome === 'not_applied' ? error : toNotApplied(error);

@@ -48,6 +48,12 @@ describe('low-priority requests', () => {
     expect(admission.resume(1, 10).requests.map(({ id }) => id)).toEqual([3]);
   });
 
+  it('expire early enough for the refusal to reach their client', () => {
+    const admission = contended();
+    admission.enqueue({ ...low(3), timeLeftMs: 1_000 }, 0);
+    expect([admission.resume(749, 10).expired, admission.resume(750, 10).expired]).toEqual([[], [3]]);
+  });
+
   it('are refused once half of the credit is used', () => {
     const admission = contended({ inFlightMax: 8 });
     for (const id of [3, 4]) {

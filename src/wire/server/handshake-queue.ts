@@ -1,5 +1,5 @@
 /**
- * Orders the TLS handshakes of a port. A handshake costs ten times as much as accepting a connection, and Node.js accepts
+ * Orders the TLS handshakes of a port. A handshake costs much more than accepting a connection, and Node.js accepts
  * only one connection in each turn of its event loop. When thousands of clients connect at once, they would therefore fill
  * the kernel's queue, where a node cannot overtake them. They wait here instead, and those that give up cost no handshake.
  * INVARIANT: a caller that offers HTTP/2, as nodes, routers, probes and administrative calls do, never waits.
@@ -57,26 +57,30 @@ export class HandshakeQueue {
       start();
     };
     let timer: NodeJS.Timeout | undefined;
+    const onClose = (): void => {
+      clearTimeout(timer);
+      this.#forgetClosed();
+    };
     const start = (): void => {
       if (hasStarted) return;
       hasStarted = true;
       clearTimeout(timer);
-      socket.off('data', onData).off('close', this.#onClose).pause().unshift(received);
+      socket.off('data', onData).off('close', onClose).pause().unshift(received);
       this.#start(socket);
     };
     if (mustNotWait(received)) return start();
     // Reading goes on, so that a caller's departure is noticed.
-    socket.on('data', onData).once('close', this.#onClose);
+    socket.on('data', onData).once('close', onClose);
     timer = setTimeout(() => socket.destroy(), WAITING_MS_MAX).unref();
     this.#waiters.push({ socket, start });
     this.#schedule();
   }
 
-  readonly #onClose = (): void => {
+  #forgetClosed(): void {
     if (++this.#closedCount <= this.#waiters.length / 2) return;
     this.#waiters = this.#waiters.filter(({ socket }) => !socket.destroyed);
     this.#closedCount = 0;
-  };
+  }
 
   #schedule(): void {
     if (this.#isScheduled || this.#waiters.length === 0) return;
