@@ -26,8 +26,6 @@ x-server: &server
   restart: unless-stopped
   # A node drains for up to 5 s, and closing its files may take 2 s more.
   stop_grace_period: 10s
-  # Each client takes a file descriptor.
-  ulimits: { nofile: 65536 }
   networks: [ring]
 
 x-etcd: &etcd

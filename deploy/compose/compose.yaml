@@ -36,8 +36,6 @@ x-process: &process
   restart: unless-stopped
   # A node drains for up to 5 s, and closing its files may take 2 s more.
   stop_grace_period: 10s
-  # Each client takes a file descriptor.
-  ulimits: { nofile: 65536 }
   networks: [ring]
 
 # Nothing depends on anything: each process waits for the others, and starts while one of them is down.

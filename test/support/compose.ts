@@ -30,7 +30,6 @@ interface Service {
   readonly restart: string;
   readonly command: readonly string[];
   readonly stop_grace_period: string;
-  readonly ulimits?: Readonly<Record<string, number>>;
   readonly networks: readonly string[];
   readonly volumes?: readonly string[];
   readonly ports?: readonly string[];
@@ -51,7 +50,6 @@ const KEYS = new Set([
   'restart',
   'command',
   'stop_grace_period',
-  'ulimits',
   'networks',
   'volumes',
   'ports',
@@ -100,7 +98,6 @@ class ServiceContainer extends GenericContainer {
     });
     Object.assign(this.hostConfig, {
       RestartPolicy: { Name: service.restart },
-      Ulimits: Object.entries(service.ulimits ?? {}).map(([Name, Hard]) => ({ Name, Soft: Hard, Hard })),
       Binds: (service.volumes ?? []).map((volume) => `${project}-${volume}`),
       PortBindings: Object.fromEntries(
         (service.ports ?? []).map((port) => {
