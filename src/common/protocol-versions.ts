@@ -89,3 +89,7 @@ export const RECORD_PROTOCOL = 9;
 export const DRAIN_PROTOCOL = 9;
 /** The first version in which a request can have a low priority. */
 export const PRIORITY_PROTOCOL = 9;
+/** The first protocol version whose replication streams carry one record for each turn. */
+export const TURN_PROTOCOL = 9;
+/** The first protocol version whose followers need no heartbeats from a resting leader. */
+export const RESTING_PROTOCOL = 9;

@@ -15,7 +15,7 @@ export const TICK_MS = 20;
  */
 export const SLOW_TICK_MS = 250;
 /**
- * Interval at which all leaders on a node send an empty append, as a heartbeat, to the followers that are
- * fully caught up. It is half of LEADER_ACK_LEASE_MS.
+ * Interval of a node's idle heartbeat, at which it pings the other nodes, and some of its resting leaders send an empty
+ * append to their followers. It is half of LEADER_ACK_LEASE_MS.
  */
 export const IDLE_HEARTBEAT_MS = 500;

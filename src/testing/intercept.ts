@@ -38,13 +38,11 @@ function proxyThrough<T extends object>(send: Send, target: () => T | undefined)
           send(() => replyPlainTo(target() as ReplyStream, copy, 0, copy.length));
         };
       if (name === 'push')
-        return ((messages, records) => {
-          const { bytes = NO_BYTES, length = 0 } = records ?? {};
-          const copy = { bytes: Buffer.from(bytes.subarray(0, length)), length };
+        return ((messages) => {
           const kept = [...messages];
           let isAccepted = true;
           send(() => {
-            isAccepted = (target() as PeerPush).push(kept, copy);
+            isAccepted = (target() as PeerPush).push(kept);
           });
           return isAccepted;
         }) satisfies PeerPush['push'];

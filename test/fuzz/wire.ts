@@ -6,7 +6,6 @@
 import { fileURLToPath } from 'node:url';
 import { loadSync } from '@grpc/proto-loader';
 import fc from 'fast-check';
-import { ByteBuffer } from '../../src/common/byte-buffer.ts';
 import { assert, RingkeepError } from '../../src/common/errors.ts';
 import { partitionOf } from '../../src/common/hash.ts';
 import { partitionMapOf } from '../../src/common/partition-map.ts';
@@ -23,7 +22,7 @@ import { fromFailure } from '../../src/wire/protocol/failure.ts';
 import { answerHello, makeHello } from '../../src/wire/protocol/handshake.ts';
 import { PlainReplies, PlainRequests, partitionOfRequest } from '../../src/wire/protocol/index.ts';
 import type { Hello, PeerMessage, Request } from '../../src/wire/protocol/messages.ts';
-import { PeerRecords, writePeerRecord } from '../../src/wire/protocol/peer-records.ts';
+import { createPeerCursor, PeerEncoder } from '../../src/wire/protocol/peer-encoder.ts';
 import { recordsOf } from '../support/fixtures/wire.ts';
 import { entries, plainEntries } from '../support/generators/entry-arbitraries.ts';
 import { plainReply, plainRequest } from '../support/generators/plain-arbitraries.ts';
@@ -271,25 +270,29 @@ export const messages = oneOf([
   ...everyMethod(),
 ]);
 
-function toPeerRecords(sent: readonly PeerMessage[]): Buffer {
-  const out = new ByteBuffer();
-  for (const message of sent) writePeerRecord(out, message, message);
-  return out.bytes.subarray(0, out.length);
+function replicationRecords(protocol: number): Target {
+  const encode = (sent: readonly PeerMessage[]): Buffer => {
+    const encoder = new PeerEncoder(protocol);
+    encoder.encode(sent);
+    return encoder.records.bytes.subarray(0, encoder.records.length);
+  };
+  return {
+    samples: () =>
+      draw(fc.array(recordablePeerMessage, { minLength: 1, maxLength: 3 }), 40)
+        .map(encode)
+        .filter(isShort),
+    // Whatever is accepted is a valid message, which protobuf can carry too.
+    read: (bytes) => {
+      const messages = createPeerCursor(protocol).open(bytes, 0, bytes.length).toMessages();
+      encode(messages);
+      peerBatch.deserialize(peerBatch.serialize({ welcome: null, failure: null, messages }));
+    },
+  };
 }
 
-/** A frame of peer records. */
-export const peerRecords: Target = {
-  samples: () =>
-    draw(fc.array(recordablePeerMessage, { minLength: 1, maxLength: 3 }), 40)
-      .map(toPeerRecords)
-      .filter(isShort),
-  // Whatever is accepted is a valid message, which protobuf can carry too.
-  read: (bytes) => {
-    const messages = new PeerRecords().open(bytes, 0, bytes.length).toMessages();
-    toPeerRecords(messages);
-    peerBatch.deserialize(peerBatch.serialize({ welcome: null, failure: null, messages }));
-  },
-};
+/** A frame of peer records, and one of turn records. */
+export const peerRecords = replicationRecords(8);
+export const turnRecords = replicationRecords(9);
 
 /** The log entries that followers receive, and that WAL payloads contain. */
 export const logEntries: Target = {

@@ -6,7 +6,7 @@ export const QUIESCENCE_MUTANTS: readonly Mutant[] = [
   {
     name: 'quiescent replicas miss the idle heartbeat',
     breaks: [13],
-    edits: [{ in: 'NodeCore.tick', variable: 'drivers', to: 'this.#driversOf(awake)' }],
+    edits: [{ in: 'TickSchedule.takeSwept', returns: 'new Set()' }],
     test: 'sends one heartbeat to each follower with every beat',
   },
   {
@@ -24,7 +24,7 @@ export const QUIESCENCE_MUTANTS: readonly Mutant[] = [
   {
     name: 'a stale read wakes no leader',
     breaks: [12],
-    edits: [{ in: 'Follower.onStaleRead', returns: 'undefined' }],
+    edits: [{ in: 'ReplicaDriver.onStaleRead', returns: 'undefined' }],
     test: 'answers the first stale read with a bound below a beat',
   },
   {

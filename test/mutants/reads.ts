@@ -18,7 +18,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
   {
     name: 'a read is served without the confirmation of a quorum',
     breaks: ['G2', 'G6', 10],
-    edits: [{ in: 'ReadIndex.tryCompleteRound', read: 'quorum', to: '0' }],
+    edits: [{ in: 'Voters.confirmedRound', returns: 'Infinity' }],
     simulation: 'isolation',
     reason: /invariant 10/,
   },

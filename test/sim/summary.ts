@@ -162,6 +162,7 @@ export const COMMON_PATHS: readonly string[] = [
   'transaction committed in several partitions',
   'transaction conflict: written',
   'turns at rest',
+  'turn records',
   'view read',
   'wal truncate',
   'watch passed over condition',

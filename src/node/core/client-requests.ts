@@ -36,6 +36,16 @@ import type { ClusterSnapshots } from './transactions/index.ts';
 import { checkClient, checkPartitions, checkRequest } from './validation.ts';
 import { NO_PARTITION, partitionOfPlainWrite } from './validation-plain.ts';
 
+/** Ticks only enforce the deadlines of these operations, so their replicas may take turns (tick-schedule.ts). */
+const PATIENT_OPERATIONS = new Set<Request['operation']>([
+  'get',
+  'gets',
+  'put',
+  'delete',
+  'increment',
+  'batch',
+]);
+
 /** The parts of the node that its client requests use. */
 export interface RequestsNode extends Host {
   readonly replicas: ReplicaSet;
@@ -43,7 +53,7 @@ export interface RequestsNode extends Host {
   readonly subscriptions: Subscriptions;
   readonly hotKeys: HotKeyFinder;
   readonly isDraining: boolean;
-  wake(partition: number): void;
+  wakeSoon(partition: number): void;
   sendReply(reply: ReplyEffect): void;
   sendReceipt(slot: number): void;
 }
@@ -121,7 +131,7 @@ export class ClientRequests implements SlotRequests {
     slots.bytes[slot] = bytes;
     leadership.leader.requests += request.items.count;
     node.hotKeys.recordPlainWrites(partition, request.items);
-    node.wake(partition);
+    node.wakeSoon(partition);
     return true;
   }
 
@@ -199,7 +209,8 @@ export class ClientRequests implements SlotRequests {
     const { get } = request;
     handle.partition = partition;
     if (get || request.gets || request.watch) handle.logAheadMs = this.#logAheadMs(home);
-    this.#node.wake(partition);
+    if (PATIENT_OPERATIONS.has(request.operation)) this.#node.wakeSoon(partition);
+    else this.#node.wake(partition);
     if (get && driver?.servesReads === true && get.level !== 'READ_LINEARIZABLE' && partition === home) {
       if (this.#refuseModulus(handle, driver, modulus)) return;
       this.#node.hotKeys.record(partition, request);

@@ -87,13 +87,21 @@ export class Leadership implements LeaderContext {
   }
 
   get isQuiescent(): boolean {
-    return (
-      this.leader.isQuiescent &&
-      this.writes.isIdle &&
-      this.expiry.isIdle &&
-      this.scrubs.isIdle &&
-      this.transactions.isIdle
-    );
+    return this.leader.isQuiescent && this.#isIdle;
+  }
+
+  /** See `ReplicaDriver.maySkipTicks`. */
+  get maySkipTicks(): boolean {
+    return this.leader.isSteady && this.#isIdle;
+  }
+
+  get #isIdle(): boolean {
+    return this.writes.isIdle && this.expiry.isIdle && this.scrubs.isIdle && this.transactions.isIdle;
+  }
+
+  /** See `ReplicaDriver.alarmAt`. */
+  get alarmAt(): number {
+    return this.leader.needsIdleHeartbeats ? 0 : this.expiry.alarmAt;
   }
 
   /**
@@ -106,8 +114,8 @@ export class Leadership implements LeaderContext {
   }
 
   /** Runs the periodic work of every leader component, such as sending heartbeats and enforcing deadlines. */
-  tick(now: number): void {
-    this.leader.tick();
+  tick(now: number, isSwept: boolean): void {
+    this.leader.tick(isSwept);
     this.splitter.tick();
     this.writes.throttle = this.#catchUp.tick();
     this.writes.tick();

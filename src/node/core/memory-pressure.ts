@@ -19,47 +19,62 @@ const LEADER_UNAPPLIED_BYTES_MAX = 32 * 1024 * 1024;
  */
 const COMMITTED_UNAPPLIED_BYTES_MAX = 96 * 1024 * 1024;
 
+/** The memory that replicas use, in bytes. */
+interface Usage {
+  dedup: number;
+  /** Of unapplied entries: those that are committed, and those of leaders. */
+  committed: number;
+  led: number;
+}
+
 /** Tracks which of the node's memory limits are exceeded. */
 export class MemoryPressure {
+  /** The last measurement of each partition. `#total` is their sum. */
+  readonly #usages = new Map<number, Usage>();
+  readonly #total: Usage = { dedup: 0, committed: 0, led: 0 };
+
   /** True if the unapplied entries of the partitions that this node leads exceed their memory limit. */
-  overloaded = false;
+  get overloaded(): boolean {
+    return this.#total.led > LEADER_UNAPPLIED_BYTES_MAX;
+  }
+
   /** True if the dedup tables of all replicas together exceed their memory limit. */
-  dedupFull = false;
+  get dedupFull(): boolean {
+    return this.#total.dedup > SESSION_BYTES_MAX;
+  }
+
   /** An equal share of the dedup memory for each replica, or Infinity while that memory is not scarce. */
-  dedupShareBytes = Number.POSITIVE_INFINITY;
+  get dedupShareBytes(): number {
+    const targetBytes = SESSION_BYTES_MAX * SESSION_ARCHIVE_THRESHOLD;
+    return this.#total.dedup > targetBytes ? targetBytes / this.#usages.size : Number.POSITIVE_INFINITY;
+  }
+
   /** True if the committed but unapplied entries of all replicas exceed their memory limit. */
-  applyBehind = false;
-  /** The last measured size of each partition's dedup table. `#dedupBytes` is their sum. */
-  readonly #dedupBytesByPartition = new Map<number, number>();
-  #dedupBytes = 0;
+  get applyBehind(): boolean {
+    return this.#total.committed > COMMITTED_UNAPPLIED_BYTES_MAX;
+  }
 
   /**
-   * Recomputes which memory limits are exceeded. `drivers` are all replicas of the node if `isFullScan` is
-   * true, and otherwise only those that are not quiescent: a quiescent replica has nothing to apply, and its
-   * memory use does not change.
+   * Measures a partition's replica, which is undefined once it has been dropped. Call it at each of the replica's ticks. A
+   * resting replica has nothing to apply, and its memory use does not change.
    */
-  update(drivers: Iterable<{ readonly replica: Replica }>, isFullScan: boolean): void {
-    let leaderBytes = 0;
-    let committedBytes = 0;
-    if (isFullScan) {
-      this.#dedupBytesByPartition.clear();
-      this.#dedupBytes = 0;
-    }
-    for (const { replica } of drivers) {
-      const { log, machine, leaderRole: leading, usable, partition } = replica;
-      this.#dedupBytes += machine.dedup.memoryBytes - (this.#dedupBytesByPartition.get(partition) ?? 0);
-      this.#dedupBytesByPartition.set(partition, machine.dedup.memoryBytes);
-      if (!usable || machine.appliedIndex >= log.lastIndex) continue;
-      committedBytes += log.memoryBytesBetween(machine.appliedIndex, log.commitIndex);
-      if (leading !== null) leaderBytes += log.memoryBytesBetween(machine.appliedIndex, log.lastIndex);
-    }
-    this.overloaded = leaderBytes > LEADER_UNAPPLIED_BYTES_MAX;
-    this.dedupFull = this.#dedupBytes > SESSION_BYTES_MAX;
-    const targetBytes = SESSION_BYTES_MAX * SESSION_ARCHIVE_THRESHOLD;
-    this.dedupShareBytes =
-      this.#dedupBytes > targetBytes
-        ? targetBytes / this.#dedupBytesByPartition.size
-        : Number.POSITIVE_INFINITY;
-    this.applyBehind = committedBytes > COMMITTED_UNAPPLIED_BYTES_MAX;
+  update(partition: number, replica: Replica | undefined): void {
+    const usage = this.#usages.get(partition) ?? { dedup: 0, committed: 0, led: 0 };
+    this.#addToTotal(usage, -1);
+    if (replica === undefined) return void this.#usages.delete(partition);
+    const { log, machine, leaderRole, usable } = replica;
+    const { appliedIndex } = machine;
+    const hasUnapplied = usable && appliedIndex < log.lastIndex;
+    usage.dedup = machine.dedup.memoryBytes;
+    usage.committed = hasUnapplied ? log.memoryBytesBetween(appliedIndex, log.commitIndex) : 0;
+    usage.led = hasUnapplied && leaderRole !== null ? log.memoryBytesBetween(appliedIndex, log.lastIndex) : 0;
+    this.#addToTotal(usage, 1);
+    this.#usages.set(partition, usage);
+  }
+
+  #addToTotal({ dedup, committed, led }: Usage, sign: 1 | -1): void {
+    this.#total.dedup += sign * dedup;
+    this.#total.committed += sign * committed;
+    this.#total.led += sign * led;
   }
 }

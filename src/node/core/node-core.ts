@@ -21,8 +21,9 @@ import type {
 import { mergeChanges, TopologyCache } from '../../common/topology-cache.ts';
 import {
   type PeerBody,
+  type PeerCursor,
   type PeerMessage,
-  type PeerRecords,
+  type Ping,
   type Prepare,
   type Receipt,
   type ReplicaReport,
@@ -36,12 +37,14 @@ import { ClientRequests } from './client-requests.ts';
 import { ConditionMeter, payloadBytes } from './condition/index.ts';
 import {
   ClusterClock,
+  ConfirmRounds,
   type CoreEvent,
   DiskStatus,
   EffectLists,
   type Effects,
   type Host,
   type NodeCoreOptions,
+  PeerActivity,
   PeerProtocols,
   type ReplyEffect,
   type RequestHandle,
@@ -59,6 +62,7 @@ import { ArchiveRetention, Checkpoints, relayTargetOfReply, WalRelease } from '.
 import { ScrubScheduler } from './scrub/index.ts';
 import { ExpiryCache, type StoreEffect, type StoreRead, StoreReadQueue, ValueBudget } from './state/index.ts';
 import { type CoreStats, collectLeaderStats } from './stats.ts';
+import { TickSchedule } from './tick-schedule.ts';
 import { ClusterSnapshots, TransactionInspector, TransactionUsage } from './transactions/index.ts';
 import { TransferBudget, WalHolds } from './transfers/index.ts';
 
@@ -74,6 +78,8 @@ export const GENERATIONS_PER_BOOT = 16_384;
  * arrive exactly on time.
  */
 const IDLE_HEARTBEAT_SLACK_MS = 50;
+/** A replica that appends this much at once gets the next tick, so that the node's memory limits count it soon. */
+const LARGE_APPEND_BYTES = 16 * 1024;
 
 /**
  * Makes all decisions of a node. The caller sets the current time with `advanceClock` before each event, and
@@ -133,11 +139,11 @@ export class NodeCore implements Host {
   readonly #dirty = new PartitionSet();
   /** The partitions that have WAL records waiting for an fsync. */
   readonly #awaitingDurable = new PartitionSet();
-  /**
-   * The partitions whose replicas receive every timer tick, because they are not quiescent or had activity
-   * since the last tick.
-   */
-  readonly #awake = new PartitionSet();
+  readonly #ticks: TickSchedule;
+  /** The cluster's time minus the monotonic time, at the last idle heartbeat. */
+  #wallOffsetMs = 0;
+  readonly confirmRounds = new ConfirmRounds();
+  readonly #activities = new Map<string, PeerActivity>();
   readonly #pressure = new MemoryPressure();
   readonly #reads = new StoreReadQueue(STORE_READS_MAX, (read) => this.store(read));
   readonly #walReads = new ReadLimiter(WAL_READS_MAX);
@@ -150,6 +156,7 @@ export class NodeCore implements Host {
   constructor(options: NodeCoreOptions) {
     assert(options.boot >= 1, 'the boot number is at least 1');
     this.options = options;
+    this.#ticks = new TickSchedule(options.sweptReplicas, options.crowdReplicas);
     this.expiryCache = new ExpiryCache(options.cachedExpiriesMax);
     this.protocols = new PeerProtocols(options.nodeId);
     this.requests = new ClientRequests(this, this.#cache, this.#clusterSnapshots);
@@ -230,19 +237,49 @@ export class NodeCore implements Host {
     if (this.isIdleHeartbeatTick)
       this.#nextIdleHeartbeatAt = this.now + IDLE_HEARTBEAT_MS - IDLE_HEARTBEAT_SLACK_MS;
     this.clock.tick(this.isIdleHeartbeatTick);
-    const awake = this.#awake.take();
-    const drivers = this.isIdleHeartbeatTick ? [...this.replicas.drivers.values()] : this.#driversOf(awake);
-    for (const driver of drivers) {
-      driver.tick();
-      if (!driver.isQuiescent) this.#awake.add(driver.replica.partition);
-    }
-    this.#pressure.update(drivers, this.isIdleHeartbeatTick);
+    this.#tickReplicas();
     this.overloaded = this.#pressure.overloaded;
     this.dedupFull = this.#pressure.dedupFull;
     this.dedupShareBytes = this.#pressure.dedupShareBytes;
     this.applyBehind = this.#pressure.applyBehind;
     this.#checkpoints.tick();
     this.condition.tick();
+  }
+
+  #tickReplicas(): void {
+    const swept = this.isIdleHeartbeatTick ? this.#sweep() : null;
+    for (const partition of this.#ticks.takeDue())
+      this.#tickReplica(partition, swept?.delete(partition) ?? false);
+    if (swept !== null) for (const partition of swept) this.#tickReplica(partition, true);
+  }
+
+  /** Wakes the resting replicas that have work at this idle heartbeat, and returns those that the sweep visits. */
+  #sweep(): Set<number> {
+    // Alarms are times on the monotonic clock, but most stand for times of the cluster.
+    const hasJumped = Math.abs(this.wallMs - this.now - this.#wallOffsetMs) > IDLE_HEARTBEAT_MS;
+    this.#wallOffsetMs = this.wallMs - this.now;
+    if (hasJumped || Number.isFinite(this.dedupShareBytes)) this.#ticks.sweepAll();
+    this.#ticks.ringAlarms(this.now);
+    return this.#ticks.takeSwept(this.replicas.drivers);
+  }
+
+  #tickReplica(partition: number, isSwept: boolean): void {
+    const driver = this.replicas.drivers.get(partition);
+    driver?.tick(isSwept);
+    this.#pressure.update(partition, driver?.replica);
+    if (driver === undefined) return;
+    if (driver.isQuiescent) this.#ticks.setAlarm(partition, driver.alarmAt);
+    else this.#keepAwake(driver);
+  }
+
+  #keepAwake(driver: ReplicaDriver): void {
+    const { partition } = driver.replica;
+    if (this.#ticks.isCrowded && driver.maySkipTicks) this.#ticks.wakeSoon(partition);
+    else this.#ticks.wake(partition);
+  }
+
+  get isCrowded(): boolean {
+    return this.#ticks.isCrowded;
   }
 
   #updatePeers(): void {
@@ -256,19 +293,26 @@ export class NodeCore implements Host {
     for (const partition of this.replicas.byPartition.keys()) this.markDirty(partition);
   }
 
-  #driversOf(partitions: readonly number[]): ReplicaDriver[] {
-    const drivers: ReplicaDriver[] = [];
-    for (const partition of partitions) {
-      const driver = this.replicas.drivers.get(partition);
-      if (driver !== undefined) drivers.push(driver);
-    }
-    return drivers;
-  }
-
   /** Handles a new connection to the peer `node`. Messages sent to it earlier may have been lost. */
   onPeerConnected(node: string): void {
+    this.activityOf(node).markHeard(this.now);
     for (const { leader } of this.leaderships()) leader.onReconnected(node);
     this.clock.probe(node);
+  }
+
+  #onPong(node: string, pong: Ping): void {
+    const roundTripMs = this.condition.onPong(node, pong);
+    if (roundTripMs === null) return;
+    const activity = this.activityOf(node);
+    if (activity.markHeard(this.now))
+      for (const { leader } of this.leaderships()) leader.onNodeReturned(node);
+    activity.answeredAt = Math.max(activity.answeredAt, this.now - roundTripMs);
+  }
+
+  activityOf(node: string): PeerActivity {
+    const activity = this.#activities.get(node) ?? new PeerActivity();
+    this.#activities.set(node, activity);
+    return activity;
   }
 
   /**
@@ -276,6 +320,7 @@ export class NodeCore implements Host {
    */
   setPeerProtocol(node: string, protocol: number): void {
     this.protocols.set(node, protocol);
+    this.#ticks.sweepAll();
     this.clock.probe(node);
   }
 
@@ -283,7 +328,7 @@ export class NodeCore implements Host {
     this.condition.onReceived(node, payloadBytes(messages));
     for (const message of messages) {
       if (message.body === 'ping') this.condition.onPing(node, message.ping!);
-      else if (message.body === 'pong') this.condition.onPong(node, message.pong!);
+      else if (message.body === 'pong') this.#onPong(node, message.pong!);
       else if (message.body === 'clockProbe') this.clock.onProbe(node, message.clockProbe!);
       else if (message.body === 'clockReply') this.clock.onReply(node, message.clockReply!);
       else if (this.#admitted) this.#onReplicaMessage(node, message);
@@ -291,7 +336,7 @@ export class NodeCore implements Host {
   }
 
   /** Like `onPeerMessages`, for the records behind a cursor. */
-  onPeerRecords(node: string, records: PeerRecords): void {
+  onPeerRecords(node: string, records: PeerCursor): void {
     let entryBytes = 0;
     while (records.next()) {
       const { message } = records;
@@ -312,7 +357,7 @@ export class NodeCore implements Host {
   }
 
   relay(node: string, message: PeerMessage): void {
-    this.#effects.queueFor(node).add(message, message);
+    this.#effects.send(node, message);
   }
 
   /**
@@ -344,6 +389,8 @@ export class NodeCore implements Host {
       const change = { ...topology, full: false, records: changedRecords, protocolGate };
       this.#effects.topologyChanged = mergeChanges(this.#effects.topologyChanged, change);
     }
+    if (archives || protocolGate !== gateBefore || this.role.revision > (cached?.role?.revision ?? 0))
+      this.#ticks.sweepAll();
     if (nodes.length > 0) this.#updatePeers();
     if (this.#admitted) for (const record of changedRecords) this.replicas.onRecord(record);
     else if (this.isAdmittedBy(topology)) this.#admit();
@@ -426,6 +473,7 @@ export class NodeCore implements Host {
       this.#flushReplicas();
     }
     this.condition.endTurn(this);
+    this.confirmRounds.endTurn();
     const effects = this.#effects;
     this.#effects = this.#takenEffects;
     this.#effects.clear();
@@ -444,7 +492,7 @@ export class NodeCore implements Host {
         const driver = this.replicas.drivers.get(partition);
         if (driver === undefined) continue;
         driver.flush();
-        if (!this.#awake.has(partition) && !driver.isQuiescent) this.#awake.add(partition);
+        if (!this.#ticks.isAwake(partition) && !driver.isQuiescent) this.#keepAwake(driver);
         const report = driver.mayHaveReport ? driver.takeReport(this.now, this.replicas.drivers.size) : null;
         if (report !== null) this.#effects.reports.push(report);
       }
@@ -457,7 +505,7 @@ export class NodeCore implements Host {
    */
   get isQuiescent(): boolean {
     if (this.requests.size > 0 || this.isDraining || this.#checkpoints.isInProgress) return false;
-    return this.#awake.size === 0 && this.#clusterSnapshots.isIdle && !this.clock.isAwaited;
+    return this.#ticks.isIdle && this.#clusterSnapshots.isIdle && !this.clock.isAwaited;
   }
 
   defaultAck(keyspace: string): AckLevel {
@@ -559,7 +607,9 @@ export class NodeCore implements Host {
   }
 
   appendWal(record: WalAppend): number {
-    if (record.type === 'entries') this.appendedBytes += record.end - record.start;
+    const bytes = record.type === 'entries' ? record.end - record.start : 0;
+    this.appendedBytes += bytes;
+    if (bytes >= LARGE_APPEND_BYTES || record.type === 'drop') this.wake(record.partition);
     if (this.#lastLsn === this.durableLsn) this.condition.onDiskBusy();
     this.#effects.wal.push(record);
     this.#awaitingDurable.add(record.partition);
@@ -631,8 +681,9 @@ export class NodeCore implements Host {
     address.from = from;
     address.to = to.id;
     address.epoch = epoch;
-    if (to.node === this.options.nodeId) this.#localMessages.push(toPeerMessage(address, body));
-    else this.#effects.queueFor(to.node).add(address, body);
+    const message = toPeerMessage(address, body);
+    if (to.node === this.options.nodeId) this.#localMessages.push(message);
+    else this.#effects.send(to.node, message);
   }
 
   /**
@@ -646,6 +697,10 @@ export class NodeCore implements Host {
 
   sendSealReply(reply: SealReply): void {
     this.#effects.sealReplies.push(reply);
+  }
+
+  wake(partition: number): void {
+    this.#ticks.wake(partition);
   }
 
   markDirty(partition: number): void {
@@ -719,9 +774,9 @@ export class NodeCore implements Host {
 
   // ---------------------------------------------------------------- for ClientRequests
 
-  /** Makes a partition's replica receive the next timer tick, even if it is quiescent. */
-  wake(partition: number): void {
-    this.#awake.add(partition);
+  /** Gives a partition's replica one of the next few timer ticks, even if it rests. */
+  wakeSoon(partition: number): void {
+    this.#ticks.wakeSoon(partition);
   }
 
   sendReply(reply: ReplyEffect): void {

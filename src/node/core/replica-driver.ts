@@ -51,11 +51,12 @@ const REPORT_MS_PER_REPLICA = 5;
 const STORE_FLUSH_INTERVAL_MS = 100;
 /**
  * That interval is longer by this time while a partition has short-lived rows. A row that is deleted before its batch is
- * written costs the store no value, and the condition of that deletion needs no read.
+ * written costs the store no value, and the condition of that deletion needs no read. The same delay applies while
+ * the node's writes are spread over many replicas, whose batches would otherwise hold one or two values each.
  */
-const SHORT_LIVED_ROWS_DELAY_MS = 900;
+const STORE_FLUSH_DELAY_MS = 900;
 /** The entries that wait because of that delay may take this share of the replica's log cache. */
-const SHORT_LIVED_ROWS_CACHE_SHARE = 1 / 4;
+const DELAYED_CACHE_SHARE = 1 / 4;
 /** A follower decides at once when its committed entries take this much memory (`ReplicaLog.memoryBytesBetween`). */
 const DEFERRED_BYTES_MAX = 32 * 1024;
 
@@ -164,9 +165,17 @@ export class ReplicaDriver {
     // Deciding may have found damage.
     if (!this.replica.usable)
       return this.replica.redirect(handle, 'UNAVAILABLE', 'this replica is no longer available');
-    if (get.level === 'READ_STALE') this.follower.onStaleRead();
+    if (get.level === 'READ_STALE') this.#onStaleRead();
     if (get.level === 'READ_QUORUM') this.#quorumReads.read(handle, key);
     else this.#localReads.read(handle, key, get);
+  }
+
+  /** After the first stale read in a while, asks for heartbeats at once, because a resting replica's bound is old. */
+  #onStaleRead(): void {
+    const { freshness, host } = this.replica;
+    if (!freshness.recordStaleRead(host.now)) return;
+    if (this.leadership === null) this.follower.repeatReply();
+    else this.leadership.leader.renewFreshness();
   }
 
   /** Dispatches a message from another replica to the responsible component. The caller may reuse a record's message. */
@@ -245,18 +254,36 @@ export class ReplicaDriver {
   }
 
   /**
-   * True if the replica has no work to do within the next `IDLE_HEARTBEAT_MS`, so that the node can tick it
-   * at that slower interval. A wrong `true` only delays periodic work by one such interval; no guarantee
-   * depends on it.
+   * True if the replica has no work to do before `alarmAt`, so that it can rest (tick-schedule.ts). A wrong `true` only delays
+   * periodic work until the sweep; no guarantee depends on it.
    */
   get isQuiescent(): boolean {
-    const { log, machine, hasReads, snapshotBytes } = this.replica;
-    if (machine.appliedIndex < log.lastIndex || hasReads || snapshotBytes !== null) return false;
-    if (!this.#purge.isIdle) return false;
-    return this.#jump === null && this.scrubs.isIdle && (this.leadership?.isQuiescent ?? true);
+    const { log, machine, hasReads } = this.replica;
+    if (machine.appliedIndex < log.lastIndex || hasReads || this.#hasBackgroundWork) return false;
+    return this.leadership?.isQuiescent ?? true;
   }
 
-  tick(): void {
+  /** The time from which a quiescent replica needs a tick again, in monotonic ms, or Infinity. */
+  get alarmAt(): number {
+    return this.leadership?.alarmAt ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** True if ticks only send heartbeats, write batches and enforce deadlines, all of which may happen a little later. */
+  get maySkipTicks(): boolean {
+    const { log, machine, host } = this.replica;
+    if (machine.isWaiting || this.#hasBackgroundWork || !this.#localReads.isIdle) return false;
+    if (log.memoryBytesBetween(machine.appliedIndex, log.lastIndex) > host.logCacheBytes) return false;
+    return this.leadership?.maySkipTicks ?? true;
+  }
+
+  get #hasBackgroundWork(): boolean {
+    return (
+      this.replica.snapshotBytes !== null || !this.#purge.isIdle || this.#jump !== null || !this.scrubs.isIdle
+    );
+  }
+
+  /** Runs the periodic work. If `isSwept` is true, a leader sends its heartbeats even if it rests. */
+  tick(isSwept: boolean): void {
     const { replica } = this;
     const { now } = replica.host;
     replica.isReportDue = true;
@@ -265,7 +292,7 @@ export class ReplicaDriver {
     if (replica.usable && this.#isStoreFlushDue(now) && replica.machine.flush())
       this.#nextStoreFlushAt = now + STORE_FLUSH_INTERVAL_MS;
     if (replica.machine.isWaiting) replica.markDirty();
-    this.leadership?.tick(now);
+    this.leadership?.tick(now, isSwept);
     if (this.#keptWrites?.list === null) this.#keptWrites = null;
     this.#quorumReads.tick();
     this.#localReads.tick();
@@ -278,10 +305,10 @@ export class ReplicaDriver {
   #isStoreFlushDue(now: number): boolean {
     const overdueMs = now - this.#nextStoreFlushAt;
     const { host, log, machine } = this.replica;
-    if (overdueMs < 0 || overdueMs >= SHORT_LIVED_ROWS_DELAY_MS || !machine.hasShortLivedRows)
-      return overdueMs >= 0;
+    const mayDelay = machine.hasShortLivedRows || host.isCrowded;
+    if (overdueMs < 0 || overdueMs >= STORE_FLUSH_DELAY_MS || !mayDelay) return overdueMs >= 0;
     const waitingBytes = log.memoryBytesBetween(machine.appliedIndex, log.lastIndex);
-    return waitingBytes >= host.logCacheBytes * SHORT_LIVED_ROWS_CACHE_SHARE;
+    return waitingBytes >= host.logCacheBytes * DELAYED_CACHE_SHARE;
   }
 
   #hasPendingReads(): boolean {

@@ -15,8 +15,8 @@ import { sendAfter } from '../../wire/dial/index.ts';
 import type {
   EndSink,
   Peer,
+  PeerCursor,
   PeerPush,
-  PeerRecords,
   ReplicaReport,
   ReplyStream,
   RequestSink,
@@ -207,7 +207,7 @@ export class CoreRunner {
 
   /** Returns the handlers that feed what is received from `node` to the core. */
   receiveFrom(node: string): Pick<SubscribeHandlers, 'onMessages' | 'onRecords'> {
-    const onRecords = (core: NodeCore, records: PeerRecords): void => core.onPeerRecords(node, records);
+    const onRecords = (core: NodeCore, records: PeerCursor): void => core.onPeerRecords(node, records);
     return {
       onMessages: (messages) =>
         this.run((core) => {
@@ -311,7 +311,7 @@ export class CoreRunner {
   readonly #send = (effects: Effects): void => {
     const { peers } = effects;
     if (peers.length > 0) this.spans?.follower.onSent(peers);
-    for (const { node, messages, records } of peers) this.peers.get(node)?.push(messages, records);
+    for (const { node, messages } of peers) this.peers.get(node)?.push(messages);
     if (effects.replies.length + effects.receipts.length > 0)
       this.#replySender.send(effects, performance.now());
   };

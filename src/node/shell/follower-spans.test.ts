@@ -18,7 +18,7 @@ function setUp() {
   };
   const reply = (epoch: number, matchIndex: number, success = true) =>
     spans.onSent([
-      { toMessages: () => [{ partition: 0, epoch, appendReply: { success, matchIndex } } as PeerMessage] },
+      { messages: [{ partition: 0, epoch, appendReply: { success, matchIndex } } as PeerMessage] },
     ]);
   return { recorded, receive, reply };
 }

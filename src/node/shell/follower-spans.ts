@@ -41,9 +41,9 @@ export class FollowerSpans {
   }
 
   /** Records the spans of the entries that these outgoing messages acknowledge. */
-  onSent(peers: readonly { toMessages(): PeerMessage[] }[]): void {
+  onSent(peers: readonly { readonly messages: readonly PeerMessage[] }[]): void {
     if (this.#pending.size === 0) return;
-    for (const message of peers.flatMap((queue) => queue.toMessages())) {
+    for (const message of peers.flatMap(({ messages }) => messages)) {
       const { partition, epoch, appendReply } = message;
       const pending = appendReply?.success ? this.#pending.get(partition) : undefined;
       if (pending === undefined || pending.epoch > epoch) continue;

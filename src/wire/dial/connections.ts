@@ -23,6 +23,7 @@ import {
   CREDIT_BYTES,
   type Credit,
   checkWelcome,
+  createPeerCursor,
   deliverPlainReplies,
   type EndHandler,
   type Failure,
@@ -32,7 +33,7 @@ import {
   type NodeMessage,
   type NodePart,
   type OpenOptions,
-  PeerRecords,
+  type PeerCursor,
   PlainReplies,
   PlainRequests,
   PUSH_SEND_BYTES_MAX,
@@ -400,7 +401,8 @@ class RequestConnection extends Connection<RequestItem> implements RequestStream
 /** The caller's end of Replication.Subscribe. */
 class PeerConnection extends Connection {
   readonly #handlers: SubscribeHandlers;
-  readonly #records = new PeerRecords();
+  /** Null until the handshake has shown the protocol. */
+  #records: PeerCursor | null = null;
 
   constructor(
     credentials: Credentials | null,
@@ -411,13 +413,15 @@ class PeerConnection extends Connection {
   ) {
     super(credentials, address, hello, handlers, options);
     this.#handlers = handlers;
-    this.openServerStream('subscribe', ({ messages }) => {
+    this.openServerStream('subscribe', ({ welcome, messages }) => {
+      if (welcome) this.#records ??= createPeerCursor(welcome.protocol);
       if (messages.length > 0) handlers.onMessages(messages);
     });
   }
 
   protected override onRecords(bytes: Buffer, start: number, end: number): void {
-    if (!this.carriesRecords) return this.refuse('peer records that the handshake did not allow');
+    if (!this.carriesRecords || this.#records === null)
+      return this.refuse('peer records that the handshake did not allow');
     try {
       this.#records.open(bytes, start, end);
     } catch (cause) {

@@ -1,15 +1,3 @@
-/**
- * The transport-independent interface of the wire layer: the connections that a process opens (`Connector`)
- * and the services that it provides (`Services`). It has a network implementation in dial/ and server/, and
- * an in-memory one for tests.
- * An array that is passed as an argument belongs to the callee afterwards. Decoded bytes share the buffer of
- * the received message, so copy any that you keep.
- * INVARIANT: the wire layer never calls a handler synchronously from within a call into the wire layer. Every
- * handler call is a separate event.
- * INVARIANT: after a handler that announces a stream (`onWelcome`, `onStream` and the like), exactly one
- * `onEnd` follows, whichever side ended the stream, and no handler is called after it.
- */
-import type { ByteBuffer } from '../../common/byte-buffer.ts';
 import type { RingkeepError } from '../../common/errors.ts';
 import type { RouterRecord, Topology } from '../../common/topology.ts';
 import type { AdminCaller, AdminHandlerFor } from './admin-calls.ts';
@@ -25,7 +13,7 @@ import type {
   Request,
   Welcome,
 } from './messages.ts';
-import type { PeerRecords } from './peer-records.ts';
+import type { PeerCursor } from './peer-records.ts';
 import type { PlainReplies } from './plain-replies.ts';
 import type { PlainRequests } from './plain-requests.ts';
 
@@ -187,7 +175,7 @@ export interface SubscribeHandlers extends EndHandler {
    * Receives messages that arrived as records. The cursor is valid only during the call. If the handler is absent, they are
    * converted and passed to `onMessages`.
    */
-  onRecords?(records: PeerRecords): void;
+  onRecords?(records: PeerCursor): void;
 }
 
 /** A connection that only receives. */
@@ -412,11 +400,10 @@ export interface ControlHandler {
 
 export interface PeerPush extends StreamHandle {
   /**
-   * Sends the peer records (peer-records.ts), which are copied before the call returns, and then the messages: either all
-   * of them or none. If the subscriber cannot receive records, the stream converts them.
+   * Sends the messages of a turn: either all of them or none. The usual ones travel as records (peer-encoder.ts).
    * @returns false if the byte limit is reached or the stream has ended
    */
-  push(messages: PeerMessage[], records?: Pick<ByteBuffer, 'bytes' | 'length'>): boolean;
+  push(messages: readonly PeerMessage[]): boolean;
 }
 export interface ReplicationHandler {
   /** @throws RingkeepError to refuse the subscriber */

@@ -13,7 +13,15 @@ export * from './keyspace-cursor.ts';
 export * from './messages.ts';
 export * from './operations.ts';
 export * from './packed-rows.ts';
-export * from './peer-records.ts';
+export * from './peer-encoder.ts';
+export {
+  emptyAppend,
+  emptyAppendReply,
+  type PeerAddress,
+  type PeerBody,
+  type PeerCursor,
+  toPeerMessage,
+} from './peer-records.ts';
 export * from './plain-delivery.ts';
 export * from './plain-items.ts';
 export * from './plain-replies.ts';

@@ -13,7 +13,7 @@ const REPLY: PeerMessage = { ...ADDRESS, body: 'appendReply', appendReply: empty
 
 function write(...messages: PeerMessage[]): Buffer {
   const out = new ByteBuffer();
-  for (const message of messages) expect(writePeerRecord(out, message, message)).toBe(true);
+  for (const message of messages) expect(writePeerRecord(out, message)).toBe(true);
   return out.bytes.subarray(0, out.length);
 }
 
@@ -51,7 +51,7 @@ describe('peer records', () => {
     ['another body', { ...ADDRESS, body: 'ping', ping: { boot: 1, sentAt: 1, probeDisk: false } }],
   ])('leave a message with %s to protobuf', (_, message) => {
     const out = new ByteBuffer();
-    expect([writePeerRecord(out, message, message), out.length]).toEqual([false, 0]);
+    expect([writePeerRecord(out, message), out.length]).toEqual([false, 0]);
   });
 
   it('are refused if they end within a record', () => {

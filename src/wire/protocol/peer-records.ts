@@ -1,7 +1,7 @@
 /**
- * Reads and writes *peer records*: a fixed layout for the four messages that replicas exchange all the time. An append
- * that carries voter sets or trace contexts, and every other message, is an ordinary `PeerMessage`. Integers are
- * little-endian.
+ * Reads and writes *peer records*, protocol 8's fixed layout for the four messages that replicas exchange all the time.
+ * turn-records.ts has the same kinds and flags. An append that carries voter sets or trace contexts, and every other message,
+ * is an ordinary `PeerMessage`. Integers are little-endian.
  *
  *   offset  bytes
  *   0       4      length of the record
@@ -34,12 +34,13 @@ export type PeerAddress = Pick<PeerMessage, 'partition' | 'from' | 'to' | 'epoch
 /** A peer message without its address. */
 export type PeerBody = Omit<PeerMessage, keyof PeerAddress>;
 
-const APPEND = 0;
-const APPEND_REPLY = 1;
-const CONFIRM = 2;
+/** The kinds of records. */
+export const APPEND = 0;
+export const APPEND_REPLY = 1;
+export const CONFIRM = 2;
 const CONFIRM_REPLY = 3;
 /** The body, the size of the fixed part and the highest flags of each kind. */
-const KINDS = [
+export const KINDS = [
   { body: 'append', fixedBytes: 90, flagsMax: 0 },
   { body: 'appendReply', fixedBytes: 74, flagsMax: 31 },
   { body: 'confirm', fixedBytes: 34, flagsMax: 0 },
@@ -109,42 +110,53 @@ export function toPeerMessage({ partition, from, to, epoch }: PeerAddress, body:
 
 // ---------------------------------------------------------------- writing
 
-/** Adds a message to `out` as a record. Returns false, and adds nothing, if a record cannot express it. */
-export function writePeerRecord(out: ByteBuffer, address: PeerAddress, body: PeerBody): boolean {
-  switch (body.body) {
-    case 'append':
-      return writeAppend(out, address, body.append!);
+/** Returns the kind of record that can express a message's body, or -1. */
+export function kindOf(message: PeerMessage): number {
+  if (message.relayed === true) return -1;
+  switch (message.body) {
+    case 'append': {
+      const { entries, voters, previousVoters, traces = NONE } = message.append!;
+      return entries.length + voters.length + previousVoters.length + traces.length > 0 ? -1 : APPEND;
+    }
     case 'appendReply':
-      return writeAppendReply(out, address, body.appendReply!);
-    case 'confirm': {
-      const { round, commitIndex } = body.confirm!;
-      return writePair(out, begin(out, address, CONFIRM, 0, NO_BYTES), round, commitIndex);
-    }
-    case 'confirmReply': {
-      const { round, promiseEpoch, granted } = body.confirmReply!;
-      return writePair(
-        out,
-        begin(out, address, CONFIRM_REPLY, Number(granted), NO_BYTES),
-        round,
-        promiseEpoch,
-      );
-    }
+      return APPEND_REPLY;
+    case 'confirm':
+      return CONFIRM;
+    case 'confirmReply':
+      return CONFIRM_REPLY;
     default:
-      return false;
+      return -1;
   }
 }
 
+/** Returns the flags of a message's record. */
+export function flagsOf({ body, appendReply, confirmReply }: PeerMessage): number {
+  if (body !== 'appendReply') return body === 'confirmReply' ? Number(confirmReply!.granted) : 0;
+  const { success, diskFull, readsStale, diskState = 'DISK_UNREPORTED' } = appendReply!;
+  return (
+    (success ? 1 : 0) | (diskFull ? 2 : 0) | (readsStale ? 4 : 0) | (DISK_STATES.indexOf(diskState) << 3)
+  );
+}
+
+/** Adds a message to `out` as a record. Returns false, and adds nothing, if a record cannot express it. */
+export function writePeerRecord(out: ByteBuffer, message: PeerMessage): boolean {
+  const kind = kindOf(message);
+  const at = kind < 0 ? -1 : begin(out, message, kind);
+  if (at < 0) return false;
+  const { append, appendReply, confirm, confirmReply } = message;
+  if (kind === APPEND) writeAppend(out.bytes, at, append!);
+  else if (kind === APPEND_REPLY) writeAppendReply(out.bytes, at, appendReply!);
+  else if (kind === CONFIRM) writePair(out.bytes, at, confirm!.round, confirm!.commitIndex);
+  else writePair(out.bytes, at, confirmReply!.round, confirmReply!.promiseEpoch);
+  return true;
+}
+
 /** Writes all of a record but its numbers, and returns their offset. Returns -1 if the address does not fit a record. */
-function begin(
-  out: ByteBuffer,
-  address: PeerAddress,
-  kind: number,
-  flags: number,
-  entries: Uint8Array,
-): number {
-  const { partition, from, to } = address;
+function begin(out: ByteBuffer, message: PeerMessage, kind: number): number {
+  const { partition, from, to } = message;
   if (partition >= PARTITIONS_MAX || from.length > ID_BYTES_MAX || to.length > ID_BYTES_MAX) return -1;
   const { fixedBytes } = KINDS[kind]!;
+  const entries = message.append?.packedEntries ?? NO_BYTES;
   const length = fixedBytes + from.length + to.length + entries.length;
   const start = out.extend(length);
   const { bytes } = out;
@@ -154,10 +166,10 @@ function begin(
     return -1;
   }
   writeU32(bytes, start, length);
-  writeU32(bytes, start + 4, kind | (flags << 8) | (partition << 16));
+  writeU32(bytes, start + 4, kind | (flagsOf(message) << 8) | (partition << 16));
   bytes[start + 8] = from.length;
   bytes[start + 9] = to.length;
-  writeU64(bytes, start + EPOCH_AT, address.epoch);
+  writeU64(bytes, start + EPOCH_AT, message.epoch);
   if (entries.length > 0) bytes.set(entries, start + length - entries.length);
   return start + NUMBERS_AT;
 }
@@ -173,12 +185,7 @@ function writeAscii(bytes: Buffer, at: number, text: string): boolean {
   return bits < 0x80;
 }
 
-function writeAppend(out: ByteBuffer, address: PeerAddress, append: Append): boolean {
-  const { entries, voters, previousVoters, traces = NONE } = append;
-  if (entries.length + voters.length + previousVoters.length + traces.length > 0) return false;
-  const at = begin(out, address, APPEND, 0, append.packedEntries ?? NO_BYTES);
-  if (at < 0) return false;
-  const { bytes } = out;
+function writeAppend(bytes: Buffer, at: number, append: Append): void {
   writeU64(bytes, at, append.configuration);
   writeU64(bytes, at + 8, append.prevIndex);
   writeU64(bytes, at + 16, append.prevEpoch);
@@ -188,15 +195,9 @@ function writeAppend(out: ByteBuffer, address: PeerAddress, append: Append): boo
   writeU64(bytes, at + 48, append.echoBoot);
   writeU64(bytes, at + 56, append.archivedIndex ?? 0);
   writeU64(bytes, at + 64, append.reserveIndex ?? 0);
-  return true;
 }
 
-function writeAppendReply(out: ByteBuffer, address: PeerAddress, reply: AppendReply): boolean {
-  const diskState = DISK_STATES.indexOf(reply.diskState ?? 'DISK_UNREPORTED');
-  const flags = (reply.success ? 1 : 0) | (reply.diskFull ? 2 : 0) | (reply.readsStale ? 4 : 0);
-  const at = begin(out, address, APPEND_REPLY, flags | (diskState << 3), NO_BYTES);
-  if (at < 0) return false;
-  const { bytes } = out;
+function writeAppendReply(bytes: Buffer, at: number, reply: AppendReply): void {
   writeU64(bytes, at, reply.matchIndex);
   writeU64(bytes, at + 8, reply.promiseEpoch);
   writeU64(bytes, at + 16, reply.hintIndex);
@@ -204,19 +205,17 @@ function writeAppendReply(out: ByteBuffer, address: PeerAddress, reply: AppendRe
   writeU64(bytes, at + 32, reply.appliedIndex);
   writeU64(bytes, at + 40, reply.clock);
   writeU64(bytes, at + 48, reply.boot);
-  return true;
 }
 
-function writePair({ bytes }: ByteBuffer, at: number, first: number, second: number): boolean {
-  if (at < 0) return false;
+function writePair(bytes: Buffer, at: number, first: number, second: number): void {
   writeU64(bytes, at, first);
   writeU64(bytes, at + 8, second);
-  return true;
 }
 
 // ---------------------------------------------------------------- reading
 
-function malformed(): RingkeepError {
+/** Returns the error for bytes that are not a valid record. */
+export function malformedPeerRecord(): RingkeepError {
   return new RingkeepError('INVALID_ARGUMENT', 'malformed message: a peer record does not follow its layout');
 }
 
@@ -234,12 +233,26 @@ function readAscii(bytes: Buffer, at: number, length: number, likely: string): s
   return bytes.toString('latin1', at, at + length);
 }
 
-/** A reusable cursor over consecutive peer records. One cursor for each peer finds the replica ids without decoding them. */
-export class PeerRecords {
+/** A reusable cursor over the records of one replication stream. */
+export interface PeerCursor {
   /**
-   * The current record. `next` overwrites this object and its body, so keep only their fields. The memory of an append's
+   * The current message. `next` overwrites this object and its body, so keep only their fields. The memory of an append's
    * entries belongs to the receiver, and is never overwritten.
    */
+  readonly message: PeerMessage;
+  /**
+   * Places the cursor before the first of the records in `[start, end)`, after it has checked all of them.
+   * @throws RingkeepError INVALID_ARGUMENT if one is malformed
+   */
+  open(bytes: Buffer, start: number, end: number): this;
+  /** Moves to the next message. Returns false if there is none. Call it until then, even if the messages are not wanted. */
+  next(): boolean;
+  /** Converts the remaining records into messages that may be kept. */
+  toMessages(): PeerMessage[];
+}
+
+/** The message of a cursor, with one body of each kind. */
+export class ReusedMessage {
   readonly message: PeerMessage = {
     partition: 0,
     from: '',
@@ -251,10 +264,32 @@ export class PeerRecords {
     confirm: null,
     confirmReply: null,
   };
-  readonly #append = emptyAppend();
-  readonly #appendReply = emptyAppendReply();
-  readonly #confirm: Confirm = { round: 0, commitIndex: 0 };
-  readonly #confirmReply: ConfirmReply = { round: 0, granted: false, promiseEpoch: 0 };
+  readonly append = emptyAppend();
+  readonly appendReply = emptyAppendReply();
+  readonly confirm: Confirm = { round: 0, commitIndex: 0 };
+  readonly confirmReply: ConfirmReply = { round: 0, granted: false, promiseEpoch: 0 };
+
+  /** Gives the message the body of a kind, and sets the fields that a record's flags hold. */
+  select(kind: number, flags: number): void {
+    const { message, appendReply } = this;
+    message.body = KINDS[kind]!.body;
+    message.append = kind === APPEND ? this.append : null;
+    message.appendReply = kind === APPEND_REPLY ? appendReply : null;
+    message.confirm = kind === CONFIRM ? this.confirm : null;
+    message.confirmReply = kind === CONFIRM_REPLY ? this.confirmReply : null;
+    this.confirmReply.granted = flags === 1;
+    if (kind !== APPEND_REPLY) return;
+    appendReply.success = (flags & 1) !== 0;
+    appendReply.diskFull = (flags & 2) !== 0;
+    appendReply.readsStale = (flags & 4) !== 0;
+    appendReply.diskState = DISK_STATES[flags >> 3]!;
+  }
+}
+
+/** The cursor for peer records. It finds the replica ids without decoding them. */
+export class PeerRecords implements PeerCursor {
+  readonly #reused = new ReusedMessage();
+  readonly message = this.#reused.message;
   /** The replica ids in the last record of each partition. */
   readonly #ids = new Map<number, { from: string; to: string }>();
   #bytes = NO_RECORDS;
@@ -263,10 +298,6 @@ export class PeerRecords {
   /** True once `#bytes` is the cursor's own copy. */
   #ownsBytes = false;
 
-  /**
-   * Places the cursor before the first of the records in `[start, end)`, after it has checked all of them.
-   * @throws RingkeepError INVALID_ARGUMENT if one is malformed
-   */
   open(bytes: Buffer, start: number, end: number): this {
     for (let at = start; at < end; ) at = checkRecord(bytes, at, end);
     this.#bytes = bytes;
@@ -276,30 +307,26 @@ export class PeerRecords {
     return this;
   }
 
-  /** Moves to the next record. Returns false if there is none. */
   next(): boolean {
-    const { message } = this;
     const bytes = this.#bytes;
     const start = this.#at;
     if (start === this.#limit) {
       this.#bytes = NO_RECORDS;
-      this.#append.packedEntries = NO_BYTES;
+      this.#reused.append.packedEntries = NO_BYTES;
       return false;
     }
     const kind = bytes[start + 4]!;
-    const flags = bytes[start + 5]!;
     const at = start + NUMBERS_AT;
     this.#at = start + readU32(bytes, start);
     const entriesAt = this.#readAddress(bytes, start, start + KINDS[kind]!.fixedBytes);
-    message.body = KINDS[kind]!.body;
-    message.append = kind === APPEND ? this.#readAppend(bytes, at, entriesAt) : null;
-    message.appendReply = kind === APPEND_REPLY ? this.#readAppendReply(bytes, at, flags) : null;
-    message.confirm = kind === CONFIRM ? this.#readConfirm(bytes, at) : null;
-    message.confirmReply = kind === CONFIRM_REPLY ? this.#readConfirmReply(bytes, at, flags) : null;
+    this.#reused.select(kind, bytes[start + 5]!);
+    if (kind === APPEND) this.#readAppend(bytes, at, entriesAt);
+    else if (kind === APPEND_REPLY) this.#readAppendReply(bytes, at);
+    else if (kind === CONFIRM) this.#readConfirm(bytes, at);
+    else this.#readConfirmReply(bytes, at);
     return true;
   }
 
-  /** Converts the remaining records into messages that may be kept. */
   toMessages(): PeerMessage[] {
     const messages: PeerMessage[] = [];
     while (this.next()) messages.push(toPeerMessage(this.message, this.message));
@@ -325,8 +352,8 @@ export class PeerRecords {
     return toAt + ids.to.length;
   }
 
-  #readAppend(bytes: Buffer, at: number, entriesAt: number): Append {
-    const append = this.#append;
+  #readAppend(bytes: Buffer, at: number, entriesAt: number): void {
+    const append = this.#reused.append;
     append.configuration = readU64(bytes, at);
     append.prevIndex = readU64(bytes, at + 8);
     append.prevEpoch = readU64(bytes, at + 16);
@@ -337,7 +364,6 @@ export class PeerRecords {
     append.archivedIndex = readU64(bytes, at + 56);
     append.reserveIndex = readU64(bytes, at + 64);
     append.packedEntries = entriesAt === this.#at ? NO_BYTES : this.#takeEntries(entriesAt);
-    return append;
   }
 
   /** Returns the current record's entries. The first call copies all that remains, so that later appends need no copy. */
@@ -352,12 +378,8 @@ export class PeerRecords {
     return this.#at === this.#limit ? copy : copy.subarray(0, this.#at);
   }
 
-  #readAppendReply(bytes: Buffer, at: number, flags: number): AppendReply {
-    const reply = this.#appendReply;
-    reply.success = (flags & 1) !== 0;
-    reply.diskFull = (flags & 2) !== 0;
-    reply.readsStale = (flags & 4) !== 0;
-    reply.diskState = DISK_STATES[flags >> 3]!;
+  #readAppendReply(bytes: Buffer, at: number): void {
+    const reply = this.#reused.appendReply;
     reply.matchIndex = readU64(bytes, at);
     reply.promiseEpoch = readU64(bytes, at + 8);
     reply.hintIndex = readU64(bytes, at + 16);
@@ -365,34 +387,31 @@ export class PeerRecords {
     reply.appliedIndex = readU64(bytes, at + 32);
     reply.clock = readU64(bytes, at + 40);
     reply.boot = readU64(bytes, at + 48);
-    return reply;
   }
 
-  #readConfirm(bytes: Buffer, at: number): Confirm {
-    this.#confirm.round = readU64(bytes, at);
-    this.#confirm.commitIndex = readU64(bytes, at + 8);
-    return this.#confirm;
+  #readConfirm(bytes: Buffer, at: number): void {
+    this.#reused.confirm.round = readU64(bytes, at);
+    this.#reused.confirm.commitIndex = readU64(bytes, at + 8);
   }
 
-  #readConfirmReply(bytes: Buffer, at: number, flags: number): ConfirmReply {
-    this.#confirmReply.granted = flags === 1;
-    this.#confirmReply.round = readU64(bytes, at);
-    this.#confirmReply.promiseEpoch = readU64(bytes, at + 8);
-    return this.#confirmReply;
+  #readConfirmReply(bytes: Buffer, at: number): void {
+    this.#reused.confirmReply.round = readU64(bytes, at);
+    this.#reused.confirmReply.promiseEpoch = readU64(bytes, at + 8);
   }
 }
 
 /** Returns the end of the record that begins at `start`. Throws if it is malformed or ends after `limit`. */
 function checkRecord(bytes: Buffer, start: number, limit: number): number {
   const kind = start + NUMBERS_AT <= limit ? KINDS[bytes[start + 4]!] : undefined;
-  if (kind === undefined) throw malformed();
+  if (kind === undefined) throw malformedPeerRecord();
   const end = start + readU32(bytes, start);
   const numbersEnd = start + kind.fixedBytes;
   const idsEnd = numbersEnd + bytes[start + 8]! + bytes[start + 9]!;
-  if (end > limit || end < idsEnd || (end > idsEnd && kind.body !== 'append')) throw malformed();
-  if (bytes[start + 5]! > kind.flagsMax || partitionAt(bytes, start) >= PARTITIONS_MAX) throw malformed();
+  if (end > limit || end < idsEnd || (end > idsEnd && kind.body !== 'append')) throw malformedPeerRecord();
+  if (bytes[start + 5]! > kind.flagsMax || partitionAt(bytes, start) >= PARTITIONS_MAX)
+    throw malformedPeerRecord();
   // Numbers are below 2^53.
   for (let at = start + EPOCH_AT; at < numbersEnd; at += 8)
-    if (bytes[at + 7] !== 0 || bytes[at + 6]! > 0x1f) throw malformed();
+    if (bytes[at + 7] !== 0 || bytes[at + 6]! > 0x1f) throw malformedPeerRecord();
   return end;
 }

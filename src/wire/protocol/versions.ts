@@ -57,6 +57,8 @@
  *         Also Register.encrypted, Register.allow_unencrypted, NodeRecord.encryption and SetAckRequest.is_copy,
  *         which earlier versions ignore
  *         Also LinkReport.relation, LinkReport.is_source_read_only and RaiseVersionsReply.gap, which they ignore too
+ *         Also turn records (turn-records.ts) instead of peer records; and resting leaders, which send no heartbeats to
+ *         followers of this version
  *         Also ClusterRole.is_draining, which the controller stores only from then on
  *         Also Request.low_priority, which clients send only under this version, and earlier versions ignore
  *

@@ -1,7 +1,6 @@
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { IDENTITY, listen } from '../../../test/support/fixtures/wire.ts';
 import { eventually } from '../../../test/support/wait.ts';
-import { ByteBuffer } from '../../common/byte-buffer.ts';
 import type { RingkeepError } from '../../common/errors.ts';
 import { packEntries, unpackEntries } from '../../common/packed-entries.ts';
 import type { Topology } from '../../common/topology.ts';
@@ -22,7 +21,8 @@ import type {
   ReplicaReport,
   Welcome,
 } from '../protocol/messages.ts';
-import { emptyAppend, writePeerRecord } from '../protocol/peer-records.ts';
+import { PeerEncoder } from '../protocol/peer-encoder.ts';
+import { emptyAppend } from '../protocol/peer-records.ts';
 import type { WireServer } from './server.ts';
 
 const cleanups: (() => unknown)[] = [];
@@ -394,26 +394,29 @@ describe('Subscribe', () => {
     return { push: pushes[0]!, got, errors };
   }
 
-  function writeAppendRecord(records: ByteBuffer, partition: number): void {
+  function packedAppend(partition: number): PeerMessage {
     const packedEntries = packEntries([Buffer.alloc(3_000, partition)]);
-    const address = { partition, from: 'r1', to: 'r2', epoch: 4 };
-    writePeerRecord(records, address, { body: 'append', append: { ...emptyAppend(), packedEntries } });
+    return {
+      partition,
+      from: 'r1',
+      to: 'r2',
+      epoch: 4,
+      body: 'append',
+      append: { ...emptyAppend(), packedEntries },
+    };
   }
 
   it.each([
+    [9, 'record'],
     [8, 'record'],
     [7, 'message'],
     [4, 'message'],
   ])('gives a subscriber of version %i each record as a %s, in order and intact', async (protocol, form) => {
     const { push, got } = await subscribed(protocol);
-    const records = new ByteBuffer();
     // Together the records exceed the subscriber's read buffer, so later ones overwrite earlier ones there.
     const partitions = Array.from({ length: 200 }, (_, at) => at);
-    for (let at = 0; at < partitions.length; at += 2) {
-      records.clear();
-      writeAppendRecord(records, at);
-      expect(push.push([append(at + 1, Buffer.alloc(3_000, at + 1))], records)).toBe(true);
-    }
+    for (let at = 0; at < partitions.length; at += 2)
+      expect(push.push([packedAppend(at), append(at + 1, Buffer.alloc(3_000, at + 1))])).toBe(true);
     await eventually('all of them', () => got.length === partitions.length);
     const seen = got.map(([arrivedAs, { partition, append }]) => {
       const [entry] = arrivedAs === 'record' ? unpackEntries(append!.packedEntries!) : append!.entries;
@@ -422,15 +425,24 @@ describe('Subscribe', () => {
     expect(seen).toEqual(partitions.map((at) => [at % 2 === 0 ? form : 'message', at, true]));
   });
 
-  it('ends at a malformed record, and delivers nothing of its frame', async () => {
-    const { push, got, errors } = await subscribed(8);
-    const records = new ByteBuffer();
-    writeAppendRecord(records, 1);
-    records.append(Buffer.alloc(40, 9));
-    push.push([], records);
-    await eventually('the end', () => errors.length === 1);
-    expect([errors[0]!.message, got]).toEqual([expect.stringContaining('a malformed peer record'), []]);
-  });
+  it.each([8, 9])(
+    'ends at a malformed record of version %i, and delivers nothing of its frame',
+    async (protocol) => {
+      const { push, got, errors } = await subscribed(protocol);
+      const { encode } = PeerEncoder.prototype;
+      vi.spyOn(PeerEncoder.prototype, 'encode').mockImplementationOnce(function (
+        this: PeerEncoder,
+        messages,
+      ) {
+        const remaining = encode.call(this, messages);
+        this.records.append(Buffer.alloc(40, 9));
+        return remaining;
+      });
+      push.push([packedAppend(1)]);
+      await eventually('the end', () => errors.length === 1);
+      expect([errors[0]!.message, got]).toEqual([expect.stringContaining('a malformed peer record'), []]);
+    },
+  );
 
   it('coalesces pushed messages, and refuses a whole push beyond its bound', async () => {
     const pushes: PeerPush[] = [];

@@ -21,9 +21,9 @@ import {
   type NodeMessage,
   type Peer,
   type PeerBatch,
+  PeerEncoder,
   type PeerMessage,
   type PeerPush,
-  PeerRecords,
   type ReplicationHandler,
   type StreamHandle,
   sizeOfControllerPart,
@@ -59,21 +59,17 @@ export function serveSubscribe(
     const isOlder = peer.protocol < PROTOCOL_MAX;
     const { outbox } = stream;
     if (peer.protocol >= PLAIN_PROTOCOL && !logsMessages) outbox.recordWriter = call.recordWriter ?? null;
-    const cursor = new PeerRecords();
-    const queue = (messages: readonly PeerMessage[]): void => {
-      for (const message of messages) {
+    const encoder = outbox.recordWriter === null ? null : new PeerEncoder(peer.protocol);
+    const push: PeerPush['push'] = (messages) => {
+      // The byte limit is checked once per call, so that either all messages are queued or none.
+      if (stream.ended || stream.bufferedBytes > context.limits.peerBytesMax) return false;
+      const remaining = encoder?.encode(messages) ?? messages;
+      if (encoder !== null && encoder.records.length > 0)
+        outbox.pushRecords(encoder.records.bytes, 0, encoder.records.length);
+      for (const message of remaining) {
         const downgraded = isOlder ? downgradeMessage(peer.protocol, message) : message;
         if (downgraded !== null) outbox.push(downgraded);
       }
-    };
-    const push: PeerPush['push'] = (messages, records) => {
-      // The byte limit is checked once per call, so that either all messages are queued or none.
-      if (stream.ended || stream.bufferedBytes > context.limits.peerBytesMax) return false;
-      if (records !== undefined && records.length > 0) {
-        if (outbox.recordWriter !== null) outbox.pushRecords(records.bytes, 0, records.length);
-        else queue(cursor.open(records.bytes, 0, records.length).toMessages());
-      }
-      queue(messages);
       return true;
     };
     return handler.onSubscribe(peer, Object.assign(stream, { push }));

@@ -5,9 +5,10 @@
  */
 import { NO_BYTES } from '../../../src/common/bytes.ts';
 import { unpackEntries } from '../../../src/common/packed-entries.ts';
-import { PLAIN_PROTOCOL } from '../../../src/common/protocol-versions.ts';
-import { PeerQueue } from '../../../src/node/core/host/peer-queue.ts';
+import { PLAIN_PROTOCOL, TURN_PROTOCOL } from '../../../src/common/protocol-versions.ts';
 import type { PeerMessage } from '../../../src/wire/protocol/messages.ts';
+import { createPeerCursor, PeerEncoder } from '../../../src/wire/protocol/peer-encoder.ts';
+import type { PeerCursor } from '../../../src/wire/protocol/peer-records.ts';
 import { sizeOfPeerMessage } from '../../../src/wire/protocol/sizes.ts';
 import { downgradeMessage } from '../../../src/wire/protocol/versions.ts';
 import type { Connection, Network } from '../network.ts';
@@ -15,6 +16,8 @@ import type { Connection, Network } from '../network.ts';
 /** What a link delivers at once: peer records, and then messages. */
 export interface PeerPacket {
   readonly records: Uint8Array;
+  /** The receiver's cursor for the stream that carries the records. */
+  readonly cursor: PeerCursor;
   readonly messages: readonly PeerMessage[];
 }
 
@@ -36,12 +39,24 @@ interface Link {
   dialing: boolean;
 }
 
+/** The two ends of a stream of records. */
+interface Codec {
+  readonly protocol: number;
+  readonly encoder: PeerEncoder;
+  readonly cursor: PeerCursor;
+}
+
+function createCodec({ from, to }: Link): Codec {
+  const protocol = Math.min(from.protocol, to.protocol);
+  return { protocol, encoder: new PeerEncoder(protocol), cursor: createPeerCursor(protocol) };
+}
+
 /** All links of a cluster. */
 export class PeerLinks {
   private readonly network: Network;
   private readonly links = new Map<string, Link>();
   private readonly ends: PeerEnd[] = [];
-  private readonly datagram = new PeerQueue('');
+  private readonly codecs = new WeakMap<object, Codec>();
 
   constructor(network: Network) {
     this.network = network;
@@ -70,38 +85,36 @@ export class PeerLinks {
     }
   }
 
-  /** Sends the content of a queue, which equals `messages`. It is lost while the link is down. */
-  send(from: string, queue: PeerQueue, messages: readonly PeerMessage[]): void {
-    const to = queue.node;
+  /** Sends the messages of a turn. They are lost while the link is down. */
+  send(from: string, to: string, messages: readonly PeerMessage[]): void {
     const link = this.links.get(`${from}>${to}`);
     if (link === undefined) return;
     if (!this.network.profile.datagrams) {
       const sized = this.network.isLimited(from, to) ? messages : [];
       link.connection?.sendRight(
-        this.pack(link, queue),
+        this.pack(this.codecs.get(link.connection)!, messages),
         sized.reduce((bytes, message) => bytes + sizeOfPeerMessage(message), 0),
       );
       return;
     }
     for (const message of messages) {
       this.network.datagram(from, to, () => {
-        if (!link.to.running) return;
-        this.datagram.clear();
-        this.datagram.add(message, message);
-        link.to.peerMessages(from, this.pack(link, this.datagram));
+        if (link.to.running) link.to.peerMessages(from, this.pack(createCodec(link), [message]));
       });
     }
   }
 
-  /** Copies a queue. If either end is old, it gets neither records nor packed entries, as on a real stream. */
-  private pack({ from, to }: Link, queue: PeerQueue): PeerPacket {
-    const { bytes, length } = queue.records;
-    if (Math.min(from.protocol, to.protocol) >= PLAIN_PROTOCOL) {
-      if (length > 0) this.network.world.count('packets with peer records');
-      return { records: Buffer.from(bytes.subarray(0, length)), messages: queue.messages.map(copyMessage) };
+  /** Copies messages. If either end is old, it gets neither records nor packed entries, as on a real stream. */
+  private pack({ protocol, encoder, cursor }: Codec, sent: readonly PeerMessage[]): PeerPacket {
+    if (protocol < PLAIN_PROTOCOL) {
+      const messages = sent.map((message) => downgradeMessage(PLAIN_PROTOCOL - 1, message)!);
+      return { records: NO_BYTES, cursor, messages: messages.map(copyMessage) };
     }
-    const messages = queue.toMessages().map((message) => downgradeMessage(PLAIN_PROTOCOL - 1, message)!);
-    return { records: NO_BYTES, messages: messages.map(copyMessage) };
+    const messages = encoder.encode(sent).map(copyMessage);
+    const { bytes, length } = encoder.records;
+    if (length > 0)
+      this.network.world.count(protocol >= TURN_PROTOCOL ? 'turn records' : 'packets with peer records');
+    return { records: Buffer.from(bytes.subarray(0, length)), cursor, messages };
   }
 
   private dial(link: Link): void {
@@ -130,6 +143,7 @@ export class PeerLinks {
       { message: (packet) => to.peerMessages(from.id, packet), closed: () => {} },
     );
     link.connection = connection;
+    this.codecs.set(connection, createCodec(link));
     from.peerConnected(to.id);
   }
 

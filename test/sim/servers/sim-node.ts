@@ -21,7 +21,6 @@ import type { Wal } from '../../../src/node/wal/contract.ts';
 import { type OpenedWal, type OpenWalOptions, openWal } from '../../../src/node/wal/wal.ts';
 import type { NodeAttachment } from '../../../src/router/controller/state/nodes.ts';
 import type { Reply, Request } from '../../../src/wire/protocol/messages.ts';
-import { PeerRecords } from '../../../src/wire/protocol/peer-records.ts';
 import { asPlainRequest, takePlainReceipt } from '../../support/plain-records.ts';
 import { recordsOf } from '../../support/wal-records.ts';
 import type { ClientChecks } from '../checks/client-checks.ts';
@@ -90,7 +89,6 @@ export class SimNode {
   private readonly deps: NodeDeps;
   /** The highest protocol version of this process, as reported to the controller. */
   protocol = 0;
-  private readonly peerRecords = new PeerRecords();
   private startId = 0;
   private startedAt = 0;
   private inbox: (() => void)[] = [];
@@ -299,12 +297,12 @@ export class SimNode {
     });
   }
 
-  peerMessages(node: string, { records, messages }: PeerPacket): void {
+  peerMessages(node: string, { records, cursor, messages }: PeerPacket): void {
     this.dispatch((core) => {
       core.protocols.set(node, PROTOCOL_MAX);
       if (records.length > 0) {
         const readBuffer = Buffer.from(records);
-        core.onPeerRecords(node, this.peerRecords.open(readBuffer, 0, readBuffer.length));
+        core.onPeerRecords(node, cursor.open(readBuffer, 0, readBuffer.length));
         // As in production, the next read overwrites the buffer.
         readBuffer.fill(0xee);
       }
@@ -430,6 +428,8 @@ export class SimNode {
       run: this.directory.format!.runs.at(-1)!,
       random: () => world.random.next(),
       cachedExpiriesMax: 8,
+      // Half of the starts treat their few replicas as a node treats hundreds.
+      ...(paths.integer(2) === 0 && { sweptReplicas: 1, crowdReplicas: 0.5 }),
       skipsBytePath: () => paths.integer(this.formShares.decodesOneIn) === 0,
     });
     this.spaceChecks = new SpaceChecks(world, this.core);
@@ -656,14 +656,14 @@ export class SimNode {
   private sendPeers(sent: Effects['peers']): void {
     const { invariants, clients, peers, world } = this.deps;
     for (const queue of sent) {
-      const messages = queue.toMessages();
+      const { messages } = queue;
       for (const message of messages) {
         invariants.onSent(this.id, message);
         clients.transactions.onSent(message);
         world.count(`peer ${message.body}`);
       }
       world.trace(`${this.id} -> ${queue.node}: ${messages.map(describeMessage).join(', ')}`);
-      peers.send(this.id, queue, messages);
+      peers.send(this.id, queue.node, messages);
     }
   }
 }

@@ -101,8 +101,12 @@ export class ConditionMeter {
     this.#node.relay(peer, { ...NO_ADDRESS, body: 'pong', pong: ping });
   }
 
-  onPong(peer: string, { boot, sentAt }: Ping): void {
-    if (boot === this.#node.options.boot) this.#links.get(peer)?.onRoundTrip(this.#time - sentAt / 1_000);
+  /** Returns the round trip in ms, without this process's pauses. Returns null if an earlier process sent the ping. */
+  onPong(peer: string, { boot, sentAt }: Ping): number | null {
+    if (boot !== this.#node.options.boot) return null;
+    const roundTripMs = this.#time - sentAt / 1_000;
+    this.#links.get(peer)?.onRoundTrip(roundTripMs);
+    return roundTripMs;
   }
 
   /** Takes a sample and sends pings, if they are due. */

@@ -1,7 +1,7 @@
 /** Holds the effects of one turn in lists that later turns reuse. */
 import { emptied } from '../../../common/arrays.ts';
-import type { Effects } from './effects.ts';
-import { PeerQueue } from './peer-queue.ts';
+import type { PeerMessage } from '../../../wire/protocol/index.ts';
+import type { Effects, PeerEffect } from './effects.ts';
 
 /** The core fills one of these while its caller executes another. */
 export class EffectLists implements Effects {
@@ -9,24 +9,23 @@ export class EffectLists implements Effects {
   readonly walReads: Effects['walReads'] = [];
   walFloors: Effects['walFloors'] = null;
   readonly store: Effects['store'] = [];
-  readonly peers: PeerQueue[] = [];
+  readonly peers: PeerEffect[] = [];
   sealReplies: Effects['sealReplies'] = [];
   reports: Effects['reports'] = [];
   readonly replies: Effects['replies'] = [];
   readonly receipts: number[] = [];
   readonly events: Effects['events'] = [];
   topologyChanged: Effects['topologyChanged'] = null;
-  readonly #queues = new Map<string, PeerQueue>();
+  readonly #queues = new Map<string, PeerEffect>();
 
-  /** Returns the queue for a node, to which the caller must add a message. */
-  queueFor(node: string): PeerQueue {
+  /** Adds a message for a node. */
+  send(node: string, message: PeerMessage): void {
     let queue = this.#queues.get(node);
     if (queue === undefined) {
-      queue = new PeerQueue(node);
+      queue = { node, messages: [] };
       this.#queues.set(node, queue);
     }
-    if (queue.isEmpty) this.peers.push(queue);
-    return queue;
+    if (queue.messages.push(message) === 1) this.peers.push(queue);
   }
 
   get isEmpty(): boolean {
@@ -44,7 +43,7 @@ export class EffectLists implements Effects {
     emptied(this.walReads);
     this.walFloors = null;
     emptied(this.store);
-    while (this.peers.length > 0) this.peers.pop()!.clear();
+    while (this.peers.length > 0) emptied(this.peers.pop()!.messages);
     // The link to the controller keeps these arrays until it has sent them.
     if (this.sealReplies.length + this.reports.length > 0) {
       this.sealReplies = [];

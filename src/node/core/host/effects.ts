@@ -9,10 +9,9 @@
 
 import type { Topology } from '../../../common/topology.ts';
 import type { DiskError } from '../../../disk/disk.ts';
-import type { ReplicaReport, Reply, SealReply } from '../../../wire/protocol/index.ts';
+import type { PeerMessage, ReplicaReport, Reply, SealReply } from '../../../wire/protocol/index.ts';
 import type { WalAppend, WalEntry, WantedEntries } from '../../wal/index.ts';
 import type { StoreEffect } from '../state/index.ts';
-import type { PeerQueue } from './peer-queue.ts';
 import type { RequestHandle } from './request-handle.ts';
 
 /** A request to read log entries from the WAL because they are no longer in memory. */
@@ -81,6 +80,12 @@ export interface CoreEvent {
   readonly [field: string]: unknown;
 }
 
+/** The messages of one turn for the node `node`. */
+export interface PeerEffect {
+  readonly node: string;
+  readonly messages: PeerMessage[];
+}
+
 /**
  * The effects of one or more events. Each list is in execution order. The next call of `takeEffects` empties the lists
  * for reuse; only `sealReplies`, `reports` and a peer's `messages` may be kept.
@@ -99,7 +104,7 @@ export interface Effects {
   } | null;
   readonly store: StoreEffect[];
   /** One queue for each node that gets messages. */
-  readonly peers: readonly PeerQueue[];
+  readonly peers: readonly PeerEffect[];
   readonly sealReplies: SealReply[];
   /** Reports of the state of this node's replicas, to be sent to the controller. */
   readonly reports: ReplicaReport[];

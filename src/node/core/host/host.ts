@@ -15,9 +15,11 @@ import type { WalAppend } from '../../wal/index.ts';
 import type { ExpiryCache, StoreEffect, StoreRead, ValueBudget } from '../state/index.ts';
 import type { TransferBudget, WalHolds } from '../transfers/index.ts';
 import type { ClusterClock } from './cluster-clock.ts';
+import type { ConfirmRounds } from './confirm-rounds.ts';
 import type { DiskStatus } from './disk-status.ts';
 import type { CoreEvent, WalReadEffect } from './effects.ts';
 import type { NodeCoreOptions } from './options.ts';
+import type { PeerActivity } from './peer-activity.ts';
 import type { PeerProtocols } from './peer-protocols.ts';
 import type { RequestHandle } from './request-handle.ts';
 import type { SlotRequests } from './write-slots.ts';
@@ -30,11 +32,15 @@ export interface Host {
   /** The cluster's time at the current event, in Unix ms: the node's wall clock, unless a majority disagrees. */
   readonly wallMs: number;
   readonly clock: Pick<ClusterClock, 'isSettled' | 'isInDoubt'>;
-  /**
-   * True if the node's latest timer tick was one on which quiescent (idle) leaders send their heartbeats.
-   * Such ticks occur every `IDLE_HEARTBEAT_MS`, and are the only ticks that quiescent replicas receive.
-   */
+  /** True if the node's latest timer tick was an idle heartbeat, which occurs every `IDLE_HEARTBEAT_MS`. */
   readonly isIdleHeartbeatTick: boolean;
+  /** True while so many replicas are awake that they take turns at the ticks (tick-schedule.ts). */
+  readonly isCrowded: boolean;
+  readonly confirmRounds: Pick<ConfirmRounds, 'current' | 'startOf'>;
+  /** Returns what is known about whether another node answers. The object stays up to date. */
+  activityOf(node: string): PeerActivity;
+  /** Gives a partition's replica the next timer tick, even if it rests. */
+  wake(partition: number): void;
   /** All WAL records up to this LSN are fsynced. */
   readonly durableLsn: number;
   /** The total size of the log entries that all replicas have appended to the WAL since process start. */

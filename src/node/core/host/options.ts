@@ -63,6 +63,9 @@ export interface NodeCoreOptions {
   readonly skipsBytePath?: () => boolean;
   /** The capacity of the `ExpiryCache`. Only the simulation sets it, so that the cache is often full. */
   readonly cachedExpiriesMax?: number;
+  /** These replace SWEPT_REPLICAS and CROWD_REPLICAS (tick-schedule.ts). Only tests set them, to act like a node with many. */
+  readonly sweptReplicas?: number;
+  readonly crowdReplicas?: number;
 }
 
 /** The results of recovery: the replicas found in the WAL, a WAL reader, and the store for blocking reads. */

@@ -9,6 +9,7 @@
  */
 
 import type { ErrorCode } from '../../../common/errors.ts';
+import { IDLE_HEARTBEAT_MS } from '../../../common/ticks.ts';
 import { fitsShare, NO_USER } from '../../../common/user-shares.ts';
 import type { GetOperation, SessionMark } from '../../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
@@ -76,7 +77,7 @@ export class LocalReads {
     // On the leader, asking a quorum to confirm the leadership is as fast as waiting for the next heartbeat
     // replies, and it proves that the state is current.
     const context = this.#leaderContext();
-    if (context?.leader.serving === true && get.level === 'READ_STALE') {
+    if (context?.leader.serving === true && get.level === 'READ_STALE' && !this.#isAcceptable(get)) {
       return context.readIndex.read(handle, () => this.#gets.add(handle, key, 0, true));
     }
     // A deposed leader may simply lack what the session has seen. A leader confirmed by a quorum has every
@@ -212,14 +213,18 @@ export class LocalReads {
   }
 
   #tryCompleteStale(read: LocalRead): boolean {
-    const { maxStalenessMs } = read.get;
     const ageMs = this.#stalenessMs();
-    if (ageMs === Number.POSITIVE_INFINITY || (maxStalenessMs > 0 && ageMs > maxStalenessMs)) return false;
-    if (this.#replica.leaderRole === null && this.#replica.freshness.isBeingRenewed(ageMs, this.#host.now))
-      return false;
+    if (!this.#isAcceptable(read.get, ageMs)) return false;
+    // The bound of a leader that sends idle heartbeats is older than one of them now and then.
+    const slackMs = this.#replica.leaderRole === null ? 0 : IDLE_HEARTBEAT_MS;
+    if (this.#replica.freshness.isBeingRenewed(ageMs - slackMs, this.#host.now)) return false;
     // Report the staleness measured now. The value read later is at least as fresh, but not provably fresher.
     this.#gets.add(read.handle, read.key, ageMs, true);
     return true;
+  }
+
+  #isAcceptable({ maxStalenessMs }: GetOperation, ageMs = this.#stalenessMs()): boolean {
+    return ageMs !== Number.POSITIVE_INFINITY && (maxStalenessMs === 0 || ageMs <= maxStalenessMs);
   }
 
   /** Returns an upper bound on the age of the decided state, in ms. */

@@ -48,6 +48,8 @@ import { EXPIRY_BYTES_MAX, EXPIRY_KEYS_MAX, EXPIRY_ROUND_BYTES_MAX, RoundSize } 
 
 /** How often a leader checks for expired keys, unless it has a backlog of keys to delete. */
 const EXPIRY_INTERVAL_MS = 100;
+/** A resting leader wakes this long before a value expires, because alarms ring only at idle heartbeats. */
+const WAKE_AHEAD_MS = 2 * IDLE_HEARTBEAT_MS;
 
 /**
  * Limits the read of the keys that expired most recently. While older expired keys remain, each round of
@@ -163,14 +165,15 @@ export class Expiry {
     return this.#leader.serving && oldest > 0 ? Math.max(0, this.#leader.clock - oldest) : 0;
   }
 
-  /**
-   * True if no read of the expiry table is in progress, and no value expires within twice
-   * `IDLE_HEARTBEAT_MS`, the interval at which a quiescent replica is ticked.
-   */
+  /** True if no read of the expiry table is in progress, and no value expires within WAKE_AHEAD_MS. */
   get isIdle(): boolean {
-    return (
-      !this.#reading && this.#recordsDueAt === 0 && this.#dueAt > this.#leader.clock + 2 * IDLE_HEARTBEAT_MS
-    );
+    return !this.#reading && this.#recordsDueAt === 0 && this.#dueAt > this.#leader.clock + WAKE_AHEAD_MS;
+  }
+
+  /** The time from which an idle partition needs ticks again, in monotonic ms: for an expiry, or for `recordLogTime`. */
+  get alarmAt(): number {
+    if (this.#replica.logTime.aheadMs() > 0) return 0;
+    return this.#host.now + this.#dueAt - this.#leader.clock - WAKE_AHEAD_MS;
   }
 
   /**

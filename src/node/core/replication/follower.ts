@@ -9,6 +9,7 @@
  * sent only while its epoch is the promised one, and only when that promise is durable.
  */
 
+import { emptied } from '../../../common/arrays.ts';
 import { asBuffer } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
 import { ENTRY_PREFIX_BYTES, packEntries, packedEntryEnd } from '../../../common/packed-entries.ts';
@@ -86,10 +87,11 @@ export class Follower {
    */
   #mismatch: Mismatch | null = null;
   /**
-   * The leader's requests to confirm its leadership for linearizable reads. They are granted once this
-   * replica's promise of the epoch is durable.
+   * The rounds in which the leader of the promised epoch, `#confirmLeader`, has asked for a confirmation. They are granted
+   * once this replica's promise of the epoch is durable.
    */
-  #confirms: { readonly leader: ReplicaName; readonly epoch: number; readonly round: number }[] = [];
+  readonly #confirmRounds: number[] = [];
+  #confirmLeader: ReplicaName | null = null;
   /** The leader's commit index that this replica must reach next to advance `caughtUpAt`. */
   #catchUpIndex = 0;
   /** The time at which the leader reported `#catchUpIndex`. */
@@ -102,9 +104,16 @@ export class Follower {
     this.#replica = replica;
   }
 
-  /** This replica has every entry that a leader had reported as committed by this time, in ms on the core's clock. */
+  /**
+   * This replica has every entry that a leader had reported as committed by this time, in ms on the core's clock. A resting
+   * leader reports nothing, so the time advances with the answers of its node, unless that has been silent in between.
+   */
   get caughtUpAt(): number {
-    return this.#caughtUpAt;
+    const { log, host, currentLeader, record, meta } = this.#replica;
+    const isLevel = log.commitIndex === log.lastIndex && log.commitIndex >= this.#catchUpIndex;
+    if (currentLeader === null || !isLevel || record?.epoch !== meta.promiseEpoch) return this.#caughtUpAt;
+    const { answeredAt, returnedAt } = host.activityOf(currentLeader.node);
+    return returnedAt <= this.#caughtUpAt ? Math.max(this.#caughtUpAt, answeredAt) : this.#caughtUpAt;
   }
 
   // ---------------------------------------------------------------- promises
@@ -179,7 +188,7 @@ export class Follower {
     this.#acknowledgedIndex = 0;
     this.#ackPending = false;
     this.#mismatch = null;
-    this.#confirms = [];
+    emptied(this.#confirmRounds);
   }
 
   // ---------------------------------------------------------------- appends
@@ -377,7 +386,8 @@ export class Follower {
       const confirmReply = { round: confirm.round, granted: false, promiseEpoch: meta.promiseEpoch };
       return this.#replica.send(leader, epoch, { body: 'confirmReply', confirmReply });
     }
-    if (this.#confirms.push({ leader, epoch, round: confirm.round }) > CONFIRMS_MAX) this.#confirms.shift();
+    this.#confirmLeader = leader;
+    if (this.#confirmRounds.push(confirm.round) > CONFIRMS_MAX) this.#confirmRounds.shift();
     this.#replica.markDirty();
   }
 
@@ -479,15 +489,6 @@ export class Follower {
     this.#replica.send(leader, epoch, this.#replyBody);
   }
 
-  /**
-   * Records a client's read at the level `stale`. After the first one in a while, the follower resends its
-   * last append reply, so that a quiescent leader learns immediately that frequent heartbeats are needed to
-   * keep the reported staleness low.
-   */
-  onStaleRead(): void {
-    if (this.#replica.freshness.recordStaleRead(this.#replica.host.now)) this.repeatReply();
-  }
-
   /** Sends the last append reply again, to tell the leader of a change before its next heartbeat. */
   repeatReply(): void {
     this.#ackPending ||= this.#leaderSentAt > 0;
@@ -518,12 +519,11 @@ export class Follower {
   }
 
   #flushConfirms(): void {
-    if (this.#confirms.length === 0) return;
-    const { meta } = this.#replica;
-    for (const { leader, epoch, round } of this.#confirms.splice(0)) {
-      if (epoch !== meta.promiseEpoch) continue;
-      const confirmReply = { round, granted: true, promiseEpoch: meta.promiseEpoch };
-      this.#replica.send(leader, epoch, { body: 'confirmReply', confirmReply });
+    const { promiseEpoch } = this.#replica.meta;
+    for (const round of this.#confirmRounds) {
+      const confirmReply = { round, granted: true, promiseEpoch };
+      this.#replica.send(this.#confirmLeader!, promiseEpoch, { body: 'confirmReply', confirmReply });
     }
+    emptied(this.#confirmRounds);
   }
 }

@@ -46,11 +46,10 @@ export class Freshness {
   }
 
   /**
-   * Returns true if the staleness `ageMs` is high only because the leader was quiescent and sent few
-   * heartbeats, so that it is about to drop.
+   * Returns true if the staleness `ageMs` may be high only because the leader was resting, so that it is about to drop.
    */
   isBeingRenewed(ageMs: number, now: number): boolean {
-    return now < this.#renewalDeadline && ageMs > IDLE_HEARTBEAT_MS && ageMs <= 4 * IDLE_HEARTBEAT_MS;
+    return now < this.#renewalDeadline && ageMs > IDLE_HEARTBEAT_MS;
   }
 
   hasRecentStaleRead(now: number): boolean {

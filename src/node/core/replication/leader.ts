@@ -17,8 +17,8 @@ import {
   KEEP_TTL_PROTOCOL,
   QUIESCENCE_PROTOCOL,
   RENEWAL_PROTOCOL,
+  RESTING_PROTOCOL,
 } from '../../../common/protocol-versions.ts';
-import { IDLE_HEARTBEAT_MS } from '../../../common/ticks.ts';
 import type { ChildPartition, PartitionRecord, Replica as ReplicaName } from '../../../common/topology.ts';
 import type {
   AppendReply,
@@ -27,7 +27,7 @@ import type {
   Prepare,
   SnapshotPull,
 } from '../../../wire/protocol/index.ts';
-import type { Host } from '../host/index.ts';
+import { type Host, SILENT_MS } from '../host/index.ts';
 import {
   type Ack,
   type Command,
@@ -62,6 +62,8 @@ const CAUGHT_UP_ENTRIES = 512;
  * for this long, because its node may have restarted with another build.
  */
 const PROTOCOL_KNOWN_MS = 3_000;
+/** After a write at the level `leader`, a resting leader keeps up its lease for this long, so that the next is as fast. */
+const LEASE_KEPT_MS = 60_000;
 
 const EMPTY: readonly never[] = [];
 
@@ -110,6 +112,8 @@ export class Leader {
   /** The number of calls of `holdCommits` that have not been released. */
   #commitHolds = 0;
   readonly #sender: LogSender;
+  /** Until this time, the leader sends idle heartbeats even if it rests. */
+  #leaseKeptUntil = Number.NEGATIVE_INFINITY;
 
   /**
    * Creates the leader. `sendConfirmRequest` asks a replica to confirm this leader's epoch. That request
@@ -210,6 +214,7 @@ export class Leader {
     if (this.isSplit)
       for (const { key } of keyCommands(command))
         assert(this.owns(key), 'a leader writes only keys that it owns');
+    if (ack === 'leader') this.#leaseKeptUntil = this.#host.now + LEASE_KEPT_MS;
     const index = replica.log.lastIndex + 1;
     const checksExpiry = this.checksExpiry && involvesExpiry(command);
     const removesExpiryRows = !isCoalesced && this.#removesExpiryRows(command);
@@ -274,7 +279,7 @@ export class Leader {
     this.child = child;
     const copies = child?.replicas ?? EMPTY;
     for (const copy of copies.filter(({ id }) => !this.progress.has(id))) {
-      const progress = new Progress(copy, false, this.replica.log.commitIndex + 1, this.#host.now);
+      const progress = this.#createProgress(copy, false, this.replica.log.commitIndex + 1);
       progress.isCopy = true;
       this.progress.set(copy.id, progress);
     }
@@ -291,8 +296,12 @@ export class Leader {
     this.#host.releaseWalHold(id);
   }
 
+  #createProgress(follower: ReplicaName, isVoter: boolean, next: number): Progress {
+    return new Progress(follower, isVoter, next, this.#host.now, this.#host.activityOf(follower.node));
+  }
+
   #track(follower: ReplicaName, isVoter: boolean): void {
-    const progress = new Progress(follower, isVoter, this.replica.log.lastIndex + 1, this.#host.now);
+    const progress = this.#createProgress(follower, isVoter, this.replica.log.lastIndex + 1);
     this.progress.set(follower.id, progress);
     this.voters.add(progress);
   }
@@ -317,7 +326,8 @@ export class Leader {
    * appended.
    */
   hasQuorumContact(): boolean {
-    return Math.max(this.#startedAt, this.quorumContactAt()) >= this.#host.now - QUORUM_LOST_MS;
+    const since = this.#host.now - QUORUM_LOST_MS;
+    return this.#startedAt >= since || this.voters.respondsSince(since);
   }
 
   /** Returns the highest index that is durable on every voter. */
@@ -441,7 +451,7 @@ export class Leader {
   onAppendReply(from: string, reply: AppendReply): boolean {
     const progress = this.progress.get(from);
     if (progress === undefined) return false;
-    progress.lastSeenAt = this.#host.now;
+    progress.markSeen(this.#host.now);
     if (reply.promiseEpoch > this.epoch) {
       this.onHigherPromise(progress, reply.promiseEpoch);
       return false;
@@ -463,6 +473,7 @@ export class Leader {
       this.#onMismatch(progress, reply);
       return false;
     }
+    if (reply.sentAt >= Math.floor(progress.lastSentAt * 1_000)) progress.hasAnswered = true;
     const hasAdvanced = progress.acknowledge(reply.matchIndex);
     assert(
       progress.match <= this.replica.log.lastIndex,
@@ -510,6 +521,7 @@ export class Leader {
    */
   onHigherPromise(progress: Progress, promise: number): void {
     progress.hasHigherPromise = true;
+    progress.hasAnswered = false;
     if (this.voters.isOutvoted)
       this.replica.stepDown(`a quorum has promised a newer epoch, such as ${promise}`);
   }
@@ -517,7 +529,7 @@ export class Leader {
   onSnapshotPull(from: string, pull: SnapshotPull): void {
     const progress = this.progress.get(from);
     if (progress === undefined) return;
-    progress.lastSeenAt = this.#host.now;
+    progress.markSeen(this.#host.now);
     progress.lastProgressAt = this.#host.now;
     if (progress.sender?.id === pull.snapshot) return progress.sender.pull(pull);
     this.send(progress.replica, {
@@ -535,6 +547,15 @@ export class Leader {
       progress.lastSentAt = Number.NEGATIVE_INFINITY;
     }
     this.replica.markDirty();
+  }
+
+  /** Sends a heartbeat soon to the followers on a node that was silent, because they may have missed messages. */
+  onNodeReturned(node: string): void {
+    for (const progress of this.followers) {
+      if (progress.replica.node !== node) continue;
+      progress.commitSent = 0;
+      this.#host.wake(this.replica.partition);
+    }
   }
 
   /**
@@ -558,18 +579,23 @@ export class Leader {
     for (const progress of this.followers) this.#sender.replicate(progress);
   }
 
-  /**
-   * True if every follower is fully up to date. Heartbeats are then sent only every `IDLE_HEARTBEAT_MS`, at
-   * the same moment for all partitions of the node, so that they share one message.
-   */
+  /** True if the leader only replicates to voters, and nothing else waits for its ticks. */
+  get isSteady(): boolean {
+    if (!this.serving || this.isPaused || this.gates.preventsQuiescence || this.hasLearners) return false;
+    for (const { state } of this.followers) if (state === 'snapshot') return false;
+    return !this.#sender.isRenewing;
+  }
+
+  /** True if every follower is fully up to date or down, so that the leader need not send anything. */
   get isQuiescent(): boolean {
-    if (!this.serving || this.isPaused || this.gates.preventsQuiescence) return false;
+    if (!this.isSteady) return false;
     const { lastIndex } = this.replica.log;
     const { now, protocols } = this.#host;
     for (const other of this.followers) {
+      if (other.isDown(now)) continue;
       if (other.match < lastIndex || other.commitSent < lastIndex || other.state !== 'replicate')
         return false;
-      if (!other.isVoter || other.readsStale || now - other.lastSeenAt > 2 * IDLE_HEARTBEAT_MS) return false;
+      if (other.readsStale || now - other.lastSeenAt > SILENT_MS) return false;
       // A follower with an older wire protocol version cannot request frequent heartbeats, so it always gets
       // them.
       if (!protocols.supports(other.replica.node, QUIESCENCE_PROTOCOL)) return false;
@@ -577,9 +603,28 @@ export class Leader {
     return true;
   }
 
+  /** True if the leader needs the next idle heartbeat even if it is quiescent: to check an answer, or to send one. */
+  get needsIdleHeartbeats(): boolean {
+    const { now } = this.#host;
+    return this.#keepsHeartbeats || this.followers.some((other) => !other.hasAnswered && !other.isDown(now));
+  }
+
+  /** True if a lease or a staleness bound is in use, or if a follower of an earlier version expects heartbeats. */
+  get #keepsHeartbeats(): boolean {
+    const { now, protocols } = this.#host;
+    if (now < this.#leaseKeptUntil || this.replica.freshness.hasRecentStaleRead(now)) return true;
+    return this.followers.some(({ replica }) => protocols.versionOf(replica.node) < RESTING_PROTOCOL);
+  }
+
+  /** Sends heartbeats on the next few ticks, so that stale reads get a low bound. */
+  renewFreshness(): void {
+    this.#sender.renewFreshness();
+  }
+
   /** Sends due heartbeats and continues pending transfers. */
-  tick(): void {
-    this.#sender.tick(this.#host.isIdleHeartbeatTick || !this.isQuiescent);
+  tick(isSwept: boolean): void {
+    const isDue = isSwept || (this.#host.isIdleHeartbeatTick && this.needsIdleHeartbeats);
+    this.#sender.tick(isDue || !this.isQuiescent);
   }
 
   end(): void {

@@ -74,9 +74,15 @@ export class LogSender {
     this.#sendConfirmRequest = sendConfirmRequest;
   }
 
-  /** Sends heartbeats on the next few ticks, to lower the staleness of a follower that has started to serve stale reads. */
+  /** Sends heartbeats on the next few ticks, to lower the staleness of a replica that has started to serve stale reads. */
   renewFreshness(): void {
     this.#eagerHeartbeats = FRESHNESS_HEARTBEATS;
+    this.#host.wake(this.#replica.partition);
+  }
+
+  /** True until those heartbeats have been sent. */
+  get isRenewing(): boolean {
+    return this.#eagerHeartbeats > 0;
   }
 
   /** Sends a follower the entries that have not been sent to it yet. */
@@ -161,7 +167,7 @@ export class LogSender {
     leader.send(progress.replica, this.#body);
     // The view would keep its slab in memory.
     append.packedEntries = NO_BYTES;
-    progress.lastSentAt = this.#host.now;
+    progress.markAsked(this.#host.now);
     progress.commitSent = log.commitIndex;
     if (progress.state === 'probe') progress.probeOutstanding = true;
     if (entries.count === 0) return;
@@ -267,7 +273,7 @@ export class LogSender {
       if (progress.knowsEpoch) this.#sendConfirmRequest(progress.replica);
       else this.#sendAppend(progress, NO_ENTRIES, this.#replica.log.lastIndex);
       progress.probeOutstanding = false;
-      progress.lastSentAt = this.#host.now;
+      progress.markAsked(this.#host.now);
       // If the log does not reach back far enough for this follower, the `flush` call that this schedules
       // starts a snapshot.
       return this.#replica.markDirty();

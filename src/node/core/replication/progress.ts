@@ -6,6 +6,7 @@
 
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
 import type { DiskState } from '../../../wire/protocol/index.ts';
+import { type PeerActivity, SILENT_MS } from '../host/index.ts';
 import { FollowerClock } from './freshness.ts';
 import type { SnapshotSender } from './snapshot-sender.ts';
 
@@ -113,7 +114,21 @@ export class Progress {
    * The leader last received an append reply, a read confirmation reply or a snapshot pull from the follower
    * at this time. It starts as the time at which tracking began.
    */
-  lastSeenAt: number;
+  #seenAt: number;
+
+  /**
+   * Is true if the follower has accepted the last append that it was sent. A resting leader sends it nothing more, and
+   * presumes that it would answer as long as its node does.
+   */
+  hasAnswered = false;
+
+  /** The follower's node had answered a ping of this time when `hasAnswered` was last true. */
+  #presumedAt = Number.NEGATIVE_INFINITY;
+
+  readonly #node: PeerActivity;
+
+  /** The latest round in which the follower has confirmed this leader's epoch (read-index.ts). */
+  confirmedRound = 0;
 
   /**
    * At this time `match` last advanced, a snapshot transfer started, or the follower pulled part of a
@@ -186,14 +201,42 @@ export class Progress {
    */
   inFlightBytes = 0;
 
-  constructor(replica: ReplicaName, isVoter: boolean, next: number, now: number) {
+  constructor(replica: ReplicaName, isVoter: boolean, next: number, now: number, node: PeerActivity) {
+    this.#node = node;
     this.replica = replica;
     this.isVoter = isVoter;
     this.next = next;
     this.resumeIndex = next;
     this.transferEndIndex = isVoter ? 0 : next - 1;
-    this.lastSeenAt = now;
+    this.#seenAt = now;
     this.lastProgressAt = now;
+  }
+
+  /** The follower is presumed to have accepted this leader at this time. Unlike `contactAt`, it must not back a lease. */
+  get presumedAt(): number {
+    return this.hasAnswered ? this.#node.answeredAt : this.#presumedAt;
+  }
+
+  /** The follower was last known or presumed to be responding at this time. */
+  get lastSeenAt(): number {
+    return Math.max(this.#seenAt, this.presumedAt);
+  }
+
+  /** Records that a message has arrived from the follower. */
+  markSeen(now: number): void {
+    this.#seenAt = now;
+  }
+
+  /** Records that an append or a heartbeat is being sent, which the follower must answer to count as responding. */
+  markAsked(now: number): void {
+    this.#presumedAt = this.presumedAt;
+    this.hasAnswered = false;
+    this.lastSentAt = now;
+  }
+
+  /** True if neither the follower nor its node answers. Leaders learn when the node returns, so they need not keep asking. */
+  isDown(now: number): boolean {
+    return this.#node.isSilent(now) && now - this.#seenAt > SILENT_MS;
   }
 
   /** Records that an append of `bytes` bytes, with entries up to `index`, was sent to the follower. */

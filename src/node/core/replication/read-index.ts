@@ -1,12 +1,13 @@
 /**
  * Serves linearizable reads on the leader with Raft's ReadIndex algorithm. The leader records its commit
  * index, confirms its epoch with a quorum using messages sent after the read arrived, waits until that index
- * is decided, and then replies. One confirmation round serves all waiting reads, and correctness does not
- * depend on clocks. Rounds start only after an entry of the leader's own epoch has committed
- * (`Leader.serving`).
+ * is decided, and then replies. Correctness does not depend on clocks. All partitions of the node share the round of a turn
+ * (host/confirm-rounds.ts), but each has its own epoch confirmed. Rounds start only after an entry of the leader's own epoch
+ * has committed (`Leader.serving`).
+ * INVARIANT: a read is served only after a quorum has confirmed this epoch in a round whose requests left after the read
+ * arrived. A confirmation therefore counts for the reads of all earlier rounds too.
  */
 
-import { spliceAll } from '../../../common/arrays.ts';
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
 import type { ConfirmReply } from '../../../wire/protocol/index.ts';
 import { type Host, markAwaitingQuorum, markReplicated, type RequestHandle } from '../host/index.ts';
@@ -14,16 +15,8 @@ import type { Machine } from '../state/index.ts';
 import type { Leader } from './leader.ts';
 import type { Replica } from './replica.ts';
 
-/**
- * The maximum number of concurrent rounds in which the leader asks the voters to confirm its leadership.
- * Further reads wait for the next round.
- */
+/** The maximum number of unconfirmed rounds of one partition. Further reads wait for the next round. */
 const ROUNDS_MAX = 4;
-/**
- * The maximum number of remembered send times of confirmation requests that only serve as heartbeats (see
- * `ReadIndex.probe`).
- */
-const PROBES_MAX = 64;
 /**
  * The timeout of a leadership confirmation that the node needs for its own purposes, and that therefore has
  * no client deadline.
@@ -39,20 +32,9 @@ interface Read {
   readonly deadline: number;
   /** Performs the read and replies. Called once leadership is confirmed and the read index is decided. */
   readonly onReady: () => void;
-}
-
-interface Round {
-  readonly round: number;
-  readonly reads: Read[];
-  readonly readIndex: number;
-  readonly grants: Set<string>;
-  /**
-   * The time at which the round's confirmation requests were first sent. A voter's reply may answer that
-   * first message rather than a resend, so it proves that the voter accepted this leader only as of this
-   * time.
-   */
-  readonly startedAt: number;
-  sentAt: number;
+  /** The round that the read waits for, and the commit index at its start. Both are 0 until then. */
+  round: number;
+  readIndex: number;
 }
 
 /** Confirms leadership for the linearizable reads of one epoch, and runs each read when it is safe. */
@@ -61,16 +43,16 @@ export class ReadIndex {
   readonly #machine: Machine;
   readonly #replica: Replica;
   readonly #leader: Leader;
-  #waiting: Read[] = [];
-  readonly #rounds = new Map<number, Round>();
-  /** The reads of confirmed rounds whose read index is not decided yet, in ascending order of that index. */
-  #confirmed: { readonly readIndex: number; readonly reads: Read[] }[] = [];
-  #nextRound = 1;
-  /**
-   * The send times of the confirmation requests that only serve as heartbeats, by round number, oldest first.
-   * No read waits for their replies.
-   */
-  readonly #probes = new Map<number, number>();
+  /** The reads in the order of their arrival: first those that are confirmed, and last those that have no round yet. */
+  #reads: Read[] = [];
+  #confirmedCount = 0;
+  #waitingCount = 0;
+  /** The number of rounds that unconfirmed reads wait for. */
+  #roundCount = 0;
+  /** The latest round in which this leader has asked for a confirmation. */
+  #askedRound = 0;
+  /** When the leader last asked all voters. */
+  #askedAt = 0;
 
   constructor(replica: Replica, leader: Leader) {
     this.#host = replica.host;
@@ -80,7 +62,7 @@ export class ReadIndex {
   }
 
   get isIdle(): boolean {
-    return this.#waiting.length + this.#rounds.size + this.#confirmed.length === 0;
+    return this.#reads.length === 0;
   }
 
   /** Queues a linearizable read. `onReady` runs once the state can safely be read. */
@@ -90,7 +72,7 @@ export class ReadIndex {
     }
     // Until a new leader serves, its reads wait for that and not for the followers' confirmation.
     if (this.#leader.serving) markAwaitingQuorum(handle, this.#host.now);
-    this.#enqueue({ handle, deadline: handle.deadline, onReady });
+    this.#enqueue(handle, handle.deadline, onReady);
   }
 
   /**
@@ -98,132 +80,114 @@ export class ReadIndex {
    * does not happen in time, `done` is never called.
    */
   confirm(done: () => void): void {
-    const deadline = this.#host.now + CONFIRM_TIMEOUT_MS;
-    this.#enqueue({ handle: null, deadline, onReady: done });
+    this.#enqueue(null, this.#host.now + CONFIRM_TIMEOUT_MS, done);
   }
 
-  #enqueue(read: Read): void {
-    this.#waiting.push(read);
+  #enqueue(handle: RequestHandle | null, deadline: number, onReady: () => void): void {
+    this.#reads.push({ handle, deadline, onReady, round: 0, readIndex: 0 });
+    this.#waitingCount++;
     this.#replica.hasReads = true;
     this.#replica.markDirty();
   }
 
   /** Starts a confirmation round for the waiting reads. */
   flush(): void {
-    if (!this.#leader.serving || this.#waiting.length === 0 || this.#rounds.size >= ROUNDS_MAX) return;
-    const reads = this.#waiting;
-    this.#waiting = [];
-    for (const { handle } of reads) if (handle?.appendedAt === 0) markAwaitingQuorum(handle, this.#host.now);
-    const readIndex = this.#replica.log.commitIndex;
-    const round: Round = {
-      round: this.#nextRound++,
-      reads,
-      readIndex,
-      grants: new Set(),
-      startedAt: this.#host.now,
-      sentAt: this.#host.now,
-    };
-    if (this.#leader.voters.includesLeader) round.grants.add(this.#replica.meta.replica);
-    this.#rounds.set(round.round, round);
-    this.#sendConfirms(round);
-    this.#tryCompleteRound(round, '');
+    if (!this.#leader.serving || this.#waitingCount === 0 || this.#roundCount >= ROUNDS_MAX) return;
+    const { now } = this.#host;
+    const reads = this.#reads;
+    const first = reads.length - this.#waitingCount;
+    const round = this.#askAll();
+    if (first === this.#confirmedCount || reads[first - 1]!.round !== round) this.#roundCount++;
+    for (let at = first; at < reads.length; at++) {
+      const read = reads[at]!;
+      read.round = round;
+      read.readIndex = this.#replica.log.commitIndex;
+      if (read.handle?.appendedAt === 0) markAwaitingQuorum(read.handle, now);
+    }
+    this.#waitingCount = 0;
+    this.#confirmReads('');
   }
 
-  #sendConfirms(round: Round): void {
-    for (const progress of this.#leader.voters.followers) {
-      if (round.grants.has(progress.replica.id)) continue;
-      this.#leader.send(progress.replica, {
-        body: 'confirm',
-        confirm: { round: round.round, commitIndex: this.#replica.log.commitIndex },
-      });
-    }
+  /** Asks the voters to confirm the epoch in this turn's round, and returns that round. */
+  #askAll(): number {
+    this.#askedAt = this.#host.now;
+    for (const { replica } of this.#leader.voters.followers) this.probe(replica);
+    return this.#host.confirmRounds.current(this.#host.now);
   }
 
   /**
-   * Sends a replica a confirmation request that no read waits for. It serves as the heartbeat when an append
+   * Sends a replica a confirmation request. Without a read that waits for it, it serves as the heartbeat when an append
    * would refer to entries that the replica lacks.
    */
   probe(to: ReplicaName): void {
-    const round = this.#nextRound++;
-    this.#probes.set(round, this.#host.now);
-    for (const oldest of this.#probes.keys()) {
-      if (this.#probes.size <= PROBES_MAX) break;
-      this.#probes.delete(oldest);
-    }
-    const confirm = { round, commitIndex: this.#replica.log.commitIndex };
+    this.#askedRound = this.#host.confirmRounds.current(this.#host.now);
+    const confirm = { round: this.#askedRound, commitIndex: this.#replica.log.commitIndex };
     this.#leader.send(to, { body: 'confirm', confirm });
   }
 
+  /** Handles a reply to a request of this leader's epoch. */
   onReply(from: string, { granted, round, promiseEpoch }: ConfirmReply): void {
     const progress = this.#leader.progress.get(from);
-    if (progress === undefined || !progress.isVoter) return;
-    progress.lastSeenAt = this.#host.now;
-    if (granted) this.#leader.voters.recordContact(progress, this.#recordGrant(progress.replica, round));
-    else if (promiseEpoch > this.#leader.epoch) this.#leader.onHigherPromise(progress, promiseEpoch);
+    if (progress === undefined || !progress.isVoter || round > this.#askedRound) return;
+    progress.markSeen(this.#host.now);
+    if (granted) {
+      progress.confirmedRound = Math.max(progress.confirmedRound, round);
+      this.#leader.voters.recordContact(progress, this.#host.confirmRounds.startOf(round));
+      this.#confirmReads(progress.replica.node);
+    } else if (promiseEpoch > this.#leader.epoch) this.#leader.onHigherPromise(progress, promiseEpoch);
   }
 
-  /**
-   * Records a voter's confirmation that it has promised no higher epoch. Returns the time in ms at which the
-   * round was first sent, or -Infinity if the round is no longer known.
-   */
-  #recordGrant(replica: ReplicaName, number: number): number {
-    const round = this.#rounds.get(number);
-    if (round === undefined) return this.#probes.get(number) ?? Number.NEGATIVE_INFINITY;
-    round.grants.add(replica.id);
-    this.#tryCompleteRound(round, replica.node);
-    return round.startedAt;
-  }
-
-  /** Completes a round if a quorum has confirmed it. `follower` is the node that has just replied, if any. */
-  #tryCompleteRound(round: Round, follower: string): void {
-    if (round.grants.size < this.#leader.voters.quorum) return;
-    for (const { handle } of round.reads)
+  /** Confirms the reads whose rounds a quorum has answered. `follower` is the node that has just replied, if any. */
+  #confirmReads(follower: string): void {
+    const reads = this.#reads;
+    const end = reads.length - this.#waitingCount;
+    if (this.#confirmedCount === end) return;
+    const confirmedRound = this.#leader.voters.confirmedRound();
+    let at = this.#confirmedCount;
+    for (; at < end && reads[at]!.round <= confirmedRound; at++) {
+      const { handle, round } = reads[at]!;
       if (handle !== null) markReplicated(handle, this.#host.now, follower);
-    this.#rounds.delete(round.round);
-    this.#confirmed.push({ readIndex: round.readIndex, reads: round.reads });
+      if (at + 1 === end || reads[at + 1]!.round !== round) this.#roundCount--;
+    }
+    if (at === this.#confirmedCount) return;
+    this.#confirmedCount = at;
     this.serve();
-    if (this.#waiting.length > 0) this.#replica.markDirty();
+    if (this.#waitingCount > 0) this.#replica.markDirty();
   }
 
   /** Runs the confirmed reads whose read index is decided. */
   serve(): void {
-    if (this.#confirmed.length === 0) return;
-    const decided = this.#machine.decidedIndex;
-    const ready = this.#confirmed.filter(({ readIndex }) => readIndex <= decided);
-    if (ready.length === 0) return;
-    this.#confirmed = this.#confirmed.filter(({ readIndex }) => readIndex > decided);
-    for (const { reads } of ready) for (const read of reads) read.onReady();
+    const { decidedIndex } = this.#machine;
+    let count = 0;
+    while (count < this.#confirmedCount && this.#reads[count]!.readIndex <= decidedIndex) count++;
+    if (count === 0) return;
+    this.#confirmedCount -= count;
+    for (const read of this.#reads.splice(0, count)) read.onReady();
   }
 
-  /** Resends unanswered confirmation requests, and fails the reads that are past their deadline. */
+  /** Repeats unanswered confirmation requests, and fails the reads that are past their deadline. */
   tick(): void {
+    if (this.isIdle) return;
     const { now } = this.#host;
-    for (const round of this.#rounds.values()) {
-      if (now - round.sentAt < ROUND_RETRY_MS) continue;
-      round.sentAt = now;
-      this.#sendConfirms(round);
-    }
-    this.#waiting = this.#expire(this.#waiting, now);
-    for (const [number, round] of this.#rounds) {
-      const reads = this.#expire(round.reads, now);
-      if (reads.length === 0) this.#rounds.delete(number);
-      else if (reads.length < round.reads.length) spliceAll(round.reads, 0, round.reads.length, reads);
-    }
-    this.#confirmed = this.#confirmed.map(({ readIndex, reads }) => ({
-      readIndex,
-      reads: this.#expire(reads, now),
-    }));
+    if (this.#roundCount > 0 && now - this.#askedAt >= ROUND_RETRY_MS) this.#askAll();
+    if (!this.#reads.some(({ deadline }) => deadline <= now)) return;
+    const code = this.#leader.hasQuorumContact() ? 'DEADLINE_EXCEEDED' : 'NO_QUORUM';
+    for (const read of this.#take(({ deadline }) => deadline <= now))
+      this.#fail(read, code, 'the leadership could not be confirmed in time');
+    if (this.#waitingCount > 0) this.#replica.markDirty();
   }
 
-  #expire(reads: Read[], now: number): Read[] {
-    if (!reads.some(({ deadline }) => deadline <= now)) return reads;
-    const code = this.#leader.hasQuorumContact() ? 'DEADLINE_EXCEEDED' : 'NO_QUORUM';
-    const remaining: Read[] = [];
-    for (const read of reads) {
-      if (read.deadline > now) remaining.push(read);
-      else this.#fail(read, code, 'the leadership could not be confirmed in time');
-    }
-    return remaining;
+  /** Removes and returns the reads that satisfy `matches`. */
+  #take(matches: (read: Read) => boolean): Read[] {
+    const all = this.#reads;
+    const remains = (read: Read): boolean => !matches(read);
+    const confirmed = all.slice(0, this.#confirmedCount).filter(remains);
+    const others = all.slice(this.#confirmedCount).filter(remains);
+    this.#reads = confirmed.concat(others);
+    this.#confirmedCount = confirmed.length;
+    this.#waitingCount = others.filter(({ round }) => round === 0).length;
+    this.#roundCount = new Set(others.flatMap(({ round }) => round || [])).size;
+    return all.filter(matches);
   }
 
   #fail(read: Read, code: 'DEADLINE_EXCEEDED' | 'NO_QUORUM' | 'NOT_LEADER', message: string): void {
@@ -232,12 +196,7 @@ export class ReadIndex {
 
   /** Fails all pending reads with `NOT_LEADER` when the leadership ends. */
   end(): void {
-    const rounds = [...this.#rounds.values()].flatMap((round) => round.reads);
-    const confirmed = this.#confirmed.flatMap(({ reads }) => reads);
-    for (const read of [...this.#waiting, ...rounds, ...confirmed])
+    for (const read of this.#take(() => true))
       this.#fail(read, 'NOT_LEADER', 'this node is no longer the leader');
-    this.#waiting = [];
-    this.#rounds.clear();
-    this.#confirmed = [];
   }
 }

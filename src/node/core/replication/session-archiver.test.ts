@@ -306,7 +306,7 @@ describe('a partition with many clients', () => {
     const shareBytes = replica.machine.dedup.memoryBytes / 2;
     for (let round = 0; round < 10; round++) {
       core.dedupShareBytes = shareBytes;
-      driver.tick();
+      driver.tick(false);
       bench.pump();
     }
     expect(replica.machine.dedup.memoryBytes).toBeLessThanOrEqual(shareBytes);

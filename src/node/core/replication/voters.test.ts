@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { PeerActivity } from '../host/index.ts';
 import { Progress } from './progress.ts';
 import { Voters } from './voters.ts';
 
@@ -25,7 +26,7 @@ it('agrees with sorting the voters, and ignores learners and a leader that does 
         const voters = new Voters(voting, 'r0', { durableIndex });
         const tracked = all
           .slice(1)
-          .map((each) => ({ ...each, progress: new Progress(each, each.isVoter, 1, 0) }));
+          .map((each) => ({ ...each, progress: new Progress(each, each.isVoter, 1, 0, new PeerActivity()) }));
         for (const { progress } of tracked) voters.add(progress);
         for (const { progress, match, sentAts } of tracked) {
           progress.acknowledge(match);
@@ -45,7 +46,7 @@ it('agrees with sorting the voters, and ignores learners and a leader that does 
 it('is outvoted once a majority has promised a higher epoch', () => {
   const names = ['a', 'b', 'c'].map((id) => ({ id, node: id }));
   const voters = new Voters(names, 'a', { durableIndex: 0 });
-  for (const name of names.slice(1)) voters.add(new Progress(name, true, 1, 0));
+  for (const name of names.slice(1)) voters.add(new Progress(name, true, 1, 0, new PeerActivity()));
   const states = voters.followers.map((progress) => {
     progress.hasHigherPromise = true;
     return voters.isOutvoted;

@@ -100,6 +100,23 @@ export class Voters {
     return this.#followersNeeded === 0 ? now : Math.min(now, this.#contactAt);
   }
 
+  /** Returns true if a quorum is known or presumed to have accepted the leader at or after `since`. */
+  respondsSince(since: number): boolean {
+    if (this.#followersNeeded === 0 || this.#contactAt >= since) return true;
+    let count = 0;
+    for (const { contactAt, presumedAt } of this.followers)
+      if (contactAt >= since || presumedAt >= since) count++;
+    return this.isQuorumWith(count);
+  }
+
+  /** Returns the latest round in which a quorum has confirmed the leader. It is Infinity if the leader alone is one. */
+  confirmedRound(): number {
+    if (this.#followersNeeded === 0) return Number.POSITIVE_INFINITY;
+    const { followers } = this;
+    for (let at = 0; at < followers.length; at++) this.#values[at] = followers[at]!.confirmedRound;
+    return highestReachedBy(this.#followersNeeded, this.#values, followers.length);
+  }
+
   /** True if the voters that have not promised a higher epoch no longer form a quorum. */
   get isOutvoted(): boolean {
     let count = 0;
