@@ -14,6 +14,8 @@ export const REQUEST_TIMEOUT_MS = 10_000;
 export interface Client {
   /** Resolves when a quorum has stored the value. The value must not be modified. Only Ringkeep gets `options`. */
   put(key: string, value: Uint8Array, options?: { readonly ttlMs: number }): Promise<unknown>;
+  /** Works like `put`, if the key is absent. Only the measurement of conditional puts needs it. */
+  putIfAbsent?(key: string, value: Uint8Array): Promise<{ readonly applied: boolean }>;
   /** Reads linearizably. Only measurements that read need it. */
   get?(key: string): Promise<Uint8Array | undefined>;
   /** Ringkeep's own interface, for conditional writes and increments. */

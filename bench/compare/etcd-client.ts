@@ -11,7 +11,15 @@
 import type { Socket } from 'node:net';
 import { assert, RingkeepError } from '#src/common/errors.ts';
 import { type Client, REQUEST_TIMEOUT_MS } from './driver.ts';
-import { bodyBytes, PUT_PATH, RANGE_PATH, valueIn, writeBody } from './etcd-requests.ts';
+import {
+  bodyBytes,
+  hasSucceeded,
+  PUT_PATH,
+  RANGE_PATH,
+  TXN_PATH,
+  valueIn,
+  writeBody,
+} from './etcd-requests.ts';
 
 const PREFACE = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n';
 const FRAME = { data: 0, headers: 1, reset: 3, settings: 4, ping: 6, goAway: 7, windowUpdate: 8 } as const;
@@ -34,7 +42,11 @@ function literal(name: string, value: string): Buffer {
   return Buffer.from([HPACK.added, name.length, ...Buffer.from(name), value.length, ...Buffer.from(value)]);
 }
 
-const PATHS = { put: literal(':path', PUT_PATH), get: literal(':path', RANGE_PATH) };
+const PATHS = {
+  put: literal(':path', PUT_PATH),
+  get: literal(':path', RANGE_PATH),
+  txn: literal(':path', TXN_PATH),
+};
 const METHOD = literal(':method', 'POST');
 const AUTHORITY = literal(':authority', 'etcd');
 const GRPC_HEADERS = [literal('content-type', 'application/grpc'), literal('te', 'trailers')];
@@ -43,7 +55,9 @@ interface Call {
   readonly key: string;
   /** Null for a get. */
   readonly value: Uint8Array | null;
+  readonly ifAbsent: boolean;
   response: Uint8Array | null;
+  /** Gets the value of a get, or the response to a conditional put. */
   resolve(value: Uint8Array | undefined): void;
   reject(error: Error): void;
 }
@@ -76,6 +90,7 @@ export class EtcdClient implements Client {
     this.#headers = {
       put: [...common, PATHS.put, ...GRPC_HEADERS],
       get: [...common, PATHS.get, ...GRPC_HEADERS],
+      txn: [...common, PATHS.txn, ...GRPC_HEADERS],
     };
     this.#socket = socket.setNoDelay(true).setTimeout(REQUEST_TIMEOUT_MS);
     socket.on('data', (chunk: Buffer) => this.#onData(chunk));
@@ -93,6 +108,10 @@ export class EtcdClient implements Client {
     return this.#call(key, value);
   }
 
+  async putIfAbsent(key: string, value: Uint8Array): Promise<{ applied: boolean }> {
+    return { applied: hasSucceeded((await this.#call(key, value, true))!) };
+  }
+
   get(key: string): Promise<Uint8Array | undefined> {
     return this.#call(key, null);
   }
@@ -101,11 +120,11 @@ export class EtcdClient implements Client {
     this.#socket.destroy();
   }
 
-  #call(key: string, value: Uint8Array | null): Promise<Uint8Array | undefined> {
-    assert(bodyBytes(key, value) <= BODY_BYTES_MAX, 'a request to etcd fits into two frames');
+  #call(key: string, value: Uint8Array | null, ifAbsent = false): Promise<Uint8Array | undefined> {
+    assert(bodyBytes(key, value, ifAbsent) <= BODY_BYTES_MAX, 'a request to etcd fits into two frames');
     if (this.#failure !== null) return Promise.reject(this.#failure);
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ key, value, response: null, resolve, reject });
+      this.#waiting.push({ key, value, ifAbsent, response: null, resolve, reject });
       this.#sendWaiting();
     });
   }
@@ -113,12 +132,12 @@ export class EtcdClient implements Client {
   #sendWaiting(): void {
     while (this.#waiting.length > 0 && this.#sent.size < this.#streamsMax) {
       const call = this.#waiting[0]!;
-      const bytes = bodyBytes(call.key, call.value);
+      const bytes = bodyBytes(call.key, call.value, call.ifAbsent);
       if (bytes > this.#windowBytes) return;
       this.#waiting.shift();
       this.#windowBytes -= bytes;
       this.#sent.set(this.#nextStream, call);
-      this.#addHeaders(call.value === null ? this.#headers.get : this.#headers.put);
+      this.#addHeaders(this.#headers[call.value === null ? 'get' : call.ifAbsent ? 'txn' : 'put']);
       this.#addBody(call, bytes);
       this.#nextStream += 2;
     }
@@ -139,17 +158,17 @@ export class EtcdClient implements Client {
     }
   }
 
-  #addBody({ key, value }: Call, bytes: number): void {
+  #addBody({ key, value, ifAbsent }: Call, bytes: number): void {
     const stream = this.#nextStream;
     if (bytes <= PAYLOAD_BYTES_MAX) {
       const at = this.#addFrame(FRAME.data, FLAG.endStream, stream, bytes);
-      writeBody(this.#output, at, key, value);
+      writeBody(this.#output, at, key, value, ifAbsent);
       return;
     }
     // The body is written in one piece, and its end is then moved behind the header of a second frame.
     const at = this.#addFrame(FRAME.data, 0, stream, PAYLOAD_BYTES_MAX);
     const restAt = this.#reserve(FRAME_HEADER_BYTES + bytes - PAYLOAD_BYTES_MAX);
-    writeBody(this.#output, at, key, value);
+    writeBody(this.#output, at, key, value, ifAbsent);
     this.#output.copyWithin(restAt + FRAME_HEADER_BYTES, restAt, at + bytes);
     this.#writeFrameHeader(restAt, FRAME.data, FLAG.endStream, stream, bytes - PAYLOAD_BYTES_MAX);
   }
@@ -240,7 +259,8 @@ export class EtcdClient implements Client {
     if (type !== FRAME.reset && (input[at + 4]! & FLAG.endStream) === 0) return;
     this.#sent.delete(stream);
     if (call.response === null) call.reject(failure('the server answered with an error; see its log'));
-    else call.resolve(call.value === null ? valueIn(call.response) : undefined);
+    else
+      call.resolve(call.value === null ? valueIn(call.response) : call.ifAbsent ? call.response : undefined);
   }
 
   #fail(reason: string): void {

@@ -16,6 +16,11 @@ function createStore(clientCount = 1) {
         puts.push(`${client} ${key}`);
         timesToLive.add(options?.ttlMs);
       },
+      async putIfAbsent(key, value) {
+        const applied = !rows.has(key);
+        if (applied) rows.set(key, value);
+        return { applied };
+      },
       get: async (key) => rows.get(key),
     }),
   );
@@ -76,4 +81,16 @@ it('starts exactly the scheduled operations of a steady rate', async () => {
     started: 101,
     errors: 0,
   });
+});
+
+it('makes half of a mixed load puts, and gives every conditional put a new key', async () => {
+  const { rows, puts, run } = createStore();
+  await run('routed_put_256', { operations: 500, isInOrder: true });
+  expect(await run('routed_mixed_64_32_clients', { operations: 1_000 })).toMatchObject({
+    count: 1_000,
+    errors: 0,
+  });
+  expect(Math.abs(puts.length - 1_000)).toBeLessThan(60);
+  for (const _ of [1, 2]) expect((await run('routed_if_absent_64_32_clients', { operations: 300 })).errors).toBe(0);
+  expect(rows.size).toBe(1_100);
 });

@@ -12,7 +12,7 @@ import { monotonicMs } from '../load/monotonic.ts';
 import type { Failure } from '../load/recorder.ts';
 import { createDependentTarget, type Target, targetPerSlot, WrongValue } from '../load/target.ts';
 import { PRESETS, readParameters } from '../workload/parameters.ts';
-import { keyName } from '../workload/records.ts';
+import { KEY_PREFIX, keyName } from '../workload/records.ts';
 import { OperationGenerator } from '../workload/workload.ts';
 import { type Client, REQUEST_TIMEOUT_MS } from './driver.ts';
 import { LARGE_VALUE_BYTES, type Measurement, type MeasurementResult, VALUE_BYTES } from './measurements.ts';
@@ -47,6 +47,9 @@ const TICK_MS = { open: 1, closed: 100 };
 const FAILURE: Failure = { code: 'FAILED', outcome: 'unknown' };
 
 const keys: string[] = [];
+/** Conditional puts create keys, so that every condition holds. */
+const NEW_KEY_PREFIX = `${KEY_PREFIX}new`;
+let newKeyCount = 0;
 
 function prepareKeys(records: number): void {
   // The round trip through a buffer makes a flat string, which a client could otherwise be charged for.
@@ -68,7 +71,8 @@ function createPlanner({
   const random = createRandom(seed);
   let next = 0;
   return (planned) => {
-    planned.kind = operation === 'get' ? 'READ' : 'UPDATE';
+    planned.kind =
+      operation === 'get' || (operation === 'mixed' && random.integer(2) === 0) ? 'READ' : 'UPDATE';
     planned.record = isInOrder ? next++ : random.integer(records);
   };
 }
@@ -83,6 +87,14 @@ function createTarget(
     const sequence = { value: () => POOL.subarray(0, valueBytes) };
     return createDependentTarget({ space: client.space!, sequence }, operation, name);
   }
+  if (operation === 'ifAbsent')
+    return (slot) => {
+      const key = `${NEW_KEY_PREFIX}${slot.planned.record}.${newKeyCount++}`;
+      client.putIfAbsent!(key, values[slot.planned.record % VALUES]!).then(({ applied }) => {
+        if (applied) slot.succeed();
+        else slot.fail(new WrongValue(`the new key ${key} exists`));
+      }, slot.fail);
+    };
   const read = (slot: Slot, key: string, expected: Uint8Array): void => {
     client.get!(key).then((value) => {
       if (value !== undefined && Buffer.compare(value, expected) === 0) slot.succeed();

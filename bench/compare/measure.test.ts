@@ -86,8 +86,8 @@ async function compare(
 
 it('measures every case, and computes each ratio from the metric that it names', async () => {
   const { cases, ratios, notes, caseOf } = await compare(UNFILLED);
-  expect(cases).toHaveLength(13 + 4 + 21 + 1);
-  expect(Object.keys(ratios)).toHaveLength(21);
+  expect(cases).toHaveLength(16 + 4 + 24 + 1);
+  expect(Object.keys(ratios)).toHaveLength(24);
   expect(ratios).toMatchObject({
     put_quorum_256_vs_etcd: 3,
     put_quorum_64_vs_redis_wait_64: 3,

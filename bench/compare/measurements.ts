@@ -20,8 +20,8 @@ const OPEN_LOOP_RATE = 2_000;
 /** One load. The prefix `routed` of its name sends it through the router, if the system has one. */
 export interface Measurement {
   readonly name: string;
-  /** The operation to run. etcd and Redis support only `put` and `get`; `a` and `b` are YCSB workloads. */
-  readonly operation: 'put' | 'get' | DependentWrite | 'a' | 'b';
+  /** The operation to run. `mixed` is half gets and half puts, `ifAbsent` puts new keys, and `a` and `b` are YCSB workloads. */
+  readonly operation: 'put' | 'get' | 'mixed' | 'ifAbsent' | DependentWrite | 'a' | 'b';
   /** The number of operations in flight. With a target `rate` (an open loop), this is only an upper limit. */
   readonly inFlight: number;
   /** The target rate in operations per second. Null for a closed loop. */
@@ -117,8 +117,10 @@ export const MEASUREMENTS: readonly Measurement[] = [
   closedLoop('routed_put_256', 'put', 256),
   MANY_CLIENTS,
   closedLoop('routed_put_64_32_clients', 'put', 64, { clients: 32 }),
+  closedLoop('routed_mixed_64_32_clients', 'mixed', 64, { clients: 32 }),
   // Latencies are measured after the throughputs, so that the servers have been under load, as in production.
   closedLoop('put_1', 'put', 1),
+  closedLoop('routed_mixed_1', 'mixed', 1),
   openLoop('put_at_2000'),
   openLoop('routed_put_at_2000'),
   // The next four show whether an optimization of Ringkeep also helps other loads.
@@ -126,6 +128,7 @@ export const MEASUREMENTS: readonly Measurement[] = [
   closedLoop('ycsb_a_256', 'a', 256, RINGKEEP_ONLY),
   closedLoop('ycsb_b_256', 'b', 256, RINGKEEP_ONLY),
   EXPIRING,
+  closedLoop('routed_if_absent_64_32_clients', 'ifAbsent', 64, { clients: 32 }),
   // From here on, records get longer values. Reads would take those for wrong, and the data slows other loads down.
   closedLoop('put_256_1kib', 'put', 256, { ...RINGKEEP_ONLY, valueBytes: 1_024 }),
   closedLoop('routed_put_256_1kib', 'put', 256, { valueBytes: 1_024 }),
@@ -178,6 +181,9 @@ const ROWS: readonly Row[] = [
   ...APPLICATION_ROWS,
   [FILLED.name, 'routed puts of 16 KiB, overwriting a filled store'],
   ['routed_get_256', 'routed gets, 256 in flight'],
+  ['routed_mixed_64_32_clients', 'routed gets and puts, 32 clients with 2 in flight each'],
+  ['routed_if_absent_64_32_clients', 'routed conditional puts, 32 clients with 2 in flight each'],
+  ['routed_mixed_1', 'routed gets and puts, one at a time'],
   ['put_at_2000', 'p99 at 2,000 direct puts/s', 'put_p99_at_2000', 'p99'],
   ['put_256', 'direct puts, 256 in flight', 'put_quorum_256'],
   ['put_1024', 'direct puts, 1,024 in flight', 'put_quorum_1024'],

@@ -77,6 +77,7 @@ async function start(context: DriverContext): Promise<Deployment> {
     await client.partitions();
     return {
       put: (key, value, options) => space.put(key, value, options),
+      putIfAbsent: (key, value) => space.put(key, value, { ifAbsent: true }),
       get: (key) => space.get(key),
       space,
       send: (queue, message) => client.queue(queue).send(message),

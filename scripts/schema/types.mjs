@@ -94,6 +94,8 @@ const OPTIONAL = {
   SnapshotPartition: ['time', 'modulus'],
   MovesReply: ['avoidsSickNodes'],
   PeerMessage: ['relayed'],
+  GetsOperation: ['get'],
+  Probe: ['decidedIndex'],
   Append: ['traces', 'archivedIndex', 'reserveIndex', 'packedEntries'],
   ReplicaReport: ['lacksArchiveLog', 'split'],
   Prepare: ['split'],

@@ -93,3 +93,8 @@ export const PRIORITY_PROTOCOL = 9;
 export const TURN_PROTOCOL = 9;
 /** The first protocol version whose followers need no heartbeats from a resting leader. */
 export const RESTING_PROTOCOL = 9;
+/**
+ * The first protocol version that coalesces increments, conditional writes and gets at any level. Leaders refuse such writes
+ * below this gate.
+ */
+export const WIDE_COALESCING_PROTOCOL = 9;

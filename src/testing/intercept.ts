@@ -3,7 +3,6 @@
  * cluster ends at one of its servers, so this covers all traffic, including that of clients in other
  * processes. Handshakes and pings happen at a lower layer and are not intercepted.
  */
-import { NO_BYTES } from '../common/bytes.ts';
 import { RingkeepError } from '../common/errors.ts';
 import {
   type AdminHandler,

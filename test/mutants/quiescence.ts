@@ -22,6 +22,28 @@ export const QUIESCENCE_MUTANTS: readonly Mutant[] = [
     test: 'is not quiescent while it leads a node of protocol 4',
   },
   {
+    name: 'a resting leader misses its alarm',
+    breaks: [13],
+    edits: [{ in: 'TickSchedule.ringAlarms', returns: 'undefined' }],
+    test: 'removes a value on time, long before the sweep comes by',
+  },
+  {
+    name: 'a resting leader misses the return of a node',
+    breaks: [13],
+    edits: [{ in: 'Leader.onNodeReturned', returns: 'undefined' }],
+    test: 'rests while a node is dead, and brings it up to date when it answers again',
+  },
+  {
+    name: 'a resting replica is never woken',
+    breaks: [13],
+    edits: [
+      { in: 'TickSchedule.schedule', returns: 'undefined' },
+      { in: 'TickSchedule.takeSwept', returns: 'new Set()' },
+    ],
+    simulation: 'plain',
+    reason: /invariant 13/,
+  },
+  {
     name: 'a stale read wakes no leader',
     breaks: [12],
     edits: [{ in: 'ReplicaDriver.onStaleRead', returns: 'undefined' }],

@@ -16,6 +16,19 @@ export const READ_MUTANTS: readonly Mutant[] = [
     test: 'until the archive has passed the snapshot',
   },
   {
+    name: 'a confirmation from before the read counts',
+    breaks: ['G2', 'G6', 10],
+    edits: [{ in: 'ConfirmRounds.endTurn', returns: 'undefined' }],
+    simulation: 'isolation',
+    reason: /invariant 10/,
+  },
+  {
+    name: 'a confirmation of another epoch counts',
+    breaks: ['G2', 'G6', 10],
+    edits: [{ in: 'ReplicaDriver.onMessage', variable: 'epochLeadership', to: 'leadership' }],
+    test: 'count only if they name the epoch of the leader',
+  },
+  {
     name: 'a read is served without the confirmation of a quorum',
     breaks: ['G2', 'G6', 10],
     edits: [{ in: 'Voters.confirmedRound', returns: 'Infinity' }],

@@ -38,7 +38,7 @@ export function addLoadAtCutOvers({ world, clients, workload, checks, invariants
     for (const client of turns)
       world.schedule(CUT_OVER_LOAD.withinMs * world.random.next() ** 2, () => {
         const specs = world.chance(0.25)
-          ? nextBurst(world, workload)
+          ? nextBurst(world, workload, checks)
           : [nextOperation(world, workload, checks)];
         for (const spec of specs) client.run(spec, () => {});
       });

@@ -11,11 +11,13 @@ import {
   SPLIT_PROTOCOL,
   TRANSACTION_PROTOCOL,
   UNGATED_PROTOCOL,
+  WIDE_COALESCING_PROTOCOL,
 } from '../../src/common/protocol-versions.ts';
 import { createRandom, type Random } from '../../src/common/random.ts';
 import type { NodeRecord } from '../../src/common/topology.ts';
 import {
   type Entry,
+  isIndependentBatch,
   isTransactionCommand,
   keepsExpiry,
   keyCommands,
@@ -89,6 +91,11 @@ export class Versions {
       this.world.check(
         this.highestGate >= KEEP_TTL_PROTOCOL,
         () => `protocol gate: ${where} keeps an expiry, but the gate never passed ${this.highestGate}`,
+      );
+    if (isIndependentBatch(command))
+      this.world.check(
+        this.highestGate >= WIDE_COALESCING_PROTOCOL,
+        () => `protocol gate: ${where} has independent items, but the gate never passed ${this.highestGate}`,
       );
     if (command.kind === 'split')
       this.world.check(

@@ -148,11 +148,11 @@ export function coalescedSpec(
 }
 
 /**
- * Returns whether the reply to a coalesced write is that of its probe, which alone has per-item results. The probe has
+ * Returns whether the reply to a coalesced write is that of its probe, which alone has the result of exactly one item. The probe has
  * then used up their common sequence number, so the write can never take effect.
  */
 export function isProbeReply({ receipt }: Reply): boolean {
-  return Boolean(receipt?.items.length);
+  return receipt?.items.length === 1;
 }
 
 function asCoalescedReceipt(reply: Reply, operation: AnsweredOperation): Receipt {

@@ -124,17 +124,17 @@ export class AttemptSender {
     const slow = operation.attempt!;
     slow.pipeline.slowAt = now;
     const pipeline = this.#host.routes.route(operation, now, slow);
-    if (pipeline !== null && this.#host.hedging.tryWithdraw())
+    if (pipeline !== null && this.#host.hedging.tryWithdraw(operation.load))
       pipeline.enqueue(operation.beginHedge(pipeline));
   }
 
   /**
-   * Returns the request pipeline to a call's leader, if the call may go through the coalescer. Returns null
-   * for scans, watches, reads that any voter may serve and gets of salted keys, and if no pipeline is open.
+   * Returns the request pipeline that a call would take, if the call may go through the coalescer. Returns null
+   * for scans, watches and gets of salted keys, and if no pipeline is open.
    */
   pipelineForCoalescing(call: Operation, now: number): RequestPipeline | null {
     const { cluster, hotKeys } = this.#host;
-    if (call.namedPartition !== undefined || call.isReplicaRead || cluster.partitions === 0) return null;
+    if (call.namedPartition !== undefined || cluster.partitions === 0) return null;
     this.#assignPartition(call);
     if (call.isSpreadable) hotKeys.markIfSalted(call, now);
     return call.hasKeyCopies ? null : this.#route(call, now);

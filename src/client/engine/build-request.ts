@@ -37,7 +37,13 @@ function buildFullRequest(attempt: Attempt, id: number, timeLeftMs: number): Req
   if (operation.isTimed) request.timed = true;
   if (operation.trace?.traceLinks) request.traceLinks = operation.trace.traceLinks;
   if (spec.transactional !== null) Object.assign(request, spec.transactional);
-  if (operation.coalescing !== null) return fillCoalescedRequest(request, operation);
+  // A router cannot tell by itself that this get is a hedge (a second copy of a slow read), so the request
+  // carries the id of the original get.
+  if (hedged?.state === 'sent' && hedged.pipeline === attempt.pipeline) request.beside = hedged.requestId;
+  if (operation.coalescing !== null) {
+    if (operation.isReplicaRead) attempt.sentGet = buildGet(operation);
+    return fillCoalescedRequest(request, operation, operation.isReplicaRead ? attempt.sentGet : null);
+  }
   switch (spec.kind) {
     case 'get':
       attempt.sentGet = buildGet(operation);
@@ -71,9 +77,6 @@ function buildFullRequest(attempt: Attempt, id: number, timeLeftMs: number): Req
   }
   if (saltIn > 0) request.saltIn = saltIn;
   if (operation.saltSet > 0) request.saltSet = operation.saltSet;
-  // A router cannot tell by itself that this get is a hedge (a second copy of a slow read), so the request
-  // carries the id of the original get.
-  if (hedged?.state === 'sent' && hedged.pipeline === attempt.pipeline) request.beside = hedged.requestId;
   if (spec.idempotencyKey.length > 0) request.idempotencyKey = spec.idempotencyKey;
   return request;
 }

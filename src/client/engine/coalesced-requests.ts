@@ -9,8 +9,8 @@
  * deduplication lets only one of the two execute: whichever reaches the log first.
  */
 import type { Clock } from '../../common/clock.ts';
-import type { ErrorCode, RingkeepError } from '../../common/errors.ts';
-import type { BatchItem, Condition, Reply, Request } from '../../wire/protocol/index.ts';
+import { type ErrorCode, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import type { BatchItem, Condition, GetOperation, Reply, Request } from '../../wire/protocol/index.ts';
 import { isProbeReply } from '../calls/index.ts';
 import type { Coalescer } from './coalescer.ts';
 import type { Attempt, Operation } from './operation.ts';
@@ -58,7 +58,7 @@ export class CoalescedRequests {
     this.#host.recordReply(coalesced, attempt, reply, now);
     let index = 0;
     for (const call of this.#end(coalesced)) {
-      const memberReply = replyForMember(reply, index++);
+      const memberReply = replyForMember(reply, call, index++);
       if (memberReply === null) this.#sendAlone(call, null);
       else {
         if (memberReply !== reply) this.#host.recordReply(call, attempt, memberReply, now);
@@ -69,7 +69,12 @@ export class CoalescedRequests {
 
   /** Fails every call of the coalesced request, each with its own copy of the error. */
   fail(coalesced: Operation, error: RingkeepError): void {
-    for (const call of this.#end(coalesced)) this.#host.fail(call, copyError(error));
+    // That the request was applied does not tell which of its calls were.
+    const isVague = error.outcome === 'applied' && coalesced.coalescing!.kind !== 'plain';
+    const shared = isVague
+      ? new RingkeepError(error.code, messageWithoutCode(error), 'unknown', { cause: error })
+      : error;
+    for (const call of this.#end(coalesced)) this.#host.fail(call, copyError(shared));
   }
 
   /**
@@ -79,7 +84,7 @@ export class CoalescedRequests {
    */
   trySplit(coalesced: Operation, error: RingkeepError): boolean {
     const decision = decideSplit(coalesced, error);
-    if (error.code === 'VERSION_MISMATCH') this.#coalescer.disableFor(coalesced.partition, this.#clock.now());
+    if (error.code === 'VERSION_MISMATCH') this.#coalescer.disableFor(coalesced, this.#clock.now());
     if (decision === 'split') {
       const transientError = retryClass(error.code) === 'never' ? null : error;
       for (const call of this.#end(coalesced)) this.#sendAlone(call, transientError);
@@ -127,24 +132,36 @@ export class CoalescedRequests {
 
 const PROBE_CONDITION: Condition = { kind: 'CONDITION_EXISTS', version: 0 };
 
-function itemOf({ spec: { key, put } }: Operation): BatchItem {
-  return put === null ? { key, operation: 'delete', delete: {} } : { key, operation: 'put', put };
+function itemOf({ spec }: Operation): BatchItem {
+  const { key, put, condition } = spec;
+  if (spec.kind === 'increment')
+    return {
+      key,
+      operation: 'increment',
+      increment: { delta: spec.delta, ttlMs: spec.ttlMs, unread: false },
+    };
+  const item: BatchItem =
+    put === null ? { key, operation: 'delete', delete: {} } : { key, operation: 'put', put };
+  if (condition !== null) item.condition = condition;
+  return item;
 }
 
 /**
  * Fills the wire request with the keys or writes of a coalesced request. If the attempt is a probe, which
- * only asks whether an earlier attempt took effect, fills it with a single `check` item instead.
+ * only asks whether an earlier attempt took effect, fills it with a single `check` item instead. `get` is the level of gets
+ * that any voter may serve.
  */
 export function fillCoalescedRequest(
   request: Request,
   { coalescing, isWrite, isProbe, keyIndex }: Operation,
+  get: GetOperation | null,
 ): Request {
   const { members } = coalescing!;
   const { key } = members[keyIndex]!.spec;
   if (isProbe) return fillProbe(request, key);
   request.key = key;
   if (isWrite) request.batch = { items: members.map(itemOf), run: true };
-  else request.gets = { keys: members.map(({ spec }) => spec.key) };
+  else request.gets = { keys: members.map(({ spec }) => spec.key), ...(get && { get }) };
   return request;
 }
 
@@ -163,10 +180,26 @@ export function fillProbe(request: Request, key: Uint8Array): Request {
  * Extracts the reply for the member call at `index` from a coalesced reply. Returns null if there is none, in
  * which case the call must be sent individually.
  */
-function replyForMember(reply: Reply, index: number): Reply | null {
-  if (!reply.values) return isProbeReply(reply) ? null : reply;
-  const value = reply.values.values[index];
-  return value === undefined ? null : { id: reply.id, end: true, result: 'value', value };
+function replyForMember(reply: Reply, { spec }: Operation, index: number): Reply | null {
+  const { id, values, receipt } = reply;
+  if (values) {
+    const value = values.values[index];
+    return value === undefined ? null : { id, end: true, result: 'value', value };
+  }
+  if (isProbeReply(reply)) return null;
+  const item = receipt?.items[index];
+  if (item === undefined) return reply;
+  const { conditionFailed } = item;
+  // The increment was refused. Sent alone, it gets the error that says why.
+  if (conditionFailed && spec.kind === 'increment') return null;
+  const version = conditionFailed ? item.version : receipt!.version;
+  const counter = spec.unread ? 0 : item.counter;
+  return {
+    id,
+    end: true,
+    result: 'receipt',
+    receipt: { ...receipt!, conditionFailed, version, counter, items: [] },
+  };
 }
 
 /** Errors that concern the whole coalesced request and cannot be caused by a single call in it. */

@@ -345,3 +345,75 @@ describe('the gate of a lane', () => {
     expect(sent).toEqual([2, 5]);
   });
 });
+
+describe('increments, conditions and reads that any voter may serve', () => {
+  it('share requests, and each call has its own result', async () => {
+    const { db, shapes } = await setUp();
+    const { version } = await db.put(KEYS[3]!, 'first');
+    const puts = await Promise.all(atOnce(() => KEYS.map((key) => db.put(key, key, { ifAbsent: true }))));
+    expect(puts.map((each) => [each.applied, each.version])).toEqual(
+      KEYS.map((_, at) => (at === 3 ? [false, version] : [true, version + 1])),
+    );
+    const counters = await Promise.all(atOnce(() => KEYS.map((key, at) => db.increment(`${key}c`, at))));
+    expect(counters.map(({ value }) => value)).toEqual([...KEYS.keys()]);
+    expect(shapes()).toEqual(['put', 'run 10', 'run 10']);
+  });
+
+  it.each(['quorum', 'session', 'stale'] as const)('share a request at the level %s', async (read) => {
+    const { db, putAll, sent, shapes } = await setUp();
+    await Promise.all(atOnce(putAll));
+    expect(await Promise.all(atOnce(() => KEYS.map((key) => db.get(key, { read }))))).toEqual(KEYS);
+    expect([shapes(), sent[1]!.gets!.get!.level]).toEqual([
+      ['run 10', 'gets 10'],
+      `READ_${read.toUpperCase()}`,
+    ]);
+  });
+
+  it('take effect once if the reply is lost', async () => {
+    const { db, model } = await setUp([appliedAndLost]);
+    const counters = await Promise.all(atOnce(() => KEYS.map((key) => db.increment(key))));
+    expect([counters.map(({ value }) => value), model.applied]).toEqual([KEYS.map(() => 1), KEYS.length]);
+  });
+
+  it('send a refused increment alone, so that only it fails', async () => {
+    const refuseFirst: Step = (_, apply) => {
+      const reply = apply();
+      reply.receipt!.items[0] = { conditionFailed: true, version: 0, counter: 0 };
+      return reply;
+    };
+    const { db } = await setUp([refuseFirst, refuse('NOT_A_COUNTER')]);
+    const calls = atOnce(() =>
+      KEYS.map((key) =>
+        db.increment(key).then(
+          ({ value }) => value,
+          ({ code }) => code,
+        ),
+      ),
+    );
+    expect(await Promise.all(calls)).toEqual(KEYS.map((_, at) => (at === 0 ? 'NOT_A_COUNTER' : 1)));
+  });
+
+  it('do not claim to be applied if only their request is known to be', async () => {
+    const notReached: Step = (request) => refusal(request, 'ACK_NOT_REACHED', { outcome: 'applied' });
+    const { db } = await setUp(new Array(100).fill(notReached));
+    const options = { ifAbsent: true, timeoutMs: 20 };
+    const calls = atOnce(() => KEYS.map((key) => db.put(key, key, options).catch(({ outcome }) => outcome)));
+    expect(await Promise.all(calls)).toEqual(times('unknown'));
+  });
+
+  it.each([
+    ['an older server', 8, {}],
+    ['the level `all`', PROTOCOL_MAX, { ack: 'all' }],
+  ] as const)('are sent alone to %s', async (_, protocol, options) => {
+    const { db, shapes } = await setUp([], {}, protocol);
+    await Promise.all(atOnce(() => KEYS.map((key) => db.increment(key, 1, options))));
+    expect(new Set(shapes())).toEqual(new Set(['increment']));
+  });
+
+  it('are sent alone for a while after a leader has refused them, unlike plain puts', async () => {
+    const { db, putAll, shapes } = await setUp([refuse('VERSION_MISMATCH')]);
+    for (const _ of [1, 2]) await Promise.all(atOnce(() => KEYS.map((key) => db.increment(key))));
+    await Promise.all(atOnce(putAll));
+    expect(shapes()).toEqual(['run 10', ...times('increment', 20), 'run 10']);
+  });
+});

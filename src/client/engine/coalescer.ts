@@ -1,7 +1,8 @@
 /**
  * Groups simple calls for the same partition into coalesced requests. Coalesced puts and deletes form one
  * batch under one sequence number, so they become one log entry and are retried and deduplicated like any
- * write. Coalesced gets share one round of leadership confirmation. coalesced-requests.ts handles the replies
+ * write. So do conditional writes, and increments, each of which gets its own result. Coalesced gets share one round of
+ * confirmation, or one check of the replica's age. coalesced-requests.ts handles the replies
  * and failures of these requests.
  * INVARIANT: no key appears twice in a coalesced request, and the writes of one partition and keyspace leave
  * the coalescer in call order.
@@ -11,7 +12,7 @@ import type { Clock } from '../../common/clock.ts';
 import { COALESCED_BYTES_TARGET, COALESCED_OPERATIONS_MAX } from '../../common/limits.ts';
 import { createSpec, throwUnexpectedReply } from '../calls/index.ts';
 import { type Linked, LinkedList } from './linked-list.ts';
-import { Operation } from './operation.ts';
+import { type CoalescingKind, Operation } from './operation.ts';
 import { traceCoalesced } from './tracing.ts';
 
 /**
@@ -35,9 +36,22 @@ const LINGER_MS_MAX = 3;
 /** How long coalescing stays disabled for a partition whose leader does not support it, in ms. */
 const DISABLED_MS = 5_000;
 
-/** The only property of a `RequestPipeline` that the coalescer uses: its number of calls in flight. */
+/** The properties of a `RequestPipeline` that the coalescer uses. */
 interface PipelineLoad {
+  /** The number of calls in flight. */
   readonly load: number;
+  /** True if the server accepts every `CoalescingKind`, and not only `plain`. */
+  readonly supportsWideCoalescing?: boolean;
+}
+
+/** The number of each partition's slots in `Lane.open`. */
+const PARTITION_SLOTS = 4;
+
+/** Returns a call's slot in `Lane.open`. All writes share one, so that they keep their order. */
+function slotOf({ partition, isWrite, isReplicaRead, spec }: Operation): number {
+  return (
+    partition * PARTITION_SLOTS + (isWrite ? 0 : isReplicaRead ? 1 : spec.transactional === null ? 2 : 3)
+  );
 }
 
 /** Up to this many unused groups are kept for later calls. */
@@ -68,7 +82,13 @@ class Group implements Linked<Group> {
    */
   tryAdd(call: Operation): boolean {
     const size = this.#size;
-    const { spec, deadline, isLowPriority, bulkTimeout } = size === 0 ? call : this.calls[0]!;
+    const { spec, deadline, isLowPriority, bulkTimeout, coalescingKind } = size === 0 ? call : this.calls[0]!;
+    if (call.coalescingKind !== coalescingKind) return false;
+    if (
+      coalescingKind === 'replicaRead' &&
+      (call.spec.level !== spec.level || call.spec.maxStalenessMs !== spec.maxStalenessMs)
+    )
+      return false;
     if (call.isLowPriority !== isLowPriority || (call.bulkTimeout === null) !== (bulkTimeout === null))
       return false;
     const { ack, session, signal, slidingTimeoutMs: slidingMs } = call.spec;
@@ -108,10 +128,7 @@ class Lane implements Linked<Lane> {
   calls = 0;
   /** The calls of each future request, in sending order. */
   readonly groups = new LinkedList<Group>();
-  /**
-   * The groups that still accept calls, by slot: `3 * partition`, plus 1 for writes and 2 for the gets of
-   * transactions. Each slot has a chain with at most one group for each keyspace.
-   */
+  /** The groups that still accept calls, by `slotOf`. Each slot has a chain with at most one group for each keyspace. */
   readonly open: (Group | null)[] = [];
   stopTimer: (() => void) | null = null;
 
@@ -155,7 +172,8 @@ export class Coalescer {
   /** The lanes that hold calls. */
   readonly #pending = new LinkedList<Lane>();
   readonly #spareGroups = new LinkedList<Group>();
-  readonly #disabledUntil = new Map<number, number>();
+  /** By partition: until when plain calls, and until when the others, are not coalesced. */
+  readonly #disabledUntil = { plain: new Map<number, number>(), wide: new Map<number, number>() };
   /** The moving average of the value size in replies to gets, in bytes. */
   #valueBytes = 0;
   #isFlushScheduled = false;
@@ -172,10 +190,9 @@ export class Coalescer {
   }
 
   /**
-   * Queues a write or get that has never been sent. `pipeline` is the pipeline that leads to its partition's
-   * leader.
+   * Queues a write or get that has never been sent. `pipeline` is the pipeline that it would take.
    */
-  add(call: Operation, pipeline: PipelineLoad, now: number): void {
+  add(call: Operation, pipeline: PipelineLoad, now: number, waitsForAll = false): void {
     let lane = this.#lanes.get(pipeline);
     if (lane === undefined) {
       lane = new Lane(pipeline);
@@ -185,8 +202,13 @@ export class Coalescer {
     call.state = 'coalescing';
     lane.calls += 1;
     this.scheduleFlush();
-    const slot = call.partition * 3 + (call.isWrite ? 1 : call.spec.transactional === null ? 0 : 2);
-    const canCoalesce = this.#canCoalesce(call, now);
+    const slot = slotOf(call);
+    // A write whose condition fails must not wait for every voter.
+    const canCoalesce = this.#canCoalesce(
+      call,
+      now,
+      pipeline.supportsWideCoalescing === true && !waitsForAll,
+    );
     // A write that is sent alone closes the open group, so that no later write overtakes it.
     let group = canCoalesce || call.isWrite ? lane.takeOpen(slot, call.spec.keyspace) : null;
     if (!canCoalesce || !group?.tryAdd(call)) {
@@ -199,12 +221,18 @@ export class Coalescer {
     if (canCoalesce) lane.addOpen(group);
   }
 
-  #canCoalesce(call: Operation, now: number): boolean {
-    const { spec, bytes, partition } = call;
-    if (now < (this.#disabledUntil.get(partition) ?? now)) return false;
-    if (spec.kind === 'get') return this.#valueBytes <= VALUE_BYTES_SMALL;
-    if (spec.condition !== null || spec.idempotencyKey.length > 0 || call.keepsTtl) return false;
-    return (spec.kind === 'put' || spec.kind === 'delete') && bytes <= VALUE_BYTES_SMALL;
+  #canCoalesce(
+    { coalescingKind: kind, isWrite, bytes, partition }: Operation,
+    now: number,
+    mayBeWide: boolean,
+  ): boolean {
+    if (kind === null || (kind !== 'plain' && !mayBeWide)) return false;
+    if (now < (this.#disabledOf(kind).get(partition) ?? now)) return false;
+    return (isWrite ? bytes : this.#valueBytes) <= VALUE_BYTES_SMALL;
+  }
+
+  #disabledOf(kind: CoalescingKind): Map<number, number> {
+    return kind === 'plain' ? this.#disabledUntil.plain : this.#disabledUntil.wide;
   }
 
   waiting(): Operation[] {
@@ -217,12 +245,9 @@ export class Coalescer {
     this.#valueBytes += (bytes - this.#valueBytes) * VALUE_SIZE_EWMA_WEIGHT;
   }
 
-  /**
-   * Temporarily disables coalescing for a partition whose leader speaks a wire protocol version without
-   * coalesced requests.
-   */
-  disableFor(partition: number, now: number): void {
-    this.#disabledUntil.set(partition, now + DISABLED_MS);
+  /** Temporarily stops forming requests like `coalesced`, because a node of its partition is too old for them. */
+  disableFor({ partition, coalescing }: Operation, now: number): void {
+    this.#disabledOf(coalescing!.kind).set(partition, now + DISABLED_MS);
   }
 
   /**
@@ -294,6 +319,8 @@ function createCoalescedRequest(calls: readonly Operation[]): Operation {
     first.deadline,
   );
   spec.ack = first.ack;
+  spec.level = first.level;
+  spec.maxStalenessMs = first.maxStalenessMs;
   spec.transactional = first.transactional;
   spec.session = first.session;
   spec.signal = first.signal;
@@ -305,7 +332,7 @@ function createCoalescedRequest(calls: readonly Operation[]): Operation {
   coalesced.modulus = modulus;
   // The first call has the oldest count. If that is outdated, the keys of all calls are mapped again.
   coalesced.mappedCount = mappedCount;
-  coalesced.coalescing = { members: calls, isPlain: calls.every(isPlain) };
+  coalesced.coalescing = { members: calls, kind: calls[0]!.coalescingKind!, isPlain: calls.every(isPlain) };
   for (const call of calls) {
     call.state = 'coalesced';
     call.coalescedInto = coalesced;

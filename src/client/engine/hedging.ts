@@ -65,11 +65,11 @@ export class Hedging {
   }
 
   /**
-   * Takes the token for one hedged read. Returns false if none is left, in which case the read is not hedged.
+   * Takes a token for each call of a hedged read, which may leave a debt. Returns false if none is left, in which case the read is not hedged.
    */
-  tryWithdraw(): boolean {
+  tryWithdraw(calls = 1): boolean {
     if (this.#tokens < 1) return false;
-    this.#tokens -= 1;
+    this.#tokens -= calls;
     return true;
   }
 }

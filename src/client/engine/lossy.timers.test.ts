@@ -28,8 +28,9 @@ function lossyScript(model: StoreModel, random: Random, applied: Map<string, num
   const execute = (request: Request, session: ScriptedSession) => {
     const before = model.applied;
     const reply = model.execute(request, session.clientId);
-    if (model.applied > before && request.increment) {
-      const key = Buffer.from(request.key).toString();
+    for (const write of request.batch?.items ?? [request]) {
+      if (model.applied === before || !write.increment) continue;
+      const key = Buffer.from(write.key).toString();
       applied.set(key, (applied.get(key) ?? 0) + 1);
     }
     return reply;

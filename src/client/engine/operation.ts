@@ -37,10 +37,14 @@ import type { RequestTrace } from './tracing.ts';
 /** One request of an operation. */
 export type Attempt = AttemptOf<Operation>;
 
+/** Only calls of one kind share a request. `plain` stands for linearizable gets and for writes that read nothing. */
+export type CoalescingKind = 'plain' | 'conditional' | 'increment' | 'replicaRead';
+
 /** The state that only a coalesced request has (coalesced-requests.ts). */
 export interface CoalescingState {
   /** The calls that the coalesced request carries. Empty once the request has ended. */
   members: readonly Operation[];
+  readonly kind: CoalescingKind;
   /** True if all of the calls are plain. */
   readonly isPlain: boolean;
 }
@@ -203,6 +207,20 @@ export class Operation implements SequencedWrite, AnsweredOperation, Linked<Oper
   /** True for a plain call (calls/plain-specs.ts), and for a coalesced request that carries only such calls. */
   get isPlain(): boolean {
     return this.coalescing?.isPlain ?? this.spec instanceof PlainSpec;
+  }
+
+  /** The calls with which this one may share a request. Null if it is always sent alone. */
+  get coalescingKind(): CoalescingKind | null {
+    const { spec } = this;
+    if (spec instanceof PlainSpec) return 'plain';
+    if (spec.kind === 'get') return this.isReplicaRead ? 'replicaRead' : 'plain';
+    if (spec.idempotencyKey.length > 0) return null;
+    // A write that needs its result refuses the level `leader` with an error of its own.
+    const mayDepend = spec.ack !== 'ACK_LEADER';
+    if (spec.kind === 'increment') return mayDepend && this.salting === null ? 'increment' : null;
+    if (spec.kind !== 'put' && spec.kind !== 'delete') return null;
+    if (spec.condition === null && !this.keepsTtl) return 'plain';
+    return mayDepend ? 'conditional' : null;
   }
 
   /** True for a read that any voter may serve. */

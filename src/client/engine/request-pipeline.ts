@@ -18,6 +18,7 @@ import {
   KEEP_TTL_PROTOCOL,
   PLAIN_PROTOCOL,
   PRIORITY_PROTOCOL,
+  WIDE_COALESCING_PROTOCOL,
 } from '../../common/protocol-versions.ts';
 import type { RouterRecord } from '../../common/topology.ts';
 import {
@@ -150,10 +151,16 @@ export class RequestPipeline {
     const { scan, watch, isCoalesced, transactional } = operation.spec;
     if (this.#protocol < KEEP_TTL_PROTOCOL && operation.keepsTtl) return false;
     if (transactional !== null) return this.#protocol >= requiredProtocol(transactional);
+    if ((operation.coalescing?.kind ?? 'plain') !== 'plain')
+      return operation.isProbe || this.supportsWideCoalescing;
     if (operation.coalescing !== null || isCoalesced) return operation.isProbe || this.supportsCoalescing;
     const { saltSet } = operation;
     if (saltSet === 0 && scan === null && watch === null) return true;
     return this.#protocol >= requiredProtocol({ saltSet, scan, watch });
+  }
+
+  get supportsWideCoalescing(): boolean {
+    return this.#protocol >= WIDE_COALESCING_PROTOCOL;
   }
 
   get supportsCoalescing(): boolean {

@@ -285,7 +285,13 @@ export class OperationRunner {
       this.#admission.activeCount >= (this.#options.coalesceFrom ?? COALESCE_FROM) ||
       !this.#coalescer.isEmpty;
     const pipeline = isBusy ? this.#sender.pipelineForCoalescing(operation, now) : null;
-    if (pipeline?.supportsCoalescing) return this.#coalescer.add(operation, pipeline, now);
+    if (pipeline?.supportsCoalescing)
+      return this.#coalescer.add(
+        operation,
+        pipeline,
+        now,
+        operation.isWrite && this.#windows.waitsForAll(operation),
+      );
     this.#inFlight.add(operation);
     this.#sender.dispatch(operation, now);
   }

@@ -14,7 +14,7 @@ import {
   type SlowRequest,
   SlowRequestLog,
 } from './index.ts';
-import { SLOW_LINES_BURST } from './slow-log.ts';
+import { EXPLAINED_PER_GROUP, SLOW_LINES_BURST } from './slow-log.ts';
 
 describe('a histogram', () => {
   it('counts a duration in the first bucket whose bound it does not exceed', () => {
@@ -141,4 +141,16 @@ describe('the slow-request log', () => {
     expect(log.latest(1_000)).toHaveLength(SLOW_REQUESTS_KEPT);
     expect(lines).toHaveLength(99 + SLOW_LINES_BURST);
   });
+});
+
+it('explains a bounded number of slow requests with each result, and any that is much slower', () => {
+  const log = new SlowRequestLog(silentLog);
+  const explained = Array.from({ length: 1_000 }, () => log.tryExplain('OK', 200, 0)).filter(Boolean);
+  expect(explained).toHaveLength(EXPLAINED_PER_GROUP);
+  const later = [
+    log.tryExplain('OK', 400, 1),
+    log.tryExplain('NO_QUORUM', 200, 1),
+    log.tryExplain('OK', 200, 250),
+  ];
+  expect(later).toEqual([true, true, true]);
 });

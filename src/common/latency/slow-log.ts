@@ -18,6 +18,12 @@ export const SLOW_LINES_BURST = 10;
  * incidents.
  */
 const GROUP_MS = 250;
+/**
+ * The number of requests with one result that are explained in that time. Further ones are only counted, unless they take
+ * much longer, so that a process that is behind does no more work for each call.
+ */
+export const EXPLAINED_PER_GROUP = 16;
+const MUCH_LONGER = 1.25;
 
 /** A slow request, with the stage that took its time and the events that coincided with it. */
 export interface SlowRequest {
@@ -86,9 +92,42 @@ export class SlowRequestLog {
   #bucketEmptyAt = Number.NEGATIVE_INFINITY;
   /** The number of slow calls since the last log line that got no line of their own. */
   #suppressed = 0;
+  /** The requests that were explained lately, by result. */
+  readonly #explained = new Map<string, { since: number; count: number; longestMs: number }>();
 
   constructor(log: Log) {
     this.#log = log;
+  }
+
+  /** Returns whether a request that has ended at `now` with the result `code` should be explained. */
+  mayExplain(code: string, durationMs: number, now: number): boolean {
+    const explained = this.#explained.get(code);
+    if (explained === undefined || now - explained.since >= GROUP_MS) return true;
+    return explained.count < EXPLAINED_PER_GROUP || durationMs > explained.longestMs * MUCH_LONGER;
+  }
+
+  /** Works like `mayExplain`, and counts the request as explained if the result is true. */
+  tryExplain(code: string, durationMs: number, now: number): boolean {
+    if (!this.mayExplain(code, durationMs, now)) return false;
+    const known = this.#explained.get(code);
+    const explained =
+      known !== undefined && now - known.since < GROUP_MS ? known : { since: now, count: 0, longestMs: 0 };
+    explained.count++;
+    explained.longestMs = Math.max(explained.longestMs, durationMs);
+    this.#explained.set(code, explained);
+    return true;
+  }
+
+  /** Counts slow calls that were not explained. They join the latest entry with their result, if there is a recent one. */
+  count(code: string, calls: number, now: number): void {
+    const latest = this.#entries.findLast(
+      ({ request, openedAt }) => now - openedAt >= 2 * GROUP_MS || request.code === code,
+    );
+    const entry = latest !== undefined && now - latest.openedAt < 2 * GROUP_MS ? latest : undefined;
+    const cause = entry?.request.causes[0] ?? 'unknown';
+    this.counts.set(cause, (this.counts.get(cause) ?? 0) + calls);
+    if (entry !== undefined) entry.calls += calls;
+    this.#suppressed += calls;
   }
 
   /** Records a slow request that ended at `now`, in ms on the monotonic clock. */

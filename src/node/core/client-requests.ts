@@ -16,6 +16,7 @@ import {
   partitionOfRequest,
   type Reply,
   type Request,
+  replicaGetOf,
   toFailure,
 } from '../../wire/protocol/index.ts';
 import { announceHandover } from './full-leaders.ts';
@@ -31,7 +32,7 @@ import { createHandle, OpenRequests, plainRequestBytes } from './open-requests.t
 import { type ReadViews, type Subscriptions, scanView, toWallTimes } from './reads/index.ts';
 import type { ReplicaDriver } from './replica-driver.ts';
 import type { ReplicaSet } from './replica-set.ts';
-import { readClientId, userKey } from './state/index.ts';
+import { readClientId } from './state/index.ts';
 import type { ClusterSnapshots } from './transactions/index.ts';
 import { checkClient, checkPartitions, checkRequest } from './validation.ts';
 import { NO_PARTITION, partitionOfPlainWrite } from './validation-plain.ts';
@@ -206,15 +207,15 @@ export class ClientRequests implements SlotRequests {
     const misplaced = checkPartitions(request, home, modulus, topology.map);
     if (misplaced !== null) return this.fail(handle, misplaced);
     const driver = this.#node.replicas.drivers.get(partition);
-    const { get } = request;
+    const get = replicaGetOf(request);
     handle.partition = partition;
-    if (get || request.gets || request.watch) handle.logAheadMs = this.#logAheadMs(home);
+    if (request.get || request.gets || request.watch) handle.logAheadMs = this.#logAheadMs(home);
     if (PATIENT_OPERATIONS.has(request.operation)) this.#node.wakeSoon(partition);
     else this.#node.wake(partition);
-    if (get && driver?.servesReads === true && get.level !== 'READ_LINEARIZABLE' && partition === home) {
+    if (get && driver?.servesReads === true && partition === home) {
       if (this.#refuseModulus(handle, driver, modulus)) return;
       this.#node.hotKeys.record(partition, request);
-      return driver.read(handle, userKey(request.keyspace, request.key), get);
+      return driver.read(handle, request, get);
     }
     if ((get?.level === 'READ_STALE' || get?.level === 'READ_SESSION') && driver?.replica.record === null)
       return driver.replica.redirect(handle, 'UNAVAILABLE', 'this replica has no partition record yet');

@@ -6,7 +6,12 @@ import { describe, expect, it } from 'vitest';
 import { CounterBench, HITS, saltedCounter } from '../../../test/support/fixtures/counter-bench.ts';
 import { partitionOf } from '../../common/hash.ts';
 import { COALESCED_OPERATIONS_MAX, COALESCED_REPLY_BYTES_TARGET } from '../../common/limits.ts';
-import type { BatchItem, Request } from '../../wire/protocol/index.ts';
+import {
+  type BatchItem,
+  type GetOperation,
+  LINEARIZABLE_GET,
+  type Request,
+} from '../../wire/protocol/index.ts';
 
 const NAMES = Array.from({ length: 600 }, (_, at) => `key${at}`);
 /** Of partition 0, which `a` leads, without a hash tag in common. */
@@ -16,6 +21,14 @@ const OTHER_PARTITION_KEY = NAMES.find((key) => !OWN.includes(key))!;
 
 function put(key: string, value: Uint8Array = Buffer.from(key)): BatchItem {
   return { key: Buffer.from(key), operation: 'put', put: { value, codec: 1, ttlMs: 0 } };
+}
+
+function ifAbsent(key: string, value: string): BatchItem {
+  return { ...put(key, Buffer.from(value)), condition: { kind: 'CONDITION_ABSENT', version: 0 } };
+}
+
+function increment(key: string): BatchItem {
+  return { key: Buffer.from(key), operation: 'increment', increment: { delta: 1, ttlMs: 0 } };
 }
 
 function write(bench: CounterBench, items: BatchItem[], fields: Partial<Request> = {}, node = 'a'): string {
@@ -29,10 +42,15 @@ function write(bench: CounterBench, items: BatchItem[], fields: Partial<Request>
 }
 
 /** Returns the values with which a coalesced get is answered, or its other result. */
-function read(bench: CounterBench, keys: readonly string[], node = 'a'): string[] | string {
+function read(
+  bench: CounterBench,
+  keys: readonly string[],
+  node = 'a',
+  get: GetOperation | null = null,
+): string[] | string {
   const id = bench.request(
     node,
-    { operation: 'gets', gets: { keys: keys.map((key) => Buffer.from(key)) } },
+    { operation: 'gets', gets: { keys: keys.map((key) => Buffer.from(key)), get } },
     A,
   );
   bench.advance(100);
@@ -81,16 +99,55 @@ describe('a coalesced write', () => {
     expect(read(bench, [A, OTHER_PARTITION_KEY])).toBe('CROSS_PARTITION not_applied');
   });
 
-  it('is refused with a key twice, a condition, an increment, or too many writes', () => {
+  it('gives each condition and increment its own result, also to a retry at the next leader', () => {
+    const bench = new CounterBench();
+    const [C, D] = OWN.filter((key) => key !== A && key !== B) as [string, string];
+    write(bench, [put(A), put(C)], { sequence: 8 });
+    const version = bench.node('a').replica.log.lastIndex;
+    const batch = { items: [ifAbsent(A, 'new'), ifAbsent(B, 'new'), increment(C), increment(D)], run: true };
+    const resultsAt = (node: string) => {
+      const id = bench.request(node, { operation: 'batch', batch, sequence: 9 }, A);
+      bench.advance(100);
+      return bench.reply(node, id)!.receipt!.items;
+    };
+    const expected = [
+      { conditionFailed: true, version, counter: 0 },
+      { conditionFailed: false, version: version + 1, counter: 0 },
+      { conditionFailed: true, version: 0, counter: 0 },
+      { conditionFailed: false, version: version + 1, counter: 1 },
+    ];
+    expect(resultsAt('a')).toEqual(expected);
+    bench.lead('b', 2);
+    bench.advance(200);
+    expect(resultsAt('b')).toEqual(expected);
+    expect(read(bench, [A, B, C, D], 'b')).toEqual([A, 'new', C, '1']);
+  });
+
+  it('is refused with a condition while a node is older, at the level `all`, or with an idempotency key', () => {
+    const items = [ifAbsent(A, 'v'), ifAbsent(B, 'v')];
+    expect(write(new CounterBench({ c: 8 }), items)).toBe('VERSION_MISMATCH not_applied');
+    const bench = new CounterBench();
+    expect(write(bench, items, { ack: 'ACK_ALL' })).toBe('CONDITION_UNSUPPORTED not_applied');
+    expect(write(bench, items, { idempotencyKey: Buffer.from('i') })).toBe('INVALID_ARGUMENT not_applied');
+    expect(read(bench, [A, B])).toEqual(['absent', 'absent']);
+  });
+
+  it('is refused with a key twice, a check, or too many writes', () => {
     const bench = new CounterBench();
     const refused: BatchItem[][] = [
       [put(A), put(A)],
-      [{ ...put(A), condition: { kind: 'CONDITION_ABSENT', version: 0 } }],
-      [{ key: Buffer.from(A), operation: 'increment', increment: { delta: 1, ttlMs: 0 } }],
+      [
+        {
+          key: Buffer.from(A),
+          operation: 'check',
+          check: {},
+          condition: { kind: 'CONDITION_ABSENT', version: 0 },
+        },
+      ],
       OWN.slice(0, COALESCED_OPERATIONS_MAX + 1).map((key) => put(key)),
     ];
     for (const items of refused) expect(write(bench, items)).toBe('INVALID_ARGUMENT not_applied');
-    expect(write(bench, refused[3]!.slice(1))).toBe('quorum');
+    expect(write(bench, refused[2]!.slice(1))).toBe('quorum');
   });
 
   it('does not wait for the copies of one of its keys', () => {
@@ -143,5 +200,22 @@ describe('a coalesced get', () => {
     const long = Buffer.alloc(COALESCED_REPLY_BYTES_TARGET / 2, 'x');
     expect(write(bench, [put(A, long), put(B, long), put(C, long)])).toBe('quorum');
     expect(read(bench, [A, B, C]).length).toBe(2);
+  });
+});
+
+describe('a coalesced get at a follower', () => {
+  it.each(['READ_QUORUM', 'READ_SESSION', 'READ_STALE'] as const)('is served at the level %s', (level) => {
+    const bench = new CounterBench();
+    write(bench, [put(A)]);
+    bench.advance(500);
+    expect(read(bench, [A, B], 'b', { ...LINEARIZABLE_GET, level })).toEqual([A, 'absent']);
+  });
+
+  it('waits at the level `quorum` for the newest write of any of its keys', () => {
+    const bench = new CounterBench();
+    bench.cutLinks.add('a b');
+    write(bench, [put(B)]);
+    expect(read(bench, [A], 'b', { ...LINEARIZABLE_GET, level: 'READ_QUORUM' })).toEqual(['absent']);
+    expect(read(bench, [A, B], 'b', { ...LINEARIZABLE_GET, level: 'READ_QUORUM' })).toBe('none');
   });
 });

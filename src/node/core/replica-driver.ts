@@ -101,8 +101,8 @@ export class ReplicaDriver {
     this.follower = new Follower(replica);
     this.scrubs = new ReplicaScrubs(replica, shared.scrubs, () => this.leadership?.scrubs ?? null);
     this.#gets = new SharedGets(replica, () => this.leadership, shared);
-    this.#localReads = new LocalReads(replica, this.#gets, () => this.leadership);
-    this.#quorumReads = new QuorumReads(replica, this.#gets);
+    this.#localReads = new LocalReads(replica, () => this.leadership);
+    this.#quorumReads = new QuorumReads(replica);
     this.#purge = new Purge(replica);
   }
 
@@ -126,7 +126,7 @@ export class ReplicaDriver {
       return readIndex.read(handle, () => this.#gets.add(handle, key));
     }
     if (operation === 'gets') {
-      const read = (): void => readCoalescedGets(this.replica, salting, handle, request);
+      const read = (): void => readCoalescedGets(this.replica, salting, handle, keysOf(request));
       return request.tracked && transactions.mayGetUnconfirmed ? read() : readIndex.read(handle, read);
     }
     if (operation === 'scan')
@@ -159,15 +159,21 @@ export class ReplicaDriver {
     );
   }
 
-  /** Serves a validated get at a read level that does not require the leader. */
-  read(handle: RequestHandle, key: Uint8Array, get: GetOperation): void {
+  /** Serves a validated single or coalesced get at a read level that does not require the leader. */
+  read(handle: RequestHandle, request: Request, get: GetOperation): void {
     this.#decideDeferred();
     // Deciding may have found damage.
     if (!this.replica.usable)
       return this.replica.redirect(handle, 'UNAVAILABLE', 'this replica is no longer available');
     if (get.level === 'READ_STALE') this.#onStaleRead();
-    if (get.level === 'READ_QUORUM') this.#quorumReads.read(handle, key);
-    else this.#localReads.read(handle, key, get);
+    const keys = keysOf(request);
+    const isWeak = get.level !== 'READ_QUORUM';
+    const onReady = (stalenessMs = 0): void =>
+      request.gets
+        ? readCoalescedGets(this.replica, this.leadership?.salting, handle, keys, stalenessMs)
+        : this.#gets.add(handle, keys[0]!, stalenessMs, isWeak);
+    if (isWeak) this.#localReads.read(handle, get, onReady);
+    else this.#quorumReads.read(handle, keys, onReady);
   }
 
   /** After the first stale read in a while, asks for heartbeats at once, because a resting replica's bound is old. */
@@ -488,6 +494,11 @@ export class ReplicaDriver {
     this.#lastReport = { report: this.report(), at: now };
     return this.#lastReport.report;
   }
+}
+
+/** Returns the user keys of a single or coalesced get. */
+function keysOf({ keyspace, key, gets }: Request): Uint8Array[] {
+  return gets?.keys.map((each) => userKey(keyspace, each)) ?? [userKey(keyspace, key)];
 }
 
 function stateOf({ meta, leaderRole: leading, isLearner }: Replica): ReplicaReport['state'] {

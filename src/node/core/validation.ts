@@ -62,7 +62,7 @@ export function checkRequest(request: Request, valueBytesMax: number): RingkeepE
   if (operation === 'snapshot') return checkClusterSnapshot(request);
   const problem = checkKey(key) ?? checkKeyspace(keyspace);
   if (problem !== null) return problem;
-  if (operation === 'get') return checkGet(request);
+  if (operation === 'get') return checkGet(request.get, request.saltIn);
   if (request.saltIn && !isSubCounterIncrement(request))
     return invalidArgument(
       'a key copy accepts only gets, and a sub-counter only increments without a result',
@@ -72,7 +72,7 @@ export function checkRequest(request: Request, valueBytesMax: number): RingkeepE
   return checkWrite(request, valueBytesMax);
 }
 
-function checkGet({ get, saltIn }: Request): RingkeepError | null {
+function checkGet(get: Request['get'], saltIn = 0): RingkeepError | null {
   if (!get) return invalidArgument('the get request has no operation');
   if (saltIn && get.level !== 'READ_LINEARIZABLE')
     return invalidArgument('key copies must be read at READ_LINEARIZABLE');
@@ -94,7 +94,7 @@ function checkGets({ gets }: Request): RingkeepError | null {
     const problem = checkKey(key);
     if (problem !== null) return problem;
   }
-  return null;
+  return gets.get ? checkGet(gets.get) : null;
 }
 
 function checkSalt({ salt }: Request): RingkeepError | null {
@@ -212,7 +212,10 @@ function checkWrite(request: Request, valueBytesMax: number): RingkeepError | nu
     : checkKeyCommand(request, valueBytesMax);
 }
 
-function checkBatch({ key, condition, batch }: Request, valueBytesMax: number): RingkeepError | null {
+function checkBatch(
+  { key, condition, batch, idempotencyKey }: Request,
+  valueBytesMax: number,
+): RingkeepError | null {
   const items = batch?.items ?? [];
   if (condition && condition.kind !== 'CONDITION_NONE') {
     return invalidArgument('a batch cannot have a condition: set conditions on its operations');
@@ -229,9 +232,13 @@ function checkBatch({ key, condition, batch }: Request, valueBytesMax: number): 
       `at most ${BATCH_DEPENDENT_MAX} operations of a batch may depend on values, ` + `not ${dependentCount}`;
     return new RingkeepError('BATCH_TOO_LARGE', text);
   }
-  if (batch?.run && (dependentCount > 0 || items.length > COALESCED_OPERATIONS_MAX))
+  if (batch?.run && (items.length > COALESCED_OPERATIONS_MAX || items.some(({ check }) => check)))
     return invalidArgument(
-      `a coalesced request may have up to ${COALESCED_OPERATIONS_MAX} puts and deletes, without conditions`,
+      `a coalesced request may have up to ${COALESCED_OPERATIONS_MAX} puts, deletes and increments`,
+    );
+  if (batch?.run && dependentCount > 0 && idempotencyKey?.length)
+    return invalidArgument(
+      'a coalesced request with conditions or increments cannot have an idempotency key',
     );
   const tag = asBuffer(hashTag(key));
   const names = new Set<string>();

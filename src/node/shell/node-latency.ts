@@ -159,9 +159,26 @@ export class NodeLatency {
     return now - arrivedAt < this.#thresholdMs && !this.stalls.mayHaveDelayed(arrivedAt);
   }
 
-  /** Records successful writes for which `isOrdinary` is true. */
-  onWriteGroup(group: WriteGroup): void {
+  /** Returns whether `onReply` would explain a successful request. Only a bounded number of the unusual ones are. */
+  wouldExplain(arrivedAt: number, now: number): boolean {
+    return (
+      !this.isOrdinary(arrivedAt, now) && this.slow.mayExplain('OK', this.#waitedMs(arrivedAt, now), now)
+    );
+  }
+
+  /** Returns how long a request has taken, with a stall during which it may have arrived. */
+  #waitedMs(arrivedAt: number, now: number): number {
+    return now - this.stalls.waitedSince(arrivedAt);
+  }
+
+  #countIfSlow(code: string, calls: number, arrivedAt: number, now: number): void {
+    if (this.#waitedMs(arrivedAt, now) >= this.#thresholdMs) this.slow.count(code, calls, now);
+  }
+
+  /** Records successful writes that are answered at `now` without an explanation. */
+  onWriteGroup(group: WriteGroup, now: number): void {
     const { calls } = group;
+    if (!this.isOrdinary(now - group.totalMs, now)) this.#countIfSlow('OK', calls, now - group.totalMs, now);
     const { queue, fsync, replication, apply } = this.writeStages;
     this.requests.record('put', calls, group.deletes, group.totalMs);
     queue.record(0, calls);
@@ -170,20 +187,32 @@ export class NodeLatency {
     apply.record(group.applyMs, calls);
   }
 
-  /** Records a request that is answered at `now`, and adds the timing to `reply` if the caller asked for it. */
-  onReply(handle: RequestHandle, reply: Reply, calls: number, now: number): void {
+  /**
+   * Records a request that is answered at `now`, and adds the timing to `reply` if the caller asked for it.
+   * Returns true if it has explained the request.
+   */
+  onReply(handle: RequestHandle, reply: Reply, calls: number, now: number): boolean {
     const { receivedAt } = handle;
-    if (receivedAt === null || handle.partition < 0) return;
+    if (receivedAt === null || handle.partition < 0) return false;
     const arrivedAt = receivedAt - handle.queuedMs;
     const stages = splitIntoStages(handle, receivedAt, now, elapsed);
     if (!reply.failure) this.#record(handle, stages, calls, now - arrivedAt);
     const { follower } = handle;
-    if (this.isOrdinary(arrivedAt, now)) {
+    const code = reply.failure?.code ?? 'OK';
+    const isOrdinary = this.isOrdinary(arrivedAt, now);
+    if (isOrdinary || !this.slow.tryExplain(code, this.#waitedMs(arrivedAt, now), now)) {
+      if (!isOrdinary) this.#countIfSlow(code, calls, arrivedAt, now);
       if (handle.isTimed)
         reply.timing = toTiming({ stages, causes: NO_CAUSES, stalledProcess: '', follower });
-      return;
+      return false;
     }
-    if (!handle.isTimed && now - this.stalls.waitedSince(arrivedAt) < this.#thresholdMs) return;
+    if (handle.isTimed || this.#waitedMs(arrivedAt, now) >= this.#thresholdMs)
+      this.#addExplained(handle, reply, calls, now);
+    return true;
+  }
+
+  #addExplained(handle: RequestHandle, reply: Reply, calls: number, now: number): void {
+    const receivedAt = handle.receivedAt!;
     const code = reply.failure?.code ?? 'OK';
     let last = this.#lastExplained;
     if (last?.now !== now || last.code !== code || !haveSameStages(last.handle, handle)) {

@@ -26,9 +26,9 @@ const WRITES: readonly [number, number, number, number, Partial<Request>][] = [
 ];
 
 /** Answers `WRITES`, from their slots or as objects. Connection 2 is a direct client's, and connection 3 has closed. */
-function answer(form: 'slots' | 'objects', isPlain = false) {
+function answer(form: 'slots' | 'objects', isPlain = false, writes = WRITES) {
   const slots = new WriteSlots();
-  const receipts = WRITES.map(([connection, receivedAt, durableAt, replicatedAt, fields], at) => {
+  const receipts = writes.map(([connection, receivedAt, durableAt, replicatedAt, fields], at) => {
     const slot = slots.take(
       asPlainRequest({ ...put(at + 1, 0), clientId: Buffer.alloc(16), traceParent: '', ...fields })!,
       at,
@@ -88,4 +88,15 @@ it('sends, times and counts the receipts of slots as it does those of objects', 
 it('answers with a record only a request that has arrived as one, and that was not slow', () => {
   expect(answer('objects').plainIds).toEqual([]);
   expect(answer('objects', true)).toEqual(answer('slots'));
+});
+
+it('counts and times every write of a slow burst, but answers nearly all of them with records', () => {
+  const { plainIds, observed } = answer(
+    'slots',
+    true,
+    new Array(500).fill([1, 800, 802, 1_007, { timed: true }]),
+  );
+  expect(plainIds.length).toBeGreaterThan(450);
+  expect(observed.slow).toMatchObject([{ calls: 500, stage: 'replication', follower: 'n2' }]);
+  expect(observed.sent.map(([, { timing }]) => timing?.replicationUs)).toEqual(new Array(500).fill(205_000));
 });

@@ -57,9 +57,10 @@ export class ReplySender {
     this.#targets.latency.stalls.poll(now);
     for (let from = 0; from < receipts.length; ) {
       const to = this.#endOfGroup(receipts, from);
-      if (this.#targets.latency.isOrdinary(this.#slots.receivedAt[receipts[from]!]!, now))
-        this.#sendGroup(receipts, from, to, now);
-      else this.#sendSlow(receipts.slice(from, to), now);
+      const receivedAt = this.#slots.receivedAt[receipts[from]!]!;
+      while (from < to && this.#targets.latency.wouldExplain(receivedAt, now))
+        this.#sendReplies([this.#slots.takeReply(receipts[from++]!)], now);
+      if (from < to) this.#sendGroup(receipts, from, to, now);
       from = to;
     }
     if (replies.length > 0) this.#sendReplies(replies, now);
@@ -100,29 +101,21 @@ export class ReplySender {
       const start = slots.takeReceipt(slot, records);
       if (isTimed) setStages(records.bytes, start, group);
     }
-    this.#targets.latency.onWriteGroup(group);
+    this.#targets.latency.onWriteGroup(group, now);
     this.#targets.sampler.onWriteGroup(this.#connection, group);
     this.#count('receipt', group.calls);
-  }
-
-  #sendSlow(receipts: readonly number[], now: number): void {
-    this.#sendReplies(
-      receipts.map((slot) => this.#slots.takeReply(slot)),
-      now,
-    );
   }
 
   #sendReplies(replies: Effects['replies'], now: number): void {
     const { streams, latency, sampler, spans } = this.#targets;
     let batches: Map<number, Reply[]> | undefined;
     for (const { connection, reply, calls, handle } of replies) {
-      latency.onReply(handle, reply, calls, now);
+      const isExplained = latency.onReply(handle, reply, calls, now);
       sampler.onReply(handle, reply, calls, now);
       spans?.onReply(handle, reply, now);
       this.#count(reply.failure?.code ?? (reply.values ? 'value' : reply.result), calls);
-      // A record cannot name the follower for which a slow request has waited.
-      const mayBePlain =
-        handle.isPlain && latency.isOrdinary(handle.receivedAt!, now) && !hasLargeValue(reply);
+      // A record has no room for the causes of a slow request.
+      const mayBePlain = handle.isPlain && !isExplained && !hasLargeValue(reply);
       if (mayBePlain && writePlainReply(this.#recordsFor(connection), reply)) continue;
       batches ??= new Map();
       const batch = batches.get(connection);

@@ -279,9 +279,10 @@ export class Dispatcher {
    * to the leader.
    */
   #readRoute(forward: ForwardedRequest): Pick<Route, 'node' | 'epoch'> | null {
-    const { get, tracked } = forward.request;
+    const { get, gets, tracked } = forward.request;
     const viewOwner = nodeOfView(viewOfRequest(forward.request));
     if (viewOwner !== '') return { node: viewOwner, epoch: 0 };
+    if (gets && !tracked) return this.#voterReads.choose(forward);
     return get && !tracked ? (this.#voterReads.choose(forward) ?? this.#saltedReads.choose(forward)) : null;
   }
 

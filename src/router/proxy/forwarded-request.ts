@@ -22,6 +22,7 @@ import {
   type Reply,
   type Request,
   type RequestSpan,
+  replicaGetOf,
   requestMemoryBytes,
   viewOfRequest,
 } from '../../wire/protocol/index.ts';
@@ -297,8 +298,8 @@ export function stoppingReply(): Reply {
 }
 
 /** Returns whether any voter of the partition may answer the request. */
-export function isForAnyVoter({ get }: Request): boolean {
-  return get != null && get.level !== 'READ_LINEARIZABLE';
+export function isForAnyVoter(request: Request): boolean {
+  return replicaGetOf(request) !== null;
 }
 
 /**

@@ -181,6 +181,12 @@ describe('the byte path equals the general code', () => {
     expect(traced.sentPlain.requests).toBeLessThan(20);
   });
 
+  it('when many requests are slow, of which all are counted and most stay records', () => {
+    const bench = compare([send(...numbered(100).map((id) => put(id, 0))), wait(110), answer('n1')]);
+    expect(bench.latency.slow.latest(9)).toMatchObject([{ node: 'n1', durationMs: 110, calls: 100 }]);
+    expect(bench.sentPlain.replies).toBeGreaterThan(80);
+  });
+
   it('when a node names a stall, which matters only to slow and timed requests', () => {
     const stages = { ...emptyStages(), stall: 60 };
     const timing = toTiming({ stages, causes: ['paused'], stalledProcess: 'n1', follower: '' });

@@ -147,7 +147,9 @@ export class PlainPath implements PlainEvents {
     const kind = slots.kind[slot]!;
     // The reply says that the key is not salted, which may be news.
     if (kind === PLAIN_GET && saltedReads.mayHaveKeyIn(slots.bucket[slot]!, now)) return false;
-    if (settings.latency?.isSlow(slots.sentAt[slot]!, now)) return false;
+    const isSlow = settings.latency?.isSlow(slots.sentAt[slot]!, now) === true;
+    if (isSlow && settings.latency!.wouldExplain(slots.pipeline[slot]!.node, slots.sentAt[slot]!, now))
+      return false;
     // A record has no room for the router's stages, so a timed request gets an ordinary reply.
     const timed = slots.isTimed[slot] === 1 ? reply.toReply() : null;
     if (timed !== null && !settings.latency?.completeTiming(timed, slots.sentAt[slot]!, now)) return false;
@@ -158,6 +160,7 @@ export class PlainPath implements PlainEvents {
     else counters.succeeded.get += calls;
     counters.succeeded.delete += deletes;
     settings.latency?.requests.record(operation, calls, deletes, now - slots.sentAt[slot]!);
+    if (isSlow) settings.latency!.slow.count('OK', calls, now);
 
     if (timed === null) this.#passOn(slot, reply);
     else {
@@ -185,7 +188,11 @@ export class PlainPath implements PlainEvents {
 
   answerWithReceipt(slot: number, reply: Reply, now: number): boolean {
     // After a stall, a node sends receipts as ordinary replies, which name the cause. Only slow and timed requests need it.
-    if (this.#slots.isTimed[slot] === 1) return false;
+    if (
+      this.#slots.isTimed[slot] === 1 ||
+      this.#options.settings.latency?.isSlow(this.#slots.sentAt[slot]!, now)
+    )
+      return false;
     const record = this.#receipt;
     record.clear();
     if (!reply.end || !reply.receipt || !isPlainReceipt(reply.receipt)) return false;

@@ -89,6 +89,21 @@ export class ProxyLatency {
   }
 
   /**
+   * Returns whether `onReply` should explain a slow request that `node` has answered with a plain reply. It cannot if the node
+   * has stalled in the meantime, because a node names the stall only in a bounded number of its replies.
+   */
+  wouldExplain(node: string, sentAt: number, now: number): boolean {
+    return (
+      !this.#hasStalled(node, sentAt) &&
+      this.slow.mayExplain('OK', now - this.stalls.waitedSince(sentAt), now)
+    );
+  }
+
+  #hasStalled(node: string, sentAt: number): boolean {
+    return (this.#nodeStalls.get(node) ?? NO_STALL).end > sentAt;
+  }
+
+  /**
    * Records a request that is answered at `now`. Completes the timing in `reply` if the client asked for it,
    * and otherwise removes it.
    */
@@ -102,13 +117,16 @@ export class ProxyLatency {
     const calls = reply.values?.values.length ?? countCalls(request);
     if (!reply.failure)
       this.requests.record(operation, calls, countCoalescedDeletes(request), now - receivedAt);
-    if (!isTimed && !isSlow) return;
+    const code = reply.failure?.code ?? 'OK';
+    const isExplained = isSlow && this.#tryExplain(forward, fromNode, code, now);
+    if (isSlow && !isExplained) this.slow.count(code, calls, now);
+    if (!isTimed && !isExplained) return;
     const measured = this.#measure(forward, fromNode, Boolean(reply.failure), now);
     if (isTimed) {
       reply.timing = toTiming(this.#explain(measured, now));
       if (fromNode === null) reply.timing.isNodeUntimed = true;
     }
-    if (totalMs(measured.stages) < this.#thresholdMs) return;
+    if (!isExplained || totalMs(measured.stages) < this.#thresholdMs) return;
     const slow = {
       time: Date.now(),
       process: this.#routerId,
@@ -116,7 +134,7 @@ export class ProxyLatency {
       operation,
       partition: forward.partition,
       node: measured.node,
-      code: reply.failure?.code ?? 'OK',
+      code,
       traceId: traceIdOf(request.traceParent),
       calls,
     } as const;
@@ -124,6 +142,14 @@ export class ProxyLatency {
     // Whether the router's own stall was a garbage collection is known only at the end of this turn.
     if (measured.ownStall === null) add();
     else setImmediate(add);
+  }
+
+  #tryExplain(forward: ForwardedRequest, fromNode: Timing | null, code: string, now: number): boolean {
+    // Nodes bound the number of replies that name a stall.
+    if (fromNode?.stalledProcess) return true;
+    const sent = forward.sharedGet?.forward ?? forward;
+    if (code === 'OK' && sent.state === 'sent' && this.#hasStalled(sent.node, sent.sentAt)) return false;
+    return this.slow.tryExplain(code, now - this.stalls.waitedSince(forward.receivedAt), now);
   }
 
   /**

@@ -14,6 +14,7 @@ import { TICK_MS } from '../../common/ticks.ts';
 import type { Topology } from '../../common/topology.ts';
 import type { SpanIdentity } from '../../common/tracer.ts';
 import {
+  calledOperation,
   countCoalescedDeletes,
   isSubscription,
   type KeyValueHandler,
@@ -282,10 +283,10 @@ export class RequestProxy implements KeyValueHandler {
     this.#charge(forward);
     const { beside: hedgedId = 0 } = request;
     request.beside = 0;
-    if (request.get) {
-      this.#dispatcher.plain.handOverGetsOf(request.key);
-      if (this.#joinSharedGet(forward, hedgedId === 0 ? undefined : stream.open.get(hedgedId))) return;
-    }
+    if (request.get) this.#dispatcher.plain.handOverGetsOf(request.key);
+    const hedged = hedgedId === 0 ? undefined : stream.open.get(hedgedId);
+    if (request.get && this.#joinSharedGet(forward, hedged)) return;
+    if (request.gets && hedged?.request.gets) this.#avoidNodeOf(hedged, forward);
     this.#dispatcher.dispatch(forward);
   }
 
@@ -334,7 +335,8 @@ export class RequestProxy implements KeyValueHandler {
     if (operation === 'gets') this.#countCalls('get', (reply.values?.values ?? gets!.keys).length, reply);
     else if (batch?.run) {
       const deletes = countCoalescedDeletes(request);
-      if (deletes < batch.items.length) this.#countCalls('put', batch.items.length - deletes, reply);
+      if (deletes < batch.items.length)
+        this.#countCalls(calledOperation(request), batch.items.length - deletes, reply);
       if (deletes > 0) this.#countCalls('delete', deletes, reply);
     } else this.#countCalls(operation, 1, reply);
   }
@@ -365,10 +367,14 @@ export class RequestProxy implements KeyValueHandler {
     // A hedged get is sent on its own and avoids the node of the slow first attempt. Gets that were waiting
     // for the slow attempt to finish are sent now.
     const slow = hedged.sharedGet?.forward ?? hedged;
-    forward.slowNode = slow.node;
-    this.#dispatcher.noteSlow(slow.node);
+    this.#avoidNodeOf(slow, forward);
     this.#sendWaiters(slow);
     return false;
+  }
+
+  #avoidNodeOf(slow: ForwardedRequest, hedge: ForwardedRequest): void {
+    hedge.slowNode = slow.node;
+    this.#dispatcher.noteSlow(slow.node);
   }
 
   /**

@@ -15,7 +15,6 @@ import type { Clock } from '../../common/clock.ts';
 import { assert, type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import type { Log } from '../../common/log.ts';
 import {
-  COALESCING_PROTOCOL,
   KEEP_TTL_PROTOCOL,
   PLAIN_PROTOCOL,
   PROTOCOL_MAX,
@@ -330,7 +329,8 @@ export class RequestPipeline {
       return this.#reject(forward, 'DEADLINE_EXCEEDED', text);
     }
     if (this.#protocol < PROTOCOL_MAX && this.#protocol < requiredProtocol(request)) {
-      if (requiredProtocol(request) === KEEP_TTL_PROTOCOL) {
+      const isCoalesced = !request.tracked && Boolean(request.gets ?? request.batch?.run);
+      if (!isCoalesced && requiredProtocol(request) === KEEP_TTL_PROTOCOL) {
         const text = request.watch ? `node ${this.node} is too old for subscriptions` : KEEP_TTL_UNSUPPORTED;
         const { code, message } = new RingkeepError('VERSION_MISMATCH', text);
         return this.#reject(forward, code, message);
@@ -345,7 +345,6 @@ export class RequestPipeline {
       // The node's protocol version is too old for this request. A coalesced request fails with
       // VERSION_MISMATCH, which makes the client resend its calls separately. Any other request gets
       // UNAVAILABLE, and can succeed only once an upgraded node leads the partition.
-      const isCoalesced = requiredProtocol(request) === COALESCING_PROTOCOL;
       const text = `node ${this.node} uses an older protocol that does not support this ${request.operation}`;
       const { code, message } = new RingkeepError(isCoalesced ? 'VERSION_MISMATCH' : 'UNAVAILABLE', text);
       return this.#reject(forward, code, message);

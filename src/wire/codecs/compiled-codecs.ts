@@ -626,11 +626,13 @@ function readWatchOperation(reader: ProtoReader, outer: number): wire.WatchOpera
 
 function writeGetsOperation(writer: ProtoWriter, message: wire.GetsOperation): void {
   for (const item of message.keys) writer.element(1, item);
+  if (message.get) { const max = 48 + 32 * message.get.early.length, mark = writer.begin(2, max); writeGetOperation(writer, message.get); writer.end(mark); }
 }
 function readGetsOperation(reader: ProtoReader, outer: number): wire.GetsOperation {
-  const message: Writable<wire.GetsOperation> = { keys: [] };
+  const message: Writable<wire.GetsOperation> = { keys: [], get: null };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) { reader.count(1); message.keys.push(reader.bytes()); }
+    else if (field === 2) message.get = readGetOperation(reader, reader.enter());
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -1041,14 +1043,16 @@ function writeProbe(writer: ProtoWriter, message: wire.Probe): void {
   writer.uint(2, message.configuration);
   for (const item of message.voters) writer.textElement(3, item);
   for (const item of message.keys) writer.element(4, item);
+  if (message.decidedIndex) writer.uint(5, message.decidedIndex);
 }
 function readProbe(reader: ProtoReader, outer: number): wire.Probe {
-  const message: Writable<wire.Probe> = { round: 0, configuration: 0, voters: [], keys: [] };
+  const message: Writable<wire.Probe> = { round: 0, configuration: 0, voters: [], keys: [], decidedIndex: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.round = reader.uint();
     else if (field === 2) message.configuration = reader.uint();
     else if (field === 3) (message.voters as unknown[]).push(reader.text());
     else if (field === 4) message.keys.push(reader.bytes());
+    else if (field === 5) message.decidedIndex = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;

@@ -128,9 +128,10 @@ export interface GetOperation {
   early: SessionMark[]; // For READ_SESSION: the session's writes that were acknowledged before they were committed (ACK_LEADER). The read fails with WRITE_LOST if one of them was lost.
   maxStalenessMs: number; // For READ_STALE: the maximum acceptable staleness. 0 means no limit.
 }
-/** Up to 128 coalesced linearizable gets in the partition of `Request.key`. The results do not form a consistent snapshot. Since protocol 5. */
+/** Up to 128 coalesced gets in the partition of `Request.key`. The results do not form a consistent snapshot. Since protocol 5. */
 export interface GetsOperation {
   keys: Uint8Array[];
+  get?: GetOperation | null; // The level of all the gets, if it is not READ_LINEARIZABLE. Since protocol 9. Older servers ignore it, so do not send it to them.
 }
 export interface SessionMark {
   index: number;
@@ -156,7 +157,7 @@ export interface TouchOperation {
 /** Several writes and checks that are applied atomically under one version. All keys must have the same hash tag, `Request.key` must be one of them, and no key may appear twice. If a condition fails, the receipt has `condition_failed` set, and its items show which condition failed. */
 export interface BatchOperation {
   items: BatchItem[];
-  run?: boolean; // Marks a coalesced request: up to 128 unconditional puts and deletes whose keys only need to be in the same partition. Since protocol 5.
+  run?: boolean; // Marks a coalesced request: up to 128 unconditional puts and deletes whose keys only need to be in the same partition. Since protocol 5. Since protocol 9, it may also have conditions, increments and `keep_ttl`. Each item then succeeds or fails alone: the receipt has an item for each, in which `condition_failed` also marks an increment that was refused.
   probe?: boolean; // Marks a batch of one check that asks whether the coalesced request with the same sequence number took effect. In a secure cluster, it needs the write right. Since protocol 6; older servers ignore it.
 }
 /** One operation of a batch. */
@@ -798,6 +799,7 @@ export interface Probe {
   configuration: number;
   voters: readonly string[]; // Replica ids of the partition's voters as the sender knows them. A receiver with different voters or a different `configuration` counter replies with `granted` false.
   keys: Uint8Array[]; // The keys, in the storage engine's user key encoding.
+  decidedIndex?: number; // The sender has decided its log up to this index, so the receiver may report 0 for an entry up to there. Since protocol 9.
 }
 export interface ProbeReply {
   round: number;

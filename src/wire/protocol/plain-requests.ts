@@ -434,6 +434,7 @@ function plainKindOf(request: Request): number {
   if (!isU32(request.timeLeftMs) || !isU32(request.attempt) || !isU32(request.sharedReads ?? 0)) return 0;
   if (request.attempt > U16_MAX || (request.modulus ?? 0) > U16_MAX) return 0;
   if (operation === 'get') return request.get?.level === 'READ_LINEARIZABLE' ? PLAIN_GET : 0;
+  if (gets?.get) return 0;
   if (operation === 'gets')
     return gets?.keys.every(isPlainKey) && isCoalescing(gets.keys.length, key, gets.keys[0]) ? PLAIN_GETS : 0;
   const { clientId, sequence, lowWater, sessionTime } = request;

@@ -1,5 +1,5 @@
-/** Constant get operations for the read levels that need no parameters. */
-import type { GetOperation } from './messages.ts';
+/** The read levels of gets. */
+import type { GetOperation, Request } from './messages.ts';
 
 /** A linearizable get served by the leader, which is the default read level. */
 export const LINEARIZABLE_GET: GetOperation = {
@@ -11,3 +11,9 @@ export const LINEARIZABLE_GET: GetOperation = {
 
 /** A linearizable get that any voter may serve after querying a quorum. */
 export const QUORUM_GET: GetOperation = { ...LINEARIZABLE_GET, level: 'READ_QUORUM' };
+
+/** Returns the level of a single or coalesced get that any voter may serve. Returns null for any other request. */
+export function replicaGetOf({ get, gets }: Pick<Request, 'get' | 'gets'>): GetOperation | null {
+  const operation = get ?? gets?.get;
+  return operation && operation.level !== 'READ_LINEARIZABLE' ? operation : null;
+}

@@ -92,6 +92,7 @@ export function sizeOfRequest(request: Request): number {
   let size =
     160 + text(request.keyspace) + bytes(request.key) + bytes(request.clientId) + text(request.traceParent);
   if (request.get) size += request.get.early.length * (NESTED + 2 * NUMBER);
+  if (request.gets?.get) size += (request.gets.get.early.length + 2) * (NESTED + 2 * NUMBER);
   if (request.userId) size += NUMBER;
   if (request.timed) size += NUMBER;
   if (request.lowPriority) size += NUMBER;

@@ -66,16 +66,17 @@ export function stagesOf(timing: Timing): StageTimes {
   };
 }
 
-/** Returns the operation of a request as its caller knows it. Coalesced writes count as `put`. */
+/** Returns the operation of a request as its caller knows it. Coalesced deletes count as `put`. */
 export function calledOperation({ operation, batch }: Request): Exclude<Request['operation'], 'gets'> {
   if (operation === 'gets') return 'get';
-  return batch?.run ? 'put' : operation;
+  if (!batch?.run) return operation;
+  return batch.items[0]?.increment ? 'increment' : 'put';
 }
 
 /** Returns how many of the calls in a coalesced write are deletes. Returns 0 for any other request. */
 export function countCoalescedDeletes({ batch }: Request): number {
   let deletes = 0;
-  if (batch?.run) for (const { put } of batch.items) if (!put) deletes++;
+  if (batch?.run) for (const { operation } of batch.items) if (operation === 'delete') deletes++;
   return deletes;
 }
 

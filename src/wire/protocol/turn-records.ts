@@ -163,7 +163,7 @@ function readNumbers(bytes: Buffer, start: number, at: number, numbers: Float64A
   let place = (bytes[start]! & 3) * COUNT_MAX;
   for (let mask = readU32(bytes, start + 1) >>> 16; mask !== 0; mask >>= 1, place++) {
     if ((mask & 1) === 0) continue;
-    const number = readU64(bytes, at);
+    const number = at + 8 <= bytes.length ? readU64(bytes, at) : Number.NaN;
     if (!(number >= 0)) throw malformedPeerRecord();
     numbers[place] = number;
     at += 8;

@@ -57,6 +57,8 @@
  *         Also Register.encrypted, Register.allow_unencrypted, NodeRecord.encryption and SetAckRequest.is_copy,
  *         which earlier versions ignore
  *         Also LinkReport.relation, LinkReport.is_source_read_only and RaiseVersionsReply.gap, which they ignore too
+ *         Also GetsOperation.get, and coalesced writes that depend on stored values, which are never sent under an earlier
+ *         version; and the log entries of the latter, which need the gate. Also Probe.decided_index, which they ignore
  *         Also turn records (turn-records.ts) instead of peer records; and resting leaders, which send no heartbeats to
  *         followers of this version
  *         Also ClusterRole.is_draining, which the controller stores only from then on
@@ -84,8 +86,9 @@ import {
   SCRUB_PROTOCOL,
   SUBSCRIPTION_PROTOCOL,
   TRANSACTION_PROTOCOL,
+  WIDE_COALESCING_PROTOCOL,
 } from '../../common/protocol-versions.ts';
-import { keepsTtl } from './batch-items.ts';
+import { dependsOnValue, keepsTtl } from './batch-items.ts';
 import { isRecordItem } from './idempotency-records.ts';
 import type { PeerMessage, Request, ScanOperation } from './messages.ts';
 
@@ -147,6 +150,7 @@ export function requiredProtocol(
 ): number {
   const { scan, watch, saltSet, gets, batch } = request;
   if (keepsTtl(request) || (batch ?? request.transact)?.items.some(keepsTtl)) return KEEP_TTL_PROTOCOL;
+  if (gets?.get || (batch?.run && batch.items.some(dependsOnValue))) return WIDE_COALESCING_PROTOCOL;
   if (watch?.subscription) return SUBSCRIPTION_PROTOCOL;
   if (request.transact?.link)
     return request.transact.items.some(isRecordItem) ? RECORD_PROTOCOL : LINK_PROTOCOL;

@@ -11,7 +11,12 @@ import { toLatin1 } from '../../../src/common/bytes.ts';
 import type { ErrorCode, Outcome } from '../../../src/common/errors.ts';
 import { partitionOf } from '../../../src/common/hash.ts';
 import type { HistoryOutput } from '../../../src/common/history.ts';
-import { decodeEntry, keepsExpiry, keyCommands } from '../../../src/node/core/state/entry.ts';
+import {
+  decodeEntry,
+  isIndependentBatch,
+  keepsExpiry,
+  keyCommands,
+} from '../../../src/node/core/state/entry.ts';
 import { userKey } from '../../../src/node/core/state/layout.ts';
 import type {
   Condition,
@@ -477,7 +482,12 @@ export class ClientChecks {
       this.world.check(receipt.counter === 0, () => `${label}: counter ${receipt.counter} is told`);
     else if (request.operation === 'increment') checkCounter(request.key, receipt.counter);
     for (const [at, item] of (request.batch?.items ?? []).entries()) {
-      if (item.operation === 'increment') checkCounter(item.key, receipt.items[at]!.counter);
+      const hasFailed = ghost.itemFailures.get(receipt.version)?.[at] ?? false;
+      this.world.check(
+        hasFailed === (receipt.items[at]?.conditionFailed ?? false),
+        () => `invariant 11: ${label}, but its item ${at} has ${hasFailed ? '' : 'not '}failed`,
+      );
+      if (item.operation === 'increment' && !hasFailed) checkCounter(item.key, receipt.items[at]!.counter);
     }
     if (receipt.durability === 'all') this.checkAckAll(receipt, epoch, label);
   }
@@ -578,6 +588,8 @@ export class ClientChecks {
 function valuesPutBy({ entry: { command }, effect, changes }: GhostEntry): string[] {
   if (command.kind === 'finish') return changes.map(({ state }) => state.content);
   if (effect !== 'applied') return [];
+  if (isIndependentBatch(command))
+    return changes.flatMap(({ state }) => (state.kind === 'value' ? state.content : []));
   return keyCommands(command).flatMap((item) => (item.kind === 'put' ? toLatin1(item.value) : []));
 }
 

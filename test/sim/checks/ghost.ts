@@ -19,6 +19,7 @@ import {
   type Entry,
   encodeEntry,
   encodeItems,
+  isIndependentBatch,
   isSaltCommand,
   isSessionCommand,
   type KeyCommand,
@@ -161,6 +162,8 @@ export class GhostPartition {
   private readonly keys = new Map<string, KeyState[]>();
   private readonly effects = new Map<string, number>();
   private readonly refusals = new Map<string, WriteOutcome>();
+  /** For each batch of independent calls, by its index: which of the calls have failed. */
+  readonly itemFailures = new Map<number, readonly boolean[]>();
   private readonly repeats = new Map<string, WriteOutcome>();
   /** The result of the write that created each record, by the key of the record. */
   private readonly records = new Map<
@@ -520,16 +523,13 @@ export class GhostPartition {
   ): GhostEntry['effect'] {
     const { index, epoch } = entry;
     const commands = keyCommands(write);
+    if (isIndependentBatch(write)) return this.executeEach(name, index, commands);
     const failed = commands.map((command) => !conditionHolds(command, this.stateOf(command, index)));
     const isFailed = failed.includes(true);
     if (!isFailed && this.incrementsValue(commands, index)) return 'refused';
     const versions = commands.map((command) => this.versionOf(command, index));
     if (!isFailed) {
-      this.world.check(
-        !this.notApplied.has(name),
-        () => `invariant 11: ${name} was told not_applied, takes effect at p${this.partition}/${index}`,
-      );
-      this.effects.set(name, index);
+      this.takeEffect(name, index);
       for (const command of commands)
         if (command.kind !== 'check') this.push(toLatin1(command.key), this.stateAfter(command, index));
     }
@@ -553,6 +553,28 @@ export class GhostPartition {
       this.record(once, outcome, result);
     }
     return isFailed ? 'condition' : 'applied';
+  }
+
+  private takeEffect(name: string, index: number): void {
+    this.world.check(
+      !this.notApplied.has(name),
+      () => `invariant 11: ${name} was told not_applied, takes effect at p${this.partition}/${index}`,
+    );
+    this.effects.set(name, index);
+  }
+
+  /** Carries out coalesced calls, each of which succeeds or fails alone. */
+  private executeEach(name: string, index: number, commands: readonly KeyCommand[]): GhostEntry['effect'] {
+    this.takeEffect(name, index);
+    const failures = commands.map((command) => {
+      const fails =
+        !conditionHolds(command, this.stateOf(command, index)) || this.incrementsValue([command], index);
+      this.world.count(fails ? 'coalesced call failed alone' : 'coalesced call depended on a value');
+      if (!fails) this.push(toLatin1(command.key), this.stateAfter(command, index));
+      return fails;
+    });
+    this.itemFailures.set(index, failures);
+    return 'applied';
   }
 
   private record(once: Once, outcome: WriteOutcome, result: WriteResult): void {

@@ -31,7 +31,7 @@ export class SeenIndexChecks {
   onReply(node: string, { keyspace, key, get, gets, snapshot }: Request, reply: Reply): void {
     // The value in a snapshot's reply is a sub-counter, which snapshot-checks.ts checks.
     if (snapshot) return;
-    const sessionIndex = get?.level === 'READ_SESSION' ? get.sessionIndex : 0;
+    const sessionIndex = (get ?? gets?.get)?.level === 'READ_SESSION' ? (get ?? gets!.get)!.sessionIndex : 0;
     if (reply.value != null) this.check(node, { keyspace, key, sessionIndex }, reply.value);
     for (const [at, value] of (reply.values?.values ?? []).entries())
       this.check(node, { keyspace, key: gets!.keys[at]!, sessionIndex }, value);

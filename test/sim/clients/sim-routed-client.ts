@@ -180,7 +180,7 @@ export class SimRoutedClient implements WorkloadClient {
     world.schedule(world.between(0, workload.thinkMs * 2), () => {
       if (this.stopped) return;
       const specs = world.chance(BURST_CHANCE)
-        ? nextBurst(world, workload)
+        ? nextBurst(world, workload, checks)
         : [nextOperation(world, workload, checks)];
       let open = specs.length;
       const done = (): void => {

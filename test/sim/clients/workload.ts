@@ -129,9 +129,11 @@ export function nextOperation(world: World, workload: Workload, checks: ClientCh
 }
 
 const BURST_MAX = 6;
+/** A burst of gets that is not `plain` has a random read level. */
+const BURST_KINDS = ['plain', 'plain', 'conditional', 'counting'] as const;
 
-/** Draws plain calls that are made at once, in one partition, so that they go as a run. A key may come twice. */
-export function nextBurst(world: World, workload: Workload): OperationSpec[] {
+/** Draws calls that are made at once, in one partition, so that they go as a run. A key may come twice. */
+export function nextBurst(world: World, workload: Workload, checks: ClientChecks): OperationSpec[] {
   const read = world.chance(workload.reads * 0.8);
   const ack =
     read || drawsPlain(world, workload)
@@ -139,13 +141,23 @@ export function nextBurst(world: World, workload: Workload): OperationSpec[] {
       : world.pick(['quorum', 'quorum', 'quorum', 'leader', 'all'] as const);
   // A salted counter cuts the answer to a coalesced get short.
   const saltedCounters = workload.saltedCounters.filter((key) => !key.startsWith(MIXED_PREFIX));
-  const all = read ? [...workload.keys, ...workload.counters, ...saltedCounters] : workload.keys;
+  const kind = ack === 'leader' || drawsPlain(world, workload) ? 'plain' : world.pick(BURST_KINDS);
+  const written = kind === 'counting' ? [...workload.counters, ...saltedCounters] : workload.keys;
+  const all = read ? [...workload.keys, ...workload.counters, ...saltedCounters] : written;
+  const level = read && kind !== 'plain' ? nextRead(world, workload) : DEFAULT_READ;
   const homeOf = (key: string): number => partitionOf(Buffer.from(key), workload.partitions);
   const home = homeOf(world.pick(all));
   const keys = all.filter((key) => homeOf(key) === home);
-  return Array.from({ length: Math.floor(world.between(2, BURST_MAX + 1)) }, () =>
-    plainCall(world, keys, read, ack),
-  );
+  return Array.from({ length: Math.floor(world.between(2, BURST_MAX + 1)) }, () => {
+    const call = plainCall(world, keys, read, ack);
+    if (read || kind === 'plain') return { ...call, ...level };
+    if (kind === 'counting')
+      return { ...call, kind: 'increment', ttlMs: 0, unread: saltedCounters.includes(call.key) };
+    return {
+      ...call,
+      condition: nextCondition(world, checks.versionOf(call.key), call.kind as 'put' | 'delete'),
+    };
+  });
 }
 
 /** Draws an operation on a counter that is salted and unsalted. */

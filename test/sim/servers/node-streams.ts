@@ -89,6 +89,7 @@ export class NodeSessions {
     this.world.check(!isMalformed, () => `${this.node} is sent a malformed run: ${failure!.message}`);
     if (failure) return this.world.count('run failed');
     this.world.count(gets ? 'run of gets' : 'run of writes');
+    if (gets?.get) this.world.count('run of gets for any voter');
     if (receipt?.duplicate) this.world.count('run was a duplicate');
     if (gets && values!.values.length < gets.keys.length) this.world.count('run cut short');
   }

@@ -20,6 +20,7 @@ import type {
 import type { Connector, RequestStreamHandlers, WatchHandlers } from '../../../src/wire/protocol/contract.ts';
 import { NO_DETAILS } from '../../../src/wire/protocol/failure.ts';
 import { answerHello } from '../../../src/wire/protocol/handshake.ts';
+import { dependsOnValue } from '../../../src/wire/protocol/index.ts';
 import type {
   BatchItem,
   Failure,
@@ -424,16 +425,26 @@ export class StoreModel {
     return this.#receipt(request, this.#version, this.#effect(name, request), false);
   }
 
-  /** Each call of a run counts as a write. Its receipt has no items. */
+  /** Each call of a run counts as a write. Its receipt has items only if a call depends on a value. */
   #applyCoalesced(request: Request, items: readonly BatchItem[]): Reply {
     const keys = items.map(({ key }) => key);
     this.#checkCoalesced(request, keys);
     if (new Set(keys.map(toHex)).size < keys.length) return refusal(request, 'INVALID_ARGUMENT');
     this.logTime += 1;
     this.#version += 1;
-    this.applied += items.length;
-    for (const item of items) this.#effect(this.#name(request, item.key), item);
-    return this.#receipt(request, this.#version, 0, false);
+    const results = items.map((item) => {
+      const name = this.#name(request, item.key);
+      const current = this.values.get(name)?.version ?? 0;
+      if (!holds(item, current)) return { conditionFailed: true, version: current, counter: 0 };
+      this.applied += 1;
+      return {
+        conditionFailed: false,
+        version: item.delete ? 0 : this.#version,
+        counter: this.#effect(name, item),
+      };
+    });
+    const reply = this.#receipt(request, this.#version, 0, false);
+    return { ...reply, receipt: { ...reply.receipt!, items: items.some(dependsOnValue) ? results : [] } };
   }
 
   /** Applies all operations or none, with the conditions checked against the earlier state. */

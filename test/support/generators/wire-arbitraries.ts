@@ -421,6 +421,7 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     body: fc.constant('probe' as const),
     probe: fc.record({
       round: uint64,
+      decidedIndex: uint64,
       configuration: uint64,
       voters: fc.array(text, { maxLength: 4 }),
       keys: list,

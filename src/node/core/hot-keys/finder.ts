@@ -116,7 +116,8 @@ export class HotKeyFinder {
       // leader serves them once.
       const leaderReads = request.get?.level === 'READ_LINEARIZABLE' ? 1 : 0;
       this.#count(partition, keyspace, request.key, 1 + (request.sharedReads ?? 0), 0, leaderReads);
-    } else if (gets) for (const key of gets.keys) this.#count(partition, keyspace, key, 1, 0, 1);
+    } else if (gets)
+      for (const key of gets.keys) this.#count(partition, keyspace, key, 1, 0, gets.get ? 0 : 1);
     else if (!isDeduplicatedOperation(operation)) return;
     // A transaction counts as a write of its first key, the only one that is sure to be in this partition.
     else if (batch == null) this.#count(partition, keyspace, request.key, 0, 1, 0, operation === 'increment');

@@ -5,30 +5,30 @@
  * The client requests the remaining keys individually, and shared-gets.ts handles them.
  */
 import { COALESCED_REPLY_BYTES_TARGET } from '../../../common/limits.ts';
-import type { Request, Value } from '../../../wire/protocol/index.ts';
+import type { Value } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
 import type { Replica } from '../replication/index.ts';
-import { buildGetReply, userKey } from '../state/index.ts';
+import { buildGetReply } from '../state/index.ts';
 import type { SaltedReads } from './leader-context.ts';
 
 /**
- * Reads the keys of a validated coalesced get request. The caller must have confirmed that the replica's
+ * Reads the user keys of a validated coalesced get request. The caller must have confirmed that the replica's
  * current state is recent enough for the request.
  */
 export function readCoalescedGets(
   replica: Replica,
-  salting: SaltedReads,
+  salting: SaltedReads | undefined,
   handle: RequestHandle,
-  request: Request,
+  wanted: readonly Uint8Array[],
+  stalenessMs = 0,
 ): void {
   const { host, partition, machine } = replica;
   const { salts, transactions } = machine;
   const { revision } = salts;
-  const keys = request.gets!.keys.map((key) => userKey(request.keyspace, key));
-  const firstSpecial = keys.findIndex(
+  const firstSpecial = wanted.findIndex(
     (key) => salts.subCounterSetOf(key) !== null || transactions.writeLockOf(key) !== undefined,
   );
-  if (firstSpecial >= 0) keys.length = firstSpecial;
+  const keys = firstSpecial < 0 ? wanted : wanted.slice(0, firstSpecial);
   const found = new Array<Value>(keys.length);
   let readyCount = 0;
   let bytes = 0;
@@ -43,7 +43,8 @@ export function readCoalescedGets(
       if (error !== null || salts.revision !== revision) return sendReply();
       if (!machine.owns(key)) return sendReply();
       const value = buildGetReply(stored, partition, index);
-      value.salts = salting.copiesOf(key);
+      value.salts = salting?.copiesOf(key) ?? null;
+      value.stalenessMs = stalenessMs;
       found[at] = value;
       bytes += value.value.length;
       while (found[readyCount] !== undefined) readyCount++;

@@ -15,7 +15,6 @@ import type { GetOperation, SessionMark } from '../../../wire/protocol/index.ts'
 import type { Host, RequestHandle } from '../host/index.ts';
 import type { Replica } from '../replication/index.ts';
 import type { LeaderContext } from './leader-context.ts';
-import type { SharedGets } from './shared-gets.ts';
 
 /**
  * A follower that cannot answer a read within this time redirects the client. The leader waits until the
@@ -31,7 +30,8 @@ const WAITING_MAX = 1_024;
 
 interface LocalRead {
   readonly handle: RequestHandle;
-  readonly key: Uint8Array;
+  /** Reads the state and replies. A stale read passes the bound on the state's age. */
+  readonly onReady: (stalenessMs?: number) => void;
   readonly get: GetOperation;
   readonly redirectAt: number;
   /**
@@ -45,7 +45,6 @@ type MarkStatus = 'ready' | 'wait' | 'lost';
 
 /** Serves the session and stale reads of one replica. */
 export class LocalReads {
-  readonly #gets: SharedGets;
   readonly #leaderContext: () => LeaderContext | null;
   readonly #replica: Replica;
   readonly #host: Host;
@@ -53,10 +52,9 @@ export class LocalReads {
   /** The lowest decided index at which a waiting read can become ready. Infinity if no read is waiting. */
   #wakeIndex = Number.POSITIVE_INFINITY;
 
-  constructor(replica: Replica, gets: SharedGets, leaderContext: () => LeaderContext | null) {
+  constructor(replica: Replica, leaderContext: () => LeaderContext | null) {
     this.#host = replica.host;
     this.#replica = replica;
-    this.#gets = gets;
     this.#leaderContext = leaderContext;
   }
 
@@ -65,10 +63,10 @@ export class LocalReads {
   }
 
   /** Handles a client's get at level `READ_SESSION` or `READ_STALE`. */
-  read(handle: RequestHandle, key: Uint8Array, get: GetOperation): void {
+  read(handle: RequestHandle, get: GetOperation, onReady: LocalRead['onReady']): void {
     const read: LocalRead = {
       handle,
-      key,
+      onReady,
       get,
       redirectAt: this.#host.now + FOLLOWER_WAIT_MS,
       pendingMarks: get.early,
@@ -78,7 +76,7 @@ export class LocalReads {
     // replies, and it proves that the state is current.
     const context = this.#leaderContext();
     if (context?.leader.serving === true && get.level === 'READ_STALE' && !this.#isAcceptable(get)) {
-      return context.readIndex.read(handle, () => this.#gets.add(handle, key, 0, true));
+      return context.readIndex.read(handle, onReady);
     }
     // A deposed leader may simply lack what the session has seen. A leader confirmed by a quorum has every
     // committed entry and no successor, so confirm before reporting a lost write.
@@ -175,7 +173,7 @@ export class LocalReads {
     // A session that has seen no entry yet would accept the state of an empty replica. A replica that is
     // still being filled to replace a damaged one must therefore not answer its reads.
     if (sessionIndex === 0 && this.#replacesVoter()) return false;
-    this.#gets.add(read.handle, read.key, 0, true);
+    read.onReady();
     return true;
   }
 
@@ -219,7 +217,7 @@ export class LocalReads {
     const slackMs = this.#replica.leaderRole === null ? 0 : IDLE_HEARTBEAT_MS;
     if (this.#replica.freshness.isBeingRenewed(ageMs - slackMs, this.#host.now)) return false;
     // Report the staleness measured now. The value read later is at least as fresh, but not provably fresher.
-    this.#gets.add(read.handle, read.key, ageMs, true);
+    read.onReady(ageMs);
     return true;
   }
 

@@ -77,6 +77,10 @@ it("report the promise that a voter has when it replies, not the one from before
   const { bench, read } = withValue();
   bench.advance(1_000);
   const c = bench.node('c');
+  // A voter reads its store only if it has decided more than the reader.
+  bench.cutLinks.add('a b');
+  bench.put('b', { sequence: 2 });
+  bench.advance(1_000);
   c.storeReads = false;
   read();
   bench.pump();
@@ -86,4 +90,13 @@ it("report the promise that a voter has when it replies, not the one from before
   c.settle();
   const replies = c.outbox.filter(({ message }) => message.body === 'probeReply');
   expect(replies.map(({ message }) => message.epoch)).toEqual([2]);
+});
+
+it('need no read of the store from a voter that has decided no more than the reader', () => {
+  const { bench, read } = withValue();
+  bench.advance(1_000);
+  for (const id of ['b', 'c']) bench.node(id).storeReads = false;
+  const told = read();
+  bench.pump();
+  expect(told()).toBe('value');
 });

@@ -13,13 +13,13 @@
  * different voters seals a member of every such quorum before its first commit.
  */
 
+import { pushAll } from '../../../common/arrays.ts';
 import { PROBE_BYTES_MAX, PROBE_KEYS_MAX } from '../../../common/limits.ts';
 import { quorumSize, type Replica as ReplicaName } from '../../../common/topology.ts';
 import type { Probe, ProbeReply } from '../../../wire/protocol/index.ts';
 import { type Host, markAwaitingQuorum, markReplicated, type RequestHandle } from '../host/index.ts';
 import type { Replica } from '../replication/index.ts';
 import { PendingKeys } from './pending-keys.ts';
-import type { SharedGets } from './shared-gets.ts';
 
 /**
  * Maximum number of rounds in flight. In one round, this replica asks (probes) the voters for their newest
@@ -42,7 +42,10 @@ const ROUNDS_PER_BOOT = 2 ** 32;
 
 interface QuorumRead {
   readonly handle: RequestHandle;
-  readonly key: Uint8Array;
+  /** The user keys of a single or coalesced get. */
+  readonly keys: readonly Uint8Array[];
+  /** Reads the state and replies. */
+  readonly onReady: () => void;
   /**
    * The index that must be decided before the read is answered. If the voters were probed several times, it
    * is the lowest of the resulting indexes, each of which is valid because every probe began after the read
@@ -55,7 +58,8 @@ interface QuorumRead {
 interface Round {
   readonly round: number;
   readonly reads: readonly QuorumRead[];
-  /** For each element of `reads`, the highest entry index that any voter has reported for its key. */
+  /** The keys of all `reads`, and for each the highest entry index that any voter has reported. */
+  readonly keys: Uint8Array[];
   readonly newest: number[];
   readonly configuration: number;
   readonly voters: readonly string[];
@@ -75,7 +79,6 @@ interface WaitingRead {
 
 /** Serves the quorum reads of one replica, and answers the probes of other voters. */
 export class QuorumReads {
-  readonly #gets: SharedGets;
   readonly #replica: Replica;
   readonly #host: Host;
   readonly #pendingKeys: PendingKeys;
@@ -88,10 +91,9 @@ export class QuorumReads {
    */
   readonly #lookups = new Map<string, Set<number>>();
 
-  constructor(replica: Replica, gets: SharedGets) {
+  constructor(replica: Replica) {
     this.#host = replica.host;
     this.#replica = replica;
-    this.#gets = gets;
     this.#pendingKeys = new PendingKeys(replica.log);
     this.#nextRound = this.#host.options.boot * ROUNDS_PER_BOOT + 1;
   }
@@ -101,8 +103,8 @@ export class QuorumReads {
   }
 
   /** Queues a client's get for the next probe round. */
-  read(handle: RequestHandle, key: Uint8Array): void {
-    const read = { handle, key, requiredIndex: Number.POSITIVE_INFINITY, retries: 0 };
+  read(handle: RequestHandle, keys: readonly Uint8Array[], onReady: () => void): void {
+    const read = { handle, keys, onReady, requiredIndex: Number.POSITIVE_INFINITY, retries: 0 };
     if (!this.#canProbe) return this.#fail(read, 'the voters are being changed');
     markAwaitingQuorum(handle, this.#host.now);
     this.#waiting.push(read);
@@ -141,10 +143,12 @@ export class QuorumReads {
 
   #takeBatch(): QuorumRead[] {
     let bytes = 0;
+    let keyCount = 0;
     let count = 0;
-    while (count < this.#waiting.length && count < PROBE_KEYS_MAX) {
-      bytes += this.#waiting[count]!.key.byteLength;
-      if (count > 0 && bytes > PROBE_BYTES_MAX) break;
+    for (const { keys } of this.#waiting) {
+      for (const key of keys) bytes += key.byteLength;
+      keyCount += keys.length;
+      if (count > 0 && (bytes > PROBE_BYTES_MAX || keyCount > PROBE_KEYS_MAX)) break;
       count++;
     }
     return this.#waiting.splice(0, count).filter(({ handle }) => this.#host.isOpen(handle));
@@ -153,10 +157,13 @@ export class QuorumReads {
   #startRound(reads: QuorumRead[]): void {
     if (reads.length === 0) return;
     const { meta } = this.#replica;
+    const keys: Uint8Array[] = [];
+    for (const read of reads) pushAll(keys, read.keys);
     const round: Round = {
       round: this.#nextRound++,
       reads,
-      newest: reads.map(() => 0),
+      keys,
+      newest: keys.map(() => 0),
       configuration: meta.configuration,
       voters: meta.voters.map(({ id }) => id),
       granted: new Set([meta.replica]),
@@ -168,9 +175,9 @@ export class QuorumReads {
     this.#tryCompleteRound(round);
   }
 
-  #sendProbes({ round, reads, configuration, voters, granted, refused }: Round): void {
-    const { meta } = this.#replica;
-    const probe: Probe = { round, configuration, voters, keys: reads.map(({ key }) => key) };
+  #sendProbes({ round, keys, configuration, voters, granted, refused }: Round): void {
+    const { meta, machine } = this.#replica;
+    const probe: Probe = { round, configuration, voters, keys, decidedIndex: machine.decidedIndex };
     for (const voter of meta.voters) {
       if (granted.has(voter.id) || refused.has(voter.id)) continue;
       this.#replica.send(voter, meta.promiseEpoch, { body: 'probe', probe });
@@ -179,7 +186,7 @@ export class QuorumReads {
 
   /** Answers another voter's probe with the index of the newest local entry that touches each key. */
   onProbe(from: ReplicaName, probe: Probe): void {
-    const { round, configuration, voters, keys } = probe;
+    const { round, configuration, voters, keys, decidedIndex = 0 } = probe;
     const { machine } = this.#replica;
     const reply = (granted: boolean, newest: number[]): void => {
       // The commit index must be reported with the promise of the same moment; see `Replica.learnCommitted`.
@@ -213,7 +220,8 @@ export class QuorumReads {
       if (!failed) reply(this.#isInConfiguration(configuration, voters), newest);
     };
     for (const [at, key] of keys.entries()) {
-      if (newest[at]! > 0) continue;
+      // The stored version cannot hold back a reader that has decided all that this replica has.
+      if (newest[at]! > 0 || decidedIndex >= machine.decidedIndex) continue;
       outstanding++;
       machine.read(
         key,
@@ -242,7 +250,7 @@ export class QuorumReads {
       if (round.voters.length - round.refused.size >= quorumSize(round.voters.length)) return;
       return this.#abandon(round);
     }
-    for (const at of round.reads.keys()) {
+    for (const at of round.keys.keys()) {
       round.newest[at] = Math.max(round.newest[at]!, reply.newest[at] ?? Number.POSITIVE_INFINITY);
     }
     round.granted.add(from);
@@ -256,10 +264,13 @@ export class QuorumReads {
     this.#rounds.delete(round.round);
     const { decidedIndex } = this.#replica.machine;
     const follower = this.#replica.meta.voters.find(({ id }) => id === voter)?.node ?? '';
-    for (const [at, read] of round.reads.entries()) {
+    let at = 0;
+    for (const read of round.reads) {
       markReplicated(read.handle, this.#host.now, follower);
-      const localIndex = this.#pendingKeys.lastIndexOf(read.key, decidedIndex);
-      read.requiredIndex = Math.min(read.requiredIndex, Math.max(localIndex, round.newest[at]!));
+      let newest = 0;
+      for (const key of read.keys)
+        newest = Math.max(newest, this.#pendingKeys.lastIndexOf(key, decidedIndex), round.newest[at++]!);
+      read.requiredIndex = Math.min(read.requiredIndex, newest);
       this.#awaitingDecision.push({ read, since: this.#host.now });
     }
     this.#replica.markDirty();
@@ -273,7 +284,7 @@ export class QuorumReads {
     this.#awaitingDecision = before.filter(({ read }) => read.requiredIndex > decidedIndex);
     if (this.#awaitingDecision.length === before.length) return;
     for (const { read } of before) {
-      if (read.requiredIndex <= decidedIndex) this.#gets.add(read.handle, read.key);
+      if (read.requiredIndex <= decidedIndex) read.onReady();
     }
   }
 

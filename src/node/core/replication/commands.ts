@@ -5,7 +5,7 @@
  */
 
 import type { AckLevel } from '../../../common/topology.ts';
-import type { BatchItem, Request } from '../../../wire/protocol/index.ts';
+import { type BatchItem, dependsOnValue, type Request } from '../../../wire/protocol/index.ts';
 import type { Host } from '../host/index.ts';
 import {
   type Ack,
@@ -48,10 +48,9 @@ function buildWriteCommand(request: Request, timestamp: number): WriteCommand {
   if (request.saltIn)
     return buildSubCounterIncrement(request.saltSet!, userKey(keyspace, key), BigInt(increment!.delta));
   if (operation !== 'batch') return buildKeyCommand(request, keyspace, timestamp);
-  return {
-    kind: 'batch',
-    items: batch!.items.map((item) => buildKeyCommand(item, keyspace, timestamp)),
-  };
+  const items = batch!.items.map((item) => buildKeyCommand(item, keyspace, timestamp));
+  const isIndependent = batch!.run && batch!.items.some(dependsOnValue);
+  return isIndependent ? { kind: 'batch', items, isIndependent: true } : { kind: 'batch', items };
 }
 
 /**

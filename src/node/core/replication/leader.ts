@@ -200,7 +200,7 @@ export class Leader {
 
   /**
    * Appends an entry and returns its index. In each epoch, only one replica appends, and only during one run
-   * of its node's process. `isCoalesced` marks a batch that consists of plain puts and deletes.
+   * of its node's process. `isCoalesced` marks a batch of separate calls.
    */
   append(
     command: Command,

@@ -2,11 +2,13 @@
  * The rules by which a leader rejects a write before it appends it, in the order in which they apply.
  * INVARIANT: a rule that can stop the ordinary put of a known client applies only under its bit of hindrances.ts.
  */
+
 import type { ErrorCode } from '../../../common/errors.ts';
 import { OVERLOADED_RETRY_AFTER_MS } from '../../../common/limits.ts';
+import { WIDE_COALESCING_PROTOCOL } from '../../../common/protocol-versions.ts';
 import { KEEP_TTL_UNSUPPORTED } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
-import { dependsOnLostKey, lostKeyError } from '../state/index.ts';
+import { dependsOnLostKey, isIndependentBatch, lostKeyError } from '../state/index.ts';
 import { checkDiskSpace } from './disk-admission.ts';
 import type { Proposal } from './gates.ts';
 import { findReadinessHindrances, HINDRANCE, type Hindrances } from './hindrances.ts';
@@ -61,6 +63,16 @@ export function checkAllowed(leader: Leader, proposal: Proposal, hindrances: Hin
     refuse(leader, handle, 'SESSION_EXPIRED', 'the state of this session was lost because of data damage');
   else if (refusal !== null) refuse(leader, handle, ...refusal);
   else if (leader.cannotKeepExpiry(command)) refuse(leader, handle, 'VERSION_MISMATCH', KEEP_TTL_UNSUPPORTED);
+  else if (isIndependentBatch(command) && host.protocolGate < WIDE_COALESCING_PROTOCOL)
+    refuse(leader, handle, 'VERSION_MISMATCH', 'not all nodes support such a coalesced request yet');
+  // A call whose condition fails must not wait for every voter.
+  else if (isIndependentBatch(command) && proposal.ack === 'all')
+    refuse(
+      leader,
+      handle,
+      'CONDITION_UNSUPPORTED',
+      'at the level `all`, send conditions and increments one by one',
+    );
   else if (hindrances & HINDRANCE.lostKeys && dependsOnLostKey(meta.lost!, command))
     host.fail(handle, lostKeyError(partition));
   else if (hindrances & HINDRANCE.sequenceGap)

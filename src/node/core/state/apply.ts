@@ -60,7 +60,8 @@ export function applyRequest({ command, index, epoch }: Entry, values: Values): 
 }
 
 function applyWrite(command: Command, index: number, epoch: number, values: Values): WriteResult {
-  if (command.kind === 'batch') return applyBatch(command.items, index, epoch, values);
+  if (command.kind === 'batch')
+    return (command.isIndependent ? applyEach : applyBatch)(command.items, index, epoch, values);
   assert('key' in command, 'a client request contains a key command');
   const decision = decide(command, index, epoch, currentFor(command, values));
   if (decision.kind === 'write') values.write(command.key, decision.stored);
@@ -91,6 +92,21 @@ export function applyBatch(
     if (decision.kind === 'write') values.write(items[at]!.key, decision.stored);
   }
   return result;
+}
+
+/**
+ * Applies coalesced calls, each of which succeeds or fails alone. A refused increment is reported as failed. Its client then
+ * sends it by itself, to learn the reason.
+ */
+function applyEach(items: readonly KeyCommand[], index: number, epoch: number, values: Values): WriteResult {
+  const results = items.map((item): ItemResult => {
+    const decision = decide(item, index, epoch, currentFor(item, values));
+    if (decision.kind === 'refused') return { failed: true, version: 0, counter: null };
+    if (decision.kind === 'condition') return { failed: true, version: decision.version, counter: null };
+    if (decision.kind === 'write') values.write(item.key, decision.stored);
+    return itemOf(decision, index);
+  });
+  return { kind: 'applied', index, epoch, counter: null, items: results };
 }
 
 function currentFor(command: KeyCommand, values: Values): StoredValue | null {

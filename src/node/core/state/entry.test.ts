@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { entries, transactionCommands } from '../../../../test/support/generators/entry-arbitraries.ts';
@@ -8,6 +9,7 @@ import {
   encodeEntry,
   FINGERPRINT_BYTES,
   NO_CONDITION,
+  protocolOfEntry,
   UnknownEntryError,
 } from './entry.ts';
 import { EntryReader } from './entry-reader.ts';
@@ -38,6 +40,22 @@ describe('the entry codec', () => {
     );
   });
 
+  it('reads and writes the golden batch of independent calls', () => {
+    const golden = readFileSync(
+      new URL('../../../../test/golden/independent-batch.hex', import.meta.url),
+      'utf8',
+    ).trim();
+    const entry = decodeEntry(Buffer.from(golden, 'hex'));
+    expect(entry.command).toMatchObject({
+      isIndependent: true,
+      items: [
+        { kind: 'delete', condition: { kind: 'version', version: 5 } },
+        { kind: 'increment', delta: 2n },
+      ],
+    });
+    expect([encodeEntry(entry).toString('hex'), protocolOfEntry(encodeEntry(entry))]).toEqual([golden, 9]);
+  });
+
   it('refuses an unknown format, command, level or flag instead of skipping it', () => {
     const encoded = encodeEntry({
       epoch: 1,
@@ -55,6 +73,7 @@ describe('the entry codec', () => {
       [2, 3],
       [3, 8],
       [3, 32],
+      [3, 64],
     ] as const) {
       const changed = Buffer.from(encoded);
       changed[offset] = value;

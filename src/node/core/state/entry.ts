@@ -16,7 +16,8 @@
  *   3       1      flags: bit 0 a request id follows, bits 1-2 condition (0 none, 1 absent, 2 exists,
  *                  3 version); since protocol 6: bit 3 the write checks expiry (apply-expiry.ts);
  *                  since protocol 8: bit 4 the entry removes the expiry rows of all values that it replaces;
- *                  since protocol 9: bit 5 the put, or at least one nested put, keeps its key's expiry
+ *                  since protocol 9: bit 5 the put, or at least one nested put, keeps its key's expiry;
+ *                  bit 6 the items of the batch are independent
  *   4       8      epoch
  *   12      8      index
  *   20      8      leader timestamp, ms; never decreases within a log
@@ -58,6 +59,7 @@ import {
   SPLIT_PROTOCOL,
   TRANSACTION_PROTOCOL,
   UNGATED_PROTOCOL,
+  WIDE_COALESCING_PROTOCOL,
 } from '../../../common/protocol-versions.ts';
 import { readClientId, writeClientId } from './client-ids.ts';
 import type { DueKey } from './layout.ts';
@@ -75,6 +77,7 @@ export const HAS_REQUEST_ID = 1;
 export const CHECKS_EXPIRY = 8;
 const REMOVES_EXPIRY_ROWS = 16;
 const KEEPS_EXPIRY = 32;
+const INDEPENDENT = 64;
 /** The size in bytes of the hash that tells apart different requests with the same idempotency key. */
 export const FINGERPRINT_BYTES = 8;
 const COMMANDS = [
@@ -168,7 +171,8 @@ export type KeyCommand =
 export type WriteCommand =
   | KeyCommand
   /** Applies all items or none of them. Each key occurs at most once. */
-  | { readonly kind: 'batch'; readonly items: readonly KeyCommand[] };
+  /** It is atomic, unless `isIndependent` is set: the items are then coalesced calls, each with its own result. */
+  | { readonly kind: 'batch'; readonly items: readonly KeyCommand[]; readonly isIndependent?: true };
 
 /** The operation that a log entry performs. */
 export type Command =
@@ -342,6 +346,11 @@ function nestedBytes(command: WriteCommand): number {
   return NESTED_HEADER_BYTES + bodyBytes(command);
 }
 
+/** Returns true for a batch whose items succeed or fail one by one. */
+export function isIndependentBatch(command: Command): boolean {
+  return command.kind === 'batch' && command.isIndependent === true;
+}
+
 /** Encodes an entry into the buffer that `allocate` returns, which must not be modified afterwards. */
 export function encodeEntry(entry: Entry, allocate: (size: number) => Buffer = Buffer.allocUnsafe): Buffer {
   const { command, requestId } = entry;
@@ -360,7 +369,8 @@ export function encodeEntry(entry: Entry, allocate: (size: number) => Buffer = B
   const flags = (requestId === null ? 0 : HAS_REQUEST_ID) | (entry.checksExpiry === true ? CHECKS_EXPIRY : 0);
   const rowFlag = entry.removesExpiryRows === true ? REMOVES_EXPIRY_ROWS : 0;
   const keepFlag = keepsExpiry(command) ? KEEPS_EXPIRY : 0;
-  buffer[3] = flags | rowFlag | keepFlag | (CONDITIONS.indexOf(condition.kind) << 1);
+  const batchFlag = isIndependentBatch(command) ? INDEPENDENT : 0;
+  buffer[3] = flags | rowFlag | keepFlag | batchFlag | (CONDITIONS.indexOf(condition.kind) << 1);
   writeU64(buffer, 4, entry.epoch);
   writeU64(buffer, 12, entry.index);
   writeU64(buffer, 20, entry.timestamp);
@@ -646,6 +656,7 @@ export function protocolOfEntry(bytes: Uint8Array, at = 0): number {
   const command = bytes[at + 1] ?? 0;
   const flags = bytes[at + 3] ?? 0;
   if ((flags & KEEPS_EXPIRY) !== 0) return KEEP_TTL_PROTOCOL;
+  if ((flags & INDEPENDENT) !== 0) return WIDE_COALESCING_PROTOCOL;
   if ((flags & REMOVES_EXPIRY_ROWS) !== 0) return RENEWAL_PROTOCOL;
   if (command >= SPLIT) return SPLIT_PROTOCOL;
   if (command >= PREPARE) return TRANSACTION_PROTOCOL;
@@ -664,7 +675,8 @@ export function decodeEntry(bytes: Uint8Array): Entry {
   const flags = buffer[3] ?? 0;
   const isKnown = kind !== undefined && kind !== '' && kind !== 'check';
   const checksExpiry = (flags & CHECKS_EXPIRY) !== 0;
-  if (!isKnown || ack === undefined || flags > 63 || (checksExpiry && (flags & 1) === 0)) {
+  const flagsMax = kind === 'batch' ? 2 * INDEPENDENT - 1 : INDEPENDENT - 1;
+  if (!isKnown || ack === undefined || flags > flagsMax || (checksExpiry && (flags & 1) === 0)) {
     throw new UnknownEntryError(`entry with command ${buffer[1]}, level ${buffer[2]}, flags ${flags}`);
   }
   try {
@@ -681,10 +693,14 @@ export function decodeEntry(bytes: Uint8Array): Entry {
     }
     const condition = readCondition(buffer, offset, CONDITIONS[(flags >> 1) & 3]!);
     if (condition.kind === 'version') offset += 8;
-    const command =
+    const body =
       kind === 'put'
         ? readPut(buffer, offset, buffer.length, condition, flags)
         : decodeBody(buffer, offset, kind, condition);
+    const command: Command =
+      body.kind === 'batch' && (flags & INDEPENDENT) !== 0
+        ? { kind: 'batch', items: body.items, isIndependent: true }
+        : body;
     if (keepsExpiry(command) !== ((flags & KEEPS_EXPIRY) !== 0))
       throw new UnknownEntryError(`entry ${index} has the flags ${flags}, which do not match its puts`);
     const timestamp = readU64(buffer, 20);

@@ -28,6 +28,7 @@ export {
   type Entry,
   encodeEntry,
   isDeferrable,
+  isIndependentBatch,
   isSaltCommand,
   isSplitEntry,
   isTransactionCommand,

@@ -14,7 +14,7 @@ export const packr = new Packr({ useRecords: false, copyBuffers: true, moreTypes
 
 /** The result of one item of a batch. */
 export interface ItemResult {
-  /** True if the item's condition did not hold, in which case the whole batch wrote nothing. */
+  /** True if the item's condition did not hold, in which case an atomic batch wrote nothing. */
   readonly failed: boolean;
   /**
    * The key's version after the batch, or the version that was found if `failed` is true. 0 if the key is

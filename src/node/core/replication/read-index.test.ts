@@ -1,0 +1,53 @@
+import { describe, expect, it } from 'vitest';
+import { CoreBench } from '../../../../test/support/fixtures/core-bench.ts';
+import { LINEARIZABLE_GET } from '../../../wire/protocol/index.ts';
+
+/** The leader `a` of epoch 2, whose messages the test answers itself. */
+function setUp() {
+  const bench = new CoreBench(['a', 'b', 'c']);
+  bench.lead('a', 1);
+  bench.advance(100);
+  bench.lead('a', 2);
+  bench.advance(100);
+  const [a, b] = bench.trio;
+  return {
+    /** Starts a read in a turn of its own. */
+    read() {
+      const id = bench.put('a', { sequence: 1, operation: 'get', put: null, get: LINEARIZABLE_GET });
+      a.settle();
+      const round = a.outbox.splice(0).find(({ message }) => message.confirm)?.message.confirm?.round ?? 0;
+      return { round, isAnswered: () => a.replies.some((reply) => reply.id === id) };
+    },
+    grant(round: number, epoch = 2): void {
+      const address = { partition: 0, from: b.replicaName.id, to: a.replicaName.id, epoch };
+      const confirmReply = { round, granted: true, promiseEpoch: epoch };
+      a.core.onPeerMessages('b', [{ ...address, body: 'confirmReply', confirmReply }]);
+      a.settle();
+    },
+  };
+}
+
+describe('confirmations', () => {
+  it('count for the reads of their round and of earlier ones, and for no later read', () => {
+    const { read, grant } = setUp();
+    const reads = [read(), read(), read()];
+    grant(reads[1]!.round);
+    expect(reads.map(({ isAnswered }) => isAnswered())).toEqual([true, true, false]);
+  });
+
+  it('count only if they name the epoch of the leader', () => {
+    const { read, grant } = setUp();
+    const { round, isAnswered } = read();
+    grant(round, 1);
+    expect(isAnswered()).toBe(false);
+    grant(round);
+    expect(isAnswered()).toBe(true);
+  });
+
+  it('do not count for a round that the leader has not asked for yet', () => {
+    const { read, grant } = setUp();
+    const first = read();
+    grant(first.round + 1);
+    expect([first.isAnswered(), read().isAnswered()]).toEqual([false, false]);
+  });
+});
