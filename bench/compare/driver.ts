@@ -74,7 +74,7 @@ export interface Driver {
   readonly name: string;
   /** A description of the system's configuration, for the report. */
   readonly setting: string;
-  /** Returns whether the system can run a measurement that etcd runs. Default: it runs all of them. */
+  /** Returns whether the system can run a measurement that etcd runs. Default: all but those that need `putIfAbsent`. */
   supports?(measurement: Measurement, tls: boolean): boolean;
   /** Starts the servers, and resolves when they accept writes. */
   start(context: DriverContext): Promise<Deployment>;

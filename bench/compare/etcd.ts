@@ -121,6 +121,7 @@ export function etcdVersion(): string {
 /** The driver of etcd. */
 export const driver: Driver = {
   name: 'etcd',
+  supports: () => true,
   setting: `${MEMBERS} members with default settings and a quota of ${QUOTA_BYTES / 1_024 ** 3} GiB; clients send to the leader`,
   start,
 };

@@ -24,7 +24,8 @@ function systemOf(driver: Driver, module: string, checkout = findRoot()): System
     install: '',
     versions: () => ({}),
     supports: (measurement, tls) =>
-      runsOn(measurement, 'etcd') && (driver.supports?.(measurement, tls) ?? true),
+      runsOn(measurement, 'etcd') &&
+      (driver.supports?.(measurement, tls) ?? measurement.operation !== 'ifAbsent'),
     start: (context) => startDriven({ name, module, checkout }, context),
   };
 }

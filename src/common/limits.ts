@@ -36,7 +36,7 @@ export const BATCH_BYTES_MAX = 8 * 1024 * 1024;
  */
 export const BATCH_DEPENDENT_MAX = 128;
 /**
- * A coalesced request combines several gets or puts of one client for one partition. These are its maximum number
+ * A coalesced request combines several gets or writes of one client for one partition. These are its maximum number
  * of calls, and the size of keys and values at which the SDK starts a new one. Values above 4 KiB are not
  * coalesced.
  */

@@ -182,7 +182,7 @@ describe('the byte path equals the general code', () => {
   });
 
   it('when many requests are slow, of which all are counted and most stay records', () => {
-    const bench = compare([send(...numbered(100).map((id) => put(id, 0))), wait(110), answer('n1')]);
+    const bench = compare([send(...numbered(100).map((id) => write(id))), wait(110), answer('n1')]);
     expect(bench.latency.slow.latest(9)).toMatchObject([{ node: 'n1', durationMs: 110, calls: 100 }]);
     expect(bench.sentPlain.replies).toBeGreaterThan(80);
   });
