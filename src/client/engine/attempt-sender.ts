@@ -124,7 +124,7 @@ export class AttemptSender {
     const slow = operation.attempt!;
     slow.pipeline.slowAt = now;
     const pipeline = this.#host.routes.route(operation, now, slow);
-    if (pipeline !== null && this.#host.hedging.tryWithdraw(operation.load))
+    if (pipeline?.supports(operation) && this.#host.hedging.tryWithdraw(operation.load))
       pipeline.enqueue(operation.beginHedge(pipeline));
   }
 

@@ -123,9 +123,10 @@ export class CoalescedRequests {
   #end(coalesced: Operation): readonly Operation[] {
     const state = coalesced.coalescing!;
     const calls = state.members;
+    // A hedge that is still in flight counts with its calls towards the load of its pipeline.
+    this.#host.end(coalesced);
     // Drop the references to the calls now, so that one that is retried for long does not keep the others alive.
     state.members = NO_CALLS;
-    this.#host.end(coalesced);
     return calls;
   }
 }
@@ -189,11 +190,10 @@ function replyForMember(reply: Reply, { spec }: Operation, index: number): Reply
   if (isProbeReply(reply)) return null;
   const item = receipt?.items[index];
   if (item === undefined) return reply;
-  const { conditionFailed } = item;
+  const { conditionFailed, counter } = item;
   // The increment was refused. Sent alone, it gets the error that says why.
   if (conditionFailed && spec.kind === 'increment') return null;
   const version = conditionFailed ? item.version : receipt!.version;
-  const counter = spec.unread ? 0 : item.counter;
   return {
     id,
     end: true,

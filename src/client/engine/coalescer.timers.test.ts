@@ -369,6 +369,40 @@ describe('increments, conditions and reads that any voter may serve', () => {
     ]);
   });
 
+  it('keep their results apart beside a call that cannot be encoded, and beside repeated keys', async () => {
+    const { db } = await setUp();
+    const values = [1, 2, Symbol(), 4, 5];
+    const results = await atOnce(() =>
+      Promise.all([
+        Promise.all(
+          values.map((value, at) =>
+            db.put(KEYS[at % 2]!, value, { ifAbsent: true }).then(
+              ({ applied }) => applied,
+              () => 'failed',
+            ),
+          ),
+        ),
+        Promise.all(values.map(async (_, at) => (await db.increment(`{t}c${at % 2}`)).value)),
+      ]),
+    );
+    expect(results).toEqual([
+      [true, true, 'failed', false, false],
+      [1, 1, 2, 2, 3],
+    ]);
+  });
+
+  it('leave no load behind on their connection after a hedge', async () => {
+    const { db, putAll, others, shapes } = await setUp([(_, apply) => apply(), silence]);
+    await Promise.all(atOnce(putAll));
+    await Promise.all(atOnce(() => KEYS.map((key) => db.get(key, { read: 'stale' }))));
+    expect(shapes()).toEqual(['run 10', 'gets 10', 'gets 10']);
+    others.abort();
+    // On a connection without load, calls do not wait for further ones.
+    const startedAt = performance.now();
+    await Promise.all(atOnce(putAll));
+    expect(performance.now() - startedAt).toBeLessThan(3);
+  });
+
   it('take effect once if the reply is lost', async () => {
     const { db, model } = await setUp([appliedAndLost]);
     const counters = await Promise.all(atOnce(() => KEYS.map((key) => db.increment(key))));

@@ -217,7 +217,8 @@ export class Operation implements SequencedWrite, AnsweredOperation, Linked<Oper
     if (spec.idempotencyKey.length > 0) return null;
     // A write that needs its result refuses the level `leader` with an error of its own.
     const mayDepend = spec.ack !== 'ACK_LEADER';
-    if (spec.kind === 'increment') return mayDepend && this.salting === null ? 'increment' : null;
+    // An `add` may be for a salted counter, which no batch can write or probe.
+    if (spec.kind === 'increment') return mayDepend && !spec.unread ? 'increment' : null;
     if (spec.kind !== 'put' && spec.kind !== 'delete') return null;
     if (spec.condition === null && !this.keepsTtl) return 'plain';
     return mayDepend ? 'conditional' : null;

@@ -24,6 +24,8 @@ const GROUP_MS = 250;
  */
 export const EXPLAINED_PER_GROUP = 16;
 const MUCH_LONGER = 1.25;
+/** So is the first request of each of this many connections, because a router learns of a node's stall only that way. */
+const EXPLAINED_CONNECTIONS_MAX = 32;
 
 /** A slow request, with the stage that took its time and the events that coincided with it. */
 export interface SlowRequest {
@@ -93,26 +95,34 @@ export class SlowRequestLog {
   /** The number of slow calls since the last log line that got no line of their own. */
   #suppressed = 0;
   /** The requests that were explained lately, by result. */
-  readonly #explained = new Map<string, { since: number; count: number; longestMs: number }>();
+  readonly #explained = new Map<
+    string,
+    { since: number; count: number; longestMs: number; connections: Set<number> }
+  >();
 
   constructor(log: Log) {
     this.#log = log;
   }
 
   /** Returns whether a request that has ended at `now` with the result `code` should be explained. */
-  mayExplain(code: string, durationMs: number, now: number): boolean {
+  mayExplain(code: string, durationMs: number, now: number, connection = 0): boolean {
     const explained = this.#explained.get(code);
     if (explained === undefined || now - explained.since >= GROUP_MS) return true;
+    const { connections } = explained;
+    if (connections.size < EXPLAINED_CONNECTIONS_MAX && !connections.has(connection)) return true;
     return explained.count < EXPLAINED_PER_GROUP || durationMs > explained.longestMs * MUCH_LONGER;
   }
 
   /** Works like `mayExplain`, and counts the request as explained if the result is true. */
-  tryExplain(code: string, durationMs: number, now: number): boolean {
-    if (!this.mayExplain(code, durationMs, now)) return false;
+  tryExplain(code: string, durationMs: number, now: number, connection = 0): boolean {
+    if (!this.mayExplain(code, durationMs, now, connection)) return false;
     const known = this.#explained.get(code);
     const explained =
-      known !== undefined && now - known.since < GROUP_MS ? known : { since: now, count: 0, longestMs: 0 };
+      known !== undefined && now - known.since < GROUP_MS
+        ? known
+        : { since: now, count: 0, longestMs: 0, connections: new Set<number>() };
     explained.count++;
+    explained.connections.add(connection);
     explained.longestMs = Math.max(explained.longestMs, durationMs);
     this.#explained.set(code, explained);
     return true;

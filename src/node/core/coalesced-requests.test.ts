@@ -217,5 +217,8 @@ describe('a coalesced get at a follower', () => {
     write(bench, [put(B)]);
     expect(read(bench, [A], 'b', { ...LINEARIZABLE_GET, level: 'READ_QUORUM' })).toEqual(['absent']);
     expect(read(bench, [A, B], 'b', { ...LINEARIZABLE_GET, level: 'READ_QUORUM' })).toBe('none');
+    // The client then sends each get alone.
+    bench.advance(1_000);
+    expect(bench.node('b').replies.at(-1)!.failure?.code).toBe('UNAVAILABLE');
   });
 });

@@ -268,8 +268,10 @@ export class NodeCore implements Host {
     driver?.tick(isSwept);
     this.#pressure.update(partition, driver?.replica);
     if (driver === undefined) return;
-    if (driver.isQuiescent) this.#ticks.setAlarm(partition, driver.alarmAt);
-    else this.#keepAwake(driver);
+    const { isQuiescent } = driver;
+    // A replica that takes turns could miss the idle heartbeat too.
+    if (isQuiescent || this.#ticks.isCrowded) this.#ticks.setAlarm(partition, driver.alarmAt);
+    if (!isQuiescent) this.#keepAwake(driver);
   }
 
   #keepAwake(driver: ReplicaDriver): void {

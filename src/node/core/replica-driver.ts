@@ -269,7 +269,7 @@ export class ReplicaDriver {
     return this.leadership?.isQuiescent ?? true;
   }
 
-  /** The time from which a quiescent replica needs a tick again, in monotonic ms, or Infinity. */
+  /** The time from which the replica needs an idle heartbeat, in monotonic ms, or Infinity. */
   get alarmAt(): number {
     return this.leadership?.alarmAt ?? Number.POSITIVE_INFINITY;
   }

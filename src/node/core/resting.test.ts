@@ -21,8 +21,9 @@ afterEach(() => void vi.restoreAllMocks());
 class RestingBench extends CoreBench {
   #sequence = 0;
 
-  constructor(protocols: Record<string, number> = {}) {
+  constructor(protocols: Record<string, number> = {}, learner = '') {
     super(['a', 'b', 'c'], { partitions: PARTITIONS, protocols });
+    this.learning.add(learner);
     for (let partition = 0; partition < PARTITIONS; partition++) this.lead('a', 1, this.nodes, partition);
     this.advance(4_000);
   }
@@ -47,6 +48,17 @@ class RestingBench extends CoreBench {
     );
     tick.mockRestore();
     return { ticks: own.length / 4, appends: (this.delivered.get('append') ?? 0) / 4 };
+  }
+
+  /** Gives the partitions of some keys to another leader, of which only `informed` learn. */
+  moveLeaders(node: string, informed: string[], keys = KEYS): void {
+    const nodes = informed.map((id) => this.node(id));
+    for (const partition of new Set(keys.map((key) => partitionOf(key, PARTITIONS))))
+      this.lead(node, 2, nodes, partition);
+  }
+
+  commitsOf(node: string): number[] {
+    return this.driversOf(node).map(({ replica }) => replica.log.commitIndex);
   }
 
   /** Returns the replicas that a node has of the partitions of `KEYS`. */
@@ -74,9 +86,11 @@ describe('a node with many partitions', () => {
   it('serves at once after a long rest, but refuses without a quorum', () => {
     const bench = new RestingBench();
     bench.advance(10_000);
+    const followers = bench.driversOf('a').flatMap(({ leadership }) => leadership!.leader.followers);
+    expect(followers.filter(({ lastSeenAt }) => bench.now - lastSeenAt > 1_000)).toHaveLength(0);
     expect(
       bench
-        .ask('a', {})()
+        .ask('a', { ack: 'ACK_ALL' })()
         .map((reply) => reply?.result),
     ).toEqual(KEYS.map(() => 'receipt'));
     bench.advance(10_000);
@@ -97,8 +111,71 @@ describe('a node with many partitions', () => {
     expect(bench.costPerSecond().ticks).toBeLessThan(IDLE_TICKS_MAX);
     bench.cut.clear();
     bench.advance(1_000);
-    const commitsOf = (node: string) => bench.driversOf(node).map(({ replica }) => replica.log.commitIndex);
-    expect(commitsOf('c')).toEqual(commitsOf('a'));
+    expect(bench.commitsOf('c')).toEqual(bench.commitsOf('a'));
+  });
+
+  it('brings a learner up to date that was cut off', () => {
+    const bench = new RestingBench({}, 'c');
+    bench.cut.add('c');
+    bench.ask('a', {});
+    bench.advance(3_000);
+    bench.cut.clear();
+    bench.advance(500);
+    expect(bench.commitsOf('c')).toEqual(bench.commitsOf('a'));
+  });
+
+  it('brings a follower up to date that has restarted, although its node missed no ping', () => {
+    const bench = new RestingBench();
+    bench.ask('a', {});
+    bench.advance(3_000);
+    bench.node('c').restart();
+    bench.reconnect('c');
+    bench.advance(500);
+    expect(bench.driversOf('c').map(({ replica }) => replica.machine.decidedIndex)).toEqual(
+      bench.commitsOf('a'),
+    );
+    expect(
+      bench.driversOf('c').filter(({ follower }) => bench.now - follower.caughtUpAt > 1_000),
+    ).toHaveLength(0);
+  });
+
+  it('fails over from a resting leader, and catches up a follower that was behind', () => {
+    const bench = new RestingBench();
+    bench.cutLinks.add('a b');
+    bench.ask('a', {});
+    bench.advance(4_000);
+    bench.cut.add('a');
+    bench.moveLeaders('c', ['b', 'c']);
+    bench.advance(500);
+    expect(bench.commitsOf('b')).toEqual(bench.commitsOf('c'));
+    expect(
+      bench
+        .ask('c', get('READ_LINEARIZABLE'))()
+        .map((reply) => reply?.value?.found),
+    ).toEqual(KEYS.map(() => true));
+  });
+
+  it('confirms in a shared round only the partitions that it still leads', () => {
+    const bench = new RestingBench();
+    const moved = new Set(KEYS.slice(0, 20).map((key) => partitionOf(key, PARTITIONS)));
+    bench.cut.add('a');
+    bench.moveLeaders('b', ['b', 'c'], KEYS.slice(0, 20));
+    bench.cut.clear();
+    expect(
+      bench
+        .ask('a', get('READ_LINEARIZABLE'))()
+        .map((reply) => reply?.failure?.code ?? reply?.result),
+    ).toEqual(KEYS.map((key) => (moved.has(partitionOf(key, PARTITIONS)) ? 'NOT_LEADER' : 'value')));
+  });
+
+  it('does not take the pings of a deposed leader for a staleness bound', () => {
+    const bench = new RestingBench();
+    bench.cutLinks.add('b c');
+    bench.moveLeaders('c', ['a', 'c']);
+    bench.advance(5_000);
+    const replies = bench.ask('b', get('READ_STALE'));
+    bench.advance(200);
+    for (const reply of replies()) expect(reply?.value?.stalenessMs).toBeGreaterThanOrEqual(5_000);
   });
 
   it('removes a value on time, long before the sweep comes by', () => {
@@ -148,6 +225,35 @@ describe('a node with many partitions', () => {
     bench.cut.add('b');
     bench.advance(READY_LAG_MS + 100);
     expect(areCaughtUp()).toEqual(new Set([false]));
+  });
+
+  it.each([1_200, 2_700])('counts it as caught up soon after a silence of %i ms', (ms) => {
+    const bench = new RestingBench();
+    bench.advance(10_000 + ms / 10);
+    bench.cut.add('b');
+    bench.advance(ms);
+    bench.cut.clear();
+    bench.advance(800);
+    expect(
+      bench.driversOf('b').filter(({ follower }) => bench.now - follower.caughtUpAt > READY_LAG_MS),
+    ).toHaveLength(0);
+  });
+
+  it('keeps up the leases of many partitions that watches keep awake', () => {
+    const bench = new RestingBench();
+    bench.ask('a', { ack: 'ACK_LEADER' });
+    for (let partition = 0; partition < PARTITIONS; partition++) {
+      const after = bench.node('a').core.replicas.byPartition.get(partition)!.log.lastIndex;
+      const watch = { partition, after, waitMs: 30_000, from: Buffer.from('x'), to: Buffer.from('y') };
+      const options = { now: false, allKeyspaces: false, keysOnly: false, bytesMax: 0 };
+      bench.ask('a', { operation: 'watch', put: null, watch: { ...watch, ...options } }, [Buffer.of()]);
+    }
+    for (let waited = 0; waited < 5_000; waited += 500) {
+      bench.advance(500);
+      const leaders = bench.driversOf('a').map(({ leadership }) => leadership!.leader);
+      expect(leaders.filter((leader) => bench.now - leader.quorumContactAt() > 1_000)).toHaveLength(0);
+    }
+    expect(bench.node('a').core.isCrowded).toBe(true);
   });
 
   it('keeps sending heartbeats to a follower of protocol 8', () => {

@@ -25,7 +25,7 @@ export class TickSchedule {
   readonly #wheel: number[][] = Array.from({ length: STRIDE_MAX + 1 }, () => []);
   #awakeCount = 0;
   #stride = 1;
-  /** When each resting partition must be ticked. */
+  /** When each partition must be ticked, even if it rests. */
   readonly #alarms = new Map<number, number>();
   #earliestAlarm = Number.POSITIVE_INFINITY;
   #sweep: Iterator<number> | null = null;
@@ -68,7 +68,7 @@ export class TickSchedule {
     this.#wheel[tick % this.#wheel.length]!.push(partition);
   }
 
-  /** Gives a resting partition the first idle heartbeat from `alarmAt` on, which may be Infinity. */
+  /** Gives a partition the first idle heartbeat from `alarmAt` on, which may be Infinity. */
   setAlarm(partition: number, alarmAt: number): void {
     if (alarmAt === Number.POSITIVE_INFINITY) this.#alarms.delete(partition);
     else this.#alarms.set(partition, alarmAt);

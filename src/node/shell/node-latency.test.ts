@@ -113,3 +113,20 @@ it('names a compaction stall, unless the store was held up by something else', (
   answer(paused, get(1, 3), {}, 1_200);
   expect(paused.slow.latest(1)).toMatchObject([{ causes: ['paused'] }]);
 });
+
+it('counts every failure of a slow burst, and explains the first although successes have had their share', () => {
+  const latency = open();
+  const failure = toFailure(new RingkeepError('NO_QUORUM', 'no quorum', 'unknown'));
+  for (const result of [{ result: 'receipt' }, { result: 'failure', failure }] as const)
+    for (let id = 1; id <= 500; id++)
+      latency.onReply(
+        { ...createHandle(1, put(id, 0), 1_000, 1_024), partition: 0 },
+        { id, end: true, ...result },
+        2,
+        1_500,
+      );
+  expect(latency.slow.latest(9)).toMatchObject([
+    { code: 'NO_QUORUM', calls: 1_000 },
+    { code: 'OK', calls: 1_000 },
+  ]);
+});

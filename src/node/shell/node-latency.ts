@@ -160,9 +160,10 @@ export class NodeLatency {
   }
 
   /** Returns whether `onReply` would explain a successful request. Only a bounded number of the unusual ones are. */
-  wouldExplain(arrivedAt: number, now: number): boolean {
+  wouldExplain(connection: number, arrivedAt: number, now: number): boolean {
     return (
-      !this.isOrdinary(arrivedAt, now) && this.slow.mayExplain('OK', this.#waitedMs(arrivedAt, now), now)
+      !this.isOrdinary(arrivedAt, now) &&
+      this.slow.mayExplain('OK', this.#waitedMs(arrivedAt, now), now, connection)
     );
   }
 
@@ -200,7 +201,7 @@ export class NodeLatency {
     const { follower } = handle;
     const code = reply.failure?.code ?? 'OK';
     const isOrdinary = this.isOrdinary(arrivedAt, now);
-    if (isOrdinary || !this.slow.tryExplain(code, this.#waitedMs(arrivedAt, now), now)) {
+    if (isOrdinary || !this.slow.tryExplain(code, this.#waitedMs(arrivedAt, now), now, handle.connection)) {
       if (!isOrdinary) this.#countIfSlow(code, calls, arrivedAt, now);
       if (handle.isTimed)
         reply.timing = toTiming({ stages, causes: NO_CAUSES, stalledProcess: '', follower });

@@ -58,7 +58,8 @@ export class ReplySender {
     for (let from = 0; from < receipts.length; ) {
       const to = this.#endOfGroup(receipts, from);
       const receivedAt = this.#slots.receivedAt[receipts[from]!]!;
-      while (from < to && this.#targets.latency.wouldExplain(receivedAt, now))
+      const connection = this.#slots.connection[receipts[from]!]!;
+      while (from < to && this.#targets.latency.wouldExplain(connection, receivedAt, now))
         this.#sendReplies([this.#slots.takeReply(receipts[from++]!)], now);
       if (from < to) this.#sendGroup(receipts, from, to, now);
       from = to;

@@ -47,7 +47,7 @@ import {
 import { type Formation, recoverQuorums, stepFormation } from './formation/index.ts';
 import { assessNodes, balanceLeaders, drainLeaders, onSealReply } from './leaders/index.ts';
 import { handleLinks, linksStatus, stepRole, unreachedStandbys } from './links.ts';
-import { stepPartition } from './partition-steps.ts';
+import { isSettled, stepPartition } from './partition-steps.ts';
 import {
   adoptMovePlan,
   checkStandbysStayAbove,
@@ -114,6 +114,8 @@ export interface NodeUpdate {
  * A single partition is also checked whenever a node reports on it.
  */
 const QUIESCENT_STEP_MS = 900;
+/** On other ticks without events, it checks the partitions that are changing, and this many of the others in turn. */
+const SWEPT_PARTITIONS = 64;
 
 /** The controller's state machine for one term. Call `load` before any other method. */
 export class Controller {
@@ -142,6 +144,8 @@ export class Controller {
   #tickedAt = 0;
   #lastActiveAt = 0;
   #steppedAt = 0;
+  /** The first partition that the next tick checks in turn. */
+  #sweepFrom = 0;
 
   constructor(input: ControllerInput) {
     const options = { ...CONTROLLER_DEFAULTS, ...input.options, bootstrap: input.bootstrap };
@@ -398,8 +402,9 @@ export class Controller {
       this.#context.sickness.hasTrouble ||
       this.#context.splits.waitingFor !== '';
     if (!this.isQuiescent || hasNews || now - this.#steppedAt >= QUIESCENT_STEP_MS) {
-      this.#steppedAt = now;
-      this.#step(now);
+      const checksAll = this.#context.outbox.events.length > 0 || now - this.#steppedAt >= QUIESCENT_STEP_MS;
+      if (checksAll || this.#context.partitions.size <= SWEPT_PARTITIONS) this.#steppedAt = now;
+      this.#step(now, checksAll ? undefined : this.#partitionsInTurn());
     }
     const { nodes, options } = this.#context;
     this.isQuiescent =
@@ -559,7 +564,7 @@ export class Controller {
    * Starts all work that may be due. Before the cluster exists, that is its formation. Afterwards it is the
    * updating of node records, settings and partitions.
    */
-  #step(now: number): void {
+  #step(now: number, partitions?: Iterable<number>): void {
     if (!this.formed) {
       const before = this.#formation;
       this.#formation = stepFormation(this.#context, this.#newClusterId);
@@ -579,8 +584,18 @@ export class Controller {
     stepBackups(this.#context);
     stepSplits(this.#context, now);
     this.splits.stepSettings();
-    this.#stepPartitions(now, this.#context.partitions.keys());
+    this.#stepPartitions(now, partitions ?? this.#context.partitions.keys());
     this.#stepHandovers(now);
+  }
+
+  *#partitionsInTurn(): Iterable<number> {
+    const { partitions } = this.#context;
+    const from = this.#sweepFrom < partitions.size ? this.#sweepFrom : 0;
+    this.#sweepFrom = from + SWEPT_PARTITIONS;
+    for (const state of partitions.values()) {
+      const { partition } = state;
+      if (!isSettled(state) || (partition >= from && partition < this.#sweepFrom)) yield partition;
+    }
   }
 
   #stepHandovers(now: number): void {

@@ -25,6 +25,20 @@ import {
 import { stepReconfiguration } from './replicas/index.ts';
 import { type Context, emit, hasReplica, lacksKey, type PartitionState } from './state/index.ts';
 
+/** Returns true if a partition serves and nothing about it is changing, so that it has no short timeouts. */
+export function isSettled({
+  record,
+  rebuilding,
+  change,
+  move,
+  pausedSince,
+  unavailableReason,
+}: PartitionState): boolean {
+  if (record === null || !record.established || record.learners.length + record.previousVoters.length > 0)
+    return false;
+  return !rebuilding && !change && !move && pausedSince === null && unavailableReason === '';
+}
+
 /** Performs the next step for a partition. No store request for its record may be outstanding. */
 export function stepPartition(context: Context, state: PartitionState, now: number): void {
   const { record } = state;

@@ -160,7 +160,7 @@ export class PlainPath implements PlainEvents {
     else counters.succeeded.get += calls;
     counters.succeeded.delete += deletes;
     settings.latency?.requests.record(operation, calls, deletes, now - slots.sentAt[slot]!);
-    if (isSlow) settings.latency!.slow.count('OK', calls, now);
+    if (isSlow) settings.latency!.countSlow('OK', calls, now);
 
     if (timed === null) this.#passOn(slot, reply);
     else {

@@ -60,6 +60,8 @@ export class ProxyLatency {
   readonly #thresholdMs: number;
   /** The current leadership of each partition, and since when this router has known it. */
   readonly #leaderships = new Map<number, { epoch: number; hasLeader: boolean; since: number }>();
+  /** The additions to `slow` that wait for the end of this turn. */
+  readonly #deferred: (() => void)[] = [];
   readonly #nodeStalls = new Map<string, NodeStall>();
 
   constructor(routerId: string, thresholdMs: number, stalls: Stalls, log: Log) {
@@ -119,7 +121,7 @@ export class ProxyLatency {
       this.requests.record(operation, calls, countCoalescedDeletes(request), now - receivedAt);
     const code = reply.failure?.code ?? 'OK';
     const isExplained = isSlow && this.#tryExplain(forward, fromNode, code, now);
-    if (isSlow && !isExplained) this.slow.count(code, calls, now);
+    if (isSlow && !isExplained) this.countSlow(code, calls, now);
     if (!isTimed && !isExplained) return;
     const measured = this.#measure(forward, fromNode, Boolean(reply.failure), now);
     if (isTimed) {
@@ -140,9 +142,20 @@ export class ProxyLatency {
     } as const;
     const add = (): void => this.slow.add(toSlowRequest(slow, this.#explain(measured, now)), now);
     // Whether the router's own stall was a garbage collection is known only at the end of this turn.
-    if (measured.ownStall === null) add();
-    else setImmediate(add);
+    if (measured.ownStall === null) return add();
+    if (this.#deferred.length === 0) setImmediate(this.#runDeferred);
+    this.#deferred.push(add);
   }
+
+  /** Counts slow calls that are not explained, after the explanations of this turn, whose entries they join. */
+  countSlow(code: string, calls: number, now: number): void {
+    if (this.#deferred.length === 0) this.slow.count(code, calls, now);
+    else this.#deferred.push(() => this.slow.count(code, calls, now));
+  }
+
+  readonly #runDeferred = (): void => {
+    for (const record of this.#deferred.splice(0)) record();
+  };
 
   #tryExplain(forward: ForwardedRequest, fromNode: Timing | null, code: string, now: number): boolean {
     // Nodes bound the number of replies that name a stall.

@@ -13,13 +13,16 @@ export class PeerActivity {
   answeredAt = Number.NEGATIVE_INFINITY;
   /** When the node last answered a ping or connected. */
   #heardAt = Number.NEGATIVE_INFINITY;
-  /** When the node was last heard after a silence, in which messages may have been lost. */
-  returnedAt = Number.NEGATIVE_INFINITY;
+  /**
+   * A time within the node's latest long silence. Messages sent until then may have been lost. The node has noticed that silence
+   * too, so its leaders send heartbeats afterwards.
+   */
+  lostAt = Number.NEGATIVE_INFINITY;
 
   /** Records that the node has answered a ping or connected. Returns true if it was silent before. */
   markHeard(now: number): boolean {
     const wasSilent = this.isSilent(now);
-    if (wasSilent) this.returnedAt = now;
+    if (now - this.#heardAt > 2 * SILENT_MS) this.lostAt = this.#heardAt + SILENT_MS;
     this.#heardAt = now;
     return wasSilent;
   }

@@ -112,8 +112,8 @@ export class Follower {
     const { log, host, currentLeader, record, meta } = this.#replica;
     const isLevel = log.commitIndex === log.lastIndex && log.commitIndex >= this.#catchUpIndex;
     if (currentLeader === null || !isLevel || record?.epoch !== meta.promiseEpoch) return this.#caughtUpAt;
-    const { answeredAt, returnedAt } = host.activityOf(currentLeader.node);
-    return returnedAt <= this.#caughtUpAt ? Math.max(this.#caughtUpAt, answeredAt) : this.#caughtUpAt;
+    const { answeredAt, lostAt } = host.activityOf(currentLeader.node);
+    return lostAt <= this.#caughtUpAt ? Math.max(this.#caughtUpAt, answeredAt) : this.#caughtUpAt;
   }
 
   // ---------------------------------------------------------------- promises

@@ -603,10 +603,16 @@ export class Leader {
     return true;
   }
 
-  /** True if the leader needs the next idle heartbeat even if it is quiescent: to check an answer, or to send one. */
+  /**
+   * True if the leader needs the next idle heartbeat even if it is quiescent: to check an answer, to learn when a
+   * full disk has room again, or to tell how far the log is archived.
+   */
   get needsIdleHeartbeats(): boolean {
     const { now } = this.#host;
-    return this.#keepsHeartbeats || this.followers.some((other) => !other.hasAnswered && !other.isDown(now));
+    const { archivedIndex } = this.replica;
+    const needsOne = (other: Progress): boolean =>
+      !other.hasAnswered || other.diskState !== 'DISK_WRITABLE' || other.archivedSent < archivedIndex;
+    return this.#keepsHeartbeats || this.followers.some((other) => needsOne(other) && !other.isDown(now));
   }
 
   /** True if a lease or a staleness bound is in use, or if a follower of an earlier version expects heartbeats. */

@@ -169,6 +169,7 @@ export class LogSender {
     append.packedEntries = NO_BYTES;
     progress.markAsked(this.#host.now);
     progress.commitSent = log.commitIndex;
+    progress.archivedSent = this.#replica.archivedIndex;
     if (progress.state === 'probe') progress.probeOutstanding = true;
     if (entries.count === 0) return;
     const bytes = entries.bytes.length;

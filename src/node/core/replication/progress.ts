@@ -104,6 +104,9 @@ export class Progress {
    */
   commitSent = 0;
 
+  /** The same for `Replica.archivedIndex`. */
+  archivedSent = 0;
+
   /**
    * Is true if the follower's last reply reported a recent client read at the level `stale`. Such a follower
    * needs frequent heartbeats to keep its staleness bound low, so the leader does not become quiescent.

@@ -51,3 +51,23 @@ describe('confirmations', () => {
     expect([first.isAnswered(), read().isAnswered()]).toEqual([false, false]);
   });
 });
+
+it('serves no read before a new leader has committed an entry of its own', () => {
+  const bench = new CoreBench(['a', 'b', 'c']);
+  bench.lead('a', 1);
+  bench.put('a', { sequence: 1 });
+  bench.pump();
+  // The followers have the write, but do not know that it is committed.
+  bench.cut.add('a').add('c');
+  const [, b, c] = bench.trio;
+  bench.lead('b', 2, [b, c]);
+  const id = bench.put('b', { sequence: 1, operation: 'get', put: null, get: LINEARIZABLE_GET });
+  const found = () => b.replies.find((reply) => reply.id === id)?.value?.found;
+  c.fsyncs = false;
+  bench.cut.delete('c');
+  bench.advance(500);
+  expect(found()).toBeUndefined();
+  c.fsyncs = true;
+  bench.advance(200);
+  expect(found()).toBe(true);
+});
