@@ -88,7 +88,7 @@ export const COALESCING_MUTANTS: readonly Mutant[] = [
       {
         in: 'ReplicaDriver.dispatch',
         first:
-          'if (request.gets) return readCoalescedGets(this.replica, this.leadership.salting, handle, request)',
+          'if (request.gets) return readCoalescedGets(this.replica, this.leadership.salting, handle, keysOf(request))',
       },
     ],
     test: 'is not answered by a leader that no quorum confirms',

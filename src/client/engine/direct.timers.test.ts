@@ -156,15 +156,14 @@ describe('direct mode', () => {
   it('hedges no coalesced get to a voter that is too old for it', async () => {
     const fixture = started();
     const old = Object.assign(fixture.node('n1'), { protocolMax: 8 });
-    for (const node of [fixture.node('n2'), fixture.node('n3')]) {
-      const { script } = node;
-      node.script = (request, session) => void setTimeout(() => script(request, session), 80);
-    }
+    for (const node of fixture.nodes.values())
+      node.script = (request, session) =>
+        void setTimeout(() => session.reply(fixture.model.execute(request, session.clientId)), 80);
     const db = fixture.client();
     const readAll = () =>
       Promise.all(Array.from({ length: 200 }, (_, at) => db.get(`k${at}`, { read: 'stale' })));
     for (let round = 0; round < 3; round++) await readAll();
-    expect(fixture.node('n2').requests.some(({ gets }) => gets?.get)).toBe(true);
+    expect(['n2', 'n3'].some((id) => fixture.node(id).requests.some(({ gets }) => gets?.get))).toBe(true);
     expect(old.requests.filter(({ gets }) => gets)).toEqual([]);
   });
 
