@@ -68,8 +68,9 @@ describe('a direct client that is told of routers', () => {
 
 describe('a direct client in a zone', () => {
   /** Every node votes and answers; n2 is near. */
-  async function inZone() {
+  async function inZone(oldNode = '') {
     const fixture = started();
+    if (oldNode !== '') fixture.node(oldNode).protocolMax = 8;
     const { nodes, records } = fixture.router.topology!;
     const voters = NODES.map((node) => ({ id: `${node}.r`, node }));
     fixture.router.push(
@@ -121,6 +122,15 @@ describe('a direct client in a zone', () => {
     },
   );
 
+  it('hedges no coalesced get to a voter that is too old for it', async () => {
+    const { fixture, db, near } = await inZone('n1');
+    const { script } = near;
+    near.script = (request, session) => void setTimeout(() => script(request, session), 80);
+    await Promise.all(Array.from({ length: 200 }, (_, at) => db.get(`k${at}`, { read: 'stale' })));
+    const coalescedAt = (id: string): boolean => fixture.node(id).requests.some(({ gets }) => gets);
+    expect(NODES.map(coalescedAt)).toEqual([false, true, true]);
+  });
+
   it('hedges no read to an avoided voter', async () => {
     const { fixture, near, read, avoid } = await inZone();
     await avoid('n2');
@@ -153,20 +163,6 @@ describe('a direct client in a zone', () => {
 });
 
 describe('direct mode', () => {
-  it('hedges no coalesced get to a voter that is too old for it', async () => {
-    const fixture = started();
-    const old = Object.assign(fixture.node('n1'), { protocolMax: 8 });
-    for (const node of fixture.nodes.values())
-      node.script = (request, session) =>
-        void setTimeout(() => session.reply(fixture.model.execute(request, session.clientId)), 80);
-    const db = fixture.client();
-    const readAll = () =>
-      Promise.all(Array.from({ length: 200 }, (_, at) => db.get(`k${at}`, { read: 'stale' })));
-    for (let round = 0; round < 3; round++) await readAll();
-    expect(['n2', 'n3'].some((id) => fixture.node(id).requests.some(({ gets }) => gets?.get))).toBe(true);
-    expect(old.requests.filter(({ gets }) => gets)).toEqual([]);
-  });
-
   it('sends to the leader in one hop and opens no other session', async () => {
     const fixture = started();
     const db = fixture.client();

@@ -308,6 +308,12 @@ export class BlockReader {
    */
   #keyAt(restart: number): number {
     this.#moveTo(restart);
+    const { bytes, at } = this.#varints;
+    // Each of the three lengths usually has one byte. A lookup comes here a dozen times for every table.
+    if ((bytes[at]! | bytes[at + 1]! | bytes[at + 2]!) < 128) {
+      this.#varints.at = at + 3;
+      return bytes[at + 1] ?? 0;
+    }
     this.#varints.next();
     const keyBytes = this.#varints.next();
     this.#varints.next();

@@ -12,7 +12,7 @@ export const SWEPT_REPLICAS = 64;
 /** With more awake replicas than this, those that only replicate and serve plain calls take turns. */
 export const CROWD_REPLICAS = 32;
 /** They still get at least one of this many ticks. */
-const STRIDE_MAX = 5;
+const STRIDE_MAX = 10;
 
 /** The schedule of one node. Times are ms on its monotonic clock. */
 export class TickSchedule {
