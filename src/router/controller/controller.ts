@@ -601,7 +601,9 @@ export class Controller {
   #stepHandovers(now: number): void {
     if (!this.formed) return;
     drainLeaders(this.#context, now);
-    balanceLeaders(this.#context, now);
+    // Balancing visits every partition. Between the checks of all partitions, only a recent change justifies that.
+    if (this.#steppedAt === this.#tickedAt || now - this.#lastActiveAt < QUIESCENT_STEP_MS)
+      balanceLeaders(this.#context, now);
   }
 
   #stepPartitions(now: number, partitions: Iterable<number>): void {

@@ -101,6 +101,7 @@ function handOver(context: Context, { partition, to }: Handover, now: number): v
  * partition keeps its leader if no other voter is eligible.
  */
 export function drainLeaders(context: Context, now: number): void {
+  if (!context.nodes.watchedIds().some((id) => context.nodes.isDraining(id))) return;
   let active = countChanges(context, (change) => change.reason === 'drain');
   for (const state of context.partitions.values()) {
     if (active >= context.options.drainMax) return;
