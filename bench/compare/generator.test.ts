@@ -91,6 +91,7 @@ it('makes half of a mixed load puts, and gives every conditional put a new key',
     errors: 0,
   });
   expect(Math.abs(puts.length - 1_000)).toBeLessThan(60);
-  for (const _ of [1, 2]) expect((await run('routed_if_absent_64_32_clients', { operations: 300 })).errors).toBe(0);
+  for (const _ of [1, 2])
+    expect((await run('routed_if_absent_64_32_clients', { operations: 300 })).errors).toBe(0);
   expect(rows.size).toBe(1_100);
 });
