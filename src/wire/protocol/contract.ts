@@ -1,3 +1,14 @@
+/**
+ * The transport-independent interface of the wire layer: the connections that a process opens (`Connector`)
+ * and the services that it provides (`Services`). It has a network implementation in dial/ and server/, and
+ * an in-memory one for tests.
+ * An array that is passed as an argument belongs to the callee afterwards. Decoded bytes share the buffer of
+ * the received message, so copy any that you keep.
+ * INVARIANT: the wire layer never calls a handler synchronously from within a call into the wire layer. Every
+ * handler call is a separate event.
+ * INVARIANT: after a handler that announces a stream (`onWelcome`, `onStream` and the like), exactly one
+ * `onEnd` follows, whichever side ended the stream, and no handler is called after it.
+ */
 import type { RingkeepError } from '../../common/errors.ts';
 import type { RouterRecord, Topology } from '../../common/topology.ts';
 import type { AdminCaller, AdminHandlerFor } from './admin-calls.ts';
