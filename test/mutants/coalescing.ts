@@ -73,7 +73,7 @@ export const COALESCING_MUTANTS: readonly Mutant[] = [
     name: 'a node accepts a coalesced request with a key twice',
     breaks: ['G2'],
     edits: [{ in: 'checkBatch', read: 'names.size', to: 'Infinity' }],
-    test: 'is refused with a key twice, a condition',
+    test: 'is refused with a key twice, a check',
   },
   {
     name: 'a lost coalesced request counts as one write',

@@ -177,10 +177,10 @@ it.each<[string, (tx: Transaction, db: RingkeepClient) => Promise<unknown>]>([
     const startedAt = performance.now();
     // These take the slots, so that the others are queued.
     const first = Array.from({ length: 32 }, () => db.transaction((tx) => tx.get('other')));
-    const queued = Array.from({ length: 300 }, () => db.transaction((tx) => body(tx, db)));
+    const queued = Array.from({ length: 400 }, () => db.transaction((tx) => body(tx, db)));
     await Promise.all([...first, ...queued]);
     expect(performance.now() - startedAt).toBeGreaterThan(1_500);
-    expect(await db.get('total')).toBe(300);
+    expect(await db.get('total')).toBe(400);
   }),
 );
 
