@@ -331,6 +331,19 @@ export const EXCEPTIONS: readonly Exception[] = [
   },
   {
     commits: ['4ca8b4d2', '52e083ce'],
+    file: 'src/client/engine/lossy.timers.test.ts',
+    kind: 'uses internals',
+    reason:
+      'Its scripted server counts only the increments that arrive alone, and the SDK now coalesces them.',
+    tests: Object.fromEntries(
+      [1, 2, 3, 4, 5, 6].map((seed) => [
+        `over a lossy network > every reported outcome is true (seed ${seed})`,
+        'ended as ok and was applied 0 times',
+      ]),
+    ),
+  },
+  {
+    commits: ['4ca8b4d2', '52e083ce'],
     file: 'test/secure/transactions.test.ts',
     kind: 'corrected wrong result',
     reason:
