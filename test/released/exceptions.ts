@@ -330,7 +330,20 @@ export const EXCEPTIONS: readonly Exception[] = [
     tests: { 'answers as documented in an open cluster': 'expected [ …(9) ] to deeply equal []' },
   },
   {
-    commits: ['4ca8b4d2', '52e083ce'],
+    commits: ['4ca8b4d2'],
+    file: 'src/client/engine/lossy.timers.test.ts',
+    kind: 'uses internals',
+    reason:
+      'Its scripted server counts only the increments that arrive alone, and the SDK now coalesces them.',
+    tests: Object.fromEntries(
+      [1, 2, 3, 4, 5, 6].map((seed) => [
+        `over a lossy network > every outcome is true (seed ${seed})`,
+        'ended as ok and was applied 0 times',
+      ]),
+    ),
+  },
+  {
+    commits: ['52e083ce'],
     file: 'src/client/engine/lossy.timers.test.ts',
     kind: 'uses internals',
     reason:

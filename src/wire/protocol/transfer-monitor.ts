@@ -8,7 +8,7 @@
  */
 import type { RequestStream } from './contract.ts';
 import type { Request } from './messages.ts';
-import { requestMemoryBytes } from './sizes.ts';
+import { requestMemoryBytes, sizeOfRequest } from './sizes.ts';
 
 /**
  * From this many bytes of requests whose arrival no reply has confirmed, a stream counts as uploading, and its
@@ -36,6 +36,9 @@ export class TransferMonitor {
   #uploadEndId = 0;
   /** The bytes of the requests after `#uploadEndId` that may not have arrived. */
   #laterBytes = 0;
+  /** The first `#markedBytes` of those have arrived once the request `#markId` has. */
+  #markId = 0;
+  #markedBytes = 0;
 
   constructor(stream: Pick<RequestStream, 'pollInbound'>) {
     this.#stream = stream;
@@ -43,17 +46,25 @@ export class TransferMonitor {
 
   /** Records a request that the stream has accepted. Request ids must increase. */
   recordRequest(request: Request): void {
-    this.recordSent(request.id, requestMemoryBytes(request));
+    // A subscription takes many times more memory than bytes on the link, and its reply may not come for a long time.
+    const bytes = request.watch?.subscription ? sizeOfRequest(request) : requestMemoryBytes(request);
+    this.recordSent(request.id, bytes);
   }
 
   /** Like `recordRequest`, given the request's id and its `requestMemoryBytes`. */
   recordSent(id: number, bytes: number): void {
     if (this.#arrivedId === this.#lastSentId) this.#laterBytes = 0;
+    else if (this.#arrivedId >= this.#markId) this.#laterBytes -= this.#markedBytes;
     this.#lastSentId = id;
     this.#laterBytes += bytes;
-    if (this.#laterBytes < UPLOAD_BYTES_MIN) return;
-    this.#uploadEndId = id;
-    this.#laterBytes = 0;
+    const isUpload = this.#laterBytes >= UPLOAD_BYTES_MIN;
+    if (isUpload) {
+      this.#uploadEndId = id;
+      this.#laterBytes = 0;
+    }
+    if (!isUpload && this.#arrivedId < this.#markId) return;
+    this.#markId = id;
+    this.#markedBytes = this.#laterBytes;
   }
 
   /** Records a reply to the request `id`. */
