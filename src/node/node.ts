@@ -520,7 +520,7 @@ class NodeShell {
     const { wal } = this.#directory.openedWal;
     this.#runner.run((core) => {
       core.onWalSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
-      core.archiveRetention.check((floors) => wal.tailBytes(floors));
+      core.checkRetention(wal);
       this.#formatRules.check();
     });
     this.#vitals.onSpaceChecked(performance.now(), free);

@@ -58,13 +58,20 @@ import { PartitionSet } from './partition-set.ts';
 import { ReadLimiter, ReadViews, Subscriptions, WatchLimiter } from './reads/index.ts';
 import type { ReplicaDriver } from './replica-driver.ts';
 import { ReplicaSet } from './replica-set.ts';
-import { ArchiveRetention, Checkpoints, relayTargetOfReply, WalRelease } from './replication/index.ts';
+import {
+  ArchiveRetention,
+  Checkpoints,
+  relayTargetOfReply,
+  VoterRetention,
+  type WalExtent,
+  WalRelease,
+} from './replication/index.ts';
 import { ScrubScheduler } from './scrub/index.ts';
 import { ExpiryCache, type StoreEffect, type StoreRead, StoreReadQueue, ValueBudget } from './state/index.ts';
 import { type CoreStats, collectLeaderStats } from './stats.ts';
 import { TickSchedule } from './tick-schedule.ts';
 import { ClusterSnapshots, TransactionInspector, TransactionUsage } from './transactions/index.ts';
-import { TransferBudget, WalHolds } from './transfers/index.ts';
+import { SnapshotQueue, TransferBudget, WalHolds } from './transfers/index.ts';
 
 /**
  * The number of generation numbers available to one process start (boot) of a node. A generation is one
@@ -125,7 +132,9 @@ export class NodeCore implements Host {
   readonly #shared: NodeResources;
   readonly #saltPolicy: SaltPolicy;
   readonly walHolds: WalHolds;
-  readonly archiveRetention: ArchiveRetention;
+  readonly snapshotQueue: SnapshotQueue = new SnapshotQueue(this);
+  readonly #archiveRetention: ArchiveRetention;
+  readonly #voterRetention: VoterRetention;
   /** True once a graceful stop has begun. */
   isDraining = false;
   /**
@@ -181,7 +190,8 @@ export class NodeCore implements Host {
       this.replicas.drivers,
     );
     this.#checkpoints = new Checkpoints(this, this.replicas.byPartition);
-    this.archiveRetention = new ArchiveRetention(this, this.replicas.byPartition, this.#checkpoints);
+    this.#archiveRetention = new ArchiveRetention(this, this.replicas.byPartition, this.#checkpoints);
+    this.#voterRetention = new VoterRetention(this, this.replicas.byPartition, this.#checkpoints);
     this.#walRelease = new WalRelease(this, this.#checkpoints);
     this.transfers = new TransferBudget(options.snapshotBytesPerSecond, options.snapshotChunkBytes, () =>
       this.requests.oldestAgeMs(this.now),
@@ -227,6 +237,7 @@ export class NodeCore implements Host {
   /** Runs the node's periodic work. `lateMs` is how much later than scheduled the tick fired. */
   tick(lateMs = 0): void {
     this.transfers.refill(this.now, this.#cache.moves.bytesPerSecond, lateMs);
+    this.snapshotQueue.tick();
     this.hotKeys.tick(this.now);
     this.#saltPolicy.tick(this.now);
     this.scrubs.tick(this.now);
@@ -448,6 +459,12 @@ export class NodeCore implements Host {
     this.#walRelease.onWalSize(bytes);
   }
 
+  /** Checks whether WAL that was kept for backups or for voters can be dropped. The shell calls it after `onWalSize`. */
+  checkRetention(wal: WalExtent): void {
+    this.#archiveRetention.check((floors) => wal.tailBytes(floors));
+    this.#voterRetention.check(wal);
+  }
+
   /**
    * Begins a graceful stop. `NOT_LEADER` errors now mention that the node is stopping. The node keeps serving
    * the partitions that it leads until the controller has handed them over.
@@ -664,8 +681,9 @@ export class NodeCore implements Host {
 
   dropWalBelow(floors: Map<number, number>): void {
     const heldBytes = this.disk.mayKeepExtraLog ? this.walHolds.bytes : 0;
-    const keepBytes = this.options.walRetentionBytes + heldBytes;
-    const wanted = this.archiveRetention.onCheckpoint();
+    const keepBytes =
+      this.options.walRetentionBytes + Math.max(heldBytes, this.#voterRetention.onCheckpoint());
+    const wanted = this.#archiveRetention.onCheckpoint();
     this.#effects.walFloors = { floors, keepBytes, wanted, ...this.#walRelease.onCheckpoint(wanted) };
   }
 

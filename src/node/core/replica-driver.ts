@@ -511,10 +511,13 @@ function awaitsNewEpoch(leader: Leader | undefined): boolean {
   return leader !== undefined && (leader.isPaused || leader.isSplitting);
 }
 
+const NO_IDS: readonly string[] = [];
+
 /** Builds the replica's status report for the controller. */
 function buildReport(replica: Replica, leader: Leader | undefined): ReplicaReport {
   const { meta, log, machine, partition } = replica;
   const { modulus, epoch, voters, isPurged } = machine.ownership;
+  const laggingVoters = leader?.laggingVoters() ?? NO_IDS;
   return {
     partition,
     replica: meta.replica,
@@ -537,6 +540,7 @@ function buildReport(replica: Replica, leader: Leader | undefined): ReplicaRepor
     // to that snapshot is fsynced.
     durableEpoch: replica.promiseDurable ? (log.epochAt(log.durableIndex) ?? 0) : 0,
     lacksArchiveLog: replica.lacksArchiveLog,
+    ...(laggingVoters.length > 0 && { laggingVoters, sendsSnapshot: leader!.sendsSnapshot }),
     ...(modulus > 0 && { split: { modulus, epoch, voters, isPurged } }),
   };
 }
@@ -560,6 +564,8 @@ function hasSameStatus(last: ReplicaReport, replica: Replica, leader: Leader | u
     (last.split?.modulus ?? 0) === ownership.modulus &&
     (last.split?.isPurged ?? true) === ownership.isPurged &&
     last.levelTarget === (leader?.caughtUpTarget() ?? '') &&
+    (last.sendsSnapshot ?? false) === (leader?.sendsSnapshot ?? false) &&
+    stringArraysEqual(last.laggingVoters ?? NO_IDS, leader?.laggingVoters() ?? NO_IDS) &&
     (leader === undefined || stringArraysEqual(last.levelLearners, leader.caughtUpLearners()))
   );
 }

@@ -963,14 +963,16 @@ function writeSnapshotOffer(writer: ProtoWriter, message: wire.SnapshotOffer): v
   writer.uint(2, message.index);
   writer.uint(3, message.indexEpoch);
   writer.uint(4, message.configuration);
+  if (message.bytes) writer.uint(5, message.bytes);
 }
 function readSnapshotOffer(reader: ProtoReader, outer: number): wire.SnapshotOffer {
-  const message: Writable<wire.SnapshotOffer> = { snapshot: '', index: 0, indexEpoch: 0, configuration: 0 };
+  const message: Writable<wire.SnapshotOffer> = { snapshot: '', index: 0, indexEpoch: 0, configuration: 0, bytes: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.snapshot = reader.text();
     else if (field === 2) message.index = reader.uint();
     else if (field === 3) message.indexEpoch = reader.uint();
     else if (field === 4) message.configuration = reader.uint();
+    else if (field === 5) message.bytes = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -979,12 +981,14 @@ function readSnapshotOffer(reader: ProtoReader, outer: number): wire.SnapshotOff
 function writeSnapshotPull(writer: ProtoWriter, message: wire.SnapshotPull): void {
   writer.text(1, message.snapshot);
   writer.bytes(2, message.cursor);
+  if (message.waitMs) writer.uint(3, message.waitMs);
 }
 function readSnapshotPull(reader: ProtoReader, outer: number): wire.SnapshotPull {
-  const message: Writable<wire.SnapshotPull> = { snapshot: '', cursor: EMPTY_BYTES };
+  const message: Writable<wire.SnapshotPull> = { snapshot: '', cursor: EMPTY_BYTES, waitMs: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.snapshot = reader.text();
     else if (field === 2) message.cursor = reader.bytes();
+    else if (field === 3) message.waitMs = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;

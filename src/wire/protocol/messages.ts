@@ -606,6 +606,8 @@ export interface ReplicaReport {
   durableEpoch: number; // Epoch of the replica's last fsynced entry. 0 if there is none or it is unknown.
   lacksArchiveLog?: boolean; // True if the replica's log may begin after entries that a backup service has not archived yet. Since protocol 7.
   split?: SplitReport | null; // The latest split that the replica has decided, if any. Since protocol 8.
+  laggingVoters?: readonly string[]; // The voters that are too far behind the leader to take over. Since protocol 9.
+  sendsSnapshot?: boolean; // True if the leader is sending a snapshot to a voter. Since protocol 9.
 }
 /** A `split` entry in the log of a partition or of one of its ancestors. */
 export interface SplitReport {
@@ -831,10 +833,12 @@ export interface SnapshotOffer {
   index: number;
   indexEpoch: number;
   configuration: number;
+  bytes?: number; // The estimated size on disk, at least 1. Since protocol 9.
 }
 export interface SnapshotPull {
   snapshot: string;
   cursor: Uint8Array;
+  waitMs?: number; // If above 0, the receiver is busy. The leader closes the snapshot, and offers the next after another pull or this time. Only after an offer that has `bytes`.
 }
 export interface SnapshotChunk {
   snapshot: string;

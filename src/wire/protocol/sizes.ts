@@ -299,7 +299,7 @@ export function sizeOfPeerMessage(message: PeerMessage): number {
   } else if (message.probeReply) {
     size += NESTED + (4 + message.probeReply.newest.length) * NUMBER;
   } else if (message.snapshotPull) {
-    size += text(message.snapshotPull.snapshot) + bytes(message.snapshotPull.cursor);
+    size += text(message.snapshotPull.snapshot) + bytes(message.snapshotPull.cursor) + NUMBER;
   } else if (message.scrub) {
     size += text(message.scrub.hash) + 5 * NUMBER;
   } else if (message.copyOrder) {
@@ -317,7 +317,7 @@ export function sizeOfPeerMessage(message: PeerMessage): number {
   } else if (message.copyReply) {
     size += text(message.copyReply.token) + 5 * NUMBER;
   } else if (message.snapshotOffer) {
-    size += text(message.snapshotOffer.snapshot) + 3 * NUMBER;
+    size += text(message.snapshotOffer.snapshot) + 4 * NUMBER;
   } else {
     size += 9 * NUMBER;
   }
@@ -382,10 +382,11 @@ export function sizeOfNodePart(part: NodePart): number {
     size += 100 + 3 * (reply.replica.length + reply.reservationId.length);
   }
   for (const report of part.reports ?? []) {
-    size += 164 + 3 * (report.replica.length + report.reservationId.length + report.levelTarget.length);
+    size += 168 + 3 * (report.replica.length + report.reservationId.length + report.levelTarget.length);
     size += sizeOfReplicas(report.voters) + sizeOfReplicas(report.previousVoters);
     if (report.split) size += NESTED + 3 * NUMBER + sizeOfReplicas(report.split.voters);
     for (const learner of report.levelLearners) size += 8 + 3 * learner.length;
+    for (const voter of report.laggingVoters ?? []) size += 8 + 3 * voter.length;
   }
   return size;
 }

@@ -174,7 +174,7 @@ export class SimNode {
         this.quiescentUntil = this.deps.world.now + this.deps.slowTickMs;
         const wal = this.wal!;
         core.onWalSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
-        core.archiveRetention.check((floors) => wal.tailBytes(floors));
+        core.checkRetention(wal);
         if (this.deps.world.now >= this.nextSpaceCheckAt) this.measureSpace(core);
         core.tick(this.lateness.next() < 0.1 ? this.lateness.next() * LATE_MS_MAX : 0);
       });

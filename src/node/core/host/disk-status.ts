@@ -134,6 +134,11 @@ export class DiskStatus {
     return !this.#headroom.isExhausted;
   }
 
+  /** The disk space that transfers, and the log that is kept for other replicas, may still take. It can be negative. */
+  get transferRoomBytes(): number {
+    return this.#headroom.roomBytes;
+  }
+
   /** True if the node refuses transfers or values. It should then get no replicas, and delete unused data at once. */
   get isShortOfSpace(): boolean {
     return this.isFull || !this.hasRoomForTransfers;

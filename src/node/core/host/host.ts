@@ -13,7 +13,7 @@ import type {
 import type { PeerBody, PeerMessage, Receipt, Reply, SealReply } from '../../../wire/protocol/index.ts';
 import type { WalAppend } from '../../wal/index.ts';
 import type { ExpiryCache, StoreEffect, StoreRead, ValueBudget } from '../state/index.ts';
-import type { TransferBudget, WalHolds } from '../transfers/index.ts';
+import type { SnapshotQueue, TransferBudget, WalHolds } from '../transfers/index.ts';
 import type { ClusterClock } from './cluster-clock.ts';
 import type { ConfirmRounds } from './confirm-rounds.ts';
 import type { DiskStatus } from './disk-status.ts';
@@ -117,6 +117,8 @@ export interface Host {
   uniqueId(): string;
   /** The node's bandwidth budget for sending and receiving replica transfers. */
   readonly transfers: TransferBudget;
+  /** Admits the snapshots that this node's voters fetch. */
+  readonly snapshotQueue: SnapshotQueue;
   /** Tracks the WAL data that is retained for replicas to which this node sends a snapshot. */
   readonly walHolds: WalHolds;
   /**

@@ -26,7 +26,8 @@ export interface NodeCoreOptions {
   readonly walRetentionBytes: number;
   /**
    * The WAL bytes beyond `walRetentionBytes` that may be retained, so that replicas that are receiving a
-   * snapshot can catch up from the log afterwards (wal-holds.ts).
+   * snapshot can catch up from the log afterwards (wal-holds.ts), and so that absent voters need no snapshot
+   * (voter-retention.ts).
    */
   readonly walHeldBytes: number;
   /** The WAL bytes beyond `walRetentionBytes` that may be retained for backup services (archive-retention.ts). */

@@ -10,7 +10,7 @@
  */
 
 import { emptied } from '../../../common/arrays.ts';
-import { asBuffer } from '../../../common/bytes.ts';
+import { asBuffer, NO_BYTES } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
 import { ENTRY_PREFIX_BYTES, packEntries, packedEntryEnd } from '../../../common/packed-entries.ts';
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
@@ -32,6 +32,7 @@ import {
   storesNoValue,
   UnknownEntryError,
 } from '../state/index.ts';
+import type { SnapshotRequester } from '../transfers/index.ts';
 import type { Replica } from './replica.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 
@@ -40,6 +41,8 @@ import { SnapshotReceiver } from './snapshot-receiver.ts';
  * every read. The leader has long given up the older ones, and repeats those that it still needs.
  */
 const CONFIRMS_MAX = 128;
+/** The leader of a voter that waits for its turn offers a snapshot again after this time, in case the invitation is lost. */
+const SNAPSHOT_WAIT_MS = 10_000;
 
 /** The view of the entry that a follower is checking. */
 const incoming = new EntryReader();
@@ -71,6 +74,8 @@ export class Follower {
    */
   #pendingSeal: Seal | null = null;
   #receiver: SnapshotReceiver | null = null;
+  /** This replica's place in the node's queue of snapshots. It invites the leader that has made the latest offer. */
+  readonly #requester: SnapshotRequester = { invite: () => {} };
   /** The local log is known to match the current leader's log up to this index. */
   #verifiedIndex = 0;
   /** True while the follower owes the leader a successful append reply. */
@@ -398,13 +403,16 @@ export class Follower {
     const { meta, log, host } = replica;
     if (epoch !== meta.promiseEpoch || replica.leaderRole !== null) return;
     if (this.#receiver?.offer.snapshot === offer.snapshot) return this.#receiver.onRepeatedOffer();
-    this.abortInstall('a newer snapshot is offered');
+    this.#closeReceiver('a newer snapshot is offered');
     // The snapshot is not newer than the local commit index. Report a mismatch so that the leader probes
     // again.
-    if (offer.index <= log.commitIndex) return this.#recordMismatch(leader, epoch, 0, log.lastIndex);
+    const isOutdated = offer.index <= log.commitIndex;
+    if (isOutdated) this.#recordMismatch(leader, epoch, 0, log.lastIndex);
     // The store must never run out of disk space, so ignore the snapshot offer while space is low. The leader
     // will repeat it.
-    if (host.disk.isFull || !replica.hasTransferHeadroom) return;
+    if (isOutdated || host.disk.isFull || !replica.hasTransferHeadroom)
+      return host.snapshotQueue.leave(this.#requester);
+    if (!replica.isLearner && !this.#takeTurn(leader, epoch, offer)) return;
     replica.snapshotBytes = 0;
     this.#receiver = new SnapshotReceiver(replica, offer, {
       send: (body) => replica.send(leader, epoch, body),
@@ -412,6 +420,25 @@ export class Follower {
       onInstalled: (generation, state) => this.#onInstalled(leader, epoch, generation, state),
     });
     replica.event('info', 'snapshot_started', { index: offer.index });
+  }
+
+  /** Returns true if this voter may fetch a snapshot now. Otherwise it asks the leader to wait. */
+  #takeTurn(leader: ReplicaName, epoch: number, { snapshot, bytes }: SnapshotOffer): boolean {
+    const replica = this.#replica;
+    const pull = (waitMs: number): void => {
+      // An older leader names no size, and cannot be asked. It repeats its offers by itself.
+      if (bytes)
+        replica.send(leader, epoch, {
+          body: 'snapshotPull',
+          snapshotPull: { snapshot, cursor: NO_BYTES, waitMs },
+        });
+    };
+    this.#requester.invite = () => pull(0);
+    // A leader that has just started has not measured its rows yet.
+    const estimate = bytes !== undefined && bytes > 1 ? bytes : replica.rowsBytes;
+    if (replica.host.snapshotQueue.admit(this.#requester, estimate)) return true;
+    pull(SNAPSHOT_WAIT_MS);
+    return false;
   }
 
   onChunk(chunk: SnapshotChunk): void {
@@ -422,8 +449,13 @@ export class Follower {
     this.#receiver?.tick();
   }
 
-  /** Aborts the snapshot install that is in progress, if there is one. */
+  /** Aborts the snapshot install that is in progress, if there is one, and waits for no other. */
   abortInstall(reason: string): void {
+    this.#replica.host.snapshotQueue.leave(this.#requester);
+    this.#closeReceiver(reason);
+  }
+
+  #closeReceiver(reason: string): void {
     if (this.#receiver === null) return;
     this.#receiver.close();
     this.#receiver = null;
@@ -439,6 +471,7 @@ export class Follower {
       return this.abortInstall('the replica has caught up from the log and no longer needs the snapshot');
     assert(this.#receiver !== null, 'an installed snapshot has a receiver');
     this.#receiver = null;
+    replica.host.snapshotQueue.leave(this.#requester);
     replica.snapshotBytes = null;
     if (log.epochAt(mark.index) !== mark.epoch && log.lastIndex > log.commitIndex) {
       this.#logLostWrites(log.commitIndex, (entry) => dedup.containsEntry(entry));

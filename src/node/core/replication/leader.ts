@@ -64,6 +64,8 @@ const CAUGHT_UP_ENTRIES = 512;
 const PROTOCOL_KNOWN_MS = 3_000;
 /** After a write at the level `leader`, a resting leader keeps up its lease for this long, so that the next is as fast. */
 const LEASE_KEPT_MS = 60_000;
+/** A voter that lacks more of the log than this may not catch up within the pause of a handover. */
+const LAGGING_BYTES = 8 * 1024 * 1024;
 
 const EMPTY: readonly never[] = [];
 
@@ -442,6 +444,23 @@ export class Leader {
     return result.sort();
   }
 
+  /** Returns the ids of the voters that are too far behind to take over. */
+  laggingVoters(): readonly string[] {
+    const { lastIndex, meanBytes } = this.replica.log;
+    let ids: readonly string[] = EMPTY;
+    for (const { replica, state, isSnapshotPostponed, resumeIndex } of this.voters.followers) {
+      const lacksLog = (lastIndex + 1 - resumeIndex) * meanBytes > LAGGING_BYTES;
+      if (lacksLog || state === 'snapshot' || isSnapshotPostponed) ids = [...ids, replica.id];
+    }
+    return ids;
+  }
+
+  /** True while a voter fetches a snapshot, which a new epoch would restart. */
+  get sendsSnapshot(): boolean {
+    for (const { sender } of this.voters.followers) if (sender?.isTaken) return true;
+    return false;
+  }
+
   // ---------------------------------------------------------------- replies
 
   /**
@@ -462,11 +481,8 @@ export class Leader {
     progress.clock.recordReply(this.#host.now, reply.clock, reply.boot);
     progress.rejectsWrites = reply.diskFull;
     progress.diskState = diskStateOf(reply, this.#host.disk.isFull);
-    if (progress.isSnapshotPostponed && !reply.diskFull && progress.diskState === 'DISK_WRITABLE') {
-      progress.isSnapshotPostponed = false;
-      progress.probe();
-      this.replica.markDirty();
-    }
+    const hasRoom = !reply.diskFull && progress.diskState === 'DISK_WRITABLE';
+    if (hasRoom && this.#host.now >= progress.snapshotWaitsUntil) this.#resumeSnapshot(progress);
     if (reply.readsStale && !progress.readsStale) this.#sender.renewFreshness();
     progress.readsStale = reply.readsStale === true;
     if (!reply.success) {
@@ -531,11 +547,28 @@ export class Leader {
     if (progress === undefined) return;
     progress.markSeen(this.#host.now);
     progress.lastProgressAt = this.#host.now;
-    if (progress.sender?.id === pull.snapshot) return progress.sender.pull(pull);
+    const { sender } = progress;
+    if (pull.waitMs) {
+      if (sender?.id !== pull.snapshot) return;
+      progress.postponeSnapshot();
+      progress.snapshotWaitsUntil = this.#host.now + pull.waitMs;
+      return this.#host.releaseWalHold(from);
+    }
+    if (sender?.id === pull.snapshot) return sender.pull(pull);
+    if (this.#host.now < progress.snapshotWaitsUntil) this.#resumeSnapshot(progress);
     this.send(progress.replica, {
       body: 'snapshotChunk',
       snapshotChunk: { ...emptyChunk(pull), gone: true },
     });
+  }
+
+  /** Lets the next flush offer a snapshot again, if one was postponed. */
+  #resumeSnapshot(progress: Progress): void {
+    if (!progress.isSnapshotPostponed) return;
+    progress.isSnapshotPostponed = false;
+    progress.snapshotWaitsUntil = Number.NEGATIVE_INFINITY;
+    progress.probe();
+    this.replica.markDirty();
   }
 
   /** Resumes replication to a node after a reconnect, because messages sent earlier may have been lost. */
@@ -544,6 +577,8 @@ export class Leader {
       if (progress.replica.node !== node) continue;
       if (progress.state === 'replicate' || progress.state === 'probe') progress.probe();
       else progress.sender?.offerAgain();
+      // The follower may have restarted, and so lost its place in the queue.
+      progress.snapshotWaitsUntil = Number.NEGATIVE_INFINITY;
       progress.lastSentAt = Number.NEGATIVE_INFINITY;
     }
     this.replica.markDirty();

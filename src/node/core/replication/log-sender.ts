@@ -244,9 +244,7 @@ export class LogSender {
     if (isEager) this.#eagerHeartbeats--;
     for (const progress of this.#leader.followers) {
       if (progress.state === 'snapshot' && (progress.sender?.tick() ?? true)) {
-        progress.closeSender();
-        progress.probe();
-        progress.isSnapshotPostponed = true;
+        progress.postponeSnapshot();
         this.#replica.markDirty();
       }
       const isDue = isEager || this.#host.now - progress.lastSentAt >= APPEND_IDLE_MS;

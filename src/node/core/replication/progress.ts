@@ -176,6 +176,9 @@ export class Progress {
    */
   isSnapshotPostponed = false;
 
+  /** A postponed snapshot is not offered again before this time, because the follower's node is fetching others. */
+  snapshotWaitsUntil = Number.NEGATIVE_INFINITY;
+
   /**
    * For a learner, this was the leader's last log index when the leader began to replicate to it. Sending the
    * entries up to this index counts as a transfer, which is rate-limited if the replica is being moved. For a
@@ -278,6 +281,13 @@ export class Progress {
     this.#inFlight.indexes.length = 0;
     this.#inFlight.sizes.length = 0;
     this.inFlightBytes = 0;
+  }
+
+  /** Closes the snapshot that the follower has not taken. */
+  postponeSnapshot(): void {
+    this.closeSender();
+    this.probe();
+    this.isSnapshotPostponed = true;
   }
 
   closeSender(): void {

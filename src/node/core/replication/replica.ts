@@ -216,7 +216,7 @@ export class Replica {
    */
   onDurable(): void {
     if (this.#oldGeneration !== null && this.#oldGeneration.lsn <= this.host.durableLsn) {
-      this.host.store({ kind: 'clear', ...storeRange(this.partition, this.#oldGeneration.generation) });
+      this.deleteGeneration(this.#oldGeneration.generation);
       this.#oldGeneration = null;
     }
     this.log.advanceDurable(this.host.durableLsn);
@@ -353,6 +353,21 @@ export class Replica {
     if (bytes === 0 || !this.isLearner) return;
     this.#receivedLogBytes += bytes;
     this.host.transfers.receivedLogBytes += bytes;
+  }
+
+  /** Deletes the rows of an aborted snapshot, or those that a snapshot has replaced. Other snapshots may wait for the space. */
+  deleteGeneration(generation: number): void {
+    const { snapshotQueue } = this.host;
+    const end = snapshotQueue.beginDeletion();
+    this.host.store({
+      kind: 'clear',
+      ...storeRange(this.partition, generation),
+      collectsValues: snapshotQueue.needsSpace,
+      done: (error) => {
+        if (error !== null) throw error;
+        end();
+      },
+    });
   }
 
   /** Switches to an installed snapshot; a matching suffix of the log is kept. */

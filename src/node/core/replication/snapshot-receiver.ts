@@ -22,7 +22,6 @@ import {
   EpochStarts,
   type MachineState,
   Outcomes,
-  storeRange,
   stripRowChecksum,
   TABLE_DEDUP,
   TABLE_EPOCHS,
@@ -252,6 +251,6 @@ export class SnapshotReceiver {
   close(): void {
     this.#closed = true;
     this.#releaseReservation(0);
-    this.#host.store({ kind: 'clear', ...storeRange(this.#replica.partition, this.#generation) });
+    this.#replica.deleteGeneration(this.#generation);
   }
 }

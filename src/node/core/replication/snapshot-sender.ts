@@ -103,6 +103,11 @@ export class SnapshotSender {
     return this.#sentAll ? this.index : undefined;
   }
 
+  /** True once the receiver has requested a chunk. */
+  get isTaken(): boolean {
+    return this.#hasBeenPulled;
+  }
+
   /** Opens a store view and offers it to the receiver as a snapshot. */
   start(): void {
     const { machine, meta } = this.#replica;
@@ -133,6 +138,7 @@ export class SnapshotSender {
         index: this.#mark.index,
         indexEpoch: this.#mark.epoch,
         configuration: this.#replica.meta.configuration,
+        bytes: Math.max(1, Math.round(this.#replica.rowsBytes)),
       },
     });
   }

@@ -20,6 +20,11 @@ export class DiskHeadroom {
     if (freeBytes >= this.#requiredBytes) this.#requiredBytes = this.#reserveBytes;
   }
 
+  /** The free disk space beyond the amount that transfers must leave. It can be negative. */
+  get roomBytes(): number {
+    return this.#freeBytes - this.#reserveBytes;
+  }
+
   /** True if there is too little free disk space to accept transfers. */
   get isExhausted(): boolean {
     return this.#freeBytes < this.#requiredBytes;

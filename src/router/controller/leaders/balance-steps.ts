@@ -48,7 +48,9 @@ export function balanceLeaders(context: Context, now: number): void {
       transferring.add(partition);
     // Writers would experience a handover right after a split as one long pause.
     const hasJustSplit = now - state.cutOverAt < options.balanceAfterMs;
-    const isMovable = !hasJustSplit && canHandOver(state, now) && !store.isBusy(`partition/${partition}`);
+    // A new leader would restart a voter's snapshot.
+    const mustStay = hasJustSplit || nodes.reportOf(partition, record.leader)?.sendsSnapshot === true;
+    const isMovable = !mustStay && canHandOver(state, now) && !store.isBusy(`partition/${partition}`);
     const candidates = isMovable ? balanceCandidates(context, state) : [];
     const load = nodes.loadOf(partition, record.leader.node);
     leaderships.push({ partition, leader, load, candidates: candidates.map(({ node }) => node) });

@@ -190,11 +190,12 @@ export function bestTarget(context: Context, state: PartitionState): Replica | n
 /**
  * Returns whether a voter can take over the leadership: it is healthy and not the leader, and its node is
  * connected, alive, not shutting down and not being drained of its replicas. The leader must be able to
- * bring it up to date, and it must be able to commit.
+ * bring it up to date soon, and it must be able to commit.
  */
 export function canLead(context: Context, state: PartitionState, replica: Replica): boolean {
   return (
     replica.id !== state.record!.leader!.replica &&
+    !context.nodes.reportOf(state.partition, state.record!.leader!)?.laggingVoters?.includes(replica.id) &&
     context.nodes.live(replica.node) !== null &&
     !context.nodes.isDraining(replica.node) &&
     context.store.node(replica.node)?.membership !== 'NODE_LEAVING' &&
