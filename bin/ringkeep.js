@@ -35,9 +35,9 @@ function tuneForLongRun() {
   require('node:v8').setFlagsFromString('--no-parallel-scavenge');
 }
 
-/** Each fdatasync and each LevelDB call holds a thread while it waits for the disk; libuv's default is four. */
+/** Each fdatasync and each LevelDB call holds a thread while it waits for the disk; libuv's default is four. Reads may take half. */
 function addThreads() {
-  process.env.UV_THREADPOOL_SIZE = process.env.UV_THREADPOOL_SIZE || '8';
+  process.env.UV_THREADPOOL_SIZE = process.env.UV_THREADPOOL_SIZE || '16';
 }
 
 /** RINGKEEP_UNBUNDLED is for profiles and stack traces that name the modules. */

@@ -171,12 +171,12 @@ export class StoreFiles {
     });
   }
 
-  /** Reads a file piece by piece, up to offset `end` at most. For files that may be too large to read at once. */
-  async *readChunks(name: string, end = Number.POSITIVE_INFINITY): AsyncGenerator<Buffer> {
+  /** Reads a file piece by piece, from offset `start` up to `end` at most. For files that may be too large to read at once. */
+  async *readChunks(name: string, start: number, end = Number.POSITIVE_INFINITY): AsyncGenerator<Buffer> {
     const file = this.open(name);
     try {
       const size = Math.min(end, file.stat().size);
-      for (let at = 0; at < size; at += CHUNK_BYTES)
+      for (let at = start; at < size; at += CHUNK_BYTES)
         yield await file.read(Buffer.allocUnsafe(Math.min(CHUNK_BYTES, size - at)), at);
     } finally {
       file.close();

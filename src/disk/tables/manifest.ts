@@ -164,13 +164,13 @@ export function applyManifestRecords(list: TableList, bytes: Buffer): TableList 
 }
 
 /**
- * Reads a whole MANIFEST in chunks and returns its table list. The file grows for as long as LevelDB is open,
+ * Applies the rest of a MANIFEST to the list of its first records, which may be the empty list. The file grows for as long as LevelDB is open,
  * so it can be too large for one buffer. Rejects with StoreDamage.
  */
-export async function readManifest(files: StoreFiles, number: number): Promise<TableList> {
-  let list = emptyList(number);
+export async function readManifest(files: StoreFiles, known: TableList): Promise<TableList> {
+  let list = known;
   let unread: Buffer = Buffer.alloc(0);
-  for await (const chunk of files.readChunks(manifestName(number))) {
+  for await (const chunk of files.readChunks(manifestName(known.manifest), known.end)) {
     const bytes = Buffer.concat([unread, chunk]);
     const { end } = list;
     list = applyManifestRecords(list, bytes);

@@ -14,7 +14,14 @@ import {
   verifyBlockChecksum,
 } from './block.ts';
 import { type OpenFile, StoreDamage, StoreFiles } from './files.ts';
-import { CURRENT_NAME, decodeCurrent, readManifest, type TableEntry, tableName } from './manifest.ts';
+import {
+  CURRENT_NAME,
+  decodeCurrent,
+  emptyList,
+  readManifest,
+  type TableEntry,
+  tableName,
+} from './manifest.ts';
 
 /** Bytes read and verified at a time. This blocks the event loop for a fraction of a millisecond. */
 const WINDOW_BYTES = 1024 * 1024;
@@ -113,7 +120,7 @@ export async function checkDatabase(directory: string): Promise<void> {
   const files = new StoreFiles(directory);
   if (!files.hasDatabase()) return;
   const number = decodeCurrent(await files.read(CURRENT_NAME));
-  const { tables, log } = await readManifest(files, number);
+  const { tables, log } = await readManifest(files, emptyList(number));
   for (const table of tables) await openAndCheckTable(files, table);
   const logs = files.list().filter((name) => /^\d+\.log$/.test(name) && Number.parseInt(name, 10) >= log);
   for (const name of logs) await files.read(name).catch(ignoreMissingFile);

@@ -3,10 +3,14 @@
  * each replica's approximate size, the bytes received so far if it is being copied, and its requests per
  * second if it is a leader. The replicas are sampled periodically, one after another.
  */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { DiskError } from '../../disk/disk.ts';
 import type { ReplicaFigures } from '../../wire/protocol/index.ts';
 import { type LeaderRole, type Replica, storeRange } from '../core/index.ts';
 import type { LevelStore } from '../store/index.ts';
+
+/** Sizes mostly come from memory, so the sampling gives the event loop a turn after this many replicas. */
+const REPLICAS_PER_TURN = 32;
 
 interface Sample {
   readonly bytes: number;
@@ -49,9 +53,11 @@ export class ReplicaStatsSampler {
     if (this.#isSampling) return;
     this.#isSampling = true;
     try {
-      const replicas = [...this.#replicas()];
-      for (const known of this.#samples.keys()) if (!replicas.includes(known)) this.#samples.delete(known);
+      const replicas = new Set(this.#replicas());
+      for (const known of this.#samples.keys()) if (!replicas.has(known)) this.#samples.delete(known);
+      let count = 0;
       for (const replica of replicas) {
+        if (++count % REPLICAS_PER_TURN === 0) await nextTurn();
         const { from, to } = storeRange(replica.partition, replica.machine.generation);
         this.#record(replica, await this.#store.sizeOf(from, to));
       }

@@ -46,6 +46,14 @@ export class BlockLoader {
   /** The bytes of the running reads of large blocks and values, and the functions that start the waiting ones. */
   #largeBytes = 0;
   readonly #waiting = new Fifo<() => void>();
+  /** The threads that further reads may take, and the functions that start the reads that wait for one. */
+  #freeThreads: number;
+  readonly #waitingForThread = new Fifo<() => void>();
+
+  /** Creates a loader that takes up to `threadsMax` threads of libuv's pool, so that slow reads delay no fsync. */
+  constructor(threadsMax: number) {
+    this.#freeThreads = threadsMax;
+  }
 
   /**
    * Loads a block's contents. The read is synchronous if `blocking` is set, or if the block is small and the
@@ -76,7 +84,7 @@ export class BlockLoader {
     const isSmall = bytes <= SYNC_READ_BYTES_MAX;
     if (!blocking && !isSmall) return this.#readLarge(file, offset, bytes);
     if (!blocking && (this.#budgetRestoredAt - startedAt) * BLOCKING_SHARE > BLOCKING_MS_MAX)
-      return file.read(Buffer.allocUnsafe(bytes), offset);
+      return this.#readOnThread(file, offset, bytes);
     const stored = file.readSync(
       isSmall && mayShare ? this.#scratch.subarray(0, bytes) : Buffer.allocUnsafe(bytes),
       offset,
@@ -90,7 +98,7 @@ export class BlockLoader {
     return new Promise((resolve) => {
       this.#waiting.push(() => {
         this.#largeBytes += bytes;
-        const read = file.read(Buffer.allocUnsafe(bytes), offset).finally(() => {
+        const read = this.#readOnThread(file, offset, bytes).finally(() => {
           this.#largeBytes -= bytes;
           this.#startWaiting();
         });
@@ -98,6 +106,17 @@ export class BlockLoader {
       });
       this.#startWaiting();
     });
+  }
+
+  async #readOnThread(file: OpenFile, offset: number, bytes: number): Promise<Buffer> {
+    if (this.#freeThreads > 0) this.#freeThreads--;
+    else await new Promise<void>((resolve) => this.#waitingForThread.push(resolve));
+    try {
+      return await file.read(Buffer.allocUnsafe(bytes), offset);
+    } finally {
+      if (this.#waitingForThread.first === undefined) this.#freeThreads++;
+      else this.#waitingForThread.shift()!();
+    }
   }
 
   #startWaiting(): void {

@@ -30,6 +30,7 @@ import {
   tableName,
 } from '../../disk/tables/index.ts';
 import type { FileRepair, RowRange } from './contract.ts';
+import type { LevelStoreOptions } from './options.ts';
 import { PAGE_BYTES, repairTable } from './table-repair.ts';
 import { parseValueFileName } from './values/index.ts';
 
@@ -59,19 +60,21 @@ export interface InspectionResult {
   readonly valueDamage: StoreDamage | null;
 }
 
+type InspectionOptions = Pick<LevelStoreOptions, 'repairsDamage' | 'manifestReadBytesMax'>;
+
 class Inspection {
   readonly #files: StoreFiles;
   readonly #names: Set<string>;
-  readonly #repairsDamage: boolean;
+  readonly #options: InspectionOptions;
   readonly #repairs: FileRepair[] = [];
   readonly #layouts = new Map<number, TableLayout>();
   readonly #damaged = new Map<number, StoreDamage>();
   #valueDamage: StoreDamage | null = null;
 
-  constructor(files: StoreFiles, repairsDamage: boolean) {
+  constructor(files: StoreFiles, options: InspectionOptions) {
     this.#files = files;
     this.#names = new Set(files.list());
-    this.#repairsDamage = repairsDamage;
+    this.#options = options;
   }
 
   async run(): Promise<InspectionResult> {
@@ -87,7 +90,7 @@ class Inspection {
   }
 
   #recordRepair(damage: StoreDamage, action: string, lost: readonly RowRange[] = []): null {
-    if (!this.#repairsDamage) throw damage;
+    if (!this.#options.repairsDamage) throw damage;
     this.#repairs.push({ file: damage.file, problem: damage.problem, action, lost });
     return null;
   }
@@ -133,7 +136,7 @@ class Inspection {
       number = only;
     }
     if (number instanceof StoreDamage) throw number;
-    const list = await readManifest(this.#files, number);
+    const list = await readManifest(this.#files, this.#knownPart(number, checkedList));
     const isBehind =
       checkedList !== null &&
       ((number - checkedList.manifest || list.end - checkedList.end) < 0 || list.log < checkedList.log);
@@ -142,6 +145,18 @@ class Inspection {
     const known = new Map(checkedList?.tables.map((table) => [table.number, table]));
     const withDigest = (table: TableEntry): TableEntry => ({ ...known.get(table.number), ...table });
     return { ...list, tables: list.tables.map(withDigest) };
+  }
+
+  /**
+   * Returns the list from which a MANIFEST's records are applied. The records that CHECKED covers are skipped if they are
+   * many. LevelDB never reads them either, because such a MANIFEST is replaced before it opens.
+   */
+  #knownPart(number: number, checkedList: CheckedList | null): TableList {
+    if (checkedList?.manifest !== number) return emptyList(number);
+    const { manifest, end, log, sequence, flushing, flushed, tables } = checkedList;
+    const size = this.#files.stat(manifestName(number))?.size ?? 0;
+    if (end <= this.#options.manifestReadBytesMax || size < end) return emptyList(number);
+    return { manifest, end, log, sequence, flushing, flushed, tables };
   }
 
   /**
@@ -255,6 +270,6 @@ class Inspection {
  * Verifies a store directory, and repairs it if `repairsDamage` is set. Without that flag, any damage rejects
  * with StoreDamage. With it, the call rejects with StoreDamage only if no usable list of tables remains.
  */
-export function inspectStore(files: StoreFiles, repairsDamage: boolean): Promise<InspectionResult> {
-  return new Inspection(files, repairsDamage).run();
+export function inspectStore(files: StoreFiles, options: InspectionOptions): Promise<InspectionResult> {
+  return new Inspection(files, options).run();
 }

@@ -105,7 +105,7 @@ export async function openLevelStore(
   try {
     const files = new StoreFiles(directory);
     const start = performance.now();
-    const inspection = await inspectStore(files, settings.repairsDamage === true);
+    const inspection = await inspectStore(files, settings);
     const { list, fileRepairs, lost } = inspection;
     const ms = performance.now() - start;
     for (const name of listLogs(settings).values()) settings.disk.removeSync(`${settings.path}/${name}`);
@@ -275,6 +275,7 @@ export class LevelStore implements Store {
   write(writes: Writes, done: Callback): void {
     const batch = asBatch(writes);
     for (const range of this.#clearing) assertOutside(batch, range);
+    this.#reader.deleted.onWrite(batch);
     this.#enqueueWrite(batch, done, true);
   }
 
@@ -510,9 +511,11 @@ export class LevelStore implements Store {
 
   async #compact(from: Uint8Array, to: Uint8Array): Promise<void> {
     await this.#waitForRoom();
-    await this.#steps.run(() =>
-      this.#closing ? Promise.reject(closedError()) : this.#writer.compactRange(from, to),
-    );
+    await this.#steps.run(async () => {
+      if (this.#closing) throw closedError();
+      if (this.#writer.isBehind && this.#failure !== null) throw this.#failure;
+      await this.#writer.compactRange(from, to);
+    });
     await this.#reader.refresh();
   }
 
@@ -578,6 +581,17 @@ export class LevelStore implements Store {
     if (log <= newest)
       this.#reader.fail(new StoreDamage(manifestName(manifest), 'it does not record a flush'));
     this.#reader.dropRecent(sequence);
+    if (this.#writer.isReopenDue)
+      await this.#steps.run(() => this.#queue.runExclusively(() => this.#reopen()));
+  }
+
+  /** Reopens LevelDB, which is the only way to shorten its MANIFEST. No write, flush or compaction may be running. */
+  async #reopen(): Promise<void> {
+    if (!this.#isWritable() || !this.#writer.mayWrite(0) || (await this.#compactLogs()).length > 0) return;
+    await this.#writer.reopen().catch((error: unknown) => {
+      this.#failure = toDiskError(asDamage(error), 'write');
+      this.#reader.fail(this.#failure);
+    });
   }
 
   /**

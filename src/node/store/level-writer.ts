@@ -43,7 +43,7 @@ export function bytesOfBatches(batches: Batches): number {
   return bytes;
 }
 
-/** Owns a store's LevelDB. Only one call of `write`, `hold` or `catchUp` may run at a time, and none after one has failed. */
+/** Owns a store's LevelDB. Only one call of `write`, `hold`, `catchUp` or `reopen` may run at a time, and none after one has failed. */
 export class LevelWriter {
   readonly directory: string;
   /** The bytes of the batches that are only in memory. */
@@ -54,6 +54,10 @@ export class LevelWriter {
   #database: WriteOnlyLevel | null = null;
   #batchWriter: LevelBatchWriter | null = null;
   readonly #held = new Fifo<Batches>();
+  /** The length of the MANIFEST when LevelDB had been opened. */
+  #firstManifestBytes = 0;
+  /** The bytes of the tables that LevelDB wrote before it was last reopened. */
+  #earlierBytesWritten = 0;
 
   constructor(directory: string, reader: StoreReader, options: LevelStoreOptions) {
     this.directory = directory;
@@ -97,10 +101,7 @@ export class LevelWriter {
     if (this.#database === null) {
       if (!this.#hasRoomFor(0)) return;
       await this.#reader.tables.pinAll();
-      const database = await openLevel(this.directory, { ...this.#options, cacheBytes: 0 });
-      this.#database = database;
-      this.#batchWriter = new LevelBatchWriter(database);
-      await this.#reader.tables.start();
+      await this.#openDatabase();
     }
     for (let batches = this.#held.first; batches !== undefined; batches = this.#held.first) {
       const bytes = bytesOfBatches(batches);
@@ -110,6 +111,37 @@ export class LevelWriter {
       this.heldBytes -= bytes;
       if (this.#held.first === undefined) this.#options.onHolding?.(false);
     }
+  }
+
+  async #openDatabase(): Promise<void> {
+    const { tables } = this.#reader;
+    // LevelDB would keep every table that its MANIFEST has ever listed in memory.
+    if (tables.set.list.end > this.#options.manifestReadBytesMax) await tables.shortenManifest();
+    const database = await openLevel(this.directory, { ...this.#options, cacheBytes: 0 });
+    this.#database = database;
+    this.#batchWriter = new LevelBatchWriter(database);
+    await tables.start();
+    this.#firstManifestBytes = tables.set.list.end;
+  }
+
+  /** True once the MANIFEST consists mostly of tables that are gone, and has reached its limit. */
+  get isReopenDue(): boolean {
+    const { end } = this.#reader.tables.set.list;
+    return end > Math.max(this.#options.manifestBytesMax, 2 * this.#firstManifestBytes);
+  }
+
+  /** Closes LevelDB and opens it with a short MANIFEST. Its memtable must be empty, because its log is never trusted. */
+  async reopen(): Promise<void> {
+    const { tables, recent } = this.#reader;
+    const database = this.#open;
+    this.#earlierBytesWritten = this.stats().tableBytesWritten;
+    this.#database = null;
+    this.#batchWriter = null;
+    await database.close();
+    await this.#reader.refresh();
+    assert(tables.set.list.sequence === recent.sequence, 'all writes are in tables when LevelDB is reopened');
+    await tables.stop();
+    await this.#openDatabase();
   }
 
   async #writeToLevel(batches: Batches): Promise<void> {
@@ -129,9 +161,11 @@ export class LevelWriter {
 
   /** Returns LevelDB's statistics. Until it is open, they only have the size of its tables. */
   stats(): LevelStats {
-    if (this.#database !== null) return readStats(this.#database);
-    const tableBytes = this.#reader.tables.set.list.tables.reduce((sum, { bytes }) => sum + bytes, 0);
-    return { ...parseStats(''), tableBytes };
+    const stats =
+      this.#database === null
+        ? { ...parseStats(''), tableBytes: this.#reader.tables.set.bytes }
+        : readStats(this.#database);
+    return { ...stats, tableBytesWritten: this.#earlierBytesWritten + stats.tableBytesWritten };
   }
 
   /** Closes LevelDB. Held batches are lost, as in a crash. */

@@ -18,6 +18,8 @@ import {
   decodeCurrent,
   emptyList,
   encodeChecked,
+  highestFileNumber,
+  installManifest,
   manifestName,
   type OpenFile,
   StoreDamage,
@@ -100,7 +102,27 @@ export class LiveTables {
     const number = decodeCurrent(await this.#files.read(CURRENT_NAME));
     this.#manifest = this.#files.open(manifestName(number));
     this.#newest = emptyList(number);
+    this.#manifestCrc = 0;
     await this.refresh();
+  }
+
+  /** Stops following the MANIFEST until the next `start`. Call it after LevelDB is closed and a refresh has succeeded. */
+  stop(): Promise<void> {
+    return this.#serialize(async () => {
+      this.#manifest?.close();
+      this.#manifest = null;
+    });
+  }
+
+  /** Replaces the MANIFEST with one that lists only the current tables. LevelDB must be closed. */
+  shortenManifest(): Promise<void> {
+    return this.#serialize(() => {
+      const { list } = this.set;
+      return installManifest(this.#files, {
+        ...list,
+        manifest: highestFileNumber(this.#files.list(), list) + 1,
+      });
+    });
   }
 
   /**
@@ -166,7 +188,8 @@ export class LiveTables {
       await expect(CHECKED_NAME, (bytes) => bytes.equals(this.#saved));
       await expect(CURRENT_NAME, (bytes) => decodeCurrent(bytes) === manifest);
       let crc = 0;
-      for await (const chunk of this.#files.readChunks(manifestName(manifest), end)) crc = crc32c(chunk, crc);
+      for await (const chunk of this.#files.readChunks(manifestName(manifest), 0, end))
+        crc = crc32c(chunk, crc);
       if (crc !== this.#manifestCrc)
         throw new StoreDamage(manifestName(manifest), 'its content differs from what was written');
     });
@@ -217,7 +240,8 @@ export class LiveTables {
    * the MANIFEST, so a listed table must exist.
    */
   #isListed({ number }: TableEntry): boolean {
-    return this.#readManifest().tables.some((table) => table.number === number);
+    const { tables } = this.#manifest === null ? this.set.list : this.#readManifest();
+    return tables.some((table) => table.number === number);
   }
 
   async #refresh(): Promise<void> {

@@ -6,6 +6,8 @@ import type { Disk } from '../../disk/disk.ts';
 import type { RecordCipher } from '../../disk/encryption/index.ts';
 import type { StoreDamage } from '../../disk/tables/index.ts';
 
+const THREAD_POOL_SIZE = Math.max(1, Number.parseInt(process.env.UV_THREADPOOL_SIZE ?? '4', 10) || 1);
+
 /** The default store options, sized for a node with two cores and a few GiB of data. */
 export const LEVEL_STORE_DEFAULTS = {
   /**
@@ -29,6 +31,12 @@ export const LEVEL_STORE_DEFAULTS = {
   writeBufferBytes: 16 * 1024 * 1024,
   tableBytesMax: 8 * 1024 * 1024,
   openFilesMax: 512,
+  /** LevelDB is reopened with a short MANIFEST at the first `sync` after that file has reached this length. */
+  manifestBytesMax: 48 * 1024 * 1024,
+  /** A longer MANIFEST is replaced before LevelDB opens. */
+  manifestReadBytesMax: 1024 * 1024,
+  /** The reads of blocks and values that may occupy threads of libuv's pool at a time. The others serve writes. */
+  threadReadsMax: Math.ceil(THREAD_POOL_SIZE / 2),
   /** Queued batches are merged into one up to this size. A write with large values costs an fsync. */
   mergeBytesMax: 4 * 1024 * 1024,
   /** The bytes of batches that may wait in memory for disk space. This covers a replay of the WAL since a checkpoint. */
@@ -67,7 +75,7 @@ export const LEVEL_STORE_DEFAULTS = {
   valueFileBytesMax: 32 * 1024 * 1024,
   /** The pause between two steps of the value log's garbage collection, unless it has more work. */
   collectPauseMs: 250,
-  /** The pause between two searches for garbage in the tables while the disk is full (reclaimer.ts). */
+  /** The pause between two searches for garbage in the tables (reclaimer.ts). */
   reclaimPauseMs: 1_000,
 } as const;
 

@@ -14,6 +14,7 @@ import { CIPHER_HEADER_BYTES } from '../../disk/encryption/index.ts';
 import { StoreDamage, type StoreFiles } from '../../disk/tables/index.ts';
 import { BlockCache, BlockLoader } from './block-cache.ts';
 import type { Page, PageRange, RowRange } from './contract.ts';
+import { DeletedRows } from './deleted-rows.ts';
 import type { InspectionResult } from './inspection.ts';
 import { LiveTables } from './live-tables.ts';
 import type { LevelStoreOptions } from './options.ts';
@@ -43,6 +44,7 @@ export class StoreReader {
   readonly tables: LiveTables;
   readonly values: ValueLog;
   readonly views: OpenViews;
+  readonly deleted = new DeletedRows();
   readonly #options: LevelStoreOptions;
   readonly #closed = new AbortController();
   #damage: StoreDamage | null = null;
@@ -55,7 +57,7 @@ export class StoreReader {
   constructor(files: StoreFiles, inspected: InspectionResult, options: LevelStoreOptions) {
     this.#options = options;
     this.recent = new RecentRows(inspected.list.sequence);
-    const loader = new BlockLoader();
+    const loader = new BlockLoader(options.threadReadsMax);
     this.values = new ValueLog(files, loader, options);
     const caches = {
       loader,
@@ -133,6 +135,16 @@ export class StoreReader {
     }
   }
 
+  /** Resolves with whether the store still holds the deletion of a key, which scans must skip. */
+  async hasDeletion(key: Uint8Array): Promise<boolean> {
+    const hash = hashOfKey(key);
+    const recent = this.recent.find(key, hash);
+    return (
+      (recent === undefined ? await this.withTables(async (set) => set.find(key, hash, false)) : recent) ===
+      null
+    );
+  }
+
   /** Returns the tables and recent rows that hold all finished writes. */
   state(): StoreState {
     const { slabs, sequence } = this.recent;
@@ -162,7 +174,7 @@ export class StoreReader {
     const recent = slabs.map((slab) => slab.sortedRun(wanted, sequence));
     const headerBytes = this.#options.cipher ? CIPHER_HEADER_BYTES : 0;
     return this.withTables(
-      () => readPage([...recent, ...tables.sortedRuns(wanted)], range, headerBytes),
+      () => readPage([...recent, ...tables.sortedRuns(wanted)], range, headerBytes, this.deleted),
       tables,
     );
   }

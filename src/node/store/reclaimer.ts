@@ -1,7 +1,8 @@
 /**
- * Gives the space of deleted and overwritten rows back once the disk is full. LevelDB compacts only when new writes fill a
- * level, and a full disk gets none. So the reclaimer samples every table, and compacts those that hold garbage. It keeps no
- * record of deletes, and therefore also finds the garbage from before a restart.
+ * Compacts garbage out of a store's tables. LevelDB compacts only when new writes fill a level, so it may keep deleted rows
+ * for ever. The reclaimer samples every table, and compacts those that hold garbage. While the disk has room, that means
+ * many deleted rows, or deletions that slow scans down (deleted-rows.ts). On a full disk, it means any obsolete row.
+ * It needs no record of the deletes, and therefore also finds the garbage from before a restart.
  * INVARIANT: a compaction starts only if the disk has room for its output.
  * INVARIANT: each compaction of a pass is for a single key, so that it takes one table of each level, and those that overlap it.
  */
@@ -27,6 +28,15 @@ const GARBAGE_SHARE_WITH_ROOM = 1 / 4;
  */
 const ACTIVE_MS = 60_000;
 const PAUSE_FACTOR_WITH_ROOM = 5;
+/** A store is busy if it has written this many rows since the previous step. */
+const BUSY_ROWS = 1_000;
+/** On a disk with room, each piece of work is followed by a pause that is this many times as long. */
+const REST_FACTOR = { idle: 1, busy: 4 };
+/**
+ * The first pass after a start waits for this many steps. So does each pass of a busy store, which then spares the tables
+ * that are newer than that, because LevelDB will soon compact them anyway.
+ */
+const AGING_STEPS = 60;
 /**
  * LevelDB ends a table once it overlaps ten tables of the next level (`MaxGrandParentOverlapBytes`), and a table at each
  * end can add to that.
@@ -48,7 +58,14 @@ function compactionBytes({ list }: TableSet, tableBytesMax: number): number {
   return Math.max(first + second, deepBytes + tableBytesMax);
 }
 
-/** Compacts the garbage out of one store's tables while its disk is full. */
+/** A pass that waits for its turn on a disk with room. */
+interface PendingPass {
+  /** The highest table number when the pass became due. */
+  readonly newestTable: number;
+  steps: number;
+}
+
+/** Compacts the garbage out of one store's tables. */
 export class Reclaimer {
   readonly #reader: StoreReader;
   readonly #host: ReclaimerHost;
@@ -61,6 +78,10 @@ export class Reclaimer {
   #freeBytesBefore = 0;
   /** Whether the disk was full at the latest `onDiskFull` or `step`. */
   #wasDiskFull = false;
+  #pendingPass: PendingPass | null = null;
+  #steps = 0;
+  /** The sequence number of the last write before the previous step, or before the previous rest. */
+  #seenSequence: number;
   readonly #compactions = new TaskQueue();
   #working: { readonly set: TableSet; readonly bytes: number } | null = null;
 
@@ -68,6 +89,7 @@ export class Reclaimer {
     this.#reader = reader;
     this.#host = host;
     this.#options = options;
+    this.#seenSequence = reader.recent.sequence;
   }
 
   #diskSpace(): { freeBytes: number; reserveBytes: number } {
@@ -114,22 +136,27 @@ export class Reclaimer {
     return this.#options.reclaimPauseMs * (isRelaxed ? PAUSE_FACTOR_WITH_ROOM : 1);
   }
 
-  /** Makes a pass over all tables, if the disk is or has been full, and there may be new garbage. */
+  /** Compacts the garbage that is due. */
   async step(): Promise<void> {
-    const { recent, tables } = this.#reader;
     const { freeBytes, reserveBytes } = this.#diskSpace();
     this.#wasDiskFull = freeBytes < reserveBytes;
     const now = performance.now();
     const hasBeenFull = this.#activeUntil > 0;
     if (freeBytes < reserveBytes * (hasBeenFull ? 2 : 1)) this.#activeUntil = now + ACTIVE_MS;
-    if (now >= this.#activeUntil || recent.sequence === this.#checkedSequence || !this.hasRoom) return;
+    await (now < this.#activeUntil ? this.#passOnFullDisk() : this.#stepWithRoom());
+  }
+
+  /** Makes a pass over all tables of a disk that is or has been full, if there may be new garbage. */
+  async #passOnFullDisk(): Promise<void> {
+    const { recent, tables } = this.#reader;
+    if (recent.sequence === this.#checkedSequence || !this.hasRoom) return;
     let { sequence } = recent;
     await this.#host.sync();
     const { bytes, list } = tables.set;
     // The deepest tables come first. Compacting one also takes the deletions above it along.
     for (const { number } of list.tables.toReversed()) {
       const startedAt = performance.now();
-      const key = await this.#findGarbage(number);
+      const key = await this.#findGarbage(number, false);
       if (!this.hasRoom) return;
       if (key !== null) sequence += await this.#compactAt(key);
       // Once the node accepts writes again, they get half of the time.
@@ -140,21 +167,84 @@ export class Reclaimer {
     else this.#checkedSequence = sequence;
   }
 
-  /** Resolves with the key of an obsolete row of a table, or with null if the table is gone or not worth a compaction. */
-  async #findGarbage(number: number): Promise<Buffer | null> {
+  async #stepWithRoom(): Promise<void> {
+    const { deleted, tables } = this.#reader;
+    const isBusy = this.#takeBusy();
+    await this.#compactSkipped();
+    const isFirstDue = ++this.#steps === AGING_STEPS;
+    if (this.#pendingPass === null && (isFirstDue || deleted.takePass(tables.set.byNumber.size)))
+      this.#requestPass();
+    const pass = this.#pendingPass;
+    if (pass === null || (isBusy && ++pass.steps < AGING_STEPS) || !this.#mayReclaim) return;
+    this.#pendingPass = null;
+    for (const { number } of tables.set.list.tables.toReversed()) {
+      if (isBusy && number > pass.newestTable) continue;
+      if (!this.#mayReclaim) return this.#requestPass();
+      await this.#paced(async () => {
+        const key = await this.#findGarbage(number, true);
+        if (key === null) return;
+        await this.#compactAt(key);
+        // The new tables may hold further deleted rows.
+        this.#requestPass();
+      });
+    }
+  }
+
+  /** False if the passes for a full disk take over, or if an outgoing snapshot would keep the old tables. */
+  get #mayReclaim(): boolean {
+    return !this.#isDiskFull && this.hasRoom && !this.#host.hasSnapshot();
+  }
+
+  #requestPass(): void {
+    this.#pendingPass = { newestTable: maxOf(this.#reader.tables.set.byNumber.keys(), 0), steps: 0 };
+  }
+
+  /** Compacts the tables with the deletions that scans skip most, as far as that has been paid for. */
+  async #compactSkipped(): Promise<void> {
+    const reader = this.#reader;
+    const key = reader.deleted.takeSkippedKey();
+    if (key === null || !this.hasRoom || !(await reader.hasDeletion(key))) return;
+    await this.#paced(async () => {
+      // Scans skip the deletions among the recent writes too, until a sync drops those.
+      await this.#host.sync();
+      await this.#compactAt(key);
+    });
+  }
+
+  /** Returns whether the store has been busy since the previous call. */
+  #takeBusy(): boolean {
+    const before = this.#seenSequence;
+    this.#seenSequence = this.#reader.recent.sequence;
+    return this.#seenSequence - before >= BUSY_ROWS;
+  }
+
+  async #paced(work: () => Promise<void>): Promise<void> {
+    const startedAt = performance.now();
+    await work();
+    const factor = this.#takeBusy() ? REST_FACTOR.busy : REST_FACTOR.idle;
+    await delay(factor * (performance.now() - startedAt), null, { ref: false });
+  }
+
+  /**
+   * Resolves with the key of an obsolete row of a table, or with null if the table is gone or not worth a compaction. With
+   * `isDeletedOnly`, only the values of deleted keys count.
+   */
+  async #findGarbage(number: number, isDeletedOnly: boolean): Promise<Buffer | null> {
     const table = this.#reader.tables.set.byNumber.get(number);
     if (table === undefined || table.entry.bytes < GARBAGE_BYTES_MIN) return null;
-    const { keys, share } = await this.#reader.withTables(() => this.#sampleGarbage(table));
+    const { keys, share } = await this.#reader.withTables(() => this.#sampleGarbage(table, isDeletedOnly));
     if (share * table.entry.bytes < GARBAGE_BYTES_MIN) return null;
     return this.#isDiskFull || share >= GARBAGE_SHARE_WITH_ROOM ? keys[keys.length >> 1]! : null;
   }
 
-  async #sampleGarbage(table: Table): Promise<{ keys: Buffer[]; share: number }> {
+  async #sampleGarbage(table: Table, isDeletedOnly: boolean): Promise<{ keys: Buffer[]; share: number }> {
     const samples = await table.sample(SAMPLES_PER_TABLE);
     const keys: Buffer[] = [];
     for (const { key, value } of samples) {
       const current = await this.#host.getStored(key);
-      if (value === null || current === undefined || !value.equals(current)) keys.push(key);
+      const isDeleted = value !== null && current === undefined;
+      const isObsolete = value === null || current === undefined || !value.equals(current);
+      if (isDeletedOnly ? isDeleted : isObsolete) keys.push(key);
     }
     return { keys, share: keys.length / samples.length };
   }

@@ -42,8 +42,8 @@ export class Removals {
     if (range.filter === undefined) await this.#removeAll(range, deferredUntil);
     else await this.#filtered.run(() => this.#removeSelected(range));
     host.collector.requestBytes(valueBytes);
-    // The caller of a filtered deletion records its end, and does not repeat it after a restart.
-    if (range.filter !== undefined && valueBytes > 0) await this.#waitWhile(() => host.collector.hasRequest);
+    // Callers wait for the space. That of a filtered deletion also records its end, and does not repeat it after a restart.
+    if (valueBytes > 0) await this.#waitWhile(() => host.collector.hasRequest);
   }
 
   async #waitWhile(condition: () => boolean): Promise<void> {

@@ -7,6 +7,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { compareAt } from '../../common/bytes.ts';
 import type { Page, PageRange, RowRange, StoreRow } from './contract.ts';
+import { type DeletedRows, SKIPS_PER_REPORT } from './deleted-rows.ts';
 import { pointedBytes } from './values/index.ts';
 
 /** The number of elements that each version occupies in `Versions.fields`. */
@@ -225,15 +226,23 @@ function rowOf(version: Version): StoreRow {
 /**
  * Merges sorted runs into one page of rows. For each key it takes the version that a get would return, and
  * skips the key if that version is a deletion. The first `headerBytes` of each value in LevelDB do not count, so that
- * pages end at the same rows with and without encryption.
+ * pages end at the same rows with and without encryption. Skipped deletions are reported to `deleted`.
  */
-export async function readPage(runs: readonly SortedRun[], range: PageRange, headerBytes = 0): Promise<Page> {
+export async function readPage(
+  runs: readonly SortedRun[],
+  range: PageRange,
+  headerBytes: number,
+  deleted: DeletedRows,
+): Promise<Page> {
   const { bytesMax, rowsMax, reverse = false, lastOnly = false } = range;
   const rows: StoreRow[] = [];
   const last = new Version();
-  let [count, bytes, more] = [0, 0, false];
+  let [count, bytes, skipped, more] = [0, 0, 0, false];
   await visitKeys(runs, reverse, (visible) => {
-    if (visible.isDeletion) return true;
+    if (visible.isDeletion) {
+      if (++skipped % SKIPS_PER_REPORT === 0) deleted.onSkipped(visible.key());
+      return true;
+    }
     more = count > 0 && (bytes >= bytesMax || count === rowsMax);
     if (more) return false;
     count++;

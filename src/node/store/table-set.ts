@@ -111,8 +111,12 @@ export class TableSet {
   /** Returns the approximate number of bytes that the table files hold for a key range. */
   async sizeOf(range: RowRange): Promise<number> {
     let bytes = 0;
-    for (const table of this.#tablesIn(range))
-      bytes += (await table.bytesBefore(range.to)) - (await table.bytesBefore(range.from));
+    for (const layer of this.#layers) {
+      const tables = overlappingTables(layer, range);
+      if (tables.length === 0) continue;
+      for (let at = 0; at < tables.length - 1; at++) bytes += tables[at]!.entry.bytes;
+      bytes += (await tables.at(-1)!.bytesBefore(range.to)) - (await tables[0]!.bytesBefore(range.from));
+    }
     return bytes;
   }
 

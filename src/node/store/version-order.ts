@@ -47,7 +47,7 @@ export interface VersionRepair {
   readonly ms: number;
 }
 
-type RepairOptions = Pick<LevelStoreOptions, 'onVersionCheck' | 'tableBytesMax'>;
+type RepairOptions = Pick<LevelStoreOptions, 'onVersionCheck' | 'tableBytesMax' | 'threadReadsMax'>;
 
 /**
  * Finds the keys whose old version shadows a newer one (stale keys) or whose versions span two tables of a
@@ -154,7 +154,11 @@ export async function repairVersionOrder(
     return { inspected: inspection, repair: null };
   const start = performance.now();
   // A scan reads each block once, so nothing is cached.
-  const caches = { loader: new BlockLoader(), rows: new BlockCache(0), indexes: new BlockCache(0) };
+  const caches = {
+    loader: new BlockLoader(options.threadReadsMax),
+    rows: new BlockCache(0),
+    indexes: new BlockCache(0),
+  };
   const set = openTableSet(files, inspection, caches);
   options.onVersionCheck?.(set.bytes);
   const repairer = new VersionRepairer(files, set, inspection);

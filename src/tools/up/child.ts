@@ -119,7 +119,7 @@ export function startChild(
   const supervisorArgs = ['--json', '--parent-pid', `${process.pid}`];
   const child = spawn(process.execPath, [...process.execArgv, PROGRAM, ...args, ...supervisorArgs], {
     stdio: ['pipe', 'pipe', 'pipe', ...(onMessage === undefined ? [] : ['ipc' as const])],
-    env: { ...process.env, ...env, UV_THREADPOOL_SIZE: process.env.UV_THREADPOOL_SIZE ?? '8' },
+    env: { ...process.env, ...env, UV_THREADPOOL_SIZE: process.env.UV_THREADPOOL_SIZE ?? '16' },
   }) as ChildProcessWithoutNullStreams;
   // The child may have exited when the answer is sent.
   if (onMessage !== undefined)

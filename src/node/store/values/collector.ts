@@ -62,6 +62,14 @@ function usageOf(files: Iterable<ValueFile>): Usage {
   return usage;
 }
 
+/** Returns the first of the files with the least live share. */
+function emptiestOf(files: readonly ValueFile[]): ValueFile | undefined {
+  const liveShare = ({ samples, bytes }: ValueFile): number => samples.liveBytes / bytes;
+  let [emptiest] = files;
+  for (const file of files) if (liveShare(file) < liveShare(emptiest!)) emptiest = file;
+  return emptiest;
+}
+
 function sampledRecords({ samples }: ValueFile): { sample: Sample; key: Buffer; offset: number }[] {
   return Array.from(samples.live, (sample) => ({
     sample,
@@ -256,14 +264,12 @@ export class Collector {
     const { freeBytes, reserveBytes } = this.#diskSpace();
     const withRoom = this.hasRequest ? SPACE_ON_REQUEST : SPACE;
     const space = freeBytes < 2 * reserveBytes && !this.#host.hasSnapshot() ? SPACE_ON_FULL_DISK : withRoom;
-    const collected: ValueFile[] = [];
+    const collected = new Set<ValueFile>();
     let rewrittenBytes = 0;
     for (let ratio = space.start; usageOf(collected).bytes < all.bytes * DELETE_FRACTION; ratio = space.end) {
-      const files = this.#log.set.files.filter((file) => !collected.includes(file));
+      const files = this.#log.set.files.filter((file) => !collected.has(file));
       if (!this.#exceeds(usageOf(files), ratio)) break;
-      const [emptiest] = files
-        .filter((file) => !this.#log.isNewest(file))
-        .sort((a, b) => a.samples.liveBytes / a.bytes - b.samples.liveBytes / b.bytes);
+      const emptiest = emptiestOf(files.filter((file) => !this.#log.isNewest(file)));
       if (emptiest === undefined || emptiest.samples.liveBytes * space.end > emptiest.bytes) break;
       const bytes = await this.#bytesToRewrite(emptiest);
       rewrittenBytes += bytes;
@@ -272,9 +278,9 @@ export class Collector {
       this.#isCollecting = true;
       this.#collectedGarbageBytes += Math.ceil(emptiest.bytes - emptiest.samples.liveBytes);
       await this.#rewrite(emptiest);
-      collected.push(emptiest);
+      collected.add(emptiest);
     }
-    return collected;
+    return [...collected];
   }
 
   /** Writes the live values of a file again. */

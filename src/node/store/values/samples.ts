@@ -8,6 +8,9 @@ import { hashBetween } from '../../../common/bytes.ts';
 /** The number of samples of a full file. Their estimate of its live share is typically off by 5 percentage points. */
 const SAMPLES_PER_FILE = 64;
 
+/** The live bytes are summed by this many first bytes of their keys. In a node, those name the replica and the kind of row. */
+const PREFIX_BYTES = 9;
+
 /** A record that stands for `bytes` of its file. */
 export interface Sample {
   /** As latin1. */
@@ -45,6 +48,36 @@ export class FileSamples {
 /** The samples of all files of a value log, by their keys. */
 export class SampleIndex {
   readonly #byHash = new Map<number, Sample[]>();
+  /** The number of live samples and the bytes that they stand for, by the prefix of their keys. */
+  readonly #byPrefix = new Map<string, { count: number; bytes: number }>();
+
+  /** Returns the bytes that the live samples with `from <= key < to` stand for. Keys are given as latin1. */
+  bytesBetween(from: string, to: string): number {
+    let sum = 0;
+    for (const [prefix, { bytes }] of this.#byPrefix) {
+      const isCut = (from > prefix && from.startsWith(prefix)) || (to > prefix && to.startsWith(prefix));
+      if (isCut) return this.#sumSamples(from, to);
+      if (prefix >= from && prefix < to) sum += bytes;
+    }
+    return sum;
+  }
+
+  #sumSamples(from: string, to: string): number {
+    let sum = 0;
+    for (const samples of this.#byHash.values())
+      for (const { key, bytes } of samples) if (key >= from && key < to) sum += bytes;
+    return sum;
+  }
+
+  /** Adds a sample to the total of its prefix, or with -1 removes it. */
+  #count({ key, bytes }: Sample, change: 1 | -1): void {
+    const prefix = key.slice(0, PREFIX_BYTES);
+    const total = this.#byPrefix.get(prefix) ?? { count: 0, bytes: 0 };
+    total.count += change;
+    total.bytes += change * bytes;
+    if (total.count === 0) this.#byPrefix.delete(prefix);
+    else this.#byPrefix.set(prefix, total);
+  }
 
   /** Notes the next record of a file, which lies from `offset` to `end`. Its key is in `[keyAt, keyEnd)` of `source`. */
   addRecord(
@@ -61,6 +94,7 @@ export class SampleIndex {
     const sample = { key, hash: hashBetween(source, keyAt, keyEnd), offset, bytes, owner };
     owner.live.add(sample);
     owner.liveBytes += bytes;
+    this.#count(sample, 1);
     this.#byHash.set(sample.hash, [...(this.#byHash.get(sample.hash) ?? []), sample]);
   }
 
@@ -76,6 +110,7 @@ export class SampleIndex {
   /** Notes that a sampled record is garbage, unless that is known. */
   drop(sample: Sample): void {
     if (!sample.owner.live.delete(sample)) return;
+    this.#count(sample, -1);
     // The weights are fractions, so subtracting all of them may not give exactly 0.
     sample.owner.liveBytes = sample.owner.live.size === 0 ? 0 : sample.owner.liveBytes - sample.bytes;
     const others = this.#byHash.get(sample.hash)!.filter((other) => other !== sample);

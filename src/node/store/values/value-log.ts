@@ -238,11 +238,7 @@ export class ValueLog {
 
   /** Estimates the live bytes of the values in a key range. */
   sizeOf(range: RowRange): number {
-    const [from, to] = [toLatin1(range.from), toLatin1(range.to)];
-    let sum = 0;
-    for (const { samples } of this.set.byNumber.values())
-      for (const { key, bytes } of samples.live) if (key >= from && key < to) sum += bytes;
-    return Math.round(sum);
+    return Math.round(this.samples.bytesBetween(toLatin1(range.from), toLatin1(range.to)));
   }
 
   /** Verifies a file's records, and that its name still refers to the file that this process has open. */
