@@ -316,9 +316,16 @@ export const SUBSCRIPTION_RANGES_MAX = 1_024;
 /** The retry delay returned with an OVERLOADED error, before jitter. */
 export const OVERLOADED_RETRY_AFTER_MS = 50;
 
+/**
+ * The memory within which a node stays (guarantee G9), as set with `ringkeep node --memory`. By default, 320 MiB of it cache
+ * the store's tables. A smaller budget shrinks these caches by the difference, and a larger one gives them three
+ * quarters of it.
+ */
+export const NODE_MEMORY_BYTES = { min: 768 * 1024 ** 2, default: 1024 ** 3, max: 16 * 1024 ** 3 } as const;
+
 // ------------------------------------------------------------ Large values
 
-/** Maximum number of concurrent value reads from a node's store: enough to keep LevelDB's threads busy. */
+/** Maximum number of concurrent value reads from a node's store. At most half of libuv's threads serve them. */
 export const STORE_READS_MAX = 64;
 /** The store starts no further read of a large value while its running ones have this size. */
 export const LARGE_READ_BYTES_MAX = 32 * 1024 * 1024;
@@ -421,14 +428,14 @@ export const VALUE_LOG_BYTES_MIN = 1_024;
 export const COMPRESSED_VALUE_BYTES_MAX = 128 * 1024;
 /**
  * WAL bytes that a node retains for watches, and for followers that return after an absence. All its partitions
- * share them. A follower that is further behind gets a snapshot.
+ * share them. For a voter that is further behind, a node retains more while that is smaller than the snapshots.
  */
 export const WAL_RETENTION_BYTES = 256 * 1024 * 1024;
 /**
  * Additional WAL bytes that a node retains for a replica transfer, from the moment the snapshot is opened
  * until the receiving replica has caught up from the log. With transfers and writes at 16 MiB/s each, this is
  * enough for replicas of 4 GiB. Above half of the limit, writes to the partition are throttled. Above the
- * limit, the receiver needs a new snapshot.
+ * limit, the receiver needs a new snapshot. The log that is retained for an absent voter has the same limit.
  */
 export const WAL_TRANSFER_RETENTION_BYTES = 4 * 1024 ** 3;
 /**

@@ -99,6 +99,7 @@ describe('a description', () => {
     ['backup:', 'x-a: &a { node: 7501 }\nport: *a\nbackup:', '9: "port" is not a setting'],
     ['backup:', '---\nbackup:', '9: .*second YAML document'],
     ['zone: a', 'zone: a, nodes: 0', '4: .*from 1 to 64'],
+    ['zone: a', 'zone: a, memory: 4096', '4: .*from 768MiB to 16GiB'],
     ['[backup]', '[backup], nodes: 2', '7: .*not the role node'],
     [
       'hosts:\n  db1: {',

@@ -26,6 +26,15 @@ describe('deploy init', () => {
 });
 
 describe('a description', () => {
+  it("passes a host's memory on to its nodes alone", async () => {
+    await init();
+    edit('zone: c', 'zone: c, memory: 4GiB');
+    await render();
+    const units = ['db1/ringkeep-node', 'db3/ringkeep-router', 'db3/ringkeep-node'];
+    const hasFlag = units.map((unit) => read(`hosts/${unit}.service`).includes('--memory 4GiB'));
+    expect(hasFlag).toEqual([false, false, true]);
+  });
+
   it.each([
     ['partitions: 24', 'partitions: 24\nreplicas: 3', 6, '"replicas" is not a setting'],
     ['partitions: 24', 'partitions: many', 5, 'a number from 1 to 4096'],

@@ -45,7 +45,9 @@ function open(drains = false, merges = false): Promise<StoreModule.LevelStore> {
   const sizes = { writeBufferBytes: 1 << 20, tableBytesMax: 1 << 20, cacheBytes: 1 << 20 };
   // Every third seed has a cap that its views exceed.
   const caps = seed % 3 === 0 ? { viewMemoryBytesMax: 8 << 20 } : {};
-  const timing = { refreshMs: 10, clearDeferMs: 0, clearPauseMs: 0 };
+  const timing = { refreshMs: 10, clearDeferMs: 0, clearPauseMs: 0, reclaimPauseMs: 20 };
+  // LevelDB is reopened after every few dozen tables.
+  const manifests = { manifestBytesMax: 8 << 10, manifestReadBytesMax: 4 << 10 };
   const values = {
     maySeparate: () => usesValueLog(seed) && !drains,
     inlinesValues: drains,
@@ -67,6 +69,7 @@ function open(drains = false, merges = false): Promise<StoreModule.LevelStore> {
     ...sizes,
     ...caps,
     ...timing,
+    ...manifests,
     ...values,
   });
 }

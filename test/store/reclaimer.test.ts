@@ -1,10 +1,11 @@
-/** The real store gives the space of deleted rows back when its disk is full, although no write makes LevelDB compact. */
+/** The real store gives the space of deleted rows back, although no write makes LevelDB compact. */
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { describe, expect, it, vi } from 'vitest';
 import { DiskError } from '../../src/disk/disk.ts';
+import { DeletedRows } from '../../src/node/store/deleted-rows.ts';
 import { soon } from '../support/wait.ts';
-import { span, ValueLogFixture } from './value-log-fixture.ts';
+import { ALL, NEVER_MS, span, ValueLogFixture } from './value-log-fixture.ts';
 
 const KIB = 1024;
 const RESERVE_BYTES = 192 * KIB * KIB;
@@ -83,7 +84,6 @@ describe('the tables of a store on a full disk', () => {
   });
 
   it.each([
-    ['the disk has room', RESERVE_BYTES, KEYS],
     ['a compaction would not fit', 24 * KIB * KIB, KEYS],
     ['they hold no garbage', RESERVE_BYTES - 1, []],
   ])('stay as they are if %s', async (_, freeBytes, deleted) => {
@@ -94,5 +94,61 @@ describe('the tables of a store on a full disk', () => {
     const tables = fixture.paths('.ldb');
     await awaitPasses();
     expect(fixture.paths('.ldb')).toEqual(tables);
+  });
+});
+
+describe('the tables of a store on a disk with room', () => {
+  const ROOM = { freeBytes: 100 * RESERVE_BYTES };
+  const MANY_KEYS = span(0, 24_000);
+
+  it('shrink after a restart that follows deletions', async () => {
+    const fixture = await new ValueLogFixture().open();
+    await fixture.put(KEYS, smallValue);
+    await fixture.delete(KEYS);
+    await reopen(fixture, ROOM);
+    await soon(() => expect(tableBytes(fixture)).toBeLessThan(128 * KIB));
+  });
+
+  it('shrink after many deletions, long after the start', async () => {
+    const fixture = new ValueLogFixture();
+    const awaitPasses = await reopen(fixture, ROOM);
+    for (const _ of span(0, 5)) await awaitPasses();
+    await fixture.put(MANY_KEYS, () => randomBytes(100));
+    await fixture.sync();
+    await fixture.delete(MANY_KEYS.slice(4_000));
+    await soon(() => expect(tableBytes(fixture)).toBeLessThan(700 * KIB));
+    expect(await fixture.expectIntact()).toEqual([]);
+  });
+
+  it.each([
+    ['few rows are deleted', KEYS.filter((index) => index % 50 === 0), () => null],
+    ['rows are only overwritten', KEYS, smallValue],
+  ])('stay as they are if %s', async (_, changed, makeValue) => {
+    const fixture = await new ValueLogFixture().open();
+    await fixture.put(KEYS, smallValue);
+    await fixture.sync();
+    await fixture.put(changed, makeValue);
+    const awaitPasses = await reopen(fixture, ROOM);
+    const tables = fixture.paths('.ldb');
+    for (const _ of span(0, 10)) await awaitPasses();
+    expect(fixture.paths('.ldb')).toEqual(tables);
+  });
+
+  it.each([
+    ['a table', true],
+    ['the recent writes', false],
+  ])('lose the deletions in %s that scans keep skipping', async (_, isFlushed) => {
+    const fixture = await new ValueLogFixture().open({ reclaimPauseMs: 2, collectPauseMs: NEVER_MS });
+    const onSkipped = vi.spyOn(DeletedRows.prototype, 'onSkipped');
+    // These hide no values, so no pass finds them.
+    await fixture.delete(KEYS);
+    if (isFlushed) await fixture.sync();
+    const countReports = async (): Promise<number> => {
+      onSkipped.mockClear();
+      for (const _ of span(0, 20)) await fixture.store.page(ALL);
+      return onSkipped.mock.calls.length;
+    };
+    expect(await countReports()).toBe(60);
+    await soon(async () => expect(await countReports()).toBe(0));
   });
 });

@@ -267,15 +267,18 @@ describe('a value in the value log', () => {
     expect(await fixture.expectIntact()).toEqual([]);
   });
 
-  it('is read only while the running reads leave room for it', async () => {
+  it.each([
+    ['room', 24, LARGE_READ_BYTES_MAX / (4 * 1024 * 1024)],
+    ['threads', 3, 3],
+  ])('is read only while the running reads leave %s for it', async (_, threadReadsMax, reads) => {
     const valueBytes = 4 * 1024 * 1024;
-    const fixture = await open({ collectPauseMs: NEVER_MS });
+    const fixture = await open({ collectPauseMs: NEVER_MS, threadReadsMax });
     await fixture.put([0], () => randomBytes(valueBytes));
     const read = vi.spyOn(OpenFile.prototype, 'read');
     const gets = span(0, 24).map(() => fixture.get(0));
     // The store starts its gets in a microtask, and no read can end before the next turn.
     await Promise.resolve();
-    expect(read).toHaveBeenCalledTimes(LARGE_READ_BYTES_MAX / valueBytes);
+    expect(read).toHaveBeenCalledTimes(reads);
     for (const value of await Promise.all(gets)) expect(fixture.model.get(0)!.equals(value!)).toBe(true);
   });
 

@@ -44,6 +44,8 @@ node:
   # The size and class of the volumes cannot be changed by an upgrade. An empty class is the default one.
   storage: 20Gi
   storageClass: ""
+  # The memory that a node may use, from 768Mi to 16Gi. Empty means 1Gi. Raise the resources with it.
+  memory: ""
   extraArgs: []
   resources:
     requests: { cpu: "1", memory: 1Gi }

@@ -3,12 +3,14 @@
  * dedicated machines, and `ringkeep up` starts the same commands. Only the syntax of options is checked here;
  * the code that uses an option checks its meaning. process.ts handles the process's lifecycle.
  */
+
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { ACKS } from '../../client/calls/index.ts';
 import type { Ack } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import {
   CONTROLLER_LEASE_SECONDS,
+  NODE_MEMORY_BYTES,
   PARTITIONS_MAX,
   REPLICATION_FACTOR_MAX,
   STREAM_IN_FLIGHT_MAX,
@@ -77,6 +79,7 @@ interface ServiceFlags extends Omit<ProcessFlags, 'id'>, SecurityFlags, MasterKe
 
 interface NodeFlags extends ServiceFlags, Pick<NodeOptions, CommonName | SizeName | RateName | 'hostId'> {
   readonly data: string;
+  readonly memory?: number;
   readonly router: readonly string[];
   readonly join?: readonly string[];
   readonly allowUnencrypted?: boolean;
@@ -160,6 +163,11 @@ export function addNodeCommand(program: Command, setStatus: SetStatus): void {
       '--allow-unencrypted',
       'hold plain replicas in an encrypted cluster; or set RINGKEEP_ALLOW_UNENCRYPTED=1',
     )
+    .option(
+      '--memory <size>',
+      'memory that the node may use, which sizes its caches; default: 1GiB',
+      sizeParser(NODE_MEMORY_BYTES.min, NODE_MEMORY_BYTES.max),
+    )
     .option('--value-bytes-max <bytes>', 'maximum value size in bytes', sizeParser(1, VALUE_BYTES_CEILING))
     .option('--checkpoint-bytes <bytes>', 'log growth between two checkpoints', bytes)
     .option('--wal-retention-bytes <bytes>', 'log retained for followers to catch up', bytes)
@@ -187,13 +195,14 @@ export function addNodeCommand(program: Command, setStatus: SetStatus): void {
         '    --router 10.0.0.9:7400 --certs /etc/ringkeep\n' +
         '  ringkeep node --id n4 --data ./n4 --join ringkeep://127.0.0.1:7400\n',
     )
-    .action(async ({ data, peer, router, join, ...flags }: NodeFlags) => {
+    .action(async ({ data, peer, router, join, memory, ...flags }: NodeFlags) => {
       const routers = [...router, ...(join ?? [])];
       if (routers.length === 0)
         command.error("error: option '--router <host:port>' or '--join <url>' is needed");
       const options = {
         ...flags,
         dataDirectory: data,
+        memoryBytes: memory,
         routers,
         peers: peer,
         ...(join && { joins: true }),

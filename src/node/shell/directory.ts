@@ -10,7 +10,7 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { NO_BYTES } from '../../common/bytes.ts';
 import type { Finding } from '../../common/damage.ts';
-import { DISK_RESERVE_BYTES } from '../../common/limits.ts';
+import { DISK_RESERVE_BYTES, NODE_MEMORY_BYTES } from '../../common/limits.ts';
 import type { Log } from '../../common/log.ts';
 import { PROTOCOL_MAX, VALUE_LOG_PROTOCOL } from '../../common/protocol-versions.ts';
 import type { Topology } from '../../common/topology.ts';
@@ -41,7 +41,13 @@ import {
   repairFormat,
   TOPOLOGY_NAME,
 } from '../meta/index.ts';
-import { type FileRepair, type LevelStoreOptions, type NodeStore, openLevelStore } from '../store/index.ts';
+import {
+  cachesFor,
+  type FileRepair,
+  type LevelStoreOptions,
+  type NodeStore,
+  openLevelStore,
+} from '../store/index.ts';
 import {
   makeRoomToStart,
   type OpenedWal,
@@ -131,6 +137,7 @@ export class NodeDirectory {
       dataDirectory,
       masterKeys,
       tableCheckIntervalMs,
+      memoryBytes = NODE_MEMORY_BYTES.default,
       diskReserveBytes = DISK_RESERVE_BYTES,
     } = this.#options;
     const memory = this.#options.hooks?.memory;
@@ -164,6 +171,7 @@ export class NodeDirectory {
           protocolMax === VALUE_LOG_PROTOCOL &&
           !this.format.isEncrypted &&
           this.format.version >= RENEWAL_FORMAT,
+        ...cachesFor(memoryBytes),
         ...callbacks,
         ...(cipher && ENCRYPTED_VALUE_RULES),
         ...checkInterval,

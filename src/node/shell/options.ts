@@ -65,6 +65,8 @@ export interface NodeOptions {
   /** The address on which metrics and health checks are served over HTTP. If absent, they are not served. */
   readonly httpListen?: string;
   readonly valueBytesMax?: number;
+  /** The memory budget in bytes, which sizes the store's caches. It must lie within NODE_MEMORY_BYTES. */
+  readonly memoryBytes?: number | undefined;
   /**
    * The free disk space in bytes below which the node refuses writes, so that the store never runs into a
    * full disk.

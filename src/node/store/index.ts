@@ -10,6 +10,7 @@ export {
   openLevelStore,
 } from './level-store.ts';
 export type { LevelStoreOptions } from './options.ts';
+export { cachesFor } from './options.ts';
 export { closedError } from './range-removal.ts';
 export { computeStorageStats } from './storage-stats.ts';
 export { EMPTY_VIEW_STATS } from './views.ts';

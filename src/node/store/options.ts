@@ -1,6 +1,11 @@
 /** Defines the options for opening a LevelDB store, with their defaults and the reasons for them. */
 
-import { VALUE_LOG_BYTES_MIN, VIEW_DISK_BYTES, VIEW_MEMORY_BYTES_MAX } from '../../common/limits.ts';
+import {
+  NODE_MEMORY_BYTES,
+  VALUE_LOG_BYTES_MIN,
+  VIEW_DISK_BYTES,
+  VIEW_MEMORY_BYTES_MAX,
+} from '../../common/limits.ts';
 import type { RowBatch } from '../../common/row-batch.ts';
 import type { Disk } from '../../disk/disk.ts';
 import type { RecordCipher } from '../../disk/encryption/index.ts';
@@ -139,4 +144,19 @@ export interface LevelStoreOptions extends Numbers<typeof LEVEL_STORE_DEFAULTS> 
 /** Returns the free disk space below which the store writes nothing. It is little more than a flush of the memtable needs. */
 export function flushRoomBytes({ writeBufferBytes }: LevelStoreOptions, reserveBytes: number): number {
   return Math.min(reserveBytes / 8, 1.25 * writeBufferBytes);
+}
+
+/** The share of additional memory that goes to the caches. The rest covers fragmentation and blocks that await collection. */
+const CACHE_SHARE = 3 / 4;
+
+/** Returns the sizes of the caches for a node's memory budget, which must lie within `NODE_MEMORY_BYTES`. */
+export function cachesFor(memoryBytes: number): Pick<LevelStoreOptions, 'cacheBytes' | 'indexCacheBytes'> {
+  const { cacheBytes, indexCacheBytes } = LEVEL_STORE_DEFAULTS;
+  const extraBytes = memoryBytes - NODE_MEMORY_BYTES.default;
+  const factor =
+    1 + (extraBytes > 0 ? CACHE_SHARE * extraBytes : extraBytes) / (cacheBytes + indexCacheBytes);
+  return {
+    cacheBytes: Math.round(factor * cacheBytes),
+    indexCacheBytes: Math.round(factor * indexCacheBytes),
+  };
 }

@@ -369,6 +369,27 @@ describe('planned changes', () => {
     expect(leadersOf(cluster).get('n1')).toBe(4);
   });
 
+  it.each([
+    ['that is behind', true],
+    ['while a snapshot is sent', false],
+  ])('gives no leadership to a voter %s', (_, isBehind) => {
+    const cluster = settledCluster(12);
+    cluster.node('n1').up = false;
+    cluster.until('failover', () => cluster.settled());
+    const leaders = Array.from({ length: 12 }, (_, partition) => {
+      const leader = cluster.replica(cluster.store.record(partition).leader!.node, partition);
+      leader.lag = isBehind
+        ? { laggingVoters: [cluster.replica('n1', partition).id] }
+        : { sendsSnapshot: true };
+      return leader;
+    });
+    cluster.node('n1').restart();
+    cluster.run(10_000);
+    expect(cluster.eventsNamed('planned_change_started')).toEqual([]);
+    for (const leader of leaders) leader.lag = {};
+    cluster.until('balance', () => cluster.settled() && spread(cluster) <= 1, 15_000);
+  });
+
   it('reserves an epoch even if the target does not catch up, and the old leader keeps leading', () => {
     const cluster = settledCluster(1);
     const old = cluster.store.record(0).leader!;

@@ -32,6 +32,8 @@ export interface Host {
   readonly roles: readonly Role[];
   /** The number of its nodes, which is 0 without the role node. */
   readonly nodes: number;
+  /** The `--memory` of each of its nodes, or an empty string for the default. */
+  readonly memory: string;
   /** The line of the file on which the host begins. */
   readonly line: number;
 }

@@ -1,4 +1,5 @@
 /** Parses and validates the YAML file that describes a cluster. */
+
 import { DEPLOY_NODES_PER_HOST_MAX, PARTITIONS_MAX } from '../../common/limits.ts';
 import { type Description, type Host, PORT_MAX, PORTS, ROLES, type Role } from './description.ts';
 import { checkLayout } from './layout.ts';
@@ -12,6 +13,7 @@ import {
   HOST_NAME,
   KEEP,
   LABEL,
+  MEMORY,
   PROXY,
   plainAddress,
   rule,
@@ -29,7 +31,7 @@ function readHost(reader: YamlReader, field: Field): Host {
   const defect = HOST_NAME(name);
   if (defect !== null) reader.report(line, `a host cannot be named ${quote(name)}: ${defect}`);
   const keys = ['address', 'zone', 'roles'];
-  const entries = reader.entries(field, [...keys, 'nodes'], keys);
+  const entries = reader.entries(field, [...keys, 'nodes', 'memory'], keys);
   const roles = reader.list(entries.get('roles'), ROLE) as Role[];
   const nodes = Number(reader.text(entries.get('nodes'), between(1, DEPLOY_NODES_PER_HOST_MAX), '1'));
   if (nodes > 1 && !roles.includes('node'))
@@ -44,6 +46,7 @@ function readHost(reader: YamlReader, field: Field): Host {
     zone: reader.text(entries.get('zone'), LABEL),
     roles,
     nodes: roles.includes('node') ? nodes : 0,
+    memory: reader.text(entries.get('memory'), MEMORY, ''),
   };
 }
 

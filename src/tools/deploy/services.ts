@@ -186,6 +186,7 @@ function serverService(
       `--listen ${listenAddressOf(host, port)} --advertise ${addressOf(host, port)}`,
       `--http-listen ${listenAddressOf(host, metrics)}`,
       ...(source === null ? [] : [source.option(`${SETTINGS}/${role}`)]),
+      ...(role === 'node' && host.memory !== '' ? [`--memory ${host.memory}`] : []),
       ...more,
     ],
     files: { ...keys.filesFor(host.name, role, number), ...source?.files },

@@ -6,7 +6,8 @@
 import { isIP } from 'node:net';
 import { parseKeepRules, parseLocation } from '../../backup/index.ts';
 import { messageWithoutCode, type RingkeepError } from '../../common/errors.ts';
-import { parseDurationMs } from '../../common/units.ts';
+import { NODE_MEMORY_BYTES } from '../../common/limits.ts';
+import { parseDurationMs, parseSizeBytes } from '../../common/units.ts';
 import { parseHost } from '../shared/index.ts';
 import type { Rule } from './yaml-reader.ts';
 
@@ -30,6 +31,12 @@ export function duration(min: string, max: string): Rule {
     return ms >= parseDurationMs(min) && ms <= parseDurationMs(max);
   }, `a duration from ${min} to ${max}, with its unit`);
 }
+
+/** The memory budget of a node. */
+export const MEMORY = rule((text) => {
+  const bytes = /^[\w.]+$/.test(text) ? parseSizeBytes(text) : Number.NaN;
+  return bytes >= NODE_MEMORY_BYTES.min && bytes <= NODE_MEMORY_BYTES.max;
+}, 'a size from 768MiB to 16GiB, with its unit and without a space');
 
 /** The name of a cluster or a zone. */
 export const LABEL = rule(

@@ -40,6 +40,8 @@ export interface FakeReplica {
   paused: boolean;
   levelTarget: string;
   levelLearners: string[];
+  /** What it reports about voters that are behind. */
+  lag?: Pick<ReplicaReport, 'laggingVoters' | 'sendsSnapshot'>;
   /** The latest split that it has decided as a leader. */
   split?: SplitReport;
 }
@@ -210,6 +212,7 @@ export class ScriptedNode {
         appliedIndex: replica.commitIndex,
         levelTarget: levelTarget.startsWith('?') ? '' : levelTarget,
         levelLearners: [...replica.levelLearners],
+        ...replica.lag,
       };
       if (split !== undefined) report.split = split;
       return report;

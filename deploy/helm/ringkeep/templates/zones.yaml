@@ -201,6 +201,9 @@ spec:
             {{- if $nodeKeys }}
             {{- include "ringkeep.masterKeyArgument" $nodeKeys | nindent 12 }}
             {{- end }}
+            {{- with $.Values.node.memory }}
+            - --memory={{ . }}B
+            {{- end }}
             {{- range $.Values.node.extraArgs }}
             - {{ quote . }}
             {{- end }}

@@ -1,0 +1,148 @@
+/** Tests how a voter that has been absent catches up: from the log that its leaders keep, or from snapshots in turn. */
+import { describe, expect, it } from 'vitest';
+import { type BenchNode, CoreBench, DISK_RESERVE } from '../../../../test/support/fixtures/core-bench.ts';
+
+const KIB = 1024;
+const MIB = 1024 * KIB;
+const GIB = 1024 * MIB;
+const PARTITIONS = 4;
+
+const countOf = (node: BenchNode, event: string): number =>
+  node.eventNames.filter((name) => name === event).length;
+
+/** `a` leads every partition, and has written `count` values of 64 KiB while `c` was cut off. */
+function withAbsentVoter(rowsBytes: number, count: number, partitions = PARTITIONS): CoreBench {
+  let ids = 0;
+  const bench = new CoreBench(['a', 'b', 'c'], { partitions, random: () => (++ids % 1_000) / 1_000 });
+  for (let partition = 0; partition < partitions; partition++) bench.lead('a', 1, bench.nodes, partition);
+  bench.advance(200);
+  bench.cut.add('c');
+  for (let sequence = 1; sequence <= count; sequence++) {
+    bench.put('a', { sequence, lowWater: sequence }, Buffer.alloc(64 * KIB));
+    bench.advance(20);
+  }
+  for (const replica of bench.node('a').core.replicas.byPartition.values()) replica.rowsBytes = rowsBytes;
+  return bench;
+}
+
+/** Lets `c` return to a leader that has dropped its log. Its store completes no write until `resumeWrites`. */
+function returnForSnapshots(rowsBytes: number, freeBytes = Number.POSITIVE_INFINITY): CoreBench {
+  const bench = withAbsentVoter(rowsBytes, 80);
+  const [a, , c] = bench.trio;
+  a.wal.length = 0;
+  c.measureDisk(freeBytes);
+  c.storeWrites = false;
+  bench.cut.delete('c');
+  bench.advance(1_500);
+  return bench;
+}
+
+describe('a voter that needs snapshots', () => {
+  it.each([
+    ['two large ones', GIB, Number.POSITIVE_INFINITY, 2],
+    ['all small ones', MIB, Number.POSITIVE_INFINITY, PARTITIONS],
+    ['one if only one fits', GIB, 1.5 * GIB, 1],
+    ['one if none seems to fit', GIB, 0.5 * GIB, 1],
+  ])('fetches %s at a time, and gives none up', (_, rowsBytes, freeBytes, started) => {
+    const bench = returnForSnapshots(rowsBytes, freeBytes);
+    const [a, , c] = bench.trio;
+    expect(countOf(c, 'snapshot_started')).toBe(started);
+    // The leader keeps no view for a snapshot that waits, and does not keep offering it.
+    const offers = bench.delivered.get('snapshotOffer');
+    bench.advance(400);
+    expect(bench.delivered.get('snapshotOffer')).toBe(offers);
+    expect(a.core.leaderships().filter(({ leader }) => leader.sendsSnapshot)).toHaveLength(started);
+    c.resumeWrites();
+    bench.advance(4_000);
+    expect(countOf(c, 'snapshot_installed')).toBe(PARTITIONS);
+    expect(countOf(c, 'snapshot_given_up')).toBe(0);
+  });
+
+  it('starts the next one on a tight disk only after the replaced rows have given their space back', () => {
+    const bench = returnForSnapshots(GIB, 0.5 * GIB);
+    const c = bench.node('c');
+    c.storeClears = false;
+    c.resumeWrites();
+    bench.advance(4_000);
+    expect(countOf(c, 'snapshot_started')).toBe(1);
+    expect(c.waitingClears).toMatchObject([{ collectsValues: true }]);
+    c.resumeClears();
+    bench.advance(4_000);
+    expect(countOf(c, 'snapshot_installed')).toBe(PARTITIONS);
+  });
+
+  it('gets them all although its invitations are lost', () => {
+    const bench = returnForSnapshots(GIB);
+    const c = bench.node('c');
+    bench.cut.add('c');
+    c.resumeWrites();
+    bench.advance(500);
+    bench.cut.delete('c');
+    bench.advance(12_000);
+    expect(countOf(c, 'snapshot_installed')).toBe(PARTITIONS);
+  });
+
+  it('is reported as lagging until it has them', () => {
+    const bench = returnForSnapshots(GIB);
+    const [a, , c] = bench.trio;
+    const reports = () => [...a.core.replicas.drivers.values()].map((driver) => driver.report());
+    for (const { partition, laggingVoters } of reports())
+      expect(laggingVoters).toEqual([c.nameOf(partition).id]);
+    expect(reports().filter(({ sendsSnapshot }) => sendsSnapshot)).toHaveLength(2);
+    c.resumeWrites();
+    bench.advance(2_000);
+    expect(reports().flatMap(({ laggingVoters = [] }) => laggingVoters)).toEqual([]);
+  });
+});
+
+it.each([
+  [100, false],
+  [160, true],
+])('a voter that lacks %i values of 64 KiB is reported as lagging: %s', (count, isLagging) => {
+  const { laggingVoters = [] } = withAbsentVoter(0, count, 1).node('a').driver.report();
+  expect(laggingVoters.length > 0).toBe(isLagging);
+});
+
+describe('the WAL that an absent voter lacks', () => {
+  /** Returns what a checkpoint keeps if the entries that the voter lacks take `tailBytes`. The usual retention is 1 MiB. */
+  function keptBytes(bench: CoreBench, tailBytes: number, firstIndex = 1): number | undefined {
+    const a = bench.node('a');
+    a.core.checkRetention({ firstIndex: () => firstIndex, tailBytes: () => tailBytes });
+    a.core.dropWalBelow(new Map());
+    a.settle();
+    return a.walFloors?.keepBytes;
+  }
+
+  it('is kept while it is smaller than the snapshots, and until the voter has caught up', () => {
+    const bench = withAbsentVoter(10 * MIB, 20);
+    expect(keptBytes(bench, 40 * MIB)).toBe(40 * MIB);
+    expect(keptBytes(bench, 42 * MIB)).toBe(MIB);
+    bench.cut.delete('c');
+    bench.advance(1_500);
+    expect(keptBytes(bench, 40 * MIB)).toBe(MIB);
+  });
+
+  it('is not kept beyond its limit, beyond half of the spare disk space, or once a part of it is gone', () => {
+    const bench = withAbsentVoter(GIB, 20);
+    expect(keptBytes(bench, 66 * MIB)).toBe(MIB);
+    expect(keptBytes(bench, 40 * MIB, 100)).toBe(MIB);
+    bench.node('a').measureDisk(2 * DISK_RESERVE + 60 * MIB);
+    expect(keptBytes(bench, 40 * MIB)).toBe(MIB);
+    expect(keptBytes(bench, 30 * MIB)).toBe(30 * MIB);
+  });
+
+  it('is dropped without further writes once the voter has caught up', () => {
+    const bench = withAbsentVoter(GIB, 20);
+    const a = bench.node('a');
+    const reportWal = (): number | undefined => {
+      a.core.onWalSize(GIB, GIB, () => 1);
+      a.core.checkRetention({ firstIndex: () => 1, tailBytes: () => 40 * MIB });
+      bench.advance(1_000);
+      return a.walFloors?.keepBytes;
+    };
+    expect(reportWal()).toBe(40 * MIB);
+    bench.cut.delete('c');
+    bench.advance(1_500);
+    expect(reportWal()).toBe(MIB);
+  });
+});
