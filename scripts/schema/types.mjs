@@ -98,7 +98,7 @@ const OPTIONAL = {
   Probe: ['decidedIndex'],
   Append: ['traces', 'archivedIndex', 'reserveIndex', 'packedEntries'],
   ReplicaReport: ['lacksArchiveLog', 'split', 'laggingVoters', 'sendsSnapshot'],
-  SnapshotOffer: ['bytes'],
+  SnapshotOffer: ['bytes', 'isUrgent'],
   SnapshotPull: ['waitMs'],
   Prepare: ['split'],
   AppendReply: ['readsStale', 'diskState'],

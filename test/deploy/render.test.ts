@@ -30,7 +30,7 @@ describe('a description', () => {
     await init();
     edit('zone: c', 'zone: c, memory: 4GiB');
     await render();
-    const units = ['db1/ringkeep-node', 'db3/ringkeep-router', 'db3/ringkeep-node'];
+    const units = ['db1/units/ringkeep-node', 'db3/units/ringkeep-router', 'db3/units/ringkeep-node'];
     const hasFlag = units.map((unit) => read(`hosts/${unit}.service`).includes('--memory 4GiB'));
     expect(hasFlag).toEqual([false, false, true]);
   });

@@ -3,8 +3,10 @@ import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { basename } from 'node:path';
 import { expect, it, vi } from 'vitest';
+import { openLevel } from '../../src/disk/leveldb.ts';
 import type { StoreDamage } from '../../src/disk/tables/index.ts';
-import { NEVER_MS, span, ValueLogFixture } from './value-log-fixture.ts';
+import { LEVEL_STORE_DEFAULTS } from '../../src/node/store/options.ts';
+import { ALL, NEVER_MS, span, ValueLogFixture } from './value-log-fixture.ts';
 
 const LIMIT_BYTES = 2_000;
 const QUIET = { collectPauseMs: NEVER_MS };
@@ -70,4 +72,21 @@ it('keeps every synced row after a crash at any step of its replacement', async 
     await fixture.open({ ...QUIET, manifestReadBytesMax: 0, repairsDamage: false });
     expect(await fixture.expectIntact()).toEqual([]);
   }
+});
+
+it('does not hide that a compaction has read a damaged table, after a crash just after LevelDB was reopened', async () => {
+  const fixture = await new ValueLogFixture().open(QUIET);
+  await flush(fixture, 2);
+  await fixture.close();
+  const tables = fixture.paths('.ldb');
+  for (const path of tables) fs.linkSync(path, path.replace(/ldb$/, 'kept'));
+  const contents = fs.readFileSync(tables.at(-1)!);
+  contents[contents.indexOf(fixture.model.get(0)!.subarray(40, 50))]! ^= 1;
+  fs.writeFileSync(tables.at(-1)!, contents, { flag: 'r+' });
+  const database = await openLevel(fixture.folder, LEVEL_STORE_DEFAULTS);
+  await database.compactRange(ALL.from, ALL.to);
+  await database.close();
+  expect(fixture.paths('.ldb')).not.toContain(tables.at(-1));
+  await fixture.open(QUIET);
+  expect(await fixture.expectIntact()).toContain(0);
 });

@@ -540,7 +540,8 @@ function buildReport(replica: Replica, leader: Leader | undefined): ReplicaRepor
     // to that snapshot is fsynced.
     durableEpoch: replica.promiseDurable ? (log.epochAt(log.durableIndex) ?? 0) : 0,
     lacksArchiveLog: replica.lacksArchiveLog,
-    ...(laggingVoters.length > 0 && { laggingVoters, sendsSnapshot: leader!.sendsSnapshot }),
+    ...(laggingVoters.length > 0 && { laggingVoters }),
+    ...(leader?.sendsSnapshot && { sendsSnapshot: true }),
     ...(modulus > 0 && { split: { modulus, epoch, voters, isPurged } }),
   };
 }

@@ -175,10 +175,14 @@ class Inspection {
         this.#recordRepair(new StoreDamage(name, 'it is missing'), 'restored from its hard link');
     }
     await this.#check(list.tables);
-    if (checkedList === null || checkedList.manifest !== list.manifest) return list;
+    if (checkedList === null) return list;
+    // Another MANIFEST may have the writes of another build. Without new writes, LevelDB has only been opened and has compacted.
+    const isSameManifest = checkedList.manifest === list.manifest;
+    if (!isSameManifest && checkedList.sequence !== list.sequence) return list;
     const compacted = checkedList.tables.filter(({ number }) => !listed.has(number));
     const { met } = checkedList;
-    if (met === undefined && !compacted.every((table) => this.#names.has(tableName(table)))) return list;
+    const hasInputs = compacted.every((table) => this.#names.has(tableName(table)));
+    if (!hasInputs && (met === undefined || !isSameManifest)) return list;
     await this.#check(compacted);
     if (met !== undefined && this.#damaged.size + this.#repairs.length === 0)
       this.#recordRepair(

@@ -237,11 +237,10 @@ export class LiveTables {
 
   /**
    * Checks whether the current MANIFEST lists a table. LevelDB deletes a table only after removing it from
-   * the MANIFEST, so a listed table must exist.
+   * the MANIFEST, so a listed table must exist. While LevelDB is being opened, nothing is known to be listed.
    */
   #isListed({ number }: TableEntry): boolean {
-    const { tables } = this.#manifest === null ? this.set.list : this.#readManifest();
-    return tables.some((table) => table.number === number);
+    return this.#manifest !== null && this.#readManifest().tables.some((table) => table.number === number);
   }
 
   async #refresh(): Promise<void> {

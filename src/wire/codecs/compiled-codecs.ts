@@ -964,15 +964,17 @@ function writeSnapshotOffer(writer: ProtoWriter, message: wire.SnapshotOffer): v
   writer.uint(3, message.indexEpoch);
   writer.uint(4, message.configuration);
   if (message.bytes) writer.uint(5, message.bytes);
+  if (message.isUrgent) writer.bool(6, message.isUrgent);
 }
 function readSnapshotOffer(reader: ProtoReader, outer: number): wire.SnapshotOffer {
-  const message: Writable<wire.SnapshotOffer> = { snapshot: '', index: 0, indexEpoch: 0, configuration: 0, bytes: 0 };
+  const message: Writable<wire.SnapshotOffer> = { snapshot: '', index: 0, indexEpoch: 0, configuration: 0, bytes: 0, isUrgent: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.snapshot = reader.text();
     else if (field === 2) message.index = reader.uint();
     else if (field === 3) message.indexEpoch = reader.uint();
     else if (field === 4) message.configuration = reader.uint();
     else if (field === 5) message.bytes = reader.uint();
+    else if (field === 6) message.isUrgent = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;

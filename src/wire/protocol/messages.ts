@@ -834,6 +834,7 @@ export interface SnapshotOffer {
   indexEpoch: number;
   configuration: number;
   bytes?: number; // The estimated size on disk, at least 1. Since protocol 9.
+  isUrgent?: boolean; // True if the partition has no quorum until a voter catches up. Since protocol 9.
 }
 export interface SnapshotPull {
   snapshot: string;

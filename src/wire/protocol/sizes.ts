@@ -317,7 +317,7 @@ export function sizeOfPeerMessage(message: PeerMessage): number {
   } else if (message.copyReply) {
     size += text(message.copyReply.token) + 5 * NUMBER;
   } else if (message.snapshotOffer) {
-    size += text(message.snapshotOffer.snapshot) + 4 * NUMBER;
+    size += text(message.snapshotOffer.snapshot) + 5 * NUMBER;
   } else {
     size += 9 * NUMBER;
   }

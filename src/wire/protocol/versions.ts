@@ -63,8 +63,8 @@
  *         followers of this version
  *         Also ClusterRole.is_draining, which the controller stores only from then on
  *         Also Request.low_priority, which clients send only under this version, and earlier versions ignore
- *         Also ReplicaReport.lagging_voters and sends_snapshot, and SnapshotOffer.bytes, which earlier versions ignore; and
- *         SnapshotPull.wait_ms, which answers only an offer that has `bytes`
+ *         Also ReplicaReport.lagging_voters and sends_snapshot, and SnapshotOffer.bytes and is_urgent, which earlier versions
+ *         ignore; and SnapshotPull.wait_ms, which answers only an offer that has `bytes`
  *
  * A new version gets a constant in common/protocol-versions.ts, and its predecessor remains available through `--protocol-max`
  * (docs/reference/compatibility.md).

@@ -423,7 +423,11 @@ export class Follower {
   }
 
   /** Returns true if this voter may fetch a snapshot now. Otherwise it asks the leader to wait. */
-  #takeTurn(leader: ReplicaName, epoch: number, { snapshot, bytes }: SnapshotOffer): boolean {
+  #takeTurn(
+    leader: ReplicaName,
+    epoch: number,
+    { snapshot, bytes, isUrgent = false }: SnapshotOffer,
+  ): boolean {
     const replica = this.#replica;
     const pull = (waitMs: number): void => {
       // An older leader names no size, and cannot be asked. It repeats its offers by itself.
@@ -436,7 +440,7 @@ export class Follower {
     this.#requester.invite = () => pull(0);
     // A leader that has just started has not measured its rows yet.
     const estimate = bytes !== undefined && bytes > 1 ? bytes : replica.rowsBytes;
-    if (replica.host.snapshotQueue.admit(this.#requester, estimate)) return true;
+    if (replica.host.snapshotQueue.admit(this.#requester, estimate, isUrgent)) return true;
     pull(SNAPSHOT_WAIT_MS);
     return false;
   }

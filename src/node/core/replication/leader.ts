@@ -448,11 +448,19 @@ export class Leader {
   laggingVoters(): readonly string[] {
     const { lastIndex, meanBytes } = this.replica.log;
     let ids: readonly string[] = EMPTY;
-    for (const { replica, state, isSnapshotPostponed, resumeIndex } of this.voters.followers) {
+    for (const { replica, needsSnapshot, resumeIndex } of this.voters.followers) {
       const lacksLog = (lastIndex + 1 - resumeIndex) * meanBytes > LAGGING_BYTES;
-      if (lacksLog || state === 'snapshot' || isSnapshotPostponed) ids = [...ids, replica.id];
+      if (lacksLog || needsSnapshot) ids = [...ids, replica.id];
     }
     return ids;
+  }
+
+  /** True if the voters that respond and do not lag are no quorum. */
+  get needsLaggingVoter(): boolean {
+    const lagging = this.laggingVoters();
+    const isUseful = ({ replica, lastSeenAt }: Progress): boolean =>
+      !lagging.includes(replica.id) && this.#host.now - lastSeenAt <= RECENTLY_SEEN_MS;
+    return !this.voters.isQuorumWith(this.voters.followers.filter(isUseful).length);
   }
 
   /** True while a voter fetches a snapshot, which a new epoch would restart. */

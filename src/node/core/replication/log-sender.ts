@@ -227,6 +227,7 @@ export class LogSender {
   #startSnapshot(progress: Progress): void {
     progress.probe();
     progress.state = 'snapshot';
+    progress.needsSnapshot = true;
     progress.closeSender();
     progress.sender = new SnapshotSender(this.#replica, this.#leader.epoch, progress.replica);
     progress.lastProgressAt = this.#host.now;

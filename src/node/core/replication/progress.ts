@@ -176,6 +176,9 @@ export class Progress {
    */
   isSnapshotPostponed = false;
 
+  /** Is true from the first offer of a snapshot until `match` advances, also between two offers. */
+  needsSnapshot = false;
+
   /** A postponed snapshot is not offered again before this time, because the follower's node is fetching others. */
   snapshotWaitsUntil = Number.NEGATIVE_INFINITY;
 
@@ -264,6 +267,7 @@ export class Progress {
     }
     if (index <= this.match) return false;
     this.match = index;
+    this.needsSnapshot = false;
     this.resumeIndex = index + 1;
     if (this.next <= index) this.next = index + 1;
     return true;

@@ -61,6 +61,7 @@ export interface LeaderRole {
   readonly epoch: number;
   readonly requests: number;
   readonly child: ChildPartition | null;
+  readonly needsLaggingVoter: boolean;
   evictableIndex(): number;
 }
 

@@ -139,6 +139,7 @@ export class SnapshotSender {
         indexEpoch: this.#mark.epoch,
         configuration: this.#replica.meta.configuration,
         bytes: Math.max(1, Math.round(this.#replica.rowsBytes)),
+        isUrgent: this.#replica.leaderRole?.needsLaggingVoter === true,
       },
     });
   }

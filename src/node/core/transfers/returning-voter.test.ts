@@ -71,6 +71,13 @@ describe('a voter that needs snapshots', () => {
     expect(countOf(c, 'snapshot_installed')).toBe(PARTITIONS);
   });
 
+  it('fetches all at once if its partitions lose their quorum without it', () => {
+    const bench = returnForSnapshots(GIB);
+    bench.cut.add('b');
+    bench.advance(11_000);
+    expect(countOf(bench.node('c'), 'snapshot_started')).toBe(PARTITIONS);
+  });
+
   it('gets them all although its invitations are lost', () => {
     const bench = returnForSnapshots(GIB);
     const c = bench.node('c');

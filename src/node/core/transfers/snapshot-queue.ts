@@ -2,7 +2,7 @@
  * Decides when the voters of a node may fetch the snapshots that their leaders offer. A node that returns after a long
  * absence is offered all of them at once, and each needs disk space until the rows that it replaces are deleted.
  * Learners do not queue here, because the controller limits their number.
- * INVARIANT: voters start in the order in which they first asked.
+ * INVARIANT: voters start in the order in which they first asked, except those whose partitions have no quorum.
  * INVARIANT: a snapshot starts only if it fits beside the others, or if nothing else can free space. Sizes are estimates.
  */
 
@@ -46,11 +46,15 @@ export class SnapshotQueue {
     this.#node = node;
   }
 
-  /** Returns true if a snapshot of about `bytes` may start now. Otherwise the voter is queued, and will be invited. */
-  admit(requester: SnapshotRequester, bytes: number): boolean {
+  /**
+   * Returns true if a snapshot of about `bytes` may start now. Otherwise the voter is queued, and will be invited. An urgent
+   * one needs only to fit.
+   */
+  admit(requester: SnapshotRequester, bytes: number, isUrgent: boolean): boolean {
     if (!this.#turns.has(requester)) {
       const [first] = this.#waiting.set(requester, bytes).keys();
-      if (first !== requester || !this.#mayStart(bytes)) return false;
+      const mayStart = (isUrgent && this.#fits(bytes)) || (first === requester && this.#mayStart(bytes));
+      if (!mayStart) return false;
       this.#waiting.delete(requester);
     }
     this.#turns.set(requester, { bytes, expiresAt: Number.POSITIVE_INFINITY });

@@ -16,7 +16,7 @@ import {
   type LoadedLeadership,
 } from './balance-rule.ts';
 import { isInLeaderZone } from './leader-zone.ts';
-import { bestTarget, canLead, countChanges, startChange } from './planned-change.ts';
+import { bestTarget, canLead, countChanges, isLagging, startChange } from './planned-change.ts';
 import { fitnessOf, logReplacement } from './sick-leaders.ts';
 
 /**
@@ -78,7 +78,7 @@ export function balanceLeaders(context: Context, now: number): void {
 
 /**
  * Returns the voters that may take over a partition. Balancing justifies neither a gap in a backup's archive, nor a
- * node or link that may be sick.
+ * pause for a voter that is behind, nor a node or link that may be sick.
  */
 function balanceCandidates(context: Context, state: PartitionState): Replica[] {
   const { voters, leader } = state.record!;
@@ -88,7 +88,11 @@ function balanceCandidates(context: Context, state: PartitionState): Replica[] {
     fitnessOf(context, state, node) === FITNESS.well &&
     context.sickness.transferFitness(leader!.node, node) === FITNESS.well;
   return voters.filter(
-    (voter) => canLead(context, state, voter) && isWell(voter) && (isLogLost || !lacksLog(voter)),
+    (voter) =>
+      canLead(context, state, voter) &&
+      !isLagging(context, state, voter) &&
+      isWell(voter) &&
+      (isLogLost || !lacksLog(voter)),
   );
 }
 

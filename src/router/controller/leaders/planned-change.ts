@@ -170,7 +170,8 @@ export function bestTarget(context: Context, state: PartitionState): Replica | n
   const lastIndex = (replica: Replica): number =>
     context.nodes.reportOf(state.partition, replica)?.lastIndex ?? 0;
   const highest = maxOf(candidates.map(lastIndex));
-  const behind = (replica: Replica): number => (highest - lastIndex(replica) > TARGET_LAG_MAX ? 1 : 0);
+  const behind = (replica: Replica): number =>
+    Number(isLagging(context, state, replica) || highest - lastIndex(replica) > TARGET_LAG_MAX);
   const leaders = (replica: Replica): number => context.leaderCounts.get(replica.node) ?? 0;
   const outside = (replica: Replica): number => (isInLeaderZone(context, replica.node) ? 0 : 1);
   const lacksLog = (replica: Replica): number => Number(lacksArchiveLog(context, state.partition, replica));
@@ -190,12 +191,11 @@ export function bestTarget(context: Context, state: PartitionState): Replica | n
 /**
  * Returns whether a voter can take over the leadership: it is healthy and not the leader, and its node is
  * connected, alive, not shutting down and not being drained of its replicas. The leader must be able to
- * bring it up to date soon, and it must be able to commit.
+ * bring it up to date, and it must be able to commit.
  */
 export function canLead(context: Context, state: PartitionState, replica: Replica): boolean {
   return (
     replica.id !== state.record!.leader!.replica &&
-    !context.nodes.reportOf(state.partition, state.record!.leader!)?.laggingVoters?.includes(replica.id) &&
     context.nodes.live(replica.node) !== null &&
     !context.nodes.isDraining(replica.node) &&
     context.store.node(replica.node)?.membership !== 'NODE_LEAVING' &&
@@ -203,6 +203,15 @@ export function canLead(context: Context, state: PartitionState, replica: Replic
     context.sickness.transferFitness(state.record!.leader!.node, replica.node) < FITNESS.stuck &&
     fitnessOf(context, state, replica.node) < FITNESS.stuck
   );
+}
+
+/** Returns whether the leader reports that a voter lacks much of its log, or needs a snapshot. */
+export function isLagging(
+  { nodes }: Context,
+  { partition, record }: PartitionState,
+  voter: Replica,
+): boolean {
+  return nodes.reportOf(partition, record!.leader!)?.laggingVoters?.includes(voter.id) === true;
 }
 
 /** Returns the number of planned changes in progress that satisfy `matches`. */
