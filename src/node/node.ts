@@ -51,6 +51,7 @@ import {
   NodeDirectory,
   NodeLatency,
   NodeMetrics,
+  type NodeOpener,
   type NodeOptions,
   NodeReporter,
   NodeSpans,
@@ -104,6 +105,9 @@ class NodeShell {
   #fail!: (error: Error) => void;
   readonly failed: Promise<Error>;
   #isHalted = false;
+  #hasRecovered = false;
+  /** The damage that the store has reported before the recovery ended. Another start then repairs it. */
+  earlyDamage: Error | null = null;
   #reopen!: (damage: Error) => void;
   readonly #damaged: Promise<Error>;
 
@@ -129,8 +133,9 @@ class NodeShell {
     try {
       if (isReopening) probes = await this.#listenForProbes();
       await this.#directory.open(unrepairable, {
+        verifiesAll: isReopening,
         shouldDeferClear: () => this.#shouldDeferRemovals(),
-        onDamage: (damage) => this.#onDamage(damage),
+        onDamage: (damage) => this.#onStoreDamage(damage),
         // The repairs at startup come before the rules, and use no newer format.
         maySeparate: (batch, row) => this.#formatRules?.maySeparate(batch, row) ?? false,
         mayStoreHeads: () => this.#formatRules?.mayUseLongPointers() ?? false,
@@ -139,6 +144,8 @@ class NodeShell {
       });
       this.#createRunner();
       await this.#recover();
+      if (this.earlyDamage !== null) throw this.earlyDamage;
+      this.#hasRecovered = true;
     } catch (error) {
       this.#runner?.stop();
       for (const stop of this.#stopTimers) stop();
@@ -314,6 +321,13 @@ class NodeShell {
     this.log.warn('node_reopening', { reason: damage.message });
     this.#halt();
     this.#reopen(damage);
+  }
+
+  #onStoreDamage(damage: Error): void {
+    if (this.#hasRecovered) return this.#onDamage(damage);
+    this.earlyDamage = damage;
+    // The core must not act on a failed read, because the repair may restore the row.
+    this.#runner?.stop();
   }
 
   #halt(): void {
@@ -571,7 +585,16 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
   if (options.hooks?.memory === undefined) checkLevelVersion(log);
   const findings = new Findings(log);
   let openings = 0;
-  return startWithReopening(options, (reopenOptions, unrepairable) =>
-    new NodeShell(reopenOptions, log, findings).start(unrepairable, openings++ > 0),
-  );
+  const open: NodeOpener = async (reopenOptions, unrepairable) => {
+    const isReopening = openings++ > 0;
+    const shell = new NodeShell(reopenOptions, log, findings);
+    try {
+      return await shell.start(unrepairable, isReopening);
+    } catch (error) {
+      if (shell.earlyDamage === null || isReopening) throw error;
+      log.warn('node_reopening', { reason: shell.earlyDamage.message });
+      return open(reopenOptions, unrepairable);
+    }
+  };
+  return startWithReopening(options, open);
 }

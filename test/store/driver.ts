@@ -70,6 +70,11 @@ function open(drains = false, merges = false): Promise<StoreModule.LevelStore> {
     ...caps,
     ...timing,
     ...manifests,
+    // Most indexes and samples are stored, and a start trusts their files.
+    startTableBytes: 2 << 20,
+    startValueBytes: 1 << 20,
+    indexPauseMs: 20,
+    indexCacheBytes: 64 << 10,
     ...values,
   });
 }

@@ -234,9 +234,21 @@ export class BlockReader {
    * Returns the block handle (offset and size) that is stored as the value of the entry at a restart point.
    */
   handleAt(restart: number): BlockHandle {
+    return this.valueOfRestart(restart).handle();
+  }
+
+  /** Returns a reader at the value of the entry at a restart point. It is valid until the next call on this block. */
+  valueOfRestart(restart: number): VarintReader {
     const keyBytes = this.#keyAt(restart);
     this.#varints.at += keyBytes;
-    return this.#varints.handle();
+    return this.#varints;
+  }
+
+  /** Returns the key of the entry at a restart point, with LevelDB's tag, as a view into the block. */
+  keyAt(restart: number): Buffer {
+    const keyBytes = this.#keyAt(restart);
+    const { bytes, at } = this.#varints;
+    return bytes.subarray(at, at + keyBytes);
   }
 
   /** Returns all block handles (offset and size) in an index block or a metaindex block. */

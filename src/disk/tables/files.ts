@@ -110,6 +110,11 @@ export class OpenFile {
   close(): void {
     fs.close(this.#descriptor, () => {});
   }
+
+  /** Closes a file that was only read and still has a name, which takes no time. */
+  closeSync(): void {
+    withDiskErrors(() => fs.closeSync(this.#descriptor), this.name);
+  }
 }
 
 /** Lists, reads and replaces the files in a store's directory. */
@@ -217,6 +222,18 @@ export class StoreFiles {
       await file.sync();
     } finally {
       await file.close();
+    }
+  }
+
+  /** Writes a file that is complete whenever it exists. Unlike with `replace`, a power failure may take it away again. */
+  async add(name: string, contents: Uint8Array): Promise<void> {
+    const path = join(this.directory, name);
+    try {
+      await fs.promises.writeFile(`${path}.tmp`, contents, { flush: true });
+      await fs.promises.rename(`${path}.tmp`, path);
+    } catch (error) {
+      await this.remove([`${name}.tmp`]);
+      throwDiskError(error, path);
     }
   }
 

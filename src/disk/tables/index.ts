@@ -20,6 +20,6 @@ export {
   verifyBlockChecksum,
 } from './block.ts';
 export * from './files.ts';
-export { mayContain } from './filter.ts';
 export * from './manifest.ts';
 export * from './table-check.ts';
+export * from './table-index.ts';

@@ -37,10 +37,11 @@ export interface CheckedBlock extends BlockHandle {
   readonly checksum: number;
 }
 
-/** The locations and checksums of the blocks of a table that has passed verification. */
+/** What the verification of a table has read, apart from its rows. */
 export interface TableLayout {
-  readonly index: CheckedBlock;
-  readonly filter: CheckedBlock | null;
+  /** The contents of LevelDB's index block, and of its filter block. */
+  readonly index: Buffer;
+  readonly filters: Buffer | null;
   /** The checksums of the table's data blocks, in file order. */
   readonly checksums: Uint32Array;
   readonly digest: number;
@@ -62,21 +63,18 @@ export async function checkTable(file: OpenFile, entry: TableEntry): Promise<Tab
   const readBlock = async (label: string, { offset, bytes }: BlockHandle) => {
     if (!(offset + bytes <= end)) throw new StoreDamage(file.name, `its ${label} lies beyond its end`);
     const stored = await file.read(Buffer.allocUnsafe(bytes), offset);
-    const checksum = verifyBlockChecksum(stored);
-    if (checksum === null) throw new StoreDamage(file.name, `its ${label} fails its checksum`);
-    return {
-      block: { offset, bytes, checksum },
-      handles: () => new BlockReader(decompressBlock(stored)).handles(),
-    };
+    if (verifyBlockChecksum(stored) === null)
+      throw new StoreDamage(file.name, `its ${label} fails its checksum`);
+    return decompressBlock(stored, true);
   };
   const index = await readBlock('index', footer.index);
-  const [handle] = (await readBlock('metaindex block', footer.filters)).handles();
-  const filter = handle === undefined ? null : (await readBlock('filter', handle)).block;
-  const checksums = await checkDataBlocks(file, index.handles(), end);
+  const [handle] = new BlockReader(await readBlock('metaindex block', footer.filters)).handles();
+  const filters = handle === undefined ? null : await readBlock('filter', handle);
+  const checksums = await checkDataBlocks(file, new BlockReader(index).handles(), end);
   const digest = digestOf(checksums);
   if (digest !== (entry.digest ?? digest))
     throw new StoreDamage(file.name, 'it contains the rows of a different table');
-  return { index: index.block, filter, checksums, digest };
+  return { index, filters, checksums, digest };
 }
 
 async function checkDataBlocks(

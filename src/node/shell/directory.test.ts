@@ -24,6 +24,7 @@ it('compresses the large values that a repair at startup writes to an encrypted 
   };
   const directory = new NodeDirectory(options, silentLog, new Findings(silentLog));
   await directory.open(null, {
+    verifiesAll: false,
     shouldDeferClear: never,
     onDamage: (damage) => expect.unreachable(damage.message),
     maySeparate: never,

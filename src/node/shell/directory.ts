@@ -64,7 +64,13 @@ import type { NodeOptions } from './options.ts';
 type StoreCallbacks = Required<
   Pick<
     LevelStoreOptions,
-    'shouldDeferClear' | 'onDamage' | 'maySeparate' | 'inlinesValues' | 'mayStoreHeads' | 'mayCompress'
+    | 'verifiesAll'
+    | 'shouldDeferClear'
+    | 'onDamage'
+    | 'maySeparate'
+    | 'inlinesValues'
+    | 'mayStoreHeads'
+    | 'mayCompress'
   >
 >;
 /** The listener for the WAL's events and the scheduler for its timers. */
@@ -296,7 +302,7 @@ export class NodeDirectory {
       return affected;
     };
     for (const { file, problem, action, lost } of this.repairs) {
-      const kind = /\.(ldb|values)$/.test(file) ? 'table' : 'manifest';
+      const kind = /\.(ldb|index|values)$/.test(file) ? 'table' : 'manifest';
       this.#reportDamage(
         file === '' ? 'store' : kind,
         join(STORE_DIRECTORY, file),

@@ -17,7 +17,7 @@ export { NodeReporter } from './node-reporter.ts';
 export { NodeSpans } from './node-spans.ts';
 export { coreOptions, type NodeOptions } from './options.ts';
 export { PeerLinks } from './peer-links.ts';
-export { type OpenedNode, type RunningNode, startWithReopening } from './reopening.ts';
+export { type NodeOpener, type OpenedNode, type RunningNode, startWithReopening } from './reopening.ts';
 export { ReplicaStatsSampler } from './replica-stats.ts';
 export { buildHotReply, nodeServices, TopologyWatchers } from './services.ts';
 export type { InMemoryStorage, NodeInternals, NodeTestHooks } from './test-hooks.ts';

@@ -168,3 +168,8 @@ export interface Store {
   sync(done: Callback): void;
   close(done: Callback): void;
 }
+
+/** Throws `error` unless it says that the disk is full. */
+export function ignoreFullDisk(error: unknown): void {
+  if (!(error instanceof DiskError && error.code === 'ENOSPC')) throw error;
+}

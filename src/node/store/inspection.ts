@@ -1,8 +1,8 @@
 /**
- * Inspects a store's directory before LevelDB opens it. Every block is verified, and damaged files are
- * repaired or rewritten without their bad blocks. The correctness argument, including crashes during a
+ * Inspects a store's directory before LevelDB opens it. Tables without an index file are verified, or after
+ * damage all tables. Damaged files are repaired or rewritten without their bad blocks. The correctness argument, including crashes during a
  * repair, is in docs/internals/store.md, "Opening".
- * INVARIANT: LevelDB is opened only on intact files.
+ * INVARIANT: LevelDB is opened only on files that have been verified, and of which no damage is known.
  * INVARIANT: when a repair drops rows, their key ranges are recorded durably in the CHECKED file before the
  * damaged bytes are deleted.
  */
@@ -30,7 +30,10 @@ import {
   tableName,
 } from '../../disk/tables/index.ts';
 import type { FileRepair, RowRange } from './contract.ts';
+import { ignoreFullDisk } from './contract.ts';
 import type { LevelStoreOptions } from './options.ts';
+import { beginTrial, endTrial, hasFailedTrial } from './quick-starts.ts';
+import { isIndexFile, TableIndex } from './table-indexes.ts';
 import { PAGE_BYTES, repairTable } from './table-repair.ts';
 import { parseValueFileName } from './values/index.ts';
 
@@ -43,8 +46,10 @@ const READ_CONCURRENCY = 4;
 /** Describes a store directory that has been verified and that LevelDB may open. */
 export interface InspectionResult {
   readonly list: TableList;
-  /** The block layout of each verified table, by table number. */
-  readonly layouts: ReadonlyMap<number, TableLayout>;
+  /** The index of each table, by table number. */
+  readonly indexes: ReadonlyMap<number, TableIndex>;
+  /** False if there may be damage, so that the caller must verify all of the value log too. */
+  readonly isQuick: boolean;
   readonly fileRepairs: readonly FileRepair[];
   /**
    * The key ranges lost to damage, found by this start or by earlier starts that ended before recording the
@@ -60,14 +65,21 @@ export interface InspectionResult {
   readonly valueDamage: StoreDamage | null;
 }
 
-type InspectionOptions = Pick<LevelStoreOptions, 'repairsDamage' | 'manifestReadBytesMax'>;
+type InspectionOptions = Pick<
+  LevelStoreOptions,
+  'repairsDamage' | 'manifestReadBytesMax' | 'verifiesAll' | 'startTableBytes'
+>;
 
 class Inspection {
   readonly #files: StoreFiles;
   readonly #names: Set<string>;
   readonly #options: InspectionOptions;
   readonly #repairs: FileRepair[] = [];
-  readonly #layouts = new Map<number, TableLayout>();
+  readonly #indexes = new Map<number, TableIndex>();
+  /** The bytes of the verified tables whose indexes are in memory. */
+  #tableBytesInMemory = 0;
+  #isQuick = false;
+  #hasSkippedTables = false;
   readonly #damaged = new Map<number, StoreDamage>();
   #valueDamage: StoreDamage | null = null;
 
@@ -80,13 +92,27 @@ class Inspection {
   async run(): Promise<InspectionResult> {
     const checkedList = await this.#readCheckedList();
     const manifestList = await this.#readManifestList(checkedList);
+    const hasDamage =
+      this.#repairs.length > 0 || checkedList?.met !== undefined || this.#valueDamage !== null;
+    this.#isQuick = !hasDamage && !this.#options.verifiesAll && !hasFailedTrial(this.#names);
     let list = await this.#chooseList(checkedList, manifestList);
     let lost = checkedList?.lost ?? [];
     const isOrdered = checkedList?.ordered === true && checkedList.manifest === list.manifest;
     if (this.#repairs.length + this.#damaged.size > 0) ({ list, lost } = await this.#repair(list, lost));
-    await this.#files.remove([...this.#names].filter((name) => name.endsWith('.kept')));
-    const valueDamage = this.#valueDamage;
-    return { list, layouts: this.#layouts, fileRepairs: this.#repairs, lost, isOrdered, valueDamage };
+    await this.#tidy(list);
+    const found = { fileRepairs: this.#repairs, valueDamage: this.#valueDamage };
+    return { list, indexes: this.#indexes, isQuick: this.#isQuick, lost, isOrdered, ...found };
+  }
+
+  /** Removes the hard links that a crash has left, and the index files that no table uses. */
+  async #tidy({ tables }: TableList): Promise<void> {
+    const indexes = tables.map(({ number }) => this.#indexes.get(number)!);
+    const used = new Set(indexes.filter(({ isInMemory }) => !isInMemory).map(({ fileName }) => fileName));
+    const links = [...this.#names].filter((name) => name.endsWith('.kept'));
+    if (links.length > 0 && this.#hasSkippedTables) await beginTrial(this.#files).catch(ignoreFullDisk);
+    else if (hasFailedTrial(this.#names)) await endTrial(this.#files);
+    const unused = this.#files.list().filter((name) => isIndexFile(name) && !used.has(name));
+    await this.#files.remove([...links, ...unused]);
   }
 
   #recordRepair(damage: StoreDamage, action: string, lost: readonly RowRange[] = []): null {
@@ -174,7 +200,13 @@ class Inspection {
       if (manifestList !== null && listed.has(table.number))
         this.#recordRepair(new StoreDamage(name, 'it is missing'), 'restored from its hard link');
     }
-    await this.#check(list.tables);
+    const unverified = new Set(list.tables.filter((table) => !this.#trust(table)));
+    await this.#check([...unverified]);
+    if (this.#isQuick && this.#damaged.size + this.#repairs.length > 0) {
+      // Damage seldom comes alone, and a repair reads all rows.
+      this.#isQuick = this.#hasSkippedTables = false;
+      await this.#check(list.tables.filter((table) => !unverified.has(table)));
+    }
     if (checkedList === null) return list;
     // Another MANIFEST may have the writes of another build. Without new writes, LevelDB has only been opened and has compacted.
     const isSameManifest = checkedList.manifest === list.manifest;
@@ -192,13 +224,32 @@ class Inspection {
     return met !== undefined || this.#damaged.size > 0 ? checkedList : list;
   }
 
+  /** Returns true if a table was verified before, and may be verified again later. Each read verifies its blocks anyway. */
+  #trust(table: TableEntry): boolean {
+    if (!this.#isQuick || table.digest === undefined) return false;
+    const index = new TableIndex(this.#files, table, table.digest);
+    if (!this.#names.has(index.fileName) || this.#files.stat(tableName(table))?.size !== table.bytes)
+      return false;
+    this.#indexes.set(table.number, index);
+    this.#hasSkippedTables = true;
+    return true;
+  }
+
+  /** Keeps the index of a verified table, in a file if there are many. */
+  async #addIndex(table: TableEntry, layout: TableLayout): Promise<void> {
+    const index = new TableIndex(this.#files, table, layout);
+    this.#indexes.set(table.number, index);
+    if (this.#tableBytesInMemory > this.#options.startTableBytes) await index.store().catch(ignoreFullDisk);
+    else this.#tableBytesInMemory += table.bytes;
+  }
+
   async #check(tables: readonly TableEntry[]): Promise<void> {
-    const queue = tables.values();
+    const queue = tables.toSorted((a, b) => a.level - b.level).values();
     const reader = async (): Promise<void> => {
       for (const table of queue) {
         const found = await catchDamage(openAndCheckTable(this.#files, table));
         if (found instanceof StoreDamage) this.#damaged.set(table.number, found);
-        else this.#layouts.set(table.number, found);
+        else await this.#addIndex(table, found);
       }
     };
     await Promise.all(Array.from({ length: READ_CONCURRENCY }, reader));
@@ -239,7 +290,7 @@ class Inspection {
       const isUnchanged: boolean =
         !this.#damaged.has(table.number) && !(table.level === 0 && isLevel0Renumbered);
       const entry = isUnchanged ? table : await this.#rewrite(table, ++highest);
-      if (entry !== null) tables.push({ ...entry, digest: this.#layouts.get(entry.number)!.digest });
+      if (entry !== null) tables.push({ ...entry, digest: this.#indexes.get(entry.number)!.digest });
       isLevel0Renumbered ||= !isUnchanged && table.level === 0;
     }
     for (const [number, damage] of this.#damaged)
@@ -265,7 +316,7 @@ class Inspection {
     if (table === null) return null;
     const entry = { ...table.entry, number };
     await this.#files.replace(tableName(entry), table.bytes);
-    this.#layouts.set(number, await openAndCheckTable(this.#files, entry));
+    await this.#addIndex(entry, await openAndCheckTable(this.#files, entry));
     return entry;
   }
 }

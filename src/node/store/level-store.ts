@@ -89,7 +89,7 @@ const openDirectories = new Set<string>();
  * Opens or creates the store in `directory`. The process must already hold the lock of the data directory.
  * The opened store holds a prefix of all batches ever written, including everything before the last completed
  * `sync` or `close`. This also holds after SIGKILL; writes that exist only in LevelDB's log are dropped.
- * Opening verifies every block of every table, and repairs misordered key versions left by an earlier build.
+ * Opening verifies the newest files, or after damage all of them, and repairs misordered key versions left by an earlier build.
  * An intact store opens on a full disk too.
  * Rejects with a DiskError: ELOCKED, EIO if the store is damaged, ENOSPC or EOTHER.
  */
@@ -100,28 +100,46 @@ export async function openLevelStore(
   const settings: LevelStoreOptions = { ...LEVEL_STORE_DEFAULTS, ...options };
   if (openDirectories.has(directory)) throw new DiskError('ELOCKED', `${directory} is already open`);
   openDirectories.add(directory);
-  let reader: StoreReader | undefined;
-  let writer: LevelWriter | undefined;
   try {
     const files = new StoreFiles(directory);
+    const store = await tryToOpen(files, settings);
+    return store ?? (await tryToOpen(files, { ...settings, verifiesAll: true }))!;
+  } catch (error) {
+    openDirectories.delete(directory);
+    throw error;
+  }
+}
+
+/** Opens a store. Resolves with null if it has met damage in files that it has not verified, which it can then repair. */
+async function tryToOpen(files: StoreFiles, options: LevelStoreOptions): Promise<LevelStore | null> {
+  let reader: StoreReader | undefined;
+  let writer: LevelWriter | undefined;
+  let mayRetry = false;
+  const onDamage = (damage: StoreDamage): void => (mayRetry ? undefined : options.onDamage?.(damage));
+  const settings = { ...options, onDamage };
+  try {
     const start = performance.now();
     const inspection = await inspectStore(files, settings);
     const { list, fileRepairs, lost } = inspection;
+    mayRetry = inspection.isQuick;
     const ms = performance.now() - start;
     for (const name of listLogs(settings).values()) settings.disk.removeSync(`${settings.path}/${name}`);
     const { inspected, repair } = await repairVersionOrder(files, inspection, settings);
     const checked = { tables: list.tables.length, ms, fileRepairs, lost, repair };
     reader = new StoreReader(files, inspected, settings);
-    writer = new LevelWriter(directory, reader, settings);
+    writer = new LevelWriter(files.directory, reader, settings);
     await writer.catchUp();
     reader.start();
     const store = new LevelStore(writer, reader, settings, checked);
-    await store.openValueLog(inspection.valueDamage);
+    await store.openValueLog(inspection);
+    // A background check may have found damage meanwhile.
+    if (mayRetry && reader.damage !== null) throw reader.damage;
+    mayRetry = false;
     return store;
   } catch (error) {
-    openDirectories.delete(directory);
     await writer?.close();
     await reader?.close(false);
+    if (mayRetry && asDamage(error) instanceof StoreDamage) return null;
     throw asDamage(error);
   }
 }
@@ -223,13 +241,14 @@ export class LevelStore implements Store {
   }
 
   /** Verifies and repairs the value log, and starts collecting garbage. Called only by `openLevelStore`. */
-  async openValueLog(knownDamage: StoreDamage | null): Promise<void> {
+  async openValueLog({ valueDamage: knownDamage, isQuick }: InspectionResult): Promise<void> {
     const reader = this.#reader;
     const { fileRepairs, lost } = this.checked;
     const repairsDamage = this.#options.repairsDamage === true;
     const repairs = await openValueLog(reader.values, this.#valueHost, {
       hasLostRows: lost.length > 0,
       knownDamage,
+      verifiedBytes: isQuick ? this.#options.startValueBytes : Number.POSITIVE_INFINITY,
       repairsDamage,
     });
     this.checked = { ...this.checked, fileRepairs: [...fileRepairs, ...repairs], lost: reader.tables.lost };

@@ -7,6 +7,7 @@
  * INVARIANT: each table listed in the CHECKED file is preserved by a hard link until CHECKED no longer lists
  * it.
  */
+
 import { crc32c } from '../../common/crc32c.ts';
 import { DiskError } from '../../disk/disk.ts';
 import {
@@ -28,9 +29,10 @@ import {
   type TableList,
   tableName,
 } from '../../disk/tables/index.ts';
-import type { RowRange } from './contract.ts';
+import { ignoreFullDisk, type RowRange } from './contract.ts';
 import type { InspectionResult } from './inspection.ts';
 import { Table, type TableCaches } from './table.ts';
+import { TableIndex } from './table-indexes.ts';
 import { openTableSet, TableSet } from './table-set.ts';
 
 /**
@@ -203,7 +205,7 @@ export class LiveTables {
     const { file, entry } = table;
     if (this.#files.stat(file.name)?.ino !== file.stat().ino && this.#isListed(entry))
       throw new StoreDamage(file.name, 'it was removed or replaced');
-    await table.check();
+    await table.check(true);
   }
 
   /**
@@ -260,10 +262,8 @@ export class LiveTables {
       for (const entry of added) files.push(this.#files.open(tableName(entry)));
       await this.#pin(added);
       await this.#checkEach([...added.entries()], async ([at, entry]) => {
-        tables.set(
-          entry.number,
-          new Table(files[at]!, entry, await checkTable(files[at]!, entry), this.#caches),
-        );
+        const index = new TableIndex(this.#files, entry, await checkTable(files[at]!, entry));
+        tables.set(entry.number, new Table(files[at]!, entry, index, this.#caches));
       });
     } catch (error) {
       for (const file of files) file.close();
@@ -299,6 +299,7 @@ export class LiveTables {
       throw error;
     }
     this.set = next;
+    for (const { number } of removed) old.byNumber.get(number)!.isReplaced = true;
     old.refs.release();
     await this.#unpin(removed);
   }
@@ -317,8 +318,4 @@ export class LiveTables {
   #unpin(tables: readonly TableEntry[]): Promise<void> {
     return this.#files.remove(tables.map((table) => tableName(table, 'kept')));
   }
-}
-
-function ignoreFullDisk(error: unknown): void {
-  if (!(error instanceof DiskError && error.code === 'ENOSPC')) throw error;
 }

@@ -16,11 +16,21 @@ const THREAD_POOL_SIZE = Math.max(1, Number.parseInt(process.env.UV_THREADPOOL_S
 /** The default store options, sized for a node with two cores and a few GiB of data. */
 export const LEVEL_STORE_DEFAULTS = {
   /**
-   * The size of the cache for data blocks. The next option sizes the cache for index and filter blocks, which
+   * The size of the cache for data blocks. The next option sizes the cache for the tables' indexes, which
    * make up about 3% of a table.
    */
   cacheBytes: 64 * 1024 * 1024,
   indexCacheBytes: 256 * 1024 * 1024,
+  /**
+   * A start verifies about this many bytes of the newest tables, and of the newest files of the value log. The others are
+   * verified when they are read, and in the background.
+   */
+  startTableBytes: 256 * 1024 * 1024,
+  startValueBytes: 128 * 1024 * 1024,
+  /** The pause between two searches for indexes that should move to files. */
+  indexPauseMs: 1_000,
+  /** If the store crashes within this time of a start that followed a crash, the next start verifies all files. */
+  trialMs: 600_000,
   /** The interval between checks for new tables that LevelDB has written. */
   refreshMs: 100,
   /**
@@ -98,6 +108,8 @@ export interface LevelStoreOptions extends Numbers<typeof LEVEL_STORE_DEFAULTS> 
    * then handle the lost ranges in `checked.lost`.
    */
   readonly repairsDamage?: boolean;
+  /** If true, opening the store verifies all of its files. That is needed after damage, which it may have failed to record. */
+  readonly verifiesAll?: boolean;
   /**
    * Returns whether the large value of this row may go to the value log now. Without it, none does. Older builds cannot
    * read the value log, so it must first make them refuse the directory.

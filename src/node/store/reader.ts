@@ -11,13 +11,14 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { hashOfKey } from '../../common/bytes.ts';
 import { DiskError } from '../../disk/disk.ts';
 import { CIPHER_HEADER_BYTES } from '../../disk/encryption/index.ts';
-import { StoreDamage, type StoreFiles } from '../../disk/tables/index.ts';
+import { StoreDamage, type StoreFiles, type TableList } from '../../disk/tables/index.ts';
 import { BlockCache, BlockLoader } from './block-cache.ts';
 import type { Page, PageRange, RowRange } from './contract.ts';
 import { DeletedRows } from './deleted-rows.ts';
 import type { InspectionResult } from './inspection.ts';
 import { LiveTables } from './live-tables.ts';
 import type { LevelStoreOptions } from './options.ts';
+import { endTrial } from './quick-starts.ts';
 import { closedError } from './range-removal.ts';
 import { RecentRows } from './recent-rows.ts';
 import { readPage } from './sorted-runs.ts';
@@ -45,16 +46,21 @@ export class StoreReader {
   readonly values: ValueLog;
   readonly views: OpenViews;
   readonly deleted = new DeletedRows();
+  readonly #files: StoreFiles;
   readonly #options: LevelStoreOptions;
   readonly #closed = new AbortController();
-  #damage: StoreDamage | null = null;
+  /** The first damage that was found. Only `fail` sets it. */
+  damage: StoreDamage | null = null;
   /**
    * The write sequence number and the MANIFEST length at the last check for new tables, as one string. If
    * they are unchanged at the next check, the store is idle.
    */
   #lastRefreshState = '';
+  /** The list of tables whose indexes were last moved to files as far as needed. */
+  #indexedList: TableList | null = null;
 
   constructor(files: StoreFiles, inspected: InspectionResult, options: LevelStoreOptions) {
+    this.#files = files;
     this.#options = options;
     this.recent = new RecentRows(inspected.list.sequence);
     const loader = new BlockLoader(options.threadReadsMax);
@@ -80,6 +86,14 @@ export class StoreReader {
     void this.repeat(
       () => this.#options.checkIntervalMs,
       () => this.#checkAll(),
+    );
+    void this.repeat(
+      () => this.#options.indexPauseMs,
+      () => this.withTables((set) => this.#storeIndexes(set)),
+    );
+    void this.repeat(
+      () => this.#options.trialMs,
+      () => endTrial(this.#files),
     );
   }
 
@@ -190,7 +204,7 @@ export class StoreReader {
    */
   async refresh(): Promise<void> {
     if (this.#closed.signal.aborted) throw closedError();
-    if (this.#damage !== null) throw this.#damage;
+    if (this.damage !== null) throw this.damage;
     await this.tables.refresh().catch((error: unknown) => {
       // The disk is full, and open views may be keeping obsolete tables on disk. Close the views that exceed
       // their disk space limit, to free space.
@@ -211,11 +225,11 @@ export class StoreReader {
    * `onDamage` callback before it is thrown.
    */
   fail(error: unknown): never {
-    if (error instanceof StoreDamage && this.#damage === null && !this.#closed.signal.aborted) {
-      this.#damage = error;
+    if (error instanceof StoreDamage && this.damage === null && !this.#closed.signal.aborted) {
+      this.damage = error;
       // Ignore a failure to record the damage, for example on a full disk. The next opening of the store
       // still finds the damaged table, because a hard link preserves it even if LevelDB deletes it.
-      if (/\.(ldb|values)$/.test(error.file)) this.tables.recordDamage(error).catch(() => {});
+      if (/\.(ldb|index|values)$/.test(error.file)) this.tables.recordDamage(error).catch(() => {});
       this.#options.onDamage?.(error);
     }
     throw error;
@@ -225,11 +239,12 @@ export class StoreReader {
    * Closes all views and tables. Call it after LevelDB is closed. `isCaughtUp` says that every table that
    * LevelDB wrote before it closed has been verified.
    */
-  close(isCaughtUp: boolean): Promise<void> {
+  async close(isCaughtUp: boolean): Promise<void> {
     this.#closed.abort();
     this.views.closeAll();
     this.values.set.refs.release();
-    return this.tables.close(isCaughtUp);
+    await this.tables.close(isCaughtUp);
+    if (isCaughtUp) await endTrial(this.#files);
   }
 
   /** Runs a read of the tables, which stay open until it ends, and reports the damage that it finds. */
@@ -249,7 +264,7 @@ export class StoreReader {
    */
   async #pause(ms: number): Promise<boolean> {
     const isOpen = await delay(ms, true, { ref: false, signal: this.#closed.signal }).catch(() => false);
-    return isOpen && this.#damage === null;
+    return isOpen && this.damage === null;
   }
 
   /**
@@ -275,6 +290,19 @@ export class StoreReader {
         if (!(error instanceof DiskError)) throw error;
       });
     }
+  }
+
+  /** Moves indexes to files, except those of the newest tables, which LevelDB will soon replace. */
+  async #storeIndexes(set: TableSet): Promise<void> {
+    if (this.#indexedList === set.list) return;
+    let bytes = 0;
+    for (const table of set.byNumber.values()) {
+      if (table.index.isInMemory) bytes += table.entry.bytes;
+      if (bytes <= this.#options.startTableBytes || !table.index.isInMemory) continue;
+      if (this.tables.wasSpaceShort || this.#closed.signal.aborted) return;
+      if (!table.isReplaced) await table.index.store();
+    }
+    this.#indexedList = set.list;
   }
 
   async #checkAll(): Promise<void> {

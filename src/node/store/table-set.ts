@@ -141,10 +141,10 @@ export class TableSet {
 /** Opens the tables that the startup inspection has verified. The caller must release the returned set. */
 export function openTableSet(
   files: StoreFiles,
-  { list, layouts }: InspectionResult,
+  { list, indexes }: InspectionResult,
   caches: TableCaches,
 ): TableSet {
   const open = (entry: TableEntry): Table =>
-    new Table(files.open(tableName(entry)), entry, layouts.get(entry.number)!, caches);
+    new Table(files.open(tableName(entry)), entry, indexes.get(entry.number)!, caches);
   return new TableSet(list, new Map(list.tables.map((entry) => [entry.number, open(entry)])));
 }

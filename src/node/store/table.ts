@@ -2,20 +2,21 @@
  * Reads single rows and key ranges from a LevelDB table file that has been verified. A read fails with
  * StoreDamage if the file has been damaged since.
  * INVARIANT: both the presence and the absence of a row are determined only from blocks that passed their
- * checksum: index, filter and data blocks.
+ * checksum: those of the table's index, and data blocks.
  */
 import {
   BlockReader,
+  blockAt,
   type CheckedBlock,
   checkTable,
   compareTagged,
-  mayContain,
+  findBlock,
   type OpenFile,
   type TableEntry,
-  type TableLayout,
 } from '../../disk/tables/index.ts';
 import type { BlockCache, BlockLoader, CachedBlock } from './block-cache.ts';
 import { DELETED, type SortedRunRange, Versions } from './sorted-runs.ts';
+import type { TableIndex } from './table-indexes.ts';
 
 /** The initial size of the buffer for the keys of one block. */
 const KEYS_BYTES = 1024;
@@ -24,10 +25,7 @@ const KEYS_BYTES = 1024;
 export interface TableCaches {
   readonly loader: BlockLoader;
   readonly rows: BlockCache;
-  /**
-   * The cache for index and filter blocks. It is separate because reading one of them takes as long as
-   * reading a hundred data blocks.
-   */
+  /** The cache for the pieces of index files. It is separate because each of them serves thousands of keys. */
   readonly indexes: BlockCache;
 }
 
@@ -51,20 +49,23 @@ export class Table {
    * The table's metadata. `level` is the level that the table had when it was opened, and may be outdated.
    */
   readonly entry: Required<TableEntry>;
-  readonly #layout: TableLayout;
+  readonly index: TableIndex;
+  /** True once the store has replaced the table, so that its index file goes with the last reference. */
+  isReplaced = false;
   readonly #caches: TableCaches;
+  /** The cached blocks by their offsets, which are negated for those of the index file. */
   readonly #cached = new Map<number, CachedBlock>();
   /**
-   * The blocks that a worker thread is reading, by offset. Without this, each of many concurrent gets would read,
-   * verify and decompress the same large index block, and the delay would let even more gets pile up.
+   * The blocks that a worker thread is reading, with the same keys. Without this, each of many concurrent gets would read
+   * the same piece of the index, and the delay would let even more gets pile up.
    */
   readonly #loading = new Map<number, Promise<Buffer>>();
   #refCount = 0;
 
-  constructor(file: OpenFile, entry: TableEntry, layout: TableLayout, caches: TableCaches) {
+  constructor(file: OpenFile, entry: TableEntry, index: TableIndex, caches: TableCaches) {
     this.file = file;
-    this.entry = { ...entry, digest: layout.digest };
-    this.#layout = layout;
+    this.entry = { ...entry, digest: index.digest };
+    this.index = index;
     this.#caches = caches;
   }
 
@@ -78,24 +79,28 @@ export class Table {
     this.#caches.rows.evictTable(this.#cached);
     this.#caches.indexes.evictTable(this.#cached);
     this.file.close();
+    if (this.isReplaced) this.index.remove();
   }
 
-  /** Reads the whole file again and verifies its checksums. */
-  async check(): Promise<void> {
+  /** Reads the whole file again and verifies its checksums. With `withIndex`, also verifies the index file. */
+  async check(withIndex = false): Promise<void> {
     this.retain();
-    await checkTable(this.file, this.entry).finally(() => this.release());
+    try {
+      const layout = await checkTable(this.file, this.entry);
+      if (withIndex) await this.index.check(layout);
+    } finally {
+      this.release();
+    }
   }
 
-  /** Finds the newest version of a row in this table. `hash` is the hash of `key`. */
+  /** Finds the newest version of a row in this table, whose bounds must include `key`. `hash` is the hash of `key`. */
   find(key: Uint8Array, hash: number, blocking: boolean): LookupResult | Promise<LookupResult> {
-    const { index, filter } = this.#layout;
-    const { rows, indexes } = this.#caches;
-    return andThen(this.#loadBlock(index, indexes, blocking), (contents) => {
-      const reader = new BlockReader(contents);
-      const block = this.#blockAt(reader, reader.findRestart(key));
-      return andThen(filter && this.#loadBlock(filter, indexes, blocking), (filters) => {
-        if (filters !== null && !mayContain(filters, block.offset, hash)) return undefined;
-        return andThen(this.#loadBlock(block, rows, blocking), (bytes) => {
+    return andThen(this.#loadRoot(blocking), (contents) => {
+      const root = new BlockReader(contents);
+      return andThen(this.#loadPiece(blockAt(root, root.findRestart(key)), blocking), (piece) => {
+        const block = findBlock(piece, key, hash);
+        if (block === null) return undefined;
+        return andThen(this.#loadBlock(block, this.#caches.rows, blocking), (bytes) => {
           const entries = new BlockReader(bytes);
           const value = entries.seek(key) && entries.compare(key) === 0 ? entries.value() : undefined;
           return value && Buffer.from(value);
@@ -109,29 +114,34 @@ export class Table {
    * so a scan does not evict other data.
    */
   async *sortedRun(range: SortedRunRange): AsyncGenerator<Versions> {
-    const index = await this.#loadIndex();
-    const first = index.findRestart(range.from);
-    const last = Math.min(index.findRestart(range.to), index.restarts - 1);
-    for (let step = 0; step <= last - first; step++) {
-      const block = this.#blockAt(index, range.reverse ? last - step : first + step);
-      const isInner = step > 0 && step < last - first;
-      yield andThen(this.#loadBlock(block, null, false), (contents) => versionsIn(contents, range, isInner));
+    const root = new BlockReader(await this.#loadRoot(false));
+    for (const outer of entriesIn(root, range)) {
+      const piece = new BlockReader(await this.#loadPiece(blockAt(root, outer.at), false));
+      for (const { at, isInner } of entriesIn(piece, range))
+        yield andThen(this.#loadBlock(blockAt(piece, at), null, false), (contents) =>
+          versionsIn(contents, range, isInner),
+        );
     }
   }
 
   /** Returns one random row version from each of up to `count` evenly spread blocks. A deletion has the value null. */
   async sample(count: number): Promise<{ key: Buffer; value: Buffer | null }[]> {
-    const index = await this.#loadIndex();
-    const stride = Math.max(1, index.restarts / count);
+    const root = new BlockReader(await this.#loadRoot(false));
+    const pieces: BlockReader[] = [];
+    for (let at = 0; at < root.restarts; at++)
+      pieces.push(new BlockReader(await this.#loadPiece(blockAt(root, at), false)));
+    const stride = Math.max(1, pieces.reduce((sum, { restarts }) => sum + restarts, 0) / count);
     const samples = [];
-    for (let at = Math.random() * stride; at < index.restarts; at += stride) {
-      const entries = new BlockReader(
-        await this.#loadBlock(this.#blockAt(index, Math.floor(at)), null, false),
-      );
-      let chosen = null;
-      for (let seen = 1; entries.next(); seen++)
-        if (Math.random() * seen < 1) chosen = { key: entries.key(), value: entries.value() };
-      if (chosen !== null) samples.push(chosen);
+    let at = Math.random() * stride;
+    for (const piece of pieces) {
+      for (; at < piece.restarts; at += stride) {
+        const entries = new BlockReader(await this.#loadBlock(blockAt(piece, Math.floor(at)), null, false));
+        let chosen = null;
+        for (let seen = 1; entries.next(); seen++)
+          if (Math.random() * seen < 1) chosen = { key: entries.key(), value: entries.value() };
+        if (chosen !== null) samples.push(chosen);
+      }
+      at -= piece.restarts;
     }
     return samples;
   }
@@ -140,39 +150,56 @@ export class Table {
   async bytesBefore(key: Uint8Array): Promise<number> {
     if (compareTagged(this.entry.smallest, key) >= 0) return 0;
     if (compareTagged(this.entry.largest, key) < 0) return this.entry.bytes;
-    const index = await this.#loadIndex();
-    return index.handleAt(index.findRestart(key)).offset;
+    const root = new BlockReader(await this.#loadRoot(false));
+    const piece = new BlockReader(await this.#loadPiece(blockAt(root, root.findRestart(key)), false));
+    return blockAt(piece, piece.findRestart(key)).offset;
   }
 
-  async #loadIndex(): Promise<BlockReader> {
-    return new BlockReader(await this.#loadBlock(this.#layout.index, this.#caches.indexes, false));
+  #loadRoot(blocking: boolean): Buffer | Promise<Buffer> {
+    const root = this.index.root(this.#caches.loader, blocking);
+    return root instanceof Promise
+      ? root.then((block) => this.#loadPiece(block, false))
+      : this.#loadPiece(root, blocking);
   }
 
-  #blockAt(index: BlockReader, at: number): CheckedBlock {
-    const { offset, bytes } = index.handleAt(at);
-    return { offset, bytes, checksum: this.#layout.checksums[at]! };
+  #loadPiece(piece: CheckedBlock, blocking: boolean): Buffer | Promise<Buffer> {
+    return this.index.inMemory(piece) ?? this.#loadBlock(piece, this.#caches.indexes, blocking);
   }
 
+  /** Loads a data block, or with the cache of indexes a block of the index file. */
   #loadBlock(block: CheckedBlock, cache: BlockCache | null, blocking: boolean): Buffer | Promise<Buffer> {
-    const cached = this.#cached.get(block.offset);
+    const { loader, indexes } = this.#caches;
+    const place = cache === indexes ? -block.offset : block.offset;
+    const cached = this.#cached.get(place);
     if (cached !== undefined) {
       cached.used = true;
       return cached.contents;
     }
-    const { offset } = block;
-    const loading = blocking ? undefined : this.#loading.get(offset);
+    const loading = blocking ? undefined : this.#loading.get(place);
     if (loading !== undefined) return loading;
-    const isTransient = cache?.admitsNext() === false;
-    const loaded = this.#caches.loader.load(this.file, block, blocking, isTransient);
+    // A scan keeps its pieces of the index during other loads, so they are never transient.
+    const isTransient = cache !== indexes && cache?.admitsNext() === false;
+    const loaded =
+      cache === indexes
+        ? this.index.withFile((file) => loader.load(file, block, blocking, false))
+        : loader.load(this.file, block, blocking, isTransient);
     const result =
       cache === null || isTransient
         ? loaded
-        : andThen(loaded, (contents) => cache.add(this.#cached, offset, contents));
+        : andThen(loaded, (contents) => cache.add(this.#cached, place, contents));
     if (!(result instanceof Promise)) return result;
-    const shared = result.finally(() => this.#loading.delete(offset));
-    this.#loading.set(offset, shared);
+    const shared = result.finally(() => this.#loading.delete(place));
+    this.#loading.set(place, shared);
     return shared;
   }
+}
+
+/** Yields the entries of a root or a piece that a range touches, in its order. `isInner` marks those that it surely covers. */
+function* entriesIn(index: BlockReader, range: SortedRunRange): Generator<{ at: number; isInner: boolean }> {
+  const first = index.findRestart(range.from);
+  const last = Math.min(index.findRestart(range.to), index.restarts - 1);
+  for (let step = 0; step <= last - first; step++)
+    yield { at: range.reverse ? last - step : first + step, isInner: step > 0 && step < last - first };
 }
 
 /**

@@ -9,6 +9,7 @@
  * replaces every older version that it meets on its way down, and it cannot pass one. docs/internals/store.md has more.
  * INVARIANT: the repair only adds tables, and takes effect when CURRENT is replaced. After a crash it runs again.
  */
+
 import { keyAfter, NO_BYTES } from '../../common/bytes.ts';
 import {
   emptyList,
@@ -20,7 +21,6 @@ import {
   type StoreFiles,
   TAG_BYTES,
   type TableEntry,
-  type TableLayout,
   tableName,
   taggedKey,
 } from '../../disk/tables/index.ts';
@@ -28,6 +28,7 @@ import { BlockCache, BlockLoader } from './block-cache.ts';
 import type { InspectionResult } from './inspection.ts';
 import type { LevelStoreOptions } from './options.ts';
 import { type Version, visitKeys } from './sorted-runs.ts';
+import { TableIndex } from './table-indexes.ts';
 import { openTableSet, type TableSet } from './table-set.ts';
 
 /**
@@ -56,7 +57,7 @@ type RepairOptions = Pick<LevelStoreOptions, 'onVersionCheck' | 'tableBytesMax' 
 class VersionRepairer {
   readonly counts = { keys: 0, staleKeys: 0, splitKeys: 0 };
   readonly added: TableEntry[] = [];
-  readonly layouts: Map<number, TableLayout>;
+  readonly indexes: Map<number, TableIndex>;
   /** The last sequence number and the last file number that are in use. */
   sequence: number;
   fileNumber: number;
@@ -74,11 +75,11 @@ class VersionRepairer {
   #rows: [Buffer, Buffer][] = [];
   #rowBytes = 0;
 
-  constructor(files: StoreFiles, tables: TableSet, { list, layouts }: InspectionResult) {
+  constructor(files: StoreFiles, tables: TableSet, { list, indexes }: InspectionResult) {
     this.#files = files;
     this.#tables = tables;
     this.#split = tables.splitKeys().sort((a, b) => Buffer.compare(b.key, a.key));
-    this.layouts = new Map(layouts);
+    this.indexes = new Map(indexes);
     this.sequence = list.sequence;
     this.fileNumber = highestFileNumber(files.list(), list);
   }
@@ -135,7 +136,10 @@ class VersionRepairer {
     const bounds = { smallest: rows[0]![0], largest: rows.at(-1)![0] };
     const entry = { number: ++this.fileNumber, level: 0, bytes: bytes.length, ...bounds };
     await this.#files.replace(tableName(entry), bytes);
-    this.layouts.set(entry.number, await openAndCheckTable(this.#files, entry));
+    this.indexes.set(
+      entry.number,
+      new TableIndex(this.#files, entry, await openAndCheckTable(this.#files, entry)),
+    );
     this.added.push(entry);
   }
 }
@@ -179,7 +183,7 @@ export async function repairVersionOrder(
     await installManifest(files, list);
   }
   return {
-    inspected: { ...inspection, list, layouts: repairer.layouts, isOrdered: true },
+    inspected: { ...inspection, list, indexes: repairer.indexes, isOrdered: true },
     repair: { ...repairer.counts, ms: performance.now() - start },
   };
 }

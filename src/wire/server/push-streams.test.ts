@@ -124,6 +124,7 @@ function report(partition: number): ReplicaReport {
     paused: false,
     levelTarget: '',
     levelLearners: ['x'],
+    laggingVoters: ['y'],
     lacksArchiveLog: true,
     split: { modulus: 48, epoch: 3, voters: [{ id: 'c', node: 'n1' }], isPurged: true },
     durableEpoch: 5,

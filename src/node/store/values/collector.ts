@@ -31,7 +31,7 @@ const SPACE_ON_REQUEST = { start: 1 + PURGE_GARBAGE_SHARE, end: 1 + PURGE_GARBAG
  * `behind` by up to `span`, so that writes settle at the rate that collection achieves.
  */
 const PAUSE_MS_PER_MIB = { min: 10, max: 100, span: 0.06 };
-/** The number of files whose samples one step checks after startup. */
+/** The number of files whose samples one step checks after startup, or stores. */
 const PROBED_FILES_PER_STEP = 32;
 /** Lookups of keys are mostly synchronous, and this many hold up the event loop for a millisecond or two. */
 const LOOKUPS_PER_TURN = 256;
@@ -166,6 +166,7 @@ export class Collector {
     let hasDeleted = false;
     try {
       await this.#probe();
+      await this.#storeSamples();
       await this.#shortenPointers();
       const collected = await (this.#options.inlinesValues ? this.#collectOldest() : this.#collectEmptiest());
       if (collected.length > 0) await this.#delete(collected);
@@ -182,6 +183,22 @@ export class Collector {
       this.#isCollecting = hasDeleted;
       if (!hasDeleted) this.#values.release();
     }
+  }
+
+  /** Writes the samples of files into their rows, once they are no longer among those that a start verifies. */
+  async #storeSamples(): Promise<void> {
+    const due: ValueFile[] = [];
+    let newerBytes = 0;
+    for (const file of this.#log.set.files.reverse()) {
+      const isOld = newerBytes >= this.#options.startValueBytes && !this.#log.isNewest(file);
+      if (isOld && !file.samples.isStored && due.push(file) === PROBED_FILES_PER_STEP) break;
+      newerBytes += file.bytes;
+    }
+    if (due.length === 0 || !this.#mayGrowBy(0)) return;
+    await this.#host.rewrite(async () =>
+      due.map(({ number, bytes, samples }) => fileRow(number, bytes, samples.live)),
+    );
+    for (const { samples } of due) samples.isStored = true;
   }
 
   async #shortenPointers(): Promise<void> {

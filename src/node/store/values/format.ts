@@ -4,6 +4,8 @@
  *   record   u32 key length | u32 stored length | u32 CRC-32C of the rest | key | value, raw or Snappy
  *   pointer  12 fixed bytes | u32 file | u32 offset of the record | u32 stored length | u32 CRC-32C
  *            | only if the record is compressed: u32 length of the value | only for a renewed value: its head
+ *   file row u32 length of the file | only for an older file: u8 1 | its samples
+ *   sample   u32 offset of a record | u32 bytes that it stands for | u32 key length | key
  *
  * A pointer's length tells which of the optional fields it has. One that has any is a *long pointer*.
  * An encrypted store encrypts the record's value and the head, and every pointer has the length of the value.
@@ -190,14 +192,52 @@ export function parseValueFileName(name: string): number | null {
   return /^(\d{6}|[1-9]\d{6,})\.values$/.test(name) ? Number.parseInt(name, 10) : null;
 }
 
+/** A record that stands for `bytes` of its file (samples.ts). */
+export interface StoredSample {
+  /** As latin1. */
+  readonly key: string;
+  readonly offset: number;
+  readonly bytes: number;
+}
+
+const SAMPLES_VERSION = 1;
+const SAMPLE_HEADER_BYTES = 12;
+
+function encodeSample({ key, offset, bytes }: StoredSample): Buffer {
+  const encoded = Buffer.alloc(SAMPLE_HEADER_BYTES + key.length);
+  encoded.writeUInt32LE(offset, 0);
+  encoded.writeUInt32LE(Math.ceil(bytes), 4);
+  encoded.writeUInt32LE(key.length, 8);
+  encoded.write(key, SAMPLE_HEADER_BYTES, 'latin1');
+  return encoded;
+}
+
+/** Returns the samples in the value of a file's row, or null if it has none. Earlier builds neither write nor read them. */
+export function decodeSamples(row: Uint8Array): StoredSample[] | null {
+  const value = asBuffer(row);
+  if (value[4] !== SAMPLES_VERSION) return null;
+  const samples: StoredSample[] = [];
+  for (let at = 5; at < value.length; ) {
+    const end = at + SAMPLE_HEADER_BYTES + value.readUInt32LE(at + 8);
+    const key = value.toString('latin1', at + SAMPLE_HEADER_BYTES, end);
+    samples.push({ key, offset: value.readUInt32LE(at), bytes: value.readUInt32LE(at + 4) });
+    at = end;
+  }
+  return samples;
+}
+
 /** Returns the write that lists a file with its length, or that removes it from the list if `bytes` is null. */
-export function fileRow(number: number, bytes: number | null): StoreWrite {
+export function fileRow(number: number, bytes: number | null, samples?: Iterable<StoredSample>): StoreWrite {
   const key = Buffer.concat([FILE_ROW_PREFIX, Buffer.alloc(4)]);
   key.writeUInt32BE(number, FILE_ROW_PREFIX.length);
   if (bytes === null) return { key, value: null };
   const value = Buffer.alloc(4);
   value.writeUInt32LE(bytes);
-  return { key, value };
+  if (samples === undefined) return { key, value };
+  return {
+    key,
+    value: Buffer.concat([value, Buffer.of(SAMPLES_VERSION), ...Array.from(samples, encodeSample)]),
+  };
 }
 
 /** Reverses `fileRow`. */

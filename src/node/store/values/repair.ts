@@ -2,7 +2,7 @@
  * Opens and verifies the value log of a store, and repairs it after damage.
  * INVARIANT: a key whose value cannot be read is durably recorded as lost before it is deleted, so a crash during the
  * repair cannot make it look absent.
- * INVARIANT: afterwards, every pointer leads to an intact record within the listed length of an intact file.
+ * INVARIANT: afterwards, every pointer leads to a record within the listed length of a file that has passed its check.
  */
 
 import { pushAll } from '../../../common/arrays.ts';
@@ -12,6 +12,7 @@ import type { FileRepair, RowRange, StoreRow, StoreWrite } from '../contract.ts'
 import {
   decodeFileRow,
   decodePointer,
+  decodeSamples,
   FILE_ROWS,
   fileRow,
   parseValueFileName,
@@ -83,12 +84,21 @@ class Repair {
   }
 
   /** Opens and verifies the files, and resolves with the damage, which includes the known one. */
-  async open({ knownDamage: known, hasLostRows }: OpenOptions): Promise<StoreDamage[]> {
+  async open({ knownDamage: known, hasLostRows, verifiedBytes }: OpenOptions): Promise<StoreDamage[]> {
     const opened: ValueFile[] = [];
+    const rowValues = new Map<number, Uint8Array>();
+    /** The bytes of the files after the one that is being opened. */
+    let newerBytes = 0;
     const read = async (number: number, bytes: number): Promise<void> => {
       const file = this.#log.open(number);
       opened.push(file);
-      await this.#verifyUpTo(file, bytes);
+      const mayTrust = !hasLostRows && newerBytes >= verifiedBytes && file.handle.stat().size >= bytes;
+      const samples = mayTrust ? decodeSamples(rowValues.get(number) ?? NO_BYTES) : null;
+      if (samples === null) await this.#verifyUpTo(file, bytes);
+      else {
+        file.bytes = bytes;
+        this.#log.samples.restore(file.samples, samples);
+      }
       if (hasLostRows) {
         // One block can hold the rows of all files. Listing them again saves copying all their values.
         await file.handle.sync();
@@ -97,11 +107,17 @@ class Repair {
       if (file.bytes > 0) this.#intact.set(number, file);
     };
     const lengths = new Map(this.#log.listDirectory().map((number) => [number, 0]));
-    for await (const rows of storedPages(this.#host, FILE_ROWS))
-      for (const { number, bytes } of rows.map(({ key, value }) => decodeFileRow(key, value)))
+    for await (const rows of storedPages(this.#host, FILE_ROWS)) {
+      for (const { key, value } of rows) {
+        const { number, bytes } = decodeFileRow(key, value);
         lengths.set(number, bytes);
+        rowValues.set(number, value);
+        newerBytes += bytes;
+      }
+    }
     try {
       for (const [number, bytes] of [...lengths].sort(([a], [b]) => a - b)) {
+        newerBytes -= bytes;
         const damage = await catchDamage(read(number, bytes));
         if (!this.#intact.has(number)) this.#suspect.set(number, damage ?? null);
       }
@@ -169,7 +185,9 @@ class Repair {
       if (writes.length > 0) await this.#host.rewrite(async () => writes);
     }
     await this.#host.rewrite(async () => [
-      ...Array.from(this.#intact, ([number, { bytes }]) => fileRow(number, bytes)),
+      ...Array.from(this.#intact, ([number, { bytes, samples }]) =>
+        fileRow(number, bytes, samples.isStored ? samples.live : undefined),
+      ),
       ...Array.from(this.#suspect.keys(), (number) => fileRow(number, null)),
     ]);
     await this.#host.sync();
@@ -186,6 +204,8 @@ interface OpenOptions {
   readonly hasLostRows: boolean;
   /** The damage that was found in the value log when the store was last open. */
   readonly knownDamage: StoreDamage | null;
+  /** The bytes of the newest files that are verified in any case. Older files are trusted if their rows have samples. */
+  readonly verifiedBytes: number;
   /** If false, damage rejects with StoreDamage. */
   readonly repairsDamage: boolean;
 }

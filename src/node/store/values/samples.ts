@@ -3,7 +3,8 @@
  * sample when its key is written again. That costs a write one hash lookup, where an exact count would cost it a read.
  * The estimates only steer garbage collection, which checks every pointer itself.
  */
-import { hashBetween } from '../../../common/bytes.ts';
+import { fromLatin1, hashBetween } from '../../../common/bytes.ts';
+import type { StoredSample } from './format.ts';
 
 /** The number of samples of a full file. Their estimate of its live share is typically off by 5 percentage points. */
 const SAMPLES_PER_FILE = 64;
@@ -11,13 +12,9 @@ const SAMPLES_PER_FILE = 64;
 /** The live bytes are summed by this many first bytes of their keys. In a node, those name the replica and the kind of row. */
 const PREFIX_BYTES = 9;
 
-/** A record that stands for `bytes` of its file. */
-export interface Sample {
-  /** As latin1. */
-  readonly key: string;
+/** A sample in memory. */
+export interface Sample extends StoredSample {
   readonly hash: number;
-  readonly offset: number;
-  readonly bytes: number;
   readonly owner: FileSamples;
 }
 
@@ -26,6 +23,8 @@ export class FileSamples {
   readonly live = new Set<Sample>();
   /** The bytes that they stand for. */
   liveBytes = 0;
+  /** True if the file's row has its samples, so that a start need not read the file. */
+  isStored = false;
   /** One byte is sampled at random from each stretch of this length. */
   readonly #strideBytes: number;
   #strides = 0;
@@ -91,7 +90,18 @@ export class SampleIndex {
     const bytes = owner.weighNext(end);
     if (bytes === 0) return;
     const key = source.toString('latin1', keyAt, keyEnd);
-    const sample = { key, hash: hashBetween(source, keyAt, keyEnd), offset, bytes, owner };
+    this.#add({ key, hash: hashBetween(source, keyAt, keyEnd), offset, bytes, owner });
+  }
+
+  /** Adds the samples from the row of a file. Some may have become garbage since. */
+  restore(owner: FileSamples, samples: readonly StoredSample[]): void {
+    owner.isStored = true;
+    for (const { key, offset, bytes } of samples)
+      this.#add({ key, hash: hashBetween(fromLatin1(key), 0, key.length), offset, bytes, owner });
+  }
+
+  #add(sample: Sample): void {
+    const { owner, bytes } = sample;
     owner.live.add(sample);
     owner.liveBytes += bytes;
     this.#count(sample, 1);

@@ -17,6 +17,7 @@ import { addEncrypted } from './encrypted-rows.ts';
 import {
   fileRow,
   hasHead,
+  isFileRow,
   parseValueFileName,
   pointedBytes,
   RECORD_HEADER_BYTES,
@@ -120,7 +121,7 @@ export class ValueLog {
     if (batch.isDeletion(row) || batch.isSuperseded(row)) return false;
     if (looksLikePointer(batch, row)) return true;
     const isLarge = batch.endAt(row) - batch.valueAt(row) >= this.#options.valueLogBytesMin;
-    return isLarge && this.#options.maySeparate?.(batch, row) === true;
+    return isLarge && !isFileRow(batch, row) && this.#options.maySeparate?.(batch, row) === true;
   }
 
   #takesAny(batch: RowBatch): boolean {

@@ -1,0 +1,101 @@
+/**
+ * Keeps the indexes of a store's tables (disk/tables/table-index.ts). A new table's index is in memory. Once the store has
+ * many tables, the indexes of the oldest move to files, which spares both the memory and their verification at a start.
+ * INVARIANT: an index file is complete and synced before it gets its name, and that name has the digest of its table.
+ * INVARIANT: an index file exists only for a table that has passed its verification.
+ */
+import {
+  type CheckedBlock,
+  decodeIndexHeader,
+  encodeIndex,
+  INDEX_HEADER_BYTES,
+  type OpenFile,
+  StoreDamage,
+  type StoreFiles,
+  type TableEntry,
+  type TableLayout,
+  TRAILER_BYTES,
+  tableName,
+} from '../../disk/tables/index.ts';
+import type { BlockLoader } from './block-cache.ts';
+
+/** Returns whether a name is that of an index file, or of one that is being written. */
+export function isIndexFile(name: string): boolean {
+  return /^\d+\.[\da-f]{8}\.index(\.tmp)?$/.test(name);
+}
+
+/** The index of one table. Methods that read its file fail with StoreDamage if that is damaged. */
+export class TableIndex {
+  /** A checksum of the checksums of the table's data blocks. */
+  readonly digest: number;
+  readonly fileName: string;
+  readonly #files: StoreFiles;
+  /** Null once the index is in its file. */
+  #bytes: Buffer | null = null;
+  #root: CheckedBlock | null = null;
+
+  /** Creates the index of a table that has just been verified, or with only a digest, one that is read from its file. */
+  constructor(files: StoreFiles, table: TableEntry, source: TableLayout | number) {
+    this.#files = files;
+    this.digest = typeof source === 'number' ? source : source.digest;
+    this.fileName = tableName(table).replace('ldb', `${this.digest.toString(16).padStart(8, '0')}.index`);
+    if (typeof source === 'number') return;
+    this.#bytes = encodeIndex(source);
+    this.#root = decodeIndexHeader(this.#bytes, this.digest, this.#bytes.length);
+  }
+
+  get isInMemory(): boolean {
+    return this.#bytes !== null;
+  }
+
+  /** Returns the contents of a piece or of the root if the index is in memory, and otherwise undefined. */
+  inMemory({ offset, bytes }: CheckedBlock): Buffer | undefined {
+    return this.#bytes?.subarray(offset, offset + bytes - TRAILER_BYTES);
+  }
+
+  /** Returns where the root lies. */
+  root(loader: BlockLoader, blocking: boolean): CheckedBlock | Promise<CheckedBlock> {
+    if (this.#root !== null) return this.#root;
+    return this.withFile((file) => {
+      const { size } = file.stat();
+      const decode = (header: Buffer): CheckedBlock => {
+        // A wrong checksum or place is found when the root is read.
+        this.#root = decodeIndexHeader(header, this.digest, size);
+        if (this.#root === null) throw new StoreDamage(file.name, 'its header is wrong');
+        return this.#root;
+      };
+      const header = loader.read(file, 0, INDEX_HEADER_BYTES, blocking);
+      return header instanceof Promise ? header.then(decode) : decode(header);
+    });
+  }
+
+  /** Opens the file for one read. Reads are rare beside the cache, and a descriptor for each table would be many. */
+  withFile<T>(read: (file: OpenFile) => T | Promise<T>): T | Promise<T> {
+    const file = this.#files.open(this.fileName);
+    let result: T | Promise<T> | undefined;
+    try {
+      result = read(file);
+      return result instanceof Promise ? result.finally(() => file.closeSync()) : result;
+    } finally {
+      if (!(result instanceof Promise)) file.closeSync();
+    }
+  }
+
+  /** Moves the index from memory to its file. Rejects with DiskError, and then keeps it in memory. */
+  async store(): Promise<void> {
+    if (this.#bytes === null) return;
+    await this.#files.add(this.fileName, this.#bytes);
+    this.#bytes = null;
+  }
+
+  /** Compares the file, if there is one, with what the table gives. */
+  async check(layout: TableLayout): Promise<void> {
+    if (this.#bytes === null && !encodeIndex(layout).equals(await this.#files.read(this.fileName)))
+      throw new StoreDamage(this.fileName, 'its content differs from what was written');
+  }
+
+  /** Deletes the file, if there is one. The next start deletes it if this fails. */
+  remove(): void {
+    if (this.#bytes === null) this.#files.remove([this.fileName]).catch(() => {});
+  }
+}
