@@ -114,8 +114,16 @@ describe('every flag for a size', () => {
   });
 
   it('takes decimal and binary units, in any case', () => {
-    expect(inconsistent(SIZES, [['2000000', '2000000B', '2000kB', '2MB', '2 mb', '0.002GB']])).toEqual([]);
-    expect(inconsistent(SIZES, [['1572864', '1536KiB', '1.5MiB', '1.5 mib']])).toEqual([]);
+    const decimal = [
+      ['2000000', '2000000B', '2000kB', '2MB', '2 mb', '0.002GB'],
+      ['2000000000', '2000MB', '2 gb'],
+    ];
+    const binary = [
+      ['1572864', '1536KiB', '1.5MiB', '1.5 mib'],
+      ['1610612736', '1536MiB', '1.5 gib'],
+    ];
+    expect(inconsistent(SIZES, decimal)).toEqual([]);
+    expect(inconsistent(SIZES, binary)).toEqual([]);
   });
 
   it('takes /s if it is a rate', () => {

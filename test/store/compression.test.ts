@@ -1,7 +1,6 @@
 /** Compression in the value log of a real store. */
 import { randomBytes } from 'node:crypto';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { expect, it, vi } from 'vitest';
 import { COMPRESSED_VALUE_BYTES_MAX } from '../../src/common/limits.ts';
 import { HEAD_BYTES, type LevelStoreOptions } from '../../src/node/store/index.ts';
@@ -99,14 +98,9 @@ it.each([
 });
 
 it('reads the golden sample', async () => {
-  const sample = readFileSync(new URL('../golden/compressed-values.json', import.meta.url), 'utf8');
-  const { files, rows } = JSON.parse(sample) as Record<'files' | 'rows', Record<string, string>>;
   const fixture = new ValueLogFixture();
-  mkdirSync(fixture.folder);
-  for (const [name, bytes] of Object.entries(files))
-    writeFileSync(join(fixture.folder, name), bytes, 'base64');
-  expect(fixture.diskBytes()).toBeLessThan(0.7 * Object.values(rows).join('').length);
-  const { store } = await fixture.open({ repairsDamage: false });
-  const read = (await store.page(ALL)).rows.map(({ key, value }) => [`${key}`, `${value}`]);
-  expect(Object.fromEntries(read)).toEqual(rows);
+  const golden = fixture.restoreGolden('compressed-values.json');
+  expect(fixture.diskBytes()).toBeLessThan(0.7 * Object.values(golden.rows).join('').length);
+  await fixture.open({ repairsDamage: false });
+  await golden.expectRows();
 });

@@ -79,6 +79,17 @@ describe('a store with many files', () => {
     );
   });
 
+  it('is read from the golden sample, without a verification of its older files', async () => {
+    const fixture = new ValueLogFixture();
+    const golden = fixture.restoreGolden('indexed-store.json');
+    const read = vi.spyOn(OpenFile.prototype, 'read');
+    await fixture.open({ ...QUICK, repairsDamage: false });
+    const names = read.mock.contexts.map((file) => (file as OpenFile).name);
+    expect(names.filter((name) => name.endsWith('.values'))).toEqual(['000002.values']);
+    expect(fixture.paths('.index')).toHaveLength(1);
+    await golden.expectRows();
+  });
+
   it('reads under 16 KiB for a get that finds nothing in the caches', async () => {
     const fixture = await (await filled()).open({ ...QUICK, cacheBytes: 0, indexCacheBytes: 0 });
     for (const index of [1_000, 7_000, 12_999])

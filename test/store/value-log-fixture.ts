@@ -91,6 +91,20 @@ export class ValueLogFixture {
     return this;
   }
 
+  /** Writes the files of a golden sample, and returns its rows and a function that expects the open store to have them. */
+  restoreGolden(name: string): { rows: Record<string, string>; expectRows: () => Promise<void> } {
+    const sample = fs.readFileSync(new URL(`../golden/${name}`, import.meta.url), 'utf8');
+    const { files, rows } = JSON.parse(sample) as Record<'files' | 'rows', Record<string, string>>;
+    fs.mkdirSync(this.folder);
+    for (const [file, bytes] of Object.entries(files))
+      fs.writeFileSync(join(this.folder, file), bytes, 'base64');
+    const expectRows = async (): Promise<void> => {
+      const read = (await this.store.page(ALL)).rows.map(({ key, value }) => [`${key}`, `${value}`]);
+      expect(Object.fromEntries(read)).toEqual(rows);
+    };
+    return { rows, expectRows };
+  }
+
   /** Closes the store. A damaged store reports an error then, which is ignored. */
   async close(): Promise<void> {
     const store = this.#store;
