@@ -90,6 +90,15 @@ describe('a store with many files', () => {
     await golden.expectRows();
   });
 
+  it('writes no index file into the disk reserve', async () => {
+    const fixture = await filled();
+    for (const path of fixture.paths('.index')) fs.rmSync(path);
+    const diskSpace = vi.fn(() => ({ freeBytes: 1e9 - 1, reserveBytes: 1e9 }));
+    await fixture.open({ ...QUICK, diskSpace, reclaimPauseMs: NEVER_MS });
+    await soon(() => expect(diskSpace.mock.calls.length).toBeGreaterThan(40));
+    expect([fixture.paths('.index'), await fixture.expectIntact()]).toEqual([[], []]);
+  });
+
   it('reads under 16 KiB for a get that finds nothing in the caches', async () => {
     const fixture = await (await filled()).open({ ...QUICK, cacheBytes: 0, indexCacheBytes: 0 });
     for (const index of [1_000, 7_000, 12_999])

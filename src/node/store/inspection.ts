@@ -33,7 +33,7 @@ import type { FileRepair, RowRange } from './contract.ts';
 import { ignoreFullDisk } from './contract.ts';
 import type { LevelStoreOptions } from './options.ts';
 import { beginTrial, endTrial, hasFailedTrial } from './quick-starts.ts';
-import { isIndexFile, TableIndex } from './table-indexes.ts';
+import { hasRoomForIndexes, isIndexFile, TableIndex } from './table-indexes.ts';
 import { PAGE_BYTES, repairTable } from './table-repair.ts';
 import { parseValueFileName } from './values/index.ts';
 
@@ -67,7 +67,7 @@ export interface InspectionResult {
 
 type InspectionOptions = Pick<
   LevelStoreOptions,
-  'repairsDamage' | 'manifestReadBytesMax' | 'verifiesAll' | 'startTableBytes'
+  'repairsDamage' | 'manifestReadBytesMax' | 'verifiesAll' | 'startTableBytes' | 'diskSpace'
 >;
 
 class Inspection {
@@ -79,7 +79,8 @@ class Inspection {
   /** The bytes of the verified tables whose indexes are in memory. */
   #tableBytesInMemory = 0;
   #isQuick = false;
-  #hasSkippedTables = false;
+  /** The tables that have not been verified. */
+  readonly #trusted: TableEntry[] = [];
   readonly #damaged = new Map<number, StoreDamage>();
   #valueDamage: StoreDamage | null = null;
 
@@ -109,7 +110,7 @@ class Inspection {
     const indexes = tables.map(({ number }) => this.#indexes.get(number)!);
     const used = new Set(indexes.filter(({ isInMemory }) => !isInMemory).map(({ fileName }) => fileName));
     const links = [...this.#names].filter((name) => name.endsWith('.kept'));
-    if (links.length > 0 && this.#hasSkippedTables) await beginTrial(this.#files).catch(ignoreFullDisk);
+    if (links.length > 0 && this.#trusted.length > 0) await beginTrial(this.#files).catch(ignoreFullDisk);
     else if (hasFailedTrial(this.#names)) await endTrial(this.#files);
     const unused = this.#files.list().filter((name) => isIndexFile(name) && !used.has(name));
     await this.#files.remove([...links, ...unused]);
@@ -200,13 +201,8 @@ class Inspection {
       if (manifestList !== null && listed.has(table.number))
         this.#recordRepair(new StoreDamage(name, 'it is missing'), 'restored from its hard link');
     }
-    const unverified = new Set(list.tables.filter((table) => !this.#trust(table)));
-    await this.#check([...unverified]);
-    if (this.#isQuick && this.#damaged.size + this.#repairs.length > 0) {
-      // Damage seldom comes alone, and a repair reads all rows.
-      this.#isQuick = this.#hasSkippedTables = false;
-      await this.#check(list.tables.filter((table) => !unverified.has(table)));
-    }
+    await this.#check(list.tables.filter((table) => !this.#trust(table)));
+    await this.#distrustIfDamaged();
     if (checkedList === null) return list;
     // Another MANIFEST may have the writes of another build. Without new writes, LevelDB has only been opened and has compacted.
     const isSameManifest = checkedList.manifest === list.manifest;
@@ -216,6 +212,7 @@ class Inspection {
     const hasInputs = compacted.every((table) => this.#names.has(tableName(table)));
     if (!hasInputs && (met === undefined || !isSameManifest)) return list;
     await this.#check(compacted);
+    await this.#distrustIfDamaged();
     if (met !== undefined && this.#damaged.size + this.#repairs.length === 0)
       this.#recordRepair(
         new StoreDamage(met.file, met.problem),
@@ -231,16 +228,23 @@ class Inspection {
     if (!this.#names.has(index.fileName) || this.#files.stat(tableName(table))?.size !== table.bytes)
       return false;
     this.#indexes.set(table.number, index);
-    this.#hasSkippedTables = true;
+    this.#trusted.push(table);
     return true;
+  }
+
+  /** Verifies the trusted tables too once any damage is found, because a repair may read all rows. */
+  async #distrustIfDamaged(): Promise<void> {
+    if (this.#damaged.size + this.#repairs.length === 0) return;
+    this.#isQuick = false;
+    await this.#check(this.#trusted.splice(0));
   }
 
   /** Keeps the index of a verified table, in a file if there are many. */
   async #addIndex(table: TableEntry, layout: TableLayout): Promise<void> {
     const index = new TableIndex(this.#files, table, layout);
     this.#indexes.set(table.number, index);
-    if (this.#tableBytesInMemory > this.#options.startTableBytes) await index.store().catch(ignoreFullDisk);
-    else this.#tableBytesInMemory += table.bytes;
+    if (this.#tableBytesInMemory <= this.#options.startTableBytes) this.#tableBytesInMemory += table.bytes;
+    else if (hasRoomForIndexes(this.#options)) await index.store().catch(ignoreFullDisk);
   }
 
   async #check(tables: readonly TableEntry[]): Promise<void> {

@@ -102,26 +102,31 @@ export async function openLevelStore(
   openDirectories.add(directory);
   try {
     const files = new StoreFiles(directory);
-    const store = await tryToOpen(files, settings);
-    return store ?? (await tryToOpen(files, { ...settings, verifiesAll: true }))!;
+    const store = await tryToOpen(files, settings, false);
+    return store ?? (await tryToOpen(files, { ...settings, verifiesAll: true }, true))!;
   } catch (error) {
     openDirectories.delete(directory);
     throw error;
   }
 }
 
-/** Opens a store. Resolves with null if it has met damage in files that it has not verified, which it can then repair. */
-async function tryToOpen(files: StoreFiles, options: LevelStoreOptions): Promise<LevelStore | null> {
+/** Opens a store. Unless this `isLast` attempt, it resolves with null if it meets damage after the inspection. */
+async function tryToOpen(
+  files: StoreFiles,
+  options: LevelStoreOptions,
+  isLast: boolean,
+): Promise<LevelStore | null> {
   let reader: StoreReader | undefined;
   let writer: LevelWriter | undefined;
-  let mayRetry = false;
-  const onDamage = (damage: StoreDamage): void => (mayRetry ? undefined : options.onDamage?.(damage));
+  let isInspected = false;
+  let isOpen = false;
+  const onDamage = (damage: StoreDamage): void => (isOpen ? options.onDamage?.(damage) : undefined);
   const settings = { ...options, onDamage };
   try {
     const start = performance.now();
     const inspection = await inspectStore(files, settings);
     const { list, fileRepairs, lost } = inspection;
-    mayRetry = inspection.isQuick;
+    isInspected = true;
     const ms = performance.now() - start;
     for (const name of listLogs(settings).values()) settings.disk.removeSync(`${settings.path}/${name}`);
     const { inspected, repair } = await repairVersionOrder(files, inspection, settings);
@@ -133,14 +138,17 @@ async function tryToOpen(files: StoreFiles, options: LevelStoreOptions): Promise
     const store = new LevelStore(writer, reader, settings, checked);
     await store.openValueLog(inspection);
     // A background check may have found damage meanwhile.
-    if (mayRetry && reader.damage !== null) throw reader.damage;
-    mayRetry = false;
+    if (reader.damage !== null) throw reader.damage;
+    isOpen = true;
     return store;
   } catch (error) {
     await writer?.close();
     await reader?.close(false);
-    if (mayRetry && asDamage(error) instanceof StoreDamage) return null;
-    throw asDamage(error);
+    const damage = asDamage(error);
+    if (!isInspected || !(damage instanceof StoreDamage)) throw damage;
+    if (!isLast) return null;
+    // StoreDamage would make the caller give the store up, although a later start may repair the file.
+    throw options.repairsDamage && damage.file !== '' ? new DiskError('EIO', damage.message, damage) : damage;
   }
 }
 

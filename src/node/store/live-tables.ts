@@ -96,7 +96,16 @@ export class LiveTables {
    * is opened.
    */
   pinAll(): Promise<void> {
-    return this.#pin(this.set.list.tables);
+    return this.#serialize(async () => {
+      const { list, byNumber } = this.set;
+      await this.#pin(list.tables);
+      if ([...byNumber.values()].every(({ index }) => index.isInMemory)) return;
+      // Some tables may not have been verified at this start. If LevelDB compacts one and the process crashes, the next
+      // start must be able to return to this list.
+      const manifest = this.#files.open(manifestName(list.manifest));
+      await manifest.sync().finally(() => manifest.close());
+      await this.#save(list, this.lost);
+    });
   }
 
   /** Starts following the new MANIFEST that LevelDB creates when it opens. Call it after LevelDB is open. */

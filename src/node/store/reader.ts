@@ -22,11 +22,14 @@ import { endTrial } from './quick-starts.ts';
 import { closedError } from './range-removal.ts';
 import { RecentRows } from './recent-rows.ts';
 import { readPage } from './sorted-runs.ts';
+import type { Table } from './table.ts';
+import { hasRoomForIndexes } from './table-indexes.ts';
 import type { TableSet } from './table-set.ts';
 import {
   decodePointer,
   decryptRows,
   resolveRows,
+  type ValueFile,
   type ValueFileSet,
   ValueLog,
   withoutFileRows,
@@ -58,6 +61,8 @@ export class StoreReader {
   #lastRefreshState = '';
   /** The list of tables whose indexes were last moved to files as far as needed. */
   #indexedList: TableList | null = null;
+  /** The latest write of an index file, which must end before the directory is opened again. */
+  #storingIndex = Promise.resolve();
 
   constructor(files: StoreFiles, inspected: InspectionResult, options: LevelStoreOptions) {
     this.#files = files;
@@ -243,6 +248,7 @@ export class StoreReader {
     this.#closed.abort();
     this.views.closeAll();
     this.values.set.refs.release();
+    await Promise.allSettled([this.#storingIndex]);
     await this.tables.close(isCaughtUp);
     if (isCaughtUp) await endTrial(this.#files);
   }
@@ -299,24 +305,34 @@ export class StoreReader {
     for (const table of set.byNumber.values()) {
       if (table.index.isInMemory) bytes += table.entry.bytes;
       if (bytes <= this.#options.startTableBytes || !table.index.isInMemory) continue;
-      if (this.tables.wasSpaceShort || this.#closed.signal.aborted) return;
-      if (!table.isReplaced) await table.index.store();
+      if (this.#closed.signal.aborted || !hasRoomForIndexes(this.#options)) return;
+      if (table.isReplaced) continue;
+      this.#storingIndex = table.index.store();
+      await this.#storingIndex;
     }
     this.#indexedList = set.list;
   }
 
   async #checkAll(): Promise<void> {
     await this.withTables(() => this.tables.checkLists());
-    for (const { number, bytes } of this.tables.set.list.tables) {
-      const table = this.tables.set.byNumber.get(number);
-      if (table === undefined) continue;
-      await this.withTables(() => this.tables.checkTable(table));
-      if (!(await this.#pause((1_000 * bytes) / this.#options.checkBytesPerSecond))) return;
+    const files = [...this.tables.set.byNumber.values(), ...this.values.set.files];
+    // A pass can outlast the process, so it must not always begin with the same files.
+    const first = Math.floor(Math.random() * files.length);
+    for (let at = 0; at < files.length; at++) {
+      const bytes = await this.#checkFile(files[(first + at) % files.length]!);
+      if (bytes > 0 && !(await this.#pause((1_000 * bytes) / this.#options.checkBytesPerSecond))) return;
     }
-    for (const file of this.values.set.files) {
-      if (!this.values.set.byNumber.has(file.number)) continue;
-      await this.#withValues(() => this.values.check(file));
-      if (!(await this.#pause((1_000 * file.bytes) / this.#options.checkBytesPerSecond))) return;
+  }
+
+  /** Verifies a file unless the store no longer uses it, and resolves with the bytes that it has read. */
+  async #checkFile(file: Table | ValueFile): Promise<number> {
+    if ('entry' in file) {
+      if (file.isReplaced) return 0;
+      await this.withTables(() => this.tables.checkTable(file));
+      return file.entry.bytes;
     }
+    if (!this.values.set.byNumber.has(file.number)) return 0;
+    await this.#withValues(() => this.values.check(file));
+    return file.bytes;
   }
 }

@@ -18,6 +18,13 @@ import {
   tableName,
 } from '../../disk/tables/index.ts';
 import type { BlockLoader } from './block-cache.ts';
+import type { LevelStoreOptions } from './options.ts';
+
+/** Returns whether index files may be written. They must not take the space that the WAL or a repair needs. */
+export function hasRoomForIndexes({ diskSpace }: Pick<LevelStoreOptions, 'diskSpace'>): boolean {
+  const space = diskSpace?.();
+  return space === undefined || space.freeBytes > space.reserveBytes;
+}
 
 /** Returns whether a name is that of an index file, or of one that is being written. */
 export function isIndexFile(name: string): boolean {
@@ -33,6 +40,8 @@ export class TableIndex {
   /** Null once the index is in its file. */
   #bytes: Buffer | null = null;
   #root: CheckedBlock | null = null;
+  /** The read of the header that is in progress. Concurrent gets share it, and so its file descriptor. */
+  #readingRoot: Promise<CheckedBlock> | null = null;
 
   /** Creates the index of a table that has just been verified, or with only a digest, one that is read from its file. */
   constructor(files: StoreFiles, table: TableEntry, source: TableLayout | number) {
@@ -56,7 +65,8 @@ export class TableIndex {
   /** Returns where the root lies. */
   root(loader: BlockLoader, blocking: boolean): CheckedBlock | Promise<CheckedBlock> {
     if (this.#root !== null) return this.#root;
-    return this.withFile((file) => {
+    if (this.#readingRoot !== null && !blocking) return this.#readingRoot;
+    const root = this.withFile((file) => {
       const { size } = file.stat();
       const decode = (header: Buffer): CheckedBlock => {
         // A wrong checksum or place is found when the root is read.
@@ -67,6 +77,11 @@ export class TableIndex {
       const header = loader.read(file, 0, INDEX_HEADER_BYTES, blocking);
       return header instanceof Promise ? header.then(decode) : decode(header);
     });
+    if (!(root instanceof Promise)) return root;
+    this.#readingRoot = root.finally(() => {
+      this.#readingRoot = null;
+    });
+    return this.#readingRoot;
   }
 
   /** Opens the file for one read. Reads are rare beside the cache, and a descriptor for each table would be many. */

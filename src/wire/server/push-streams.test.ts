@@ -125,6 +125,7 @@ function report(partition: number): ReplicaReport {
     levelTarget: '',
     levelLearners: ['x'],
     laggingVoters: ['y'],
+    sendsSnapshot: true,
     lacksArchiveLog: true,
     split: { modulus: 48, epoch: 3, voters: [{ id: 'c', node: 'n1' }], isPurged: true },
     durableEpoch: 5,

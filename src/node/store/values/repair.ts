@@ -185,9 +185,7 @@ class Repair {
       if (writes.length > 0) await this.#host.rewrite(async () => writes);
     }
     await this.#host.rewrite(async () => [
-      ...Array.from(this.#intact, ([number, { bytes, samples }]) =>
-        fileRow(number, bytes, samples.isStored ? samples.live : undefined),
-      ),
+      ...Array.from(this.#intact, ([number, { bytes }]) => fileRow(number, bytes)),
       ...Array.from(this.#suspect.keys(), (number) => fileRow(number, null)),
     ]);
     await this.#host.sync();
@@ -219,7 +217,9 @@ export async function openValueLog(
   const { hasLostRows, repairsDamage } = options;
   const repair = new Repair(log, host);
   const found = await repair.open(options);
-  if (found.length > 0 && !repairsDamage) throw found[0];
+  const hasTrusted = log.set.files.some(({ samples }) => samples.isStored);
+  // With trusted files, the caller opens the store again and verifies them too.
+  if (found.length > 0 && (!repairsDamage || hasTrusted)) throw found[0];
   const repairs: FileRepair[] = [];
   if (found.length > 0 || hasLostRows) {
     const { lost, damage } = await repair.findLost();
