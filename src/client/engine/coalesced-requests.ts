@@ -86,7 +86,7 @@ export class CoalescedRequests {
     const decision = decideSplit(coalesced, error);
     if (error.code === 'VERSION_MISMATCH') this.#coalescer.disableFor(coalesced, this.#clock.now());
     if (decision === 'split') {
-      const transientError = retryClass(error.code) === 'never' ? null : error;
+      const transientError = isFinal(error) ? null : error;
       for (const call of this.#end(coalesced)) this.#sendAlone(call, transientError);
     } else if (decision === 'probe') this.#probe(coalesced);
     return decision !== 'keep';
@@ -212,6 +212,11 @@ const REQUEST_WIDE_ERRORS: ReadonlySet<ErrorCode> = new Set([
   'READ_ONLY',
 ]);
 
+/** Returns whether a retry of the same request would fail too. The cause may be a single call, such as one on a lost key. */
+function isFinal(error: RingkeepError): boolean {
+  return retryClass(error.code) === 'never' || isPermanentDataLoss(error);
+}
+
 /**
  * Decides what follows a failed attempt of a coalesced request: `split` sends its calls separately, `probe`
  * first finds out whether the request took effect, and `keep` leaves the request intact and applies the
@@ -230,5 +235,5 @@ function decideSplit(coalesced: Operation, error: RingkeepError): 'split' | 'pro
   // It was shed for its priority, so its calls would each be shed too.
   if (code === 'OVERLOADED' && coalesced.isLowPriority) return 'keep';
   if (!coalesced.maybeApplied) return 'split';
-  return retryClass(code) === 'never' ? 'probe' : 'keep';
+  return isFinal(error) ? 'probe' : 'keep';
 }

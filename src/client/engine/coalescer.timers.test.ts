@@ -451,3 +451,18 @@ describe('increments, conditions and reads that any voter may serve', () => {
     expect(shapes()).toEqual(['run 10', ...times('increment', 20), 'run 10']);
   });
 });
+
+it('fails only the call on a key that an only replica has lost', async () => {
+  const refuseLostKey: Step = (request, apply) => {
+    const isLost = (request.batch?.items ?? [request]).some(({ key }) => `${Buffer.from(key)}` === KEYS[3]);
+    return isLost ? refusal(request, 'DAMAGED', { voters: 1 }) : apply();
+  };
+  const { db, sent } = await setUp(new Array<Step>(1 + KEYS.length).fill(refuseLostKey));
+  const codeOf = (key: string): Promise<string> =>
+    db.put(key, 1, { ifAbsent: true }).then(
+      () => 'ok',
+      ({ code }) => code,
+    );
+  expect(await Promise.all(KEYS.map(codeOf))).toEqual(times('ok').with(3, 'DAMAGED'));
+  expect(shapeOf(sent[0]!)).toBe('run 10');
+});
