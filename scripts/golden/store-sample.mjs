@@ -6,8 +6,11 @@ import { promisify } from 'node:util';
 import { NodeDisk } from '../../dist/disk/node-disk.js';
 import { openLevelStore } from '../../dist/node/store/index.js';
 
-/** Opens a store with `options`, lets `fill` write it, and saves it in test/golden/. It refuses to replace a sample. */
-export async function makeStoreSample(name, options, fill) {
+/**
+ * Opens a store with `options`, lets `fill` write it, and saves it in test/golden/. With `isCrashed`, it saves the files of the
+ * open store. It refuses to replace a sample.
+ */
+export async function makeStoreSample(name, { isCrashed = false, ...options }, fill) {
   const root = mkdtempSync(join(tmpdir(), 'ringkeep-golden-'));
   const folder = join(root, 'store');
   const store = await openLevelStore(folder, { disk: new NodeDisk(root), path: 'store', ...options });
@@ -19,10 +22,12 @@ export async function makeStoreSample(name, options, fill) {
     ]);
   };
   await fill({ put, rows, sync: promisify(store.sync.bind(store)) });
-  await promisify(store.close.bind(store))();
+  const close = promisify(store.close.bind(store));
+  if (!isCrashed) await close();
 
   const names = readdirSync(folder).filter((file) => !/^(LOCK|LOG)/.test(file));
   const files = Object.fromEntries(names.map((file) => [file, readFileSync(join(folder, file), 'base64')]));
+  if (isCrashed) await close();
   rmSync(root, { recursive: true });
   const sample = new URL(`../../test/golden/${name}`, import.meta.url);
   writeFileSync(sample, `${JSON.stringify({ files, rows }, null, 2)}\n`, { flag: 'wx' });

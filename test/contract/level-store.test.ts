@@ -15,6 +15,7 @@ import { NodeDisk } from '../../src/disk/node-disk.ts';
 import { BlockLoader } from '../../src/node/store/block-cache.ts';
 import type { Store, StoreRow, StoreView } from '../../src/node/store/contract.ts';
 import { type LevelStore, openLevelStore } from '../../src/node/store/level-store.ts';
+import { LevelWriter } from '../../src/node/store/level-writer.ts';
 import { call, temporaryDirectory } from './callbacks.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1');
@@ -240,15 +241,10 @@ describe('LevelStore on disk', () => {
   });
 
   it('fails a sync whose flush did not happen', async () => {
-    const store = await openLevelStore(join(directory.path, 'store'), {
-      path: 'store',
-      // A log seems to stay, as it does when LevelDB could not switch to a new one or not write the table.
-      disk: {
-        removeSync: () => {},
-        listSync: () => ['LOCK', '000003.log', 'CURRENT'],
-        openSync: (name) => new NodeDisk(directory.path).openSync(name, false),
-      },
-    });
+    const store = await open(directory.path);
+    // The log stays, as it does when LevelDB could not switch to a new one or not write the table.
+    const compactRange = vi.spyOn(LevelWriter.prototype, 'compactRange').mockResolvedValue();
+    onTestFinished(() => compactRange.mockRestore());
     await write(store, put('a', '1'));
     await expect(sync(store)).rejects.toMatchObject({ code: 'EIO' });
     await expect(close(store)).rejects.toMatchObject({ code: 'EIO' });

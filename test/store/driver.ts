@@ -75,6 +75,8 @@ function open(drains = false, merges = false): Promise<StoreModule.LevelStore> {
     startValueBytes: 1 << 20,
     indexPauseMs: 20,
     indexCacheBytes: 64 << 10,
+    // Most files are closed between their reads, the list of tables has edits, and few values are sampled.
+    ...(seed % 4 !== 0 && { cachedFilesMax: 4, checkedEditsMax: 12, valueSamplesMax: 256 }),
     ...values,
   });
 }

@@ -216,11 +216,12 @@ describe('a view of the value log', () => {
     const [view, values] = [await openView(fixture), new Map(fixture.model)];
     await fixture.delete(span(0, 128));
     await soon(() => expect(fixture.store.stats().viewDiskBytes).toBe(6 * FILE_BYTES));
-    await soon(() => expect(fixture.paths()).toHaveLength(2));
+    await soon(() => expect(fixture.store.stats().valueLogFiles).toBe(2));
     expectRows(await read(view), values);
     expect(closedFiles()).toEqual([]);
     view.close();
     await soon(() => expect(closedFiles()).toHaveLength(6));
+    await soon(() => expect(fixture.paths()).toHaveLength(2));
     await fixture.close();
     await expect(read(view)).rejects.toThrow('closed');
     expect(closedFiles().sort()).toEqual(opened.mock.calls.flat());

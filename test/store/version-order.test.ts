@@ -159,7 +159,7 @@ describe('a store of version 0.1.0', () => {
   it('shows a misplaced version to pages, and so to scrubs, exactly as it does to gets', async () => {
     const directory = await Directory.unpack();
     const path = join(directory.store, 'CHECKED');
-    writeFileSync(path, encodeChecked({ ...decodeChecked(readFileSync(path)), ordered: true }));
+    writeFileSync(path, await encodeChecked({ ...decodeChecked(readFileSync(path)), ordered: true }));
     expect(await directory.open()).toEqual({ repair: null, gets: UNREPAIRED, page: UNREPAIRED });
   });
 });

@@ -2,6 +2,7 @@
  * Tests which data the open views of the real store retain, and which views end when they retain too much.
  */
 import { randomBytes } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Level } from 'level';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -16,6 +17,7 @@ import {
   type ViewScope,
 } from '../../src/node/store/index.ts';
 import { call, temporaryDirectory } from '../contract/callbacks.ts';
+import { soon } from '../support/wait.ts';
 
 const MIB = 1024 * 1024;
 const ROWS = 20;
@@ -24,9 +26,11 @@ const rangeOf = (prefix: string) => ({ from: Buffer.from(prefix), to: Buffer.fro
 /** A store in which each round replaces the 2 MiB of rows under a prefix. */
 class Fixture {
   readonly store: LevelStore;
+  readonly folder: string;
   readonly #level: { compactRange(from: Buffer, to: Buffer): Promise<void> };
 
-  private constructor(store: LevelStore, level: unknown) {
+  private constructor(store: LevelStore, level: unknown, folder: string) {
+    this.folder = folder;
     this.store = store;
     this.#level = level as never;
   }
@@ -39,7 +43,7 @@ class Fixture {
     const [level] = opened.mock.contexts;
     opened.mockRestore();
     onTestFinished(() => call<void>((done) => store.close(done)).finally(remove));
-    return new Fixture(store, level);
+    return new Fixture(store, level, join(path, 'store'));
   }
 
   /** Writes rows whose first byte is the number of the round. */
@@ -117,10 +121,12 @@ describe('an open view', () => {
       const [view] = await fixture.viewsOfRounds(['readView']);
       const { viewDiskBytes } = fixture.store.stats();
       const { close } = OpenFile.prototype;
-      let freedBytes = 0;
+      const closed: { path: string; size: number }[] = [];
       vi.spyOn(OpenFile.prototype, 'close').mockImplementation(function (this: OpenFile) {
         const { nlink, size } = this.stat();
-        if (nlink === 0) freedBytes += size;
+        // The last name of a replaced table is its hard link.
+        if (nlink === 1 && this.name.endsWith('.ldb'))
+          closed.push({ path: join(fixture.folder, this.name.replace('ldb', 'kept')), size });
         close.call(this);
       });
       onTestFinished(() => void vi.restoreAllMocks());
@@ -129,6 +135,8 @@ describe('an open view', () => {
       else space.freeBytes = 0;
       await fixture.sync();
       expect([await round, view!.isRevoked]).toEqual([0, end === 'revoked']);
+      await soon(() => expect(closed.filter(({ path }) => existsSync(path))).toEqual([]));
+      const freedBytes = closed.reduce((sum, { size }) => sum + size, 0);
       expect([freedBytes, mebibytes(freedBytes)]).toEqual([viewDiskBytes, 2]);
     },
   );

@@ -5,12 +5,18 @@
  */
 import * as fs from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import { crc32c } from '../../common/crc32c.ts';
 import { makeDirectories } from '../directories.ts';
 import { DiskError } from '../disk.ts';
 import { diskError, withDiskErrors } from '../node-disk.ts';
 
 const CHUNK_BYTES = 1024 * 1024;
+/** Listing this many names holds up the event loop for a few milliseconds. */
+const NAMES_PER_TURN = 4_096;
+/** The files that are linked or deleted at a time, so that other work gets a thread in between. */
+export const FILES_AT_ONCE = 256;
 /** The file in which `replace` prepares the new contents. */
 const TEMPORARY_NAME = 'NEXT.tmp';
 
@@ -117,6 +123,9 @@ export class OpenFile {
   }
 }
 
+/** The part of an open file that readers need. */
+export type ReadableFile = Pick<OpenFile, 'name' | 'read' | 'readSync' | 'stat'>;
+
 /** Lists, reads and replaces the files in a store's directory. */
 export class StoreFiles {
   readonly directory: string;
@@ -128,6 +137,21 @@ export class StoreFiles {
 
   list(): string[] {
     return withDiskErrors(() => fs.readdirSync(this.directory));
+  }
+
+  /** Calls `visit` for each name, over several turns if there are many. It sees every file that exists throughout. */
+  async forEachName(visit: (name: string) => void): Promise<void> {
+    const listing = withDiskErrors(() => fs.opendirSync(this.directory, { bufferSize: 1_024 }));
+    try {
+      for (let count = 1; ; count++) {
+        const entry = withDiskErrors(() => listing.readSync());
+        if (entry === null) return;
+        visit(entry.name);
+        if (count % NAMES_PER_TURN === 0) await nextTurn();
+      }
+    } finally {
+      listing.closeSync();
+    }
   }
 
   /**
@@ -143,9 +167,10 @@ export class StoreFiles {
     return withDiskErrors(() => fs.statSync(join(this.directory, name), { throwIfNoEntry: false }));
   }
 
-  open(name: string): OpenFile {
+  /** Opens a file for reading. Errors of its reads call it `shownName`. */
+  open(name: string, shownName = name): OpenFile {
     try {
-      return new OpenFile(name, fs.openSync(join(this.directory, name), 'r'));
+      return new OpenFile(shownName, fs.openSync(join(this.directory, name), 'r'));
     } catch (error) {
       throw readError(name, error);
     }
@@ -188,6 +213,13 @@ export class StoreFiles {
     }
   }
 
+  /** Rejects with StoreDamage unless a file, or its first `end` bytes, have this CRC-32C. */
+  async expectChecksum(name: string, checksum: number, end?: number): Promise<void> {
+    let found = 0;
+    for await (const chunk of this.readChunks(name, 0, end)) found = crc32c(chunk, found);
+    if (found !== checksum) throw new StoreDamage(name, 'its content differs from what was written');
+  }
+
   /**
    * Creates a hard link to a file. Resolves to false if the file is gone, the link name is taken, or the file
    * system does not support hard links.
@@ -199,9 +231,10 @@ export class StoreFiles {
   }
 
   async remove(names: readonly string[]): Promise<void> {
-    const removals = names.map((name) => fs.promises.rm(join(this.directory, name), { force: true }));
-    for (const result of await Promise.allSettled(removals))
-      if (result.status === 'rejected') throwDiskError(result.reason);
+    const remove = (name: string): Promise<void> => fs.promises.unlink(join(this.directory, name));
+    for (let at = 0; at < names.length; at += FILES_AT_ONCE)
+      for (const result of await Promise.allSettled(names.slice(at, at + FILES_AT_ONCE).map(remove)))
+        if (result.status === 'rejected' && result.reason.code !== 'ENOENT') throwDiskError(result.reason);
   }
 
   /** Sets disk space aside, so that the next `replace` of up to `bytes` succeeds even if the disk is full by then. */

@@ -19,6 +19,8 @@ export {
   VarintReader,
   verifyBlockChecksum,
 } from './block.ts';
+export * from './checked.ts';
+export * from './file-cache.ts';
 export * from './files.ts';
 export * from './manifest.ts';
 export * from './table-check.ts';

@@ -1,17 +1,14 @@
 /**
- * Encodes and decodes the two files that list a store's tables: LevelDB's MANIFEST (doc/log_format.md,
- * db/version_edit.cc), and Ringkeep's CHECKED, which lists the tables that were last verified as intact.
+ * Encodes and decodes LevelDB's MANIFEST (doc/log_format.md, db/version_edit.cc), which lists a store's tables.
  *
  *   MANIFEST   32 KiB frames of fragments: u32 masked CRC32C of type and bytes | u16 length | u8 type | bytes
  *              One or more fragments form a record. A record is an edit: fields preceded by varint tags.
- *   CHECKED    u32 CRC32C of the rest | msgpack `CheckedList`
  */
-import { Packr } from 'msgpackr';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { crc32c } from '../../common/crc32c.ts';
 import { encodeVarints, maskCrc, VarintReader } from './block.ts';
 import { StoreDamage, type StoreFiles } from './files.ts';
 
-export const CHECKED_NAME = 'CHECKED';
 export const CURRENT_NAME = 'CURRENT';
 
 /** The metadata of a table, which is available without reading the table's file. */
@@ -29,12 +26,9 @@ export interface TableEntry {
   readonly digest?: number;
 }
 
-/**
- * The set of live tables, and LevelDB's counters, that result from applying a MANIFEST's records up to a
- * given offset.
- */
-export interface TableList {
-  /** The MANIFEST's file number. `end` is the offset just after the last record included in this list. */
+/** A place in a MANIFEST, with the counters of LevelDB that its records up to there give. */
+export interface TablePosition {
+  /** The MANIFEST's file number. `end` is the offset just after the last record that has been applied. */
   readonly manifest: number;
   readonly end: number;
   /** LevelDB's current log file number. All writes in lower-numbered logs are in the tables. */
@@ -50,32 +44,23 @@ export interface TableList {
    */
   readonly flushing: number;
   readonly flushed: number;
+}
+
+/** The live tables at a place in a MANIFEST. */
+export interface TableList extends TablePosition {
   readonly tables: readonly TableEntry[];
 }
 
-/**
- * The contents of the CHECKED file, in which Ringkeep lists the tables whose checksums it has last verified.
- */
-export interface CheckedList extends TableList {
-  /**
-   * The damaged table and its problem, if damage was found while the store was open. Any file that LevelDB
-   * has produced since this list was written may derive from that table, and cannot be trusted.
-   */
-  readonly met?: { readonly file: string; readonly problem: string };
-  /**
-   * Set if every key's newest version is known to be in the first table that a get searches for it. This
-   * holds for builds that never open a LevelDB snapshot (see src/node/store/version-order.ts). The flag is
-   * valid only for the MANIFEST whose number is in this list, because an earlier build that opens the store
-   * either drops the flag or begins another MANIFEST.
-   */
-  readonly ordered?: true;
-  /**
-   * Key ranges whose rows were removed from the store because of damage. They stay in this list until the
-   * node has durably recorded the loss for the affected replicas.
-   */
-  readonly lost: readonly { readonly from: Uint8Array; readonly to: Uint8Array }[];
-}
+/** A `TableList` whose tables need not be in an array. */
+export type ListedTables = TablePosition & { readonly tables: Iterable<TableEntry> };
 
+/** The tables that have changed, by number: the entry of one that was added or moved, and null for one that was removed. */
+export type TableChanges = Map<number, TableEntry | null>;
+
+type Mutable<T> = { -readonly [name in keyof T]: T[name] };
+
+/** Handling this many tables holds up the event loop for a few milliseconds. */
+const TABLES_PER_TURN = 2_048;
 const FRAME_BYTES = 32_768;
 const HEADER_BYTES = 7;
 const [FULL, FIRST, MIDDLE, LAST] = [1, 2, 3, 4] as const;
@@ -89,7 +74,6 @@ const TAG = {
   added: 7,
   prevLog: 9,
 } as const;
-const packr = new Packr({ useRecords: false, copyBuffers: true, moreTypes: false });
 
 /**
  * Returns the file name of a table (suffix `ldb`), or of a hard link to it. A `kept` link keeps the table's
@@ -112,14 +96,47 @@ export function decodeCurrent(bytes: Buffer): number {
   return Number(number);
 }
 
+/** Returns the position before the first record of a MANIFEST. */
+export function emptyPosition(manifest: number): TablePosition {
+  return { manifest, end: 0, log: 0, sequence: -1, flushing: 0, flushed: 0 };
+}
+
 /** Returns the empty table list that precedes the first record of a MANIFEST. */
 export function emptyList(manifest: number): TableList {
-  return { manifest, end: 0, log: 0, sequence: -1, flushing: 0, flushed: 0, tables: [] };
+  return { ...emptyPosition(manifest), tables: [] };
+}
+
+/** Calls `visit` for something of each table, and gives the event loop a turn after every few thousand. */
+export async function forEachInSlices<T>(items: Iterable<T>, visit: (item: T) => void): Promise<void> {
+  let count = 0;
+  for (const item of items) {
+    visit(item);
+    if (++count % TABLES_PER_TURN === 0) await nextTurn();
+  }
+}
+
+/** Encodes tables with `forEachInSlices`. Resolves with their number, and with a few pieces that have all the bytes. */
+export async function encodeEach(
+  tables: Iterable<TableEntry>,
+  encode: (table: TableEntry) => Buffer,
+): Promise<{ pieces: Buffer[]; count: number }> {
+  const [pieces, slice]: [Buffer[], Buffer[]] = [[], []];
+  let count = 0;
+  await forEachInSlices(tables, (table) => {
+    slice.push(encode(table));
+    if (++count % TABLES_PER_TURN === 0) pieces.push(Buffer.concat(slice.splice(0)));
+  });
+  return { pieces: [...pieces, Buffer.concat(slice)], count };
+}
+
+/** Returns the LevelDB file number in a name, or 0 if it has none. */
+export function fileNumberOf(name: string): number {
+  return Number(/\d+/.exec(name)?.[0] ?? 0);
 }
 
 /** Returns the highest LevelDB file number that occurs in the file names `names` or in the table list. */
 export function highestFileNumber(names: Iterable<string>, { log, manifest, tables }: TableList): number {
-  const numbers = [...names].map((name) => Number(/\d+/.exec(name)?.[0] ?? 0));
+  const numbers = [...names].map(fileNumberOf);
   return [...numbers, ...tables.map(({ number }) => number)].reduce(
     (a, b) => Math.max(a, b),
     Math.max(log, manifest),
@@ -130,37 +147,39 @@ export function highestFileNumber(names: Iterable<string>, { log, manifest, tabl
  * Durably writes a new MANIFEST that describes the table list, and points the CURRENT file at it. LevelDB
  * must be closed.
  */
-export async function installManifest(files: StoreFiles, list: TableList): Promise<void> {
-  await files.replace(manifestName(list.manifest), encodeManifest(list));
+export async function installManifest(files: StoreFiles, list: ListedTables): Promise<void> {
+  await files.replace(manifestName(list.manifest), await encodeManifest(list));
   await files.replace(CURRENT_NAME, Buffer.from(`${manifestName(list.manifest)}\n`));
 }
 
 /**
- * Applies MANIFEST records to a table list and returns the new list. `bytes` starts at offset `list.end`; an
+ * Yields the changes in MANIFEST records, and advances `state` past them. `bytes` starts at offset `state.end`; an
  * incomplete last record is ignored. Throws StoreDamage.
  */
-export function applyManifestRecords(list: TableList, bytes: Buffer): TableList {
-  const state = { ...list, tables: new Map(list.tables.map((table) => [table.number, table])) };
+export function* readEdits(
+  state: Mutable<TablePosition>,
+  bytes: Buffer,
+): Generator<[number, TableEntry | null], void> {
+  const start = state.end;
   let fragments: Buffer[] = [];
   for (let at = 0; ; ) {
-    const left = FRAME_BYTES - ((list.end + at) % FRAME_BYTES);
+    const left = FRAME_BYTES - ((start + at) % FRAME_BYTES);
     if (left < HEADER_BYTES) at += left;
     if (at + HEADER_BYTES > bytes.length || bytes.subarray(at).every((byte) => byte === 0)) break;
     const end = at + HEADER_BYTES + bytes.readUInt16LE(at + 4);
     if (end > bytes.length) break;
     if (maskCrc(crc32c(bytes.subarray(at + 6, end))) !== bytes.readUInt32LE(at))
-      throw new StoreDamage(manifestName(list.manifest), `the record at ${list.end + at} fails its checksum`);
+      throw new StoreDamage(manifestName(state.manifest), `the record at ${start + at} fails its checksum`);
     fragments.push(bytes.subarray(at + HEADER_BYTES, end));
     if (bytes[at + 6] === FULL || bytes[at + 6] === LAST) {
       const { log } = state;
-      applyEdit(state, new VarintReader(Buffer.concat(fragments)));
+      yield* readEdit(state, new VarintReader(Buffer.concat(fragments)));
       if (state.log > log) [state.flushed, state.flushing] = [state.flushing, state.sequence];
-      state.end = list.end + end;
+      state.end = start + end;
       fragments = [];
     }
     at = end;
   }
-  return { ...state, tables: [...state.tables.values()] };
 }
 
 /**
@@ -168,21 +187,22 @@ export function applyManifestRecords(list: TableList, bytes: Buffer): TableList 
  * so it can be too large for one buffer. Rejects with StoreDamage.
  */
 export async function readManifest(files: StoreFiles, known: TableList): Promise<TableList> {
-  let list = known;
+  const state = { ...known };
+  const tables = new Map(known.tables.map((table) => [table.number, table]));
   let unread: Buffer = Buffer.alloc(0);
   for await (const chunk of files.readChunks(manifestName(known.manifest), known.end)) {
     const bytes = Buffer.concat([unread, chunk]);
-    const { end } = list;
-    list = applyManifestRecords(list, bytes);
-    unread = bytes.subarray(list.end - end);
+    const { end } = state;
+    for (const [number, table] of readEdits(state, bytes)) {
+      if (table === null) tables.delete(number);
+      else tables.set(number, table);
+    }
+    unread = bytes.subarray(state.end - end);
   }
-  return list;
+  return { ...state, tables: [...tables.values()] };
 }
 
-function applyEdit(
-  state: { manifest: number; log: number; sequence: number; tables: Map<number, TableEntry> },
-  edit: VarintReader,
-): void {
+function* readEdit(state: Mutable<TablePosition>, edit: VarintReader): ReturnType<typeof readEdits> {
   while (edit.at < edit.bytes.length) {
     const tag = edit.next();
     const first = edit.next();
@@ -200,15 +220,12 @@ function applyEdit(
         edit.lengthPrefixed();
         break;
       case TAG.removed:
-        state.tables.delete(edit.next());
+        yield [edit.next(), null];
         break;
       case TAG.added: {
-        const table = { level: first, number: edit.next(), bytes: edit.next() };
-        state.tables.set(table.number, {
-          ...table,
-          smallest: edit.lengthPrefixed(),
-          largest: edit.lengthPrefixed(),
-        });
+        const [number, bytes] = [edit.next(), edit.next()];
+        const [smallest, largest] = [edit.lengthPrefixed(), edit.lengthPrefixed()];
+        yield [number, { level: first, number, bytes, smallest, largest }];
         break;
       }
       case TAG.nextFile:
@@ -221,16 +238,17 @@ function applyEdit(
 }
 
 /** Encodes a table list as a MANIFEST. The MANIFEST's number must be the highest file number in the store. */
-function encodeManifest({ manifest, log, sequence, tables }: TableList): Buffer {
+async function encodeManifest({ manifest, log, sequence, tables }: ListedTables): Promise<Buffer> {
   const lengthPrefixed = (bytes: Buffer): Buffer[] => [encodeVarints(bytes.length), bytes];
-  const edit = Buffer.concat([
-    encodeVarints(TAG.log, log, TAG.nextFile, manifest + 1, TAG.sequence, sequence),
-    ...tables.flatMap(({ level, number, bytes, smallest, largest }) => [
+  const { pieces } = await encodeEach(tables, ({ level, number, bytes, smallest, largest }) =>
+    Buffer.concat([
       encodeVarints(TAG.added, level, number, bytes),
       ...lengthPrefixed(smallest),
       ...lengthPrefixed(largest),
     ]),
-  ]);
+  );
+  const counters = encodeVarints(TAG.log, log, TAG.nextFile, manifest + 1, TAG.sequence, sequence);
+  const edit = Buffer.concat([counters, ...pieces]);
   const frames: Buffer[] = [];
   const payloadBytesMax = FRAME_BYTES - HEADER_BYTES;
   for (let at = 0; at < edit.length; at += payloadBytesMax) {
@@ -242,21 +260,4 @@ function encodeManifest({ manifest, log, sequence, tables }: TableList): Buffer 
     frames.push(frame);
   }
   return Buffer.concat(frames);
-}
-
-/** Encodes the contents of the CHECKED file, which lists the tables that were last verified as intact. */
-export function encodeChecked(checked: CheckedList): Buffer {
-  const bytes = Buffer.concat([Buffer.alloc(4), packr.pack(checked)]);
-  bytes.writeUInt32LE(crc32c(bytes.subarray(4)), 0);
-  return bytes;
-}
-
-/**
- * Decodes the CHECKED file, which lists the tables that were last verified as intact. Throws StoreDamage if
- * it fails its checksum.
- */
-export function decodeChecked(bytes: Buffer): CheckedList {
-  if (bytes.length <= 4 || crc32c(bytes.subarray(4)) !== bytes.readUInt32LE(0))
-    throw new StoreDamage(CHECKED_NAME, 'it fails its checksum');
-  return packr.unpack(bytes.subarray(4)) as CheckedList;
 }

@@ -13,7 +13,7 @@ import {
   FOOTER_BYTES,
   verifyBlockChecksum,
 } from './block.ts';
-import { type OpenFile, StoreDamage, StoreFiles } from './files.ts';
+import { type ReadableFile, StoreDamage, StoreFiles } from './files.ts';
 import {
   CURRENT_NAME,
   decodeCurrent,
@@ -53,7 +53,7 @@ export function digestOf(checksums: Uint32Array): number {
 }
 
 /** Verifies a table file and returns its layout. Rejects with StoreDamage. */
-export async function checkTable(file: OpenFile, entry: TableEntry): Promise<TableLayout> {
+export async function checkTable(file: ReadableFile, entry: TableEntry): Promise<TableLayout> {
   const { size } = file.stat();
   if (size !== entry.bytes)
     throw new StoreDamage(file.name, `it has ${size} bytes instead of ${entry.bytes}`);
@@ -78,7 +78,7 @@ export async function checkTable(file: OpenFile, entry: TableEntry): Promise<Tab
 }
 
 async function checkDataBlocks(
-  file: OpenFile,
+  file: ReadableFile,
   blocks: readonly BlockHandle[],
   end: number,
 ): Promise<Uint32Array> {

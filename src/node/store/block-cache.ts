@@ -7,7 +7,7 @@ import { LARGE_READ_BYTES_MAX } from '../../common/limits.ts';
 import {
   type CheckedBlock,
   decompressBlock,
-  type OpenFile,
+  type ReadableFile,
   StoreDamage,
   verifyBlockChecksum,
 } from '../../disk/tables/index.ts';
@@ -61,7 +61,7 @@ export class BlockLoader {
    * next load.
    */
   load(
-    file: OpenFile,
+    file: ReadableFile,
     block: CheckedBlock,
     blocking: boolean,
     isTransient: boolean,
@@ -74,7 +74,7 @@ export class BlockLoader {
 
   /** Reads bytes in the way that `load` does, without verifying them. With `mayShare`, a synchronous result is transient. */
   read(
-    file: OpenFile,
+    file: ReadableFile,
     offset: number,
     bytes: number,
     blocking: boolean,
@@ -94,7 +94,7 @@ export class BlockLoader {
   }
 
   /** Allocates a large read's buffer only when it is its turn. Callers cannot do that, because they do not know the size. */
-  #readLarge(file: OpenFile, offset: number, bytes: number): Promise<Buffer> {
+  #readLarge(file: ReadableFile, offset: number, bytes: number): Promise<Buffer> {
     return new Promise((resolve) => {
       this.#waiting.push(() => {
         this.#largeBytes += bytes;
@@ -108,7 +108,7 @@ export class BlockLoader {
     });
   }
 
-  async #readOnThread(file: OpenFile, offset: number, bytes: number): Promise<Buffer> {
+  async #readOnThread(file: ReadableFile, offset: number, bytes: number): Promise<Buffer> {
     if (this.#freeThreads > 0) this.#freeThreads--;
     else await new Promise<void>((resolve) => this.#waitingForThread.push(resolve));
     try {
@@ -133,7 +133,7 @@ export class BlockLoader {
   }
 }
 
-function verifyBlock(file: OpenFile, { offset, checksum }: CheckedBlock, stored: Buffer): Buffer {
+function verifyBlock(file: ReadableFile, { offset, checksum }: CheckedBlock, stored: Buffer): Buffer {
   if (verifyBlockChecksum(stored) !== checksum)
     throw new StoreDamage(file.name, `the block at ${offset} fails its checksum`);
   return stored;

@@ -10,8 +10,9 @@ export {
   openLevelStore,
 } from './level-store.ts';
 export type { LevelStoreOptions } from './options.ts';
-export { cachesFor } from './options.ts';
+export { cachesFor, LEVEL_STORE_DEFAULTS } from './options.ts';
 export { closedError } from './range-removal.ts';
 export { computeStorageStats } from './storage-stats.ts';
+export { TableIndex } from './table-indexes.ts';
 export { EMPTY_VIEW_STATS } from './views.ts';
 export { BatchTimes } from './write-queue.ts';

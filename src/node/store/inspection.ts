@@ -13,14 +13,15 @@ import {
   type CheckedList,
   CURRENT_NAME,
   catchDamage,
-  decodeChecked,
   decodeCurrent,
+  EDITS_NAME,
   emptyList,
   encodeChecked,
   highestFileNumber,
   installManifest,
   manifestName,
   openAndCheckTable,
+  readChecked,
   readManifest,
   StoreDamage,
   type StoreFiles,
@@ -124,7 +125,7 @@ class Inspection {
 
   async #readCheckedList(): Promise<CheckedList | null> {
     if (!this.#names.has(CHECKED_NAME)) return null;
-    const checkedList = await catchDamage(this.#files.read(CHECKED_NAME).then(decodeChecked));
+    const checkedList = await catchDamage(readChecked(this.#files));
     if (checkedList instanceof StoreDamage)
       return this.#recordRepair(checkedList, 'rewritten from the manifest');
     const { met, ...withoutDamage } = checkedList;
@@ -302,7 +303,8 @@ class Inspection {
         this.#recordRepair(damage, 'dropped: it was new, and its rows are in the WAL or in older tables');
     const list = { ...emptyList(highest + 1), log: old.log, sequence: old.sequence, tables };
     const lost = [...lostBefore, ...this.#repairs.flatMap((repair) => repair.lost)];
-    await this.#files.replace(CHECKED_NAME, encodeChecked({ ...list, lost }));
+    await this.#files.replace(CHECKED_NAME, await encodeChecked({ ...list, lost }));
+    await this.#files.remove([EDITS_NAME]);
     await installManifest(this.#files, list);
     return { list, lost };
   }

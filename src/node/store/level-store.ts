@@ -23,7 +23,7 @@ import { RowBatch } from '../../common/row-batch.ts';
 import { type Callback, DiskError } from '../../disk/disk.ts';
 import { type LevelStats, toDiskError } from '../../disk/leveldb.ts';
 import type { BatchStats, ViewStats } from '../../disk/storage-stats.ts';
-import { manifestName, StoreDamage, StoreFiles } from '../../disk/tables/index.ts';
+import { fileNumberOf, manifestName, StoreDamage, StoreFiles } from '../../disk/tables/index.ts';
 import {
   assertOutside,
   type Batches,
@@ -79,6 +79,8 @@ const SLICE_BYTES = 4 * 1024 * 1024;
  * verified.
  */
 const UNCHECKED_BUFFERS_MAX = 4;
+/** LevelDB's log counts as missing after this many listings without it. */
+const LISTINGS_MAX = 10;
 /**
  * The store directories that this process has open. A second attempt to open one must fail before it touches
  * any file.
@@ -128,7 +130,7 @@ async function tryToOpen(
     const { list, fileRepairs, lost } = inspection;
     isInspected = true;
     const ms = performance.now() - start;
-    for (const name of listLogs(settings).values()) settings.disk.removeSync(`${settings.path}/${name}`);
+    for (const name of await listLogs(files)) settings.disk.removeSync(`${settings.path}/${name}`);
     const { inspected, repair } = await repairVersionOrder(files, inspection, settings);
     const checked = { tables: list.tables.length, ms, fileRepairs, lost, repair };
     reader = new StoreReader(files, inspected, settings);
@@ -156,12 +158,12 @@ function asBatch(writes: Writes): RowBatch {
   return writes instanceof RowBatch ? writes : RowBatch.of(writes);
 }
 
-/** Returns LevelDB's log files by their numbers, which only grow while a database is open. */
-function listLogs(options: Pick<LevelStoreOptions, 'disk' | 'path'>): Map<number, string> {
-  const logs = new Map<number, string>();
-  for (const name of options.disk.listSync(options.path)) {
-    if (/^\d+\.log$/.test(name)) logs.set(Number.parseInt(name, 10), name);
-  }
+/** Resolves with the names of LevelDB's log files, whose numbers only grow while a database is open. */
+async function listLogs(files: StoreFiles): Promise<string[]> {
+  const logs: string[] = [];
+  await files.forEachName((name) => {
+    if (name.endsWith('.log') && /^\d+\.log$/.test(name)) logs.push(name);
+  });
   return logs;
 }
 
@@ -409,7 +411,7 @@ export class LevelStore implements Store {
     const valueLog = {
       valueLogBytes: set.bytes,
       valueLogBytesWritten: writtenBytes,
-      valueLogFiles: set.byNumber.size,
+      valueLogFiles: set.files.length,
       mayHaveLongPointers: this.#collector.mayHaveLongPointers,
     };
     return { ...this.#writer.stats(), ...stats, ...views, ...valueLog, queuedBytes: this.#queue.bytes };
@@ -591,21 +593,22 @@ export class LevelStore implements Store {
     const { recent } = this.#reader;
     const { sequence } = recent;
     recent.endSlab();
-    const newest = maxOf(listLogs(this.#options).keys());
-    let remainingLogs = await this.#compactLogs();
-    if (remainingLogs.length > 0) remainingLogs = await this.#queue.runExclusively(() => this.#compactLogs());
+    const logs = await this.#listLogs();
+    let remainingLogs = await this.#compactLogs(logs);
+    if (remainingLogs.length > 0)
+      remainingLogs = await this.#queue.runExclusively(() => this.#compactLogs(logs));
     if (remainingLogs.length > 0) {
       // LevelDB reports a failed compaction's error, which may indicate damage, only to a write. Issue a
       // dummy write to obtain it.
       if (!this.#closing) await this.#remove([KEY_ABOVE_ALL]);
       throw new DiskError(
         'EIO',
-        `the memtable was not flushed (log ${remainingLogs.join(', ')} is still needed)`,
+        `the memtable was not flushed (${remainingLogs.join(', ')} is still needed)`,
       );
     }
     await this.#reader.refresh();
-    const { log, manifest } = this.#reader.tables.set.list;
-    if (log <= newest)
+    const { log, manifest } = this.#reader.tables.set.position;
+    if (log <= maxOf(logs.map(fileNumberOf)))
       this.#reader.fail(new StoreDamage(manifestName(manifest), 'it does not record a flush'));
     this.#reader.dropRecent(sequence);
     if (this.#writer.isReopenDue)
@@ -614,23 +617,27 @@ export class LevelStore implements Store {
 
   /** Reopens LevelDB, which is the only way to shorten its MANIFEST. No write, flush or compaction may be running. */
   async #reopen(): Promise<void> {
-    if (!this.#isWritable() || !this.#writer.mayWrite(0) || (await this.#compactLogs()).length > 0) return;
+    if (!this.#isWritable() || !this.#writer.mayWrite(0)) return;
+    if ((await this.#compactLogs(await this.#listLogs())).length > 0) return;
     await this.#writer.reopen().catch((error: unknown) => {
       this.#failure = toDiskError(asDamage(error), 'write');
       this.#reader.fail(this.#failure);
     });
   }
 
-  /**
-   * Asks LevelDB to flush its memtable. Returns the numbers of the log files that existed before the call and
-   * still exist.
-   */
-  async #compactLogs(): Promise<number[]> {
-    const before = listLogs(this.#options);
+  async #listLogs(): Promise<string[]> {
+    // A listing can pass the place of a new log before LevelDB creates it, and reach the old one after its deletion.
+    for (let attempt = 0; attempt < LISTINGS_MAX; attempt++) {
+      const logs = await listLogs(this.#reader.files);
+      if (logs.length > 0) return logs;
+    }
+    throw new DiskError('EIO', 'the log file of the store is missing');
+  }
+
+  /** Asks LevelDB to flush its memtable. Resolves with those of its earlier log files that still exist. */
+  async #compactLogs(logs: readonly string[]): Promise<string[]> {
     await this.#writer.compactRange(KEY_ABOVE_ALL, KEY_ABOVE_ALL);
-    const after = listLogs(this.#options);
-    if (after.size === 0) throw new DiskError('EIO', 'the log file of the store is missing');
-    return [...before.keys()].filter((number) => after.has(number));
+    return logs.filter((name) => this.#reader.files.stat(name) !== undefined);
   }
 }
 

@@ -116,17 +116,17 @@ export class LevelWriter {
   async #openDatabase(): Promise<void> {
     const { tables } = this.#reader;
     // LevelDB would keep every table that its MANIFEST has ever listed in memory.
-    if (tables.set.list.end > this.#options.manifestReadBytesMax) await tables.shortenManifest();
+    if (tables.set.position.end > this.#options.manifestReadBytesMax) await tables.shortenManifest();
     const database = await openLevel(this.directory, { ...this.#options, cacheBytes: 0 });
     this.#database = database;
     this.#batchWriter = new LevelBatchWriter(database);
     await tables.start();
-    this.#firstManifestBytes = tables.set.list.end;
+    this.#firstManifestBytes = tables.set.position.end;
   }
 
   /** True once the MANIFEST consists mostly of tables that are gone, and has reached its limit. */
   get isReopenDue(): boolean {
-    const { end } = this.#reader.tables.set.list;
+    const { end } = this.#reader.tables.set.position;
     return end > Math.max(this.#options.manifestBytesMax, 2 * this.#firstManifestBytes);
   }
 
@@ -139,7 +139,10 @@ export class LevelWriter {
     this.#batchWriter = null;
     await database.close();
     await this.#reader.refresh();
-    assert(tables.set.list.sequence === recent.sequence, 'all writes are in tables when LevelDB is reopened');
+    assert(
+      tables.set.position.sequence === recent.sequence,
+      'all writes are in tables when LevelDB is reopened',
+    );
     await tables.stop();
     await this.#openDatabase();
   }

@@ -5,43 +5,36 @@
  * been verified again *after* the compaction that read them. A compaction verifies nothing, and writes valid
  * checksums for whatever it has read.
  * INVARIANT: each table listed in the CHECKED file is preserved by a hard link until CHECKED no longer lists
- * it.
+ * it and no view uses it. A table that cannot be linked keeps its descriptor instead.
  */
 
-import { crc32c } from '../../common/crc32c.ts';
 import { DiskError } from '../../disk/disk.ts';
 import {
-  applyManifestRecords,
-  CHECKED_NAME,
-  type CheckedList,
-  CURRENT_NAME,
   checkTable,
-  decodeCurrent,
-  emptyList,
-  encodeChecked,
-  highestFileNumber,
+  FILES_AT_ONCE,
+  fileNumberOf,
   installManifest,
   manifestName,
   type OpenFile,
   StoreDamage,
   type StoreFiles,
+  type TableChanges,
   type TableEntry,
-  type TableList,
   tableName,
 } from '../../disk/tables/index.ts';
+import { CheckedFiles, type Findings } from './checked-files.ts';
 import { ignoreFullDisk, type RowRange } from './contract.ts';
 import type { InspectionResult } from './inspection.ts';
+import { ManifestFollower } from './manifest-follower.ts';
 import { Table, type TableCaches } from './table.ts';
 import { TableIndex } from './table-indexes.ts';
-import { openTableSet, TableSet } from './table-set.ts';
+import { openTableSet, type TableSet, tableFile } from './table-set.ts';
 
 /**
  * While the disk is short of space, this many tables are verified at a time. Each read waits for a turn of the event
  * loop, and on a busy node compactions would otherwise replace tables faster than their space is released.
  */
 const URGENT_CHECKS_MAX = 16;
-/** The disk space that is then set aside for the next CHECKED file, beyond twice its present size. */
-const CHECKED_MARGIN_BYTES = 64 * 1024;
 
 /**
  * Maintains the set of verified tables of an open store. Methods reject with a DiskError (which includes
@@ -57,20 +50,18 @@ export class LiveTables {
   lost: readonly RowRange[];
   /** True if the disk was short of space when the last refresh began. Reading it costs no system call. */
   wasSpaceShort = false;
+  /** The highest number of any table that has been in `set`. */
+  newestNumber = 0;
   readonly #files: StoreFiles;
   readonly #caches: TableCaches;
   readonly #isSpaceShort: () => boolean;
-  #manifest: OpenFile | null = null;
-  /**
-   * The list of tables according to the part of the MANIFEST read so far. The next field holds the checksum
-   * of those bytes.
-   */
-  #newest: TableList = emptyList(0);
-  #manifestCrc = 0;
-  #damageRecord: Pick<CheckedList, 'met'> = {};
+  readonly #checked: CheckedFiles;
+  /** The tables of `set`. */
+  readonly #byNumber = new Map<number, Table>();
+  /** Null while LevelDB is closed. */
+  #manifest: ManifestFollower | null = null;
+  #damageRecord: Pick<Findings, 'met'> = {};
   #failure: DiskError | null = null;
-  /** The bytes last written to the CHECKED file, which lists the verified tables. */
-  #saved: Buffer = Buffer.alloc(0);
   /** Resolves when all queued operations have finished. It is used to run them one at a time. */
   #queue: Promise<unknown> = Promise.resolve();
 
@@ -79,16 +70,23 @@ export class LiveTables {
    * LevelDB may start compacting immediately.
    */
   constructor(
-    files: StoreFiles,
     inspected: InspectionResult,
     caches: TableCaches,
+    editsMax: number,
     isSpaceShort: () => boolean,
   ) {
     this.#isSpaceShort = isSpaceShort;
-    this.#files = files;
+    this.#files = caches.files.directory;
     this.#caches = caches;
+    this.#checked = new CheckedFiles(this.#files, editsMax);
     this.lost = inspected.lost;
-    this.set = openTableSet(files, inspected, caches);
+    this.set = openTableSet(inspected, caches);
+    for (const table of this.set.tables()) this.#add(table);
+  }
+
+  #add(table: Table): void {
+    this.#byNumber.set(table.entry.number, table);
+    this.newestNumber = Math.max(this.newestNumber, table.entry.number);
   }
 
   /**
@@ -97,42 +95,43 @@ export class LiveTables {
    */
   pinAll(): Promise<void> {
     return this.#serialize(async () => {
-      const { list, byNumber } = this.set;
-      await this.#pin(list.tables);
-      if ([...byNumber.values()].every(({ index }) => index.isInMemory)) return;
+      const tables = this.set.tables();
+      const unlinked = await this.#pin(tables.map(({ entry }) => entry));
+      for (const number of unlinked) this.#byNumber.get(number)!.file.hold();
+      if (tables.every(({ index }) => index.isInMemory)) return;
       // Some tables may not have been verified at this start. If LevelDB compacts one and the process crashes, the next
       // start must be able to return to this list.
-      const manifest = this.#files.open(manifestName(list.manifest));
+      const manifest = this.#files.open(manifestName(this.set.position.manifest));
       await manifest.sync().finally(() => manifest.close());
-      await this.#save(list, this.lost);
+      await this.#save(this.lost);
     });
   }
 
   /** Starts following the new MANIFEST that LevelDB creates when it opens. Call it after LevelDB is open. */
   async start(): Promise<void> {
-    const number = decodeCurrent(await this.#files.read(CURRENT_NAME));
-    this.#manifest = this.#files.open(manifestName(number));
-    this.#newest = emptyList(number);
-    this.#manifestCrc = 0;
+    await this.#serialize(async () => {
+      this.#manifest = await ManifestFollower.open(this.#files, this.set);
+    });
     await this.refresh();
   }
 
   /** Stops following the MANIFEST until the next `start`. Call it after LevelDB is closed and a refresh has succeeded. */
   stop(): Promise<void> {
     return this.#serialize(async () => {
-      this.#manifest?.close();
+      this.#manifest?.file.close();
       this.#manifest = null;
     });
   }
 
   /** Replaces the MANIFEST with one that lists only the current tables. LevelDB must be closed. */
   shortenManifest(): Promise<void> {
-    return this.#serialize(() => {
-      const { list } = this.set;
-      return installManifest(this.#files, {
-        ...list,
-        manifest: highestFileNumber(this.#files.list(), list) + 1,
+    return this.#serialize(async () => {
+      const { position } = this.set;
+      let highest = Math.max(position.log, position.manifest);
+      await this.#files.forEachName((name) => {
+        highest = Math.max(highest, fileNumberOf(name));
       });
+      await installManifest(this.#files, { ...position, manifest: highest + 1, tables: this.set.entries() });
     });
   }
 
@@ -145,7 +144,7 @@ export class LiveTables {
       if (this.#failure !== null) throw this.#failure;
       // On a full disk, LevelDB may not be open yet.
       if (this.#manifest === null) return;
-      await this.#refresh().catch((error: unknown) => {
+      await this.#refresh(this.#manifest).catch((error: unknown) => {
         // After an I/O error, fail all later refreshes too. A retry might see only tables that were compacted
         // from the damaged data, and a retried fsync proves nothing.
         if (error instanceof DiskError && error.code === 'EIO') this.#failure = error;
@@ -166,12 +165,12 @@ export class LiveTables {
    */
   recordDamage({ file, problem }: StoreDamage): Promise<void> {
     this.#damageRecord = { met: { file, problem } };
-    return this.#serialize(() => this.#save(this.set.list, this.lost));
+    return this.#serialize(() => this.#save(this.lost));
   }
 
   /** Durably adds key ranges to those that are lost to damage. */
   recordLost(ranges: readonly RowRange[]): Promise<void> {
-    return this.#serialize(() => this.#save(this.set.list, [...this.lost, ...ranges]));
+    return this.#serialize(() => this.#save([...this.lost, ...ranges]));
   }
 
   /**
@@ -180,7 +179,7 @@ export class LiveTables {
    */
   forgetLost(): Promise<void> {
     return this.#serialize(async () => {
-      if (this.lost.length > 0) await this.#save(this.set.list, []);
+      if (this.lost.length > 0) await this.#save([]);
     });
   }
 
@@ -191,18 +190,8 @@ export class LiveTables {
   checkLists(): Promise<void> {
     return this.#serialize(async () => {
       if (this.#manifest === null) return;
-      const { manifest, end } = this.#newest;
-      const expect = async (name: string, isIntact: (bytes: Buffer) => boolean): Promise<void> => {
-        if (!isIntact(await this.#files.read(name)))
-          throw new StoreDamage(name, 'its content differs from what was written');
-      };
-      await expect(CHECKED_NAME, (bytes) => bytes.equals(this.#saved));
-      await expect(CURRENT_NAME, (bytes) => decodeCurrent(bytes) === manifest);
-      let crc = 0;
-      for await (const chunk of this.#files.readChunks(manifestName(manifest), 0, end))
-        crc = crc32c(chunk, crc);
-      if (crc !== this.#manifestCrc)
-        throw new StoreDamage(manifestName(manifest), 'its content differs from what was written');
+      await this.#checked.check();
+      await this.#manifest.check();
     });
   }
 
@@ -224,9 +213,13 @@ export class LiveTables {
    */
   close(isCaughtUp: boolean): Promise<void> {
     return this.#serialize(async () => {
-      this.#manifest?.close();
+      this.#manifest?.file.close();
       this.set.refs.release();
-      if (isCaughtUp) await this.#unpin(this.set.list.tables);
+      await this.#caches.files.settled();
+      if (!isCaughtUp) return;
+      // Earlier builds read no edits.
+      if (this.#checked.hasEdits) await this.#save(this.lost).catch(ignoreFullDisk);
+      await this.#unpin(this.set.tables().map(({ entry }) => entry));
     });
   }
 
@@ -236,52 +229,88 @@ export class LiveTables {
     return done;
   }
 
-  #readManifest(): TableList {
-    const { end } = this.#newest;
-    const { size } = this.#manifest!.stat();
-    if (size <= end) return this.#newest;
-    const bytes = this.#manifest!.readSync(Buffer.allocUnsafe(size - end), end);
-    this.#newest = applyManifestRecords(this.#newest, bytes);
-    this.#manifestCrc = crc32c(bytes.subarray(0, this.#newest.end - end), this.#manifestCrc);
-    return this.#newest;
-  }
-
   /**
    * Checks whether the current MANIFEST lists a table. LevelDB deletes a table only after removing it from
    * the MANIFEST, so a listed table must exist. While LevelDB is being opened, nothing is known to be listed.
    */
   #isListed({ number }: TableEntry): boolean {
-    return this.#manifest !== null && this.#readManifest().tables.some((table) => table.number === number);
+    if (this.#manifest === null) return false;
+    this.#manifest.read();
+    const change = this.#manifest.changes.get(number);
+    return change === undefined ? this.#byNumber.has(number) : change !== null;
   }
 
-  async #refresh(): Promise<void> {
+  async #refresh(manifest: ManifestFollower): Promise<void> {
     this.wasSpaceShort = this.#isSpaceShort();
     // Replaced tables are released only by writing the CHECKED file, so a compaction must not take the space for it.
-    if (this.wasSpaceShort)
-      await this.#files
-        .reserveReplacement(2 * this.#saved.length + CHECKED_MARGIN_BYTES)
-        .catch(ignoreFullDisk);
-    const list = this.#readManifest();
-    const old = this.set;
-    if (list.manifest === old.list.manifest && list.end === old.list.end) return;
-    const added = list.tables.filter(({ number }) => !old.byNumber.has(number));
+    if (this.wasSpaceShort) await this.#checked.reserve().catch(ignoreFullDisk);
+    manifest.read();
+    const { position } = manifest;
+    if (position.manifest === this.set.position.manifest && position.end === this.set.position.end) return;
+    const changes = new Map(manifest.changes);
+    const listed = [...changes.values()].filter((entry) => entry !== null);
+    const opened = await this.#openNew(listed.filter(({ number }) => !this.#byNumber.has(number)));
+    if (opened === null) return this.#refresh(manifest);
+    const changed = [...changes.keys()].flatMap((number) => this.#byNumber.get(number) ?? []);
+    const placed = listed.map(({ number, level }) => ({
+      table: opened.get(number) ?? this.#byNumber.get(number)!,
+      level,
+    }));
+    const saved: TableChanges = new Map(changed.map(({ entry }) => [entry.number, null]));
+    const removed = changed.filter(({ entry }) => changes.get(entry.number) === null);
+    for (const { table, level } of placed) saved.set(table.entry.number, { ...table.entry, level });
+    const [old, next] = [this.set, this.set.with(position, changed, placed)];
+    try {
+      await this.#checkEach(removed, (table) => table.check());
+      // Fsync the MANIFEST before writing the list of verified tables to the CHECKED file. Otherwise a power
+      // failure could leave the MANIFEST older than CHECKED, which would look like damage.
+      await manifest.file.sync();
+      await this.#checked.saveChanges(
+        next,
+        saved,
+        { lost: this.lost, ...this.#damageRecord },
+        this.wasSpaceShort,
+      );
+    } catch (error) {
+      next.refs.release();
+      throw error;
+    }
+    this.set = next;
+    manifest.forget(changes);
+    for (const table of opened.values()) this.#add(table);
+    for (const table of removed) {
+      table.isReplaced = true;
+      this.#byNumber.delete(table.entry.number);
+    }
+    old.refs.release();
+    await this.#caches.files.settled();
+  }
+
+  /** Opens, links and verifies new tables. Resolves with null if LevelDB has already replaced one of them. */
+  async #openNew(added: readonly TableEntry[]): Promise<Map<number, Table> | null> {
     const files: OpenFile[] = [];
-    const tables = new Map(old.byNumber);
+    const indexes: TableIndex[] = [];
+    let unlinked: Set<number>;
     try {
       for (const entry of added) files.push(this.#files.open(tableName(entry)));
-      await this.#pin(added);
+      unlinked = await this.#pin(added);
       await this.#checkEach([...added.entries()], async ([at, entry]) => {
-        const index = new TableIndex(this.#files, entry, await checkTable(files[at]!, entry));
-        tables.set(entry.number, new Table(files[at]!, entry, index, this.#caches));
+        indexes[at] = new TableIndex(this.#files, entry, await checkTable(files[at]!, entry));
       });
     } catch (error) {
       for (const file of files) file.close();
       const unopened = added[files.length];
-      if (unopened !== undefined && !this.#isListed(unopened)) return this.#refresh();
+      if (unopened !== undefined && !this.#isListed(unopened)) return null;
       await this.#unpin(added);
       throw error;
     }
-    await this.#switchTo(new TableSet(list, tables));
+    const tables = new Map<number, Table>();
+    for (const [at, entry] of added.entries()) {
+      const file = tableFile(entry, this.#caches, files[at]);
+      if (unlinked.has(entry.number)) file.hold();
+      tables.set(entry.number, new Table(file, entry, indexes[at]!, this.#caches));
+    }
+    return tables;
   }
 
   /** Runs a check for each table. After a failure, it waits for the checks that are running, and starts no others. */
@@ -294,34 +323,20 @@ export class LiveTables {
     }
   }
 
-  async #switchTo(next: TableSet): Promise<void> {
-    const old = this.set;
-    const removed = old.list.tables.filter(({ number }) => !next.byNumber.has(number));
-    try {
-      await this.#checkEach(removed, ({ number }) => old.byNumber.get(number)!.check());
-      // Fsync the MANIFEST before writing the list of verified tables to the CHECKED file. Otherwise a power
-      // failure could leave the MANIFEST older than CHECKED, which would look like damage.
-      await this.#manifest!.sync();
-      await this.#save(next.list, this.lost);
-    } catch (error) {
-      next.refs.release();
-      throw error;
-    }
-    this.set = next;
-    for (const { number } of removed) old.byNumber.get(number)!.isReplaced = true;
-    old.refs.release();
-    await this.#unpin(removed);
-  }
-
-  async #save(list: TableList, lost: readonly RowRange[]): Promise<void> {
-    const bytes = encodeChecked({ ...list, lost, ordered: true, ...this.#damageRecord });
-    await this.#files.replace(CHECKED_NAME, bytes);
-    this.#saved = bytes;
+  async #save(lost: readonly RowRange[]): Promise<void> {
+    await this.#checked.save(this.set, { lost, ...this.#damageRecord });
     this.lost = lost;
   }
 
-  async #pin(tables: readonly TableEntry[]): Promise<void> {
-    await Promise.all(tables.map((table) => this.#files.link(tableName(table), tableName(table, 'kept'))));
+  /** Gives tables their hard links, and resolves with the numbers of those for which that has failed. */
+  async #pin(tables: readonly TableEntry[]): Promise<Set<number>> {
+    const unlinked = new Set<number>();
+    const pin = async (table: TableEntry): Promise<void> => {
+      if (!(await this.#files.link(tableName(table), tableName(table, 'kept')))) unlinked.add(table.number);
+    };
+    for (let at = 0; at < tables.length; at += FILES_AT_ONCE)
+      await Promise.all(tables.slice(at, at + FILES_AT_ONCE).map(pin));
+    return unlinked;
   }
 
   #unpin(tables: readonly TableEntry[]): Promise<void> {

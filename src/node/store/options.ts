@@ -45,7 +45,11 @@ export const LEVEL_STORE_DEFAULTS = {
    */
   writeBufferBytes: 16 * 1024 * 1024,
   tableBytesMax: 8 * 1024 * 1024,
+  /** The descriptors that LevelDB keeps open, and those that the store keeps for its own reads. */
   openFilesMax: 512,
+  cachedFilesMax: 1_024,
+  /** A store with more tables than this writes its whole list of them only after this many have changed. */
+  checkedEditsMax: 1_024,
   /** LevelDB is reopened with a short MANIFEST at the first `sync` after that file has reached this length. */
   manifestBytesMax: 48 * 1024 * 1024,
   /** A longer MANIFEST is replaced before LevelDB opens. */
@@ -88,6 +92,8 @@ export const LEVEL_STORE_DEFAULTS = {
   /** The bounds of the size at which a file of the value log ends. It grows with the value log. */
   valueFileBytesMin: 4 * 1024 * 1024,
   valueFileBytesMax: 32 * 1024 * 1024,
+  /** The value log keeps about this many samples in memory, but at least a few for each file (values/samples.ts). */
+  valueSamplesMax: 65_536,
   /** The pause between two steps of the value log's garbage collection, unless it has more work. */
   collectPauseMs: 250,
   /** The pause between two searches for garbage in the tables (reclaimer.ts). */
@@ -98,7 +104,7 @@ type Numbers<T> = { readonly [name in keyof T]: number };
 
 /** The location of the store's files and its tuning options (defaults: `LEVEL_STORE_DEFAULTS`). */
 export interface LevelStoreOptions extends Numbers<typeof LEVEL_STORE_DEFAULTS> {
-  readonly disk: Pick<Disk, 'listSync' | 'openSync' | 'removeSync'>;
+  readonly disk: Pick<Disk, 'removeSync'>;
   /** The path of the store's directory, relative to the root of `disk`. */
   readonly path: string;
   /** Encrypts all values, after their compression. A store is encrypted from its creation, or never. */

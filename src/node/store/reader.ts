@@ -11,7 +11,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { hashOfKey } from '../../common/bytes.ts';
 import { DiskError } from '../../disk/disk.ts';
 import { CIPHER_HEADER_BYTES } from '../../disk/encryption/index.ts';
-import { StoreDamage, type StoreFiles, type TableList } from '../../disk/tables/index.ts';
+import { FileCache, StoreDamage, type StoreFiles, type TablePosition } from '../../disk/tables/index.ts';
 import { BlockCache, BlockLoader } from './block-cache.ts';
 import type { Page, PageRange, RowRange } from './contract.ts';
 import { DeletedRows } from './deleted-rows.ts';
@@ -49,7 +49,7 @@ export class StoreReader {
   readonly values: ValueLog;
   readonly views: OpenViews;
   readonly deleted = new DeletedRows();
-  readonly #files: StoreFiles;
+  readonly files: StoreFiles;
   readonly #options: LevelStoreOptions;
   readonly #closed = new AbortController();
   /** The first damage that was found. Only `fail` sets it. */
@@ -59,23 +59,25 @@ export class StoreReader {
    * they are unchanged at the next check, the store is idle.
    */
   #lastRefreshState = '';
-  /** The list of tables whose indexes were last moved to files as far as needed. */
-  #indexedList: TableList | null = null;
+  /** The position of the tables whose indexes were last moved to files as far as needed. */
+  #indexedAt: TablePosition | null = null;
   /** The latest write of an index file, which must end before the directory is opened again. */
   #storingIndex = Promise.resolve();
 
   constructor(files: StoreFiles, inspected: InspectionResult, options: LevelStoreOptions) {
-    this.#files = files;
+    this.files = files;
     this.#options = options;
     this.recent = new RecentRows(inspected.list.sequence);
     const loader = new BlockLoader(options.threadReadsMax);
-    this.values = new ValueLog(files, loader, options);
+    const fileCache = new FileCache(files, options.cachedFilesMax);
+    this.values = new ValueLog(fileCache, loader, options);
     const caches = {
+      files: fileCache,
       loader,
       rows: new BlockCache(options.cacheBytes, ROW_CACHE_ADMIT_EVERY),
       indexes: new BlockCache(options.indexCacheBytes),
     };
-    this.tables = new LiveTables(files, inspected, caches, () => {
+    this.tables = new LiveTables(inspected, caches, options.checkedEditsMax, () => {
       const space = options.diskSpace?.();
       return space !== undefined && space.freeBytes < space.reserveBytes;
     });
@@ -98,7 +100,7 @@ export class StoreReader {
     );
     void this.repeat(
       () => this.#options.trialMs,
-      () => endTrial(this.#files),
+      () => endTrial(this.files),
     );
   }
 
@@ -177,7 +179,7 @@ export class StoreReader {
   page(range: PageRange, state: StoreState): Promise<Page> {
     const { values } = state;
     const { cipher } = this.#options;
-    if (values.byNumber.size === 0 && cipher === undefined) return this.pageStored(range, state);
+    if (values.files.length === 0 && cipher === undefined) return this.pageStored(range, state);
     return this.#withValues(async () => {
       const page = await this.pageStored(withoutFileRows(range), state);
       // No decrypted value looks like a pointer, because such values are in the value log.
@@ -216,7 +218,7 @@ export class StoreReader {
       if (error instanceof DiskError && error.code === 'ENOSPC') this.views.enforceCaps();
       this.fail(error);
     });
-    this.dropRecent(this.tables.set.list.flushed);
+    this.dropRecent(this.tables.set.position.flushed);
   }
 
   /** Drops the recent rows up to `sequence` from memory, because verified tables now hold them. */
@@ -250,7 +252,7 @@ export class StoreReader {
     this.values.set.refs.release();
     await Promise.allSettled([this.#storingIndex]);
     await this.tables.close(isCaughtUp);
-    if (isCaughtUp) await endTrial(this.#files);
+    if (isCaughtUp) await endTrial(this.files);
   }
 
   /** Runs a read of the tables, which stay open until it ends, and reports the damage that it finds. */
@@ -278,7 +280,7 @@ export class StoreReader {
    * compactions that follow, so the delay is longer when the store is idle, unless it is short of space.
    */
   #refreshPauseMs(): number {
-    const state = `${this.recent.sequence} ${this.tables.set.list.end}`;
+    const state = `${this.recent.sequence} ${this.tables.set.position.end}`;
     const isIdle = state === this.#lastRefreshState && !this.tables.wasSpaceShort;
     this.#lastRefreshState = state;
     return this.#options.refreshMs * (isIdle ? IDLE_REFRESH_FACTOR : 1);
@@ -300,9 +302,9 @@ export class StoreReader {
 
   /** Moves indexes to files, except those of the newest tables, which LevelDB will soon replace. */
   async #storeIndexes(set: TableSet): Promise<void> {
-    if (this.#indexedList === set.list) return;
+    if (this.#indexedAt === set.position) return;
     let bytes = 0;
-    for (const table of set.byNumber.values()) {
+    for (const table of set.tables()) {
       if (table.index.isInMemory) bytes += table.entry.bytes;
       if (bytes <= this.#options.startTableBytes || !table.index.isInMemory) continue;
       if (this.#closed.signal.aborted || !hasRoomForIndexes(this.#options)) return;
@@ -310,12 +312,12 @@ export class StoreReader {
       this.#storingIndex = table.index.store();
       await this.#storingIndex;
     }
-    this.#indexedList = set.list;
+    this.#indexedAt = set.position;
   }
 
   async #checkAll(): Promise<void> {
     await this.withTables(() => this.tables.checkLists());
-    const files = [...this.tables.set.byNumber.values(), ...this.values.set.files];
+    const files = (this.tables.set.tables() as (Table | ValueFile)[]).concat(this.values.set.files);
     // A pass can outlast the process, so it must not always begin with the same files.
     const first = Math.floor(Math.random() * files.length);
     for (let at = 0; at < files.length; at++) {
@@ -326,12 +328,11 @@ export class StoreReader {
 
   /** Verifies a file unless the store no longer uses it, and resolves with the bytes that it has read. */
   async #checkFile(file: Table | ValueFile): Promise<number> {
+    if (file.isReplaced) return 0;
     if ('entry' in file) {
-      if (file.isReplaced) return 0;
       await this.withTables(() => this.tables.checkTable(file));
       return file.entry.bytes;
     }
-    if (!this.values.set.byNumber.has(file.number)) return 0;
     await this.#withValues(() => this.values.check(file));
     return file.bytes;
   }

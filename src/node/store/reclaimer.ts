@@ -7,7 +7,7 @@
  * INVARIANT: each compaction of a pass is for a single key, so that it takes one table of each level, and those that overlap it.
  */
 
-import { setTimeout as delay } from 'node:timers/promises';
+import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promises';
 import { maxOf } from '../../common/arrays.ts';
 import { keyAfter } from '../../common/bytes.ts';
 import { flushRoomBytes, type LevelStoreOptions } from './options.ts';
@@ -50,10 +50,8 @@ export interface ReclaimerHost extends Pick<ValueHost, 'getStored' | 'hasSnapsho
 }
 
 /** Returns about the most that one step of a compaction writes before it can delete its input. */
-function compactionBytes({ list }: TableSet, tableBytesMax: number): number {
-  const levels: number[] = [];
-  for (const { level, bytes } of list.tables) levels[level] = (levels[level] ?? 0) + bytes;
-  const [first = 0, second = 0, ...deeper] = Array.from(levels, (bytes = 0) => bytes);
+function compactionBytes({ levelBytes }: TableSet, tableBytesMax: number): number {
+  const [first = 0, second = 0, ...deeper] = levelBytes;
   const deepBytes = Math.min(maxOf(deeper, 0), OVERLAPPED_TABLES_MAX * tableBytesMax);
   return Math.max(first + second, deepBytes + tableBytesMax);
 }
@@ -152,15 +150,15 @@ export class Reclaimer {
     if (recent.sequence === this.#checkedSequence || !this.hasRoom) return;
     let { sequence } = recent;
     await this.#host.sync();
-    const { bytes, list } = tables.set;
+    const { bytes } = tables.set;
     // The deepest tables come first. Compacting one also takes the deletions above it along.
-    for (const { number } of list.tables.toReversed()) {
+    for (const table of tables.set.tables().reverse()) {
       const startedAt = performance.now();
-      const key = await this.#findGarbage(number, false);
+      const key = await this.#findGarbage(table, false);
       if (!this.hasRoom) return;
       if (key !== null) sequence += await this.#compactAt(key);
       // Once the node accepts writes again, they get half of the time.
-      if (!this.#isDiskFull) await delay(performance.now() - startedAt, null, { ref: false });
+      await (this.#isDiskFull ? nextTurn() : delay(performance.now() - startedAt, null, { ref: false }));
     }
     const hasFreed = tables.set.bytes <= bytes - GARBAGE_BYTES_MIN;
     if (hasFreed) this.#activeUntil = performance.now() + ACTIVE_MS;
@@ -172,16 +170,15 @@ export class Reclaimer {
     const isBusy = this.#takeBusy();
     await this.#compactSkipped();
     const isFirstDue = ++this.#steps === AGING_STEPS;
-    if (this.#pendingPass === null && (isFirstDue || deleted.takePass(tables.set.byNumber.size)))
-      this.#requestPass();
+    if (this.#pendingPass === null && (isFirstDue || deleted.takePass(tables.set.size))) this.#requestPass();
     const pass = this.#pendingPass;
     if (pass === null || (isBusy && ++pass.steps < AGING_STEPS) || !this.#mayReclaim) return;
     this.#pendingPass = null;
-    for (const { number } of tables.set.list.tables.toReversed()) {
-      if (isBusy && number > pass.newestTable) continue;
+    for (const table of tables.set.tables().reverse()) {
+      if (isBusy && table.entry.number > pass.newestTable) continue;
       if (!this.#mayReclaim) return this.#requestPass();
       await this.#paced(async () => {
-        const key = await this.#findGarbage(number, true);
+        const key = await this.#findGarbage(table, true);
         if (key === null) return;
         await this.#compactAt(key);
         // The new tables may hold further deleted rows.
@@ -196,7 +193,7 @@ export class Reclaimer {
   }
 
   #requestPass(): void {
-    this.#pendingPass = { newestTable: maxOf(this.#reader.tables.set.byNumber.keys(), 0), steps: 0 };
+    this.#pendingPass = { newestTable: this.#reader.tables.newestNumber, steps: 0 };
   }
 
   /** Compacts the tables with the deletions that scans skip most, as far as that has been paid for. */
@@ -229,9 +226,8 @@ export class Reclaimer {
    * Resolves with the key of an obsolete row of a table, or with null if the table is gone or not worth a compaction. With
    * `isDeletedOnly`, only the values of deleted keys count.
    */
-  async #findGarbage(number: number, isDeletedOnly: boolean): Promise<Buffer | null> {
-    const table = this.#reader.tables.set.byNumber.get(number);
-    if (table === undefined || table.entry.bytes < GARBAGE_BYTES_MIN) return null;
+  async #findGarbage(table: Table, isDeletedOnly: boolean): Promise<Buffer | null> {
+    if (table.isReplaced || table.entry.bytes < GARBAGE_BYTES_MIN) return null;
     const { keys, share } = await this.#reader.withTables(() => this.#sampleGarbage(table, isDeletedOnly));
     if (share * table.entry.bytes < GARBAGE_BYTES_MIN) return null;
     return this.#isDiskFull || share >= GARBAGE_SHARE_WITH_ROOM ? keys[keys.length >> 1]! : null;

@@ -1,15 +1,18 @@
 /**
  * Represents a store's tables at one point in time, in LevelDB's lookup order: the level 0 tables from newest
- * to oldest, then each deeper level. The table files stay open as long as the set is in use.
+ * to oldest, then each deeper level. The tables stay readable as long as the set is in use.
+ * A store of 1 TiB has 130,000 tables, so a set is derived from the last one with nothing dearer than copies of arrays.
  */
 
+import { assert } from '../../common/errors.ts';
 import {
+  CachedFile,
   compareTagged,
   lowerBound,
-  type StoreFiles,
+  type OpenFile,
   TAG_BYTES,
   type TableEntry,
-  type TableList,
+  type TablePosition,
   tableName,
 } from '../../disk/tables/index.ts';
 import type { RowRange } from './contract.ts';
@@ -18,6 +21,9 @@ import { RefCount } from './ref-count.ts';
 import type { SortedRun, SortedRunRange, Versions } from './sorted-runs.ts';
 import { type LookupResult, Table, type TableCaches } from './table.ts';
 
+/** The number of LevelDB's levels (`kNumLevels`). */
+const LEVELS = 7;
+
 /**
  * Orders the tables of a level by their first key. If the versions of one row span two adjacent tables, the
  * table with the newer versions comes first.
@@ -25,6 +31,24 @@ import { type LookupResult, Table, type TableCaches } from './table.ts';
 function byFirstKey({ entry: { smallest: a } }: Table, { entry: { smallest: b } }: Table): number {
   const tagOf = (key: Buffer): bigint => key.readBigUInt64LE(key.length - TAG_BYTES);
   return compareTagged(a, b.subarray(0, -TAG_BYTES)) || Number(tagOf(b) - tagOf(a));
+}
+
+function byAge(a: Table, b: Table): number {
+  return b.entry.number - a.entry.number;
+}
+
+function orderOf(level: number): (a: Table, b: Table) => number {
+  return level === 0 ? byAge : byFirstKey;
+}
+
+/** Takes a reference to each table, and returns their size. */
+function retainAll(tables: readonly Table[]): number {
+  let bytes = 0;
+  for (const table of tables) {
+    table.retain();
+    bytes += table.entry.bytes;
+  }
+  return bytes;
 }
 
 function findTableIndex(layer: readonly Table[], key: Uint8Array): number {
@@ -45,46 +69,79 @@ async function* concatTables(tables: Table[], range: SortedRunRange): AsyncGener
  * reference and must release it.
  */
 export class TableSet {
-  /**
-   * The metadata of the tables in this set, including each table's digest (a checksum of its block
-   * checksums).
-   */
-  readonly list: TableList;
-  readonly byNumber = new Map<number, Table>();
+  /** The place in the MANIFEST at which the store had these tables. */
+  readonly position: TablePosition;
+  /** The tables of each level: those of level 0 from newest to oldest, and the others by key. */
+  readonly levels: readonly (readonly Table[])[];
+  /** The size of each level's tables, and of all. */
+  readonly levelBytes: readonly number[];
+  readonly bytes: number;
+  /** The number of tables. */
+  readonly size: number;
   /**
    * The tables grouped into layers, in lookup order. A layer is one level 0 table or a whole deeper level.
    * Its tables are sorted by key and do not overlap.
    */
-  readonly #layers: Table[][] = [];
+  readonly #layers: readonly (readonly Table[])[];
   readonly refs = new RefCount(() => {
-    for (const table of this.byNumber.values()) table.release();
+    for (const level of this.levels) for (const table of level) table.release();
   });
 
-  /** Creates a set of the tables in `list`. `tables` must contain each of them, by table number. */
-  constructor(list: TableList, tables: ReadonlyMap<number, Table>) {
-    const entries = list.tables.map(({ number, level }) => ({ ...tables.get(number)!.entry, level }));
-    entries.sort((a, b) => a.level - b.level || b.number - a.number);
-    this.list = { ...list, tables: entries };
-    for (const [at, { number, level }] of entries.entries()) {
-      const table = tables.get(number)!;
-      table.retain();
-      this.byNumber.set(number, table);
-      if (level === 0 || level !== entries[at - 1]?.level) this.#layers.push([]);
-      this.#layers.at(-1)!.push(table);
-    }
-    for (const layer of this.#layers) layer.sort(byFirstKey);
+  constructor(position: TablePosition, levels: readonly (readonly Table[])[]) {
+    this.position = position;
+    this.levels = levels;
+    this.levelBytes = levels.map(retainAll);
+    this.bytes = this.levelBytes.reduce((sum, bytes) => sum + bytes, 0);
+    this.size = levels.reduce((sum, { length }) => sum + length, 0);
+    this.#layers = [
+      ...levels[0]!.map((table) => [table]),
+      ...levels.slice(1).filter(({ length }) => length > 0),
+    ];
   }
 
-  /** Returns the total size in bytes of the tables in this set. */
-  get bytes(): number {
-    return this.list.tables.reduce((sum, table) => sum + table.bytes, 0);
+  /** Returns a new array of the tables, in lookup order. */
+  tables(): Table[] {
+    return this.levels.reduce<Table[]>((all, level) => all.concat(level), []);
+  }
+
+  /** Yields the metadata of the tables, with their levels in this set. */
+  *entries(): Generator<TableEntry> {
+    for (const [level, tables] of this.levels.entries())
+      for (const { entry } of tables) yield { ...entry, level };
+  }
+
+  /** Returns a new set without the tables `removed`, and then with those `added` at their levels. The caller releases it. */
+  with(
+    position: TablePosition,
+    removed: readonly Table[],
+    added: readonly { readonly table: Table; readonly level: number }[],
+  ): TableSet {
+    const levels = [...this.levels] as Table[][];
+    const editable = (level: number): Table[] => {
+      if (levels[level] === this.levels[level]) levels[level] = levels[level]!.slice();
+      return levels[level]!;
+    };
+    const placeOf = (table: Table, level: number): number => {
+      const tables = levels[level]!;
+      return lowerBound(tables.length, (at) => orderOf(level)(tables[at]!, table) < 0);
+    };
+    for (const table of removed) {
+      const level = levels.findIndex((tables, at) => tables[placeOf(table, at)] === table);
+      assert(level >= 0, 'a table that is removed is in the set');
+      editable(level).splice(placeOf(table, level), 1);
+    }
+    for (const { table, level } of added) editable(level).splice(placeOf(table, level), 0, table);
+    return new TableSet(position, levels);
   }
 
   /** Returns a new set of the tables that overlap a range. The caller releases it. */
   within(range: RowRange): TableSet {
-    const numbers = new Set(this.#tablesIn(range).map(({ entry }) => entry.number));
-    const tables = this.list.tables.filter(({ number }) => numbers.has(number));
-    return new TableSet({ ...this.list, tables }, this.byNumber);
+    const levels = this.levels.map((tables, level) =>
+      level === 0
+        ? tables.flatMap((table) => overlappingTables([table], range))
+        : overlappingTables(tables, range),
+    );
+    return new TableSet(this.position, levels);
   }
 
   /**
@@ -132,19 +189,23 @@ export class TableSet {
       }),
     );
   }
+}
 
-  #tablesIn(range: RowRange): Table[] {
-    return this.#layers.flatMap((layer) => overlappingTables(layer, range));
-  }
+/** Returns the file of a table, which can be read through its hard link once LevelDB has deleted it. Throws DiskError. */
+export function tableFile(
+  entry: TableEntry,
+  { files }: TableCaches,
+  file: OpenFile | null = null,
+): CachedFile {
+  return new CachedFile(files, tableName(entry), tableName(entry, 'kept'), file);
 }
 
 /** Opens the tables that the startup inspection has verified. The caller must release the returned set. */
-export function openTableSet(
-  files: StoreFiles,
-  { list, indexes }: InspectionResult,
-  caches: TableCaches,
-): TableSet {
-  const open = (entry: TableEntry): Table =>
-    new Table(files.open(tableName(entry)), entry, indexes.get(entry.number)!, caches);
-  return new TableSet(list, new Map(list.tables.map((entry) => [entry.number, open(entry)])));
+export function openTableSet({ list, indexes }: InspectionResult, caches: TableCaches): TableSet {
+  const { tables, manifest, end, log, sequence, flushing, flushed } = list;
+  const levels = Array.from({ length: LEVELS }, (): Table[] => []);
+  for (const entry of tables)
+    levels[entry.level]!.push(new Table(tableFile(entry, caches), entry, indexes.get(entry.number)!, caches));
+  for (const [level, each] of levels.entries()) each.sort(orderOf(level));
+  return new TableSet({ manifest, end, log, sequence, flushing, flushed }, levels);
 }

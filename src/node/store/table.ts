@@ -7,11 +7,12 @@
 import {
   BlockReader,
   blockAt,
+  type CachedFile,
   type CheckedBlock,
   checkTable,
   compareTagged,
+  type FileCache,
   findBlock,
-  type OpenFile,
   type TableEntry,
 } from '../../disk/tables/index.ts';
 import type { BlockCache, BlockLoader, CachedBlock } from './block-cache.ts';
@@ -23,6 +24,7 @@ const KEYS_BYTES = 1024;
 
 /** The block loader and the caches that all tables of a store share. */
 export interface TableCaches {
+  readonly files: FileCache;
   readonly loader: BlockLoader;
   readonly rows: BlockCache;
   /** The cache for the pieces of index files. It is separate because each of them serves thousands of keys. */
@@ -44,27 +46,28 @@ export function andThen<A, B>(result: A | Promise<A>, next: (result: A) => B | P
 
 /** An open, reference-counted table file. Every block read from it is verified against its checksum. */
 export class Table {
-  readonly file: OpenFile;
+  readonly file: CachedFile;
   /**
    * The table's metadata. `level` is the level that the table had when it was opened, and may be outdated.
    */
   readonly entry: Required<TableEntry>;
   readonly index: TableIndex;
-  /** True once the store has replaced the table, so that its index file goes with the last reference. */
+  /** True once the store has replaced the table, so that its hard link and index file go with the last reference. */
   isReplaced = false;
   readonly #caches: TableCaches;
-  /** The cached blocks by their offsets, which are negated for those of the index file. */
-  readonly #cached = new Map<number, CachedBlock>();
+  /** The cached blocks by their offsets, which are negated for those of the index file. Null until the first read. */
+  #cached: Map<number, CachedBlock> | null = null;
   /**
    * The blocks that a worker thread is reading, with the same keys. Without this, each of many concurrent gets would read
    * the same piece of the index, and the delay would let even more gets pile up.
    */
-  readonly #loading = new Map<number, Promise<Buffer>>();
+  #loading: Map<number, Promise<Buffer>> | null = null;
   #refCount = 0;
 
-  constructor(file: OpenFile, entry: TableEntry, index: TableIndex, caches: TableCaches) {
+  constructor(file: CachedFile, entry: TableEntry, index: TableIndex, caches: TableCaches) {
     this.file = file;
-    this.entry = { ...entry, digest: index.digest };
+    const { level, number, bytes, smallest, largest } = entry;
+    this.entry = { level, number, bytes, smallest, largest, digest: index.digest };
     this.index = index;
     this.#caches = caches;
   }
@@ -76,9 +79,11 @@ export class Table {
   /** Releases one reference. Releasing the last one evicts the table's cached blocks and closes its file. */
   release(): void {
     if (--this.#refCount > 0) return;
-    this.#caches.rows.evictTable(this.#cached);
-    this.#caches.indexes.evictTable(this.#cached);
-    this.file.close();
+    if (this.#cached !== null) {
+      this.#caches.rows.evictTable(this.#cached);
+      this.#caches.indexes.evictTable(this.#cached);
+    }
+    this.file.close(this.isReplaced);
     if (this.isReplaced) this.index.remove();
   }
 
@@ -170,12 +175,14 @@ export class Table {
   #loadBlock(block: CheckedBlock, cache: BlockCache | null, blocking: boolean): Buffer | Promise<Buffer> {
     const { loader, indexes } = this.#caches;
     const place = cache === indexes ? -block.offset : block.offset;
-    const cached = this.#cached.get(place);
+    this.#cached ??= new Map();
+    const blocks = this.#cached;
+    const cached = blocks.get(place);
     if (cached !== undefined) {
       cached.used = true;
       return cached.contents;
     }
-    const loading = blocking ? undefined : this.#loading.get(place);
+    const loading = blocking ? undefined : this.#loading?.get(place);
     if (loading !== undefined) return loading;
     // A scan keeps its pieces of the index during other loads, so they are never transient.
     const isTransient = cache !== indexes && cache?.admitsNext() === false;
@@ -186,9 +193,12 @@ export class Table {
     const result =
       cache === null || isTransient
         ? loaded
-        : andThen(loaded, (contents) => cache.add(this.#cached, place, contents));
+        : andThen(loaded, (contents) => cache.add(blocks, place, contents));
     if (!(result instanceof Promise)) return result;
-    const shared = result.finally(() => this.#loading.delete(place));
+    const shared = result.finally(() => {
+      if (this.#loading?.delete(place) && this.#loading.size === 0) this.#loading = null;
+    });
+    this.#loading ??= new Map();
     this.#loading.set(place, shared);
     return shared;
   }

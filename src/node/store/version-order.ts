@@ -15,6 +15,7 @@ import {
   emptyList,
   encodeBlock,
   encodeTable,
+  FileCache,
   highestFileNumber,
   installManifest,
   openAndCheckTable,
@@ -48,7 +49,10 @@ export interface VersionRepair {
   readonly ms: number;
 }
 
-type RepairOptions = Pick<LevelStoreOptions, 'onVersionCheck' | 'tableBytesMax' | 'threadReadsMax'>;
+type RepairOptions = Pick<
+  LevelStoreOptions,
+  'cachedFilesMax' | 'onVersionCheck' | 'tableBytesMax' | 'threadReadsMax'
+>;
 
 /**
  * Finds the keys whose old version shadows a newer one (stale keys) or whose versions span two tables of a
@@ -89,7 +93,9 @@ class VersionRepairer {
    * the collected rows reach `tableBytesMax` bytes, and at the end.
    */
   async run(tableBytesMax: number): Promise<void> {
-    const ends = this.#tables.list.tables.map(({ largest }) => keyAfter(largest.subarray(0, -TAG_BYTES)));
+    const ends = Array.from(this.#tables.entries(), ({ largest }) =>
+      keyAfter(largest.subarray(0, -TAG_BYTES)),
+    );
     const to = ends.reduce((a, b) => (Buffer.compare(a, b) > 0 ? a : b));
     for (let from: Uint8Array | null = NO_BYTES; from !== null; ) {
       const runs = this.#tables.sortedRuns({ from, to, reverse: false });
@@ -159,11 +165,12 @@ export async function repairVersionOrder(
   const start = performance.now();
   // A scan reads each block once, so nothing is cached.
   const caches = {
+    files: new FileCache(files, options.cachedFilesMax),
     loader: new BlockLoader(options.threadReadsMax),
     rows: new BlockCache(0),
     indexes: new BlockCache(0),
   };
-  const set = openTableSet(files, inspection, caches);
+  const set = openTableSet(inspection, caches);
   options.onVersionCheck?.(set.bytes);
   const repairer = new VersionRepairer(files, set, inspection);
   try {

@@ -69,8 +69,23 @@ interface Retained {
   readonly diskBytes: number;
 }
 
-function filesOf({ tables, values }: StoreState): (Table | ValueFile)[] {
-  return [...tables.byNumber.values(), ...values.files];
+/** Returns the files of a state that the store no longer uses. */
+type ReplacedFiles = (state: StoreState) => (Table | ValueFile)[];
+
+/** Returns a `ReplacedFiles` for use within one turn. It searches each set of files once, however many views share it. */
+function findReplacedFiles(): ReplacedFiles {
+  const found = new Map<TableSet | ValueFileSet, (Table | ValueFile)[]>();
+  const search = (set: TableSet | ValueFileSet): (Table | ValueFile)[] => {
+    const replaced =
+      found.get(set) ?? ('levels' in set ? set.tables() : set.files).filter(({ isReplaced }) => isReplaced);
+    found.set(set, replaced);
+    return replaced;
+  };
+  return ({ tables, values }) => search(tables).concat(search(values));
+}
+
+function bytesOf({ tables, values }: StoreState): number {
+  return tables.bytes + values.bytes;
 }
 
 function sizeOf(files: readonly (Table | ValueFile)[]): number {
@@ -78,12 +93,12 @@ function sizeOf(files: readonly (Table | ValueFile)[]): number {
 }
 
 /**
- * Returns the buffers of recent writes (slabs) and the tables of `state` that are not in the set `counted`,
+ * Returns the buffers of recent writes (slabs) and the replaced tables of `state` that are not in the set `counted`,
  * with their total sizes.
  */
-function retainedBy(state: StoreState, counted: ReadonlySet<Part>): Retained {
+function retainedBy(state: StoreState, counted: ReadonlySet<Part>, replacedOf: ReplacedFiles): Retained {
   const slabs = state.slabs.filter((slab) => !counted.has(slab));
-  const tables = filesOf(state).filter((table) => !counted.has(table));
+  const tables = replacedOf(state).filter((table) => !counted.has(table));
   return {
     parts: [...slabs, ...tables],
     memoryBytes: slabs.reduce((sum, slab) => sum + slab.allocatedBytes, 0),
@@ -92,10 +107,8 @@ function retainedBy(state: StoreState, counted: ReadonlySet<Part>): Retained {
 }
 
 /** Returns the size of the tables that some views retain and the store no longer uses. */
-function replacedTableBytes(views: readonly View[], current: StoreState): number {
-  const tables = new Set(views.flatMap(({ state }) => filesOf(state!)));
-  for (const table of filesOf(current)) tables.delete(table);
-  return sizeOf([...tables]);
+function replacedTableBytes(views: readonly View[], replacedOf: ReplacedFiles): number {
+  return sizeOf([...new Set(views.flatMap(({ state }) => replacedOf(state!)))]);
 }
 
 /**
@@ -207,21 +220,28 @@ export class OpenViews {
       this.#lastCountedState?.tables === current.tables &&
       this.#lastCountedState.values === current.values &&
       this.#lastCountedState.slabs === current.slabs;
-    const retainedBytes = isUnchanged ? this.#diskBytes : replacedTableBytes(scoped, current);
+    const replacedOf = findReplacedFiles();
+    const retainedBytes = isUnchanged ? this.#diskBytes : replacedTableBytes(scoped, replacedOf);
     const caps = this.#diskCaps(current, retainedBytes, viewsFor('snapshot')[0]);
     if (isUnchanged && retainedBytes <= caps.others) return;
     [this.#memoryBytes, this.#diskBytes] = [0, 0];
-    const counted = new Set(retainedBy(current, new Set()).parts);
+    const counted = new Set<Part>(current.slabs);
+    const retained = (view: View): Retained => retainedBy(view.state!, counted, replacedOf);
     for (const view of [...viewsFor('snapshot'), ...viewsFor('scrub')]) {
-      this.#dropOtherRows(view, counted);
-      this.#admit(view, counted, view.scope!.purpose === 'snapshot' ? caps.snapshots : caps.others);
+      this.#dropOtherRows(view, retained(view));
+      this.#admit(
+        view,
+        retained(view),
+        counted,
+        view.scope!.purpose === 'snapshot' ? caps.snapshots : caps.others,
+      );
     }
     let isFull = false;
     for (const view of byPriority(viewsFor('readView'))) {
       // Once one client read view exceeds the memory or disk limit, all later ones are revoked too, except
       // those whose revocation would free nothing.
-      if (!isFull) isFull = !this.#admit(view, counted, caps.others);
-      else if (retainedBy(view.state!, counted).parts.length > 0) this.#revoke(view);
+      if (!isFull) isFull = !this.#admit(view, retained(view), counted, caps.others);
+      else if (retained(view).parts.length > 0) this.#revoke(view);
     }
     this.#lastCountedState = current;
   }
@@ -248,8 +268,8 @@ export class OpenViews {
    * tables that are already in `counted`. If a total would exceed its limit, revokes (closes) the view
    * instead and returns false.
    */
-  #admit(view: View, counted: Set<Part>, diskBytesMax: number): boolean {
-    const { parts, memoryBytes, diskBytes } = retainedBy(view.state!, counted);
+  #admit(view: View, retained: Retained, counted: Set<Part>, diskBytesMax: number): boolean {
+    const { parts, memoryBytes, diskBytes } = retained;
     const exceedsMemory = this.#memoryBytes + memoryBytes > this.#options.viewMemoryBytesMax;
     const exceedsDisk = diskBytes > 0 && this.#diskBytes + diskBytes > diskBytesMax;
     if (exceedsMemory || exceedsDisk) {
@@ -275,8 +295,7 @@ export class OpenViews {
    * that each retained whole buffers would not fit. Clients' read views are never copied, because hundreds of
    * them on one partition can share the same buffers.
    */
-  #dropOtherRows(view: View, counted: ReadonlySet<Part>): void {
-    const { memoryBytes } = retainedBy(view.state!, counted);
+  #dropOtherRows(view: View, { memoryBytes }: Retained): void {
     const fits = memoryBytes === 0 || this.#memoryBytes + memoryBytes <= this.#options.viewMemoryBytesMax / 2;
     if (fits || view.hasOwnSlabs) return;
     view.state = copySlabsInRange(view.state!, view.scope!.range);
@@ -298,8 +317,8 @@ export class OpenViews {
   ): { snapshots: number; others: number } {
     const { viewDiskBytes, diskSpace } = this.#options;
     const { freeBytes = Number.POSITIVE_INFINITY, reserveBytes = 0 } = diskSpace?.() ?? {};
-    const bySize = Math.max(viewDiskBytes, sizeOf(filesOf(current)));
-    const snapshotBytes = oldestSnapshot?.state ? sizeOf(filesOf(oldestSnapshot.state)) : 0;
+    const bySize = Math.max(viewDiskBytes, bytesOf(current));
+    const snapshotBytes = oldestSnapshot?.state ? bytesOf(oldestSnapshot.state) : 0;
     const writable = freeBytes + retainedBytes - reserveBytes;
     return {
       snapshots: Math.min(Math.max(bySize, snapshotBytes), writable + reserveBytes / 2),

@@ -117,7 +117,7 @@ export class Collector {
 
   /** False if no pointer is long, and no crash can bring such a pointer back. */
   get mayHaveLongPointers(): boolean {
-    return this.#log.set.byNumber.size > 0 && this.#shortener?.isDone !== true;
+    return this.#log.set.files.length > 0 && this.#shortener?.isDone !== true;
   }
 
   /** Asks for this much garbage to be collected early. The request ends sooner if little is left, or the disk lacks room. */
@@ -139,13 +139,13 @@ export class Collector {
 
   /** True while writers must be slowed down. That helps only a collection that makes progress. */
   get isBehind(): boolean {
-    return this.#isCollecting && this.#exceeds(usageOf(this.#log.set.byNumber.values()), SPACE.behind);
+    return this.#isCollecting && this.#exceeds(usageOf(this.#log.set.files), SPACE.behind);
   }
 
   /** Returns the time in ms for which writers must pause after they have appended these bytes. It is usually 0. */
   writePauseMs(appendedBytes: number): number {
     if (appendedBytes === 0 || !this.isBehind) return 0;
-    const usage = usageOf(this.#log.set.byNumber.values());
+    const usage = usageOf(this.#log.set.files);
     const pauseMs =
       this.#pauseOwedMs + appendedBytes * pauseMsPerByte(usage.bytes / usage.liveBytes - SPACE.behind);
     this.#pauseOwedMs = pauseMs < 1 ? pauseMs : 0;
@@ -154,7 +154,7 @@ export class Collector {
 
   /** Collects files if that is due. Resolves with true if it has deleted some. */
   step(): Promise<boolean> {
-    const step = this.#log.set.refs.retainDuring(this.#step());
+    const step = this.#log.set.refs.retainDuring(this.#step()).finally(() => this.#log.settled());
     this.idle = step.catch(() => undefined);
     return step;
   }
@@ -189,7 +189,7 @@ export class Collector {
   async #storeSamples(): Promise<void> {
     const due: ValueFile[] = [];
     let newerBytes = 0;
-    for (const file of this.#log.set.files.reverse()) {
+    for (const file of this.#log.set.files.toReversed()) {
       const isOld = newerBytes >= this.#options.startValueBytes && !this.#log.isNewest(file);
       if (isOld && !file.samples.isStored && due.push(file) === PROBED_FILES_PER_STEP) break;
       newerBytes += file.bytes;
@@ -209,7 +209,7 @@ export class Collector {
   }
 
   async #probe(): Promise<void> {
-    this.#unchecked ??= this.#log.set.files;
+    this.#unchecked ??= [...this.#log.set.files];
     for (const file of this.#unchecked.splice(0, PROBED_FILES_PER_STEP)) {
       const samples = sampledRecords(file);
       const live = await this.#liveAmong(file, samples);
@@ -239,7 +239,7 @@ export class Collector {
 
   /** Moves the values of one file back into LevelDB. */
   async #collectOldest(): Promise<ValueFile[]> {
-    const oldest = this.#log.set.files.filter((file) => !this.#log.isNewest(file)).slice(0, 1);
+    const oldest = this.#log.set.files.slice(0, 1).filter((file) => !this.#log.isNewest(file));
     if (oldest[0] === undefined || !this.#hasRoomFor(oldest[0].samples.liveBytes)) return [];
     await this.#rewrite(oldest[0]);
     return oldest;
@@ -276,7 +276,7 @@ export class Collector {
 
   /** Rewrites the live values of the emptiest files, and resolves with those files. */
   async #collectEmptiest(): Promise<ValueFile[]> {
-    const all = usageOf(this.#log.set.byNumber.values());
+    const all = usageOf(this.#log.set.files);
     if (!this.#exceeds(all, SPACE_ON_FULL_DISK.start)) return [];
     const { freeBytes, reserveBytes } = this.#diskSpace();
     const withRoom = this.hasRequest ? SPACE_ON_REQUEST : SPACE;

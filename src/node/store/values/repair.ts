@@ -90,7 +90,7 @@ class Repair {
     /** The bytes of the files after the one that is being opened. */
     let newerBytes = 0;
     const read = async (number: number, bytes: number): Promise<void> => {
-      const file = this.#log.open(number);
+      const file = this.#log.open(number, lengths.size);
       opened.push(file);
       const mayTrust = !hasLostRows && newerBytes >= verifiedBytes && file.handle.stat().size >= bytes;
       const samples = mayTrust ? decodeSamples(rowValues.get(number) ?? NO_BYTES) : null;
@@ -101,7 +101,7 @@ class Repair {
       }
       if (hasLostRows) {
         // One block can hold the rows of all files. Listing them again saves copying all their values.
-        await file.handle.sync();
+        await file.handle.withDescriptor((descriptor) => descriptor.sync());
         await catchDamage(this.#verifyUpTo(file, file.handle.stat().size));
       }
       if (file.bytes > 0) this.#intact.set(number, file);
@@ -224,8 +224,7 @@ export async function openValueLog(
   if (found.length > 0 || hasLostRows) {
     const { lost, damage } = await repair.findLost();
     if (lost.length > 0) await host.recordLost(lost);
-    if (lost.length > 0 || log.set.byNumber.size + found.length > 0)
-      pushAll(lost, await repair.rewrite(lost));
+    if (lost.length > 0 || log.set.files.length + found.length > 0) pushAll(lost, await repair.rewrite(lost));
     const action =
       lost.length > 0 ? 'replaced without the values that cannot be read' : 'replaced, with all its values';
     for (const { file, problem } of found.length === 0 && damage !== null ? [damage] : found)

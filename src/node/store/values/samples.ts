@@ -8,6 +8,13 @@ import type { StoredSample } from './format.ts';
 
 /** The number of samples of a full file. Their estimate of its live share is typically off by 5 percentage points. */
 const SAMPLES_PER_FILE = 64;
+/** A large value log has fewer, down to this. Its total is still estimated well, but the choice of a file is less exact. */
+const SAMPLES_PER_FILE_MIN = 8;
+
+/** Returns the number of samples of a full file, in a value log with this many files. */
+export function samplesPerFile(files: number, samplesMax: number): number {
+  return Math.max(SAMPLES_PER_FILE_MIN, Math.min(SAMPLES_PER_FILE, samplesMax / Math.max(1, files)));
+}
 
 /** The live bytes are summed by this many first bytes of their keys. In a node, those name the replica and the kind of row. */
 const PREFIX_BYTES = 9;
@@ -26,20 +33,20 @@ export class FileSamples {
   /** True if the file's row has its samples, so that a start need not read the file. */
   isStored = false;
   /** One byte is sampled at random from each stretch of this length. */
-  readonly #strideBytes: number;
+  readonly strideBytes: number;
   #strides = 0;
   #nextSampleAt: number;
 
-  constructor(expectedBytes: number) {
-    this.#strideBytes = Math.max(1, expectedBytes / SAMPLES_PER_FILE);
-    this.#nextSampleAt = this.#strideBytes * Math.random();
+  constructor(expectedBytes: number, count: number) {
+    this.strideBytes = Math.max(1, expectedBytes / count);
+    this.#nextSampleAt = this.strideBytes * Math.random();
   }
 
   /** Returns the bytes for which the next record stands, given where it ends. That is 0 unless it is sampled. */
   weighNext(end: number): number {
     let bytes = 0;
-    for (; this.#nextSampleAt < end; bytes += this.#strideBytes)
-      this.#nextSampleAt = this.#strideBytes * (++this.#strides + Math.random());
+    for (; this.#nextSampleAt < end; bytes += this.strideBytes)
+      this.#nextSampleAt = this.strideBytes * (++this.#strides + Math.random());
     return bytes;
   }
 }
@@ -93,11 +100,17 @@ export class SampleIndex {
     this.#add({ key, hash: hashBetween(source, keyAt, keyEnd), offset, bytes, owner });
   }
 
-  /** Adds the samples from the row of a file. Some may have become garbage since. */
+  /** Adds the samples from the row of a file, or a random part if it has far more than `owner` wants. Some may have become garbage since. */
   restore(owner: FileSamples, samples: readonly StoredSample[]): void {
     owner.isStored = true;
-    for (const { key, offset, bytes } of samples)
-      this.#add({ key, hash: hashBetween(fromLatin1(key), 0, key.length), offset, bytes, owner });
+    let end = 0;
+    for (const { key, offset, bytes: storedBytes } of samples) {
+      const isThinned = 2 * storedBytes <= owner.strideBytes;
+      if (isThinned) end += storedBytes;
+      const bytes = isThinned ? owner.weighNext(end) : storedBytes;
+      if (bytes > 0)
+        this.#add({ key, hash: hashBetween(fromLatin1(key), 0, key.length), offset, bytes, owner });
+    }
   }
 
   #add(sample: Sample): void {

@@ -1,7 +1,7 @@
 /**
  * Reads the files of the value log.
  * INVARIANT: a value is returned only if its record has the key and the checksum that the pointer expects.
- * INVARIANT: a file stays open, even after it is deleted, until the last set that contains it is released.
+ * INVARIANT: a file that the store has deleted stays on the disk until the last set that contains it is released.
  */
 
 import { compareAt } from '../../../common/bytes.ts';
@@ -9,11 +9,11 @@ import { crc32cBetween } from '../../../common/crc32c.ts';
 import { expectDiskError } from '../../../disk/disk.ts';
 import type { RecordCipher } from '../../../disk/encryption/index.ts';
 import { decompress } from '../../../disk/snappy.ts';
-import { type OpenFile, StoreDamage } from '../../../disk/tables/index.ts';
+import { type CachedFile, lowerBound, StoreDamage } from '../../../disk/tables/index.ts';
 import type { BlockLoader } from '../block-cache.ts';
 import { RefCount } from '../ref-count.ts';
 import { type Pointer, RECORD_HEADER_BYTES, recordBytes, valueFileName } from './format.ts';
-import { FileSamples } from './samples.ts';
+import type { FileSamples } from './samples.ts';
 
 /** Each read waits for a turn of the event loop, so this limits the collector's rate on a busy node. */
 const READ_BYTES = 2 * 1024 * 1024;
@@ -31,18 +31,20 @@ export interface ValueRecord {
 /** An open file of the value log. */
 export class ValueFile {
   readonly number: number;
-  readonly handle: OpenFile;
+  readonly handle: CachedFile;
   /** The length of the complete records. */
   bytes = 0;
   readonly samples: FileSamples;
+  /** True once the store has deleted the file, so that it goes with the last reference. */
+  isReplaced = false;
   readonly #cipher: RecordCipher | undefined;
   #refCount = 0;
 
-  constructor(number: number, handle: OpenFile, expectedBytes: number, cipher: RecordCipher | undefined) {
+  constructor(number: number, handle: CachedFile, samples: FileSamples, cipher: RecordCipher | undefined) {
     this.#cipher = cipher;
     this.number = number;
     this.handle = handle;
-    this.samples = new FileSamples(expectedBytes);
+    this.samples = samples;
   }
 
   /** Reads and verifies the records from offset `from` to offset `length`, in batches. Throws StoreDamage. */
@@ -147,27 +149,23 @@ export class ValueFile {
   }
 
   release(): void {
-    if (--this.#refCount === 0) this.handle.close();
+    if (--this.#refCount === 0) this.handle.close(this.isReplaced);
   }
 }
 
 /** An immutable, reference-counted set of files. The creator holds the first reference and must release it. */
 export class ValueFileSet {
-  readonly byNumber: ReadonlyMap<number, ValueFile>;
+  /** The oldest first. */
+  readonly files: readonly ValueFile[];
   readonly loader: BlockLoader;
   readonly refs = new RefCount(() => {
-    for (const file of this.byNumber.values()) file.release();
+    for (const file of this.files) file.release();
   });
 
   constructor(files: readonly ValueFile[], loader: BlockLoader) {
-    this.byNumber = new Map(files.map((file) => [file.number, file]));
+    this.files = files;
     this.loader = loader;
     for (const file of files) file.retain();
-  }
-
-  /** The oldest first. */
-  get files(): ValueFile[] {
-    return [...this.byNumber.values()];
   }
 
   get bytes(): number {
@@ -176,8 +174,9 @@ export class ValueFileSet {
 
   /** Returns the file to which a pointer leads. Throws StoreDamage. */
   fileOf(number: number): ValueFile {
-    const file = this.byNumber.get(number);
-    if (file === undefined) throw new StoreDamage(valueFileName(number), 'it is missing');
+    const { files } = this;
+    const file = files[lowerBound(files.length, (at) => files[at]!.number < number)];
+    if (file?.number !== number) throw new StoreDamage(valueFileName(number), 'it is missing');
     return file;
   }
 

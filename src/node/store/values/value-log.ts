@@ -8,7 +8,7 @@ import { toLatin1 } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
 import { RowBatch } from '../../../common/row-batch.ts';
 import { CIPHER_HEADER_BYTES } from '../../../disk/encryption/index.ts';
-import { StoreDamage, type StoreFiles } from '../../../disk/tables/index.ts';
+import { CachedFile, type FileCache, type OpenFile, StoreDamage } from '../../../disk/tables/index.ts';
 import type { BlockLoader } from '../block-cache.ts';
 import type { Batches, RowRange } from '../contract.ts';
 import type { LevelStoreOptions } from '../options.ts';
@@ -27,7 +27,7 @@ import {
 } from './format.ts';
 import { renewedPointer } from './heads.ts';
 import type { ValueHost } from './host.ts';
-import { SampleIndex } from './samples.ts';
+import { FileSamples, SampleIndex, samplesPerFile } from './samples.ts';
 import { ValueFile, ValueFileSet } from './value-file.ts';
 
 /** A file holds about this fraction of the value log, because the newest one cannot be collected. */
@@ -57,15 +57,15 @@ export class ValueLog {
   writtenAt = Number.NEGATIVE_INFINITY;
   readonly samples = new SampleIndex();
   #buffer: Buffer | null = null;
-  readonly #directory: StoreFiles;
+  readonly #cache: FileCache;
   readonly #loader: BlockLoader;
   readonly #options: LevelStoreOptions;
-  /** The file that takes new records, with the length at which the next one begins. */
-  #newest: { readonly file: ValueFile; readonly bytesMax: number } | null = null;
+  /** The file that takes new records, with its descriptor and the length at which the next one begins. */
+  #newest: { readonly file: ValueFile; readonly writer: OpenFile; readonly bytesMax: number } | null = null;
   #lastNumber: number;
 
-  constructor(directory: StoreFiles, loader: BlockLoader, options: LevelStoreOptions) {
-    this.#directory = directory;
+  constructor(cache: FileCache, loader: BlockLoader, options: LevelStoreOptions) {
+    this.#cache = cache;
     this.#loader = loader;
     this.#options = options;
     this.set = new ValueFileSet([], loader);
@@ -74,28 +74,42 @@ export class ValueLog {
 
   /** Returns the numbers of the files in the directory, listed or not. */
   listDirectory(): number[] {
-    return this.#directory.list().flatMap((name) => parseValueFileName(name) ?? []);
+    return this.#cache.directory.list().flatMap((name) => parseValueFileName(name) ?? []);
   }
 
-  /** Opens a file of the directory. Its records are unknown until they are added to it. Throws StoreDamage. */
-  open(number: number): ValueFile {
+  /** Opens one of `count` files of the directory. Its records are unknown until they are added to it. Throws StoreDamage. */
+  open(number: number, count: number): ValueFile {
     this.#lastNumber = Math.max(this.#lastNumber, number);
-    const handle = this.#directory.open(valueFileName(number));
-    return new ValueFile(number, handle, handle.stat().size, this.#options.cipher);
+    const handle = new CachedFile(this.#cache, valueFileName(number));
+    return new ValueFile(number, handle, this.#newSamples(handle.stat().size, count), this.#options.cipher);
   }
 
-  /** Adds files to the set. */
+  #newSamples(expectedBytes: number, files: number): FileSamples {
+    return new FileSamples(expectedBytes, samplesPerFile(files, this.#options.valueSamplesMax));
+  }
+
+  /** Adds files to the set, the oldest first. They must be newer than the others. */
   add(files: readonly ValueFile[]): void {
-    this.#replaceSet([...this.set.files, ...files]);
+    this.#replaceSet(this.set.files.concat(files));
   }
 
   /** Deletes files whose rows have been removed durably. Open views can still read them. */
   async delete(numbers: readonly number[]): Promise<void> {
     const deleted = new Set(numbers);
-    for (const number of numbers)
-      for (const sample of this.set.byNumber.get(number)?.samples.live ?? []) this.samples.drop(sample);
-    this.#replaceSet(this.set.files.filter(({ number }) => !deleted.has(number)));
-    await this.#directory.remove(numbers.map(valueFileName));
+    for (const file of this.set.files) {
+      if (!deleted.delete(file.number)) continue;
+      file.isReplaced = true;
+      for (const sample of file.samples.live) this.samples.drop(sample);
+    }
+    this.#replaceSet(this.set.files.filter(({ isReplaced }) => !isReplaced));
+    // The remaining files could not be opened.
+    await this.#cache.directory.remove(Array.from(deleted, valueFileName));
+    await this.settled();
+  }
+
+  /** Resolves when the deleted files that nothing uses are gone from the disk. */
+  settled(): Promise<void> {
+    return this.#cache.settled();
   }
 
   #replaceSet(files: readonly ValueFile[]): void {
@@ -174,9 +188,9 @@ export class ValueLog {
       }
     }
     if (writer === null) return;
-    const { file } = this.#newest!;
-    await file.handle.write([writer.records], file.bytes);
-    await file.handle.sync();
+    const { file, writer: descriptor } = this.#newest!;
+    await descriptor.write([writer.records], file.bytes);
+    await descriptor.sync();
     this.writtenBytes += writer.bytes;
     this.writtenAt = performance.now();
     separated.add(fileRow(file.number, file.bytes + writer.bytes));
@@ -231,9 +245,12 @@ export class ValueLog {
   async #beginFile(): Promise<void> {
     const bytesMax = this.#nextFileBytes();
     const number = ++this.#lastNumber;
-    const handle = await this.#directory.create(valueFileName(number));
-    const file = new ValueFile(number, handle, bytesMax, this.#options.cipher);
-    this.#newest = { file, bytesMax };
+    const name = valueFileName(number);
+    const handle = new CachedFile(this.#cache, name, null, await this.#cache.directory.create(name));
+    const samples = this.#newSamples(bytesMax, this.set.files.length);
+    const file = new ValueFile(number, handle, samples, this.#options.cipher);
+    this.#newest?.file.handle.unhold();
+    this.#newest = { file, writer: handle.hold(), bytesMax };
     this.add([file]);
   }
 
@@ -245,7 +262,7 @@ export class ValueLog {
   /** Verifies a file's records, and that its name still refers to the file that this process has open. */
   async check(file: ValueFile): Promise<void> {
     const { handle } = file;
-    if (this.#directory.stat(handle.name)?.ino !== handle.stat().ino && this.set.byNumber.has(file.number))
+    if (this.#cache.directory.stat(handle.name)?.ino !== handle.stat().ino && !file.isReplaced)
       throw new StoreDamage(handle.name, 'it was removed or replaced');
     for await (const _ of file.records(file.bytes));
   }
