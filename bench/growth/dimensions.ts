@@ -11,9 +11,10 @@ export type Dimension = (typeof DIMENSIONS)[number];
 
 /**
  * The values of the `--only` flag: each dimension, `checks` for the comparisons of a small with a very large
- * size (checks.ts), and `memory` for one long run that tracks the nodes' memory.
+ * size (checks.ts), `memory` for one long run that tracks the nodes' memory,
+ * `imitation` for stores with very many files, and `large` for the study in large/.
  */
-export const PARTS = [...DIMENSIONS, 'checks', 'memory'] as const;
+export const PARTS = [...DIMENSIONS, 'checks', 'memory', 'imitation', 'large'] as const;
 
 export type Part = (typeof PARTS)[number];
 

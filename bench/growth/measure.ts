@@ -1,10 +1,14 @@
 /**
- * Measures the three kinds of section in the growth study's report. For a dimension (dimensions.ts), it runs
+ * Measures the sections in the growth study's report. For a dimension (dimensions.ts), it runs
  * puts and then gets at each size. For a growth check (checks.ts), it measures a small and a very large size,
  * each on a new cluster. For memory, it makes one long run. A case that fails is recorded, and the next one
  * starts on a new cluster.
  */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { formatNumber } from '#lab/report/index.ts';
+import { Processes } from '../compare/processes.ts';
 import type { RunResult } from '../report/run-result.ts';
 import {
   type Case,
@@ -218,5 +222,34 @@ export function runMemory(records: number, minutes: number, study: GrowthContext
       })),
       details: { byNode },
     };
+  });
+}
+
+/** Measures stores with the files of up to 1 TiB of tables or of large values (imitation.ts). */
+export async function runImitation(study: GrowthContext): Promise<void> {
+  const program = fileURLToPath(new URL('imitation.js', import.meta.url));
+  const sizes = study.options.quick ? [1] : [8, 1_024];
+  const metrics = [
+    { key: 'startSeconds', label: 'start, seconds' },
+    { key: 'turnMs', label: 'longest turn, CPU ms' },
+    { key: 'openFiles', label: 'open files' },
+    { key: 'rssMiB', label: 'peak RSS, MiB' },
+  ];
+  await study.runSection({
+    name: 'imitation',
+    description: 'one store with as many files as it has at this size, under writes, reads and compactions',
+    tables: [{ metrics }],
+    cases: ['tables', 'values'].flatMap((kind) =>
+      sizes.map((size) => ({ name: `${size} GiB of ${kind}`, kind, size })),
+    ),
+    measure: async ({ kind, size }) => {
+      const root = mkdtempSync(join(study.directory, 'imitation-'));
+      const run = (action: string): Promise<string> =>
+        new Processes().runTool(process.execPath, [program, action, kind, `${size}`, root], study.stopped);
+      await run('fill');
+      const values = JSON.parse(await run('measure')) as Values;
+      rmSync(root, { recursive: true });
+      return { values };
+    },
   });
 }

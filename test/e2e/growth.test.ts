@@ -79,7 +79,7 @@ describe('growth', () => {
     const { status, stderr } = await runProgram(process.execPath, [PROGRAM, '--only', 'keys,colours']);
     expect(status).toBe(1);
     expect(stderr).toContain(
-      'There is no "colours"; there are keys, partitions, values, nodes, inflight, checks, memory.',
+      'There is no "colours"; there are keys, partitions, values, nodes, inflight, checks, memory, imitation, large.',
     );
   });
 });
