@@ -51,7 +51,7 @@ const DIRECTIONS = {
     targets: [],
     pacing: [],
     files: ['targets'],
-    capture: ['files', 'pacing'],
+    capture: ['files', 'pacing', 'restorable'],
     restorable: ['files'],
     restore: ['capture', 'files', 'pacing', 'restorable'],
     changes: ['files', 'restorable', 'restore'],
@@ -239,7 +239,7 @@ const OWNERS = [
   [library('prom-client'), '^src/common/metrics'],
   [
     '^(node:)?fs(/promises)?$',
-    '^src/(backup/(targets/|restore/change-sorter)|disk/(directories|host-report|node-disk|rotating-file)|access/credentials/(source|secret)|disk/tables/files|wire/dial/direct-writes|cli/|tools/|gateway/console-files|testing/|telemetry/server/settings)',
+    '^src/(backup/(targets/|files/change-sorter)|disk/(directories|host-report|node-disk|rotating-file)|access/credentials/(source|secret)|disk/tables/files|wire/dial/direct-writes|cli/|tools/|gateway/console-files|testing/|telemetry/server/settings)',
   ],
 ];
 

@@ -1,5 +1,6 @@
 /** The stored format of backups (docs/internals/backup.md). */
 export * from './catalog.ts';
+export * from './change-sorter.ts';
 export * from './clock-changes.ts';
 export * from './descriptor.ts';
 export * from './envelope.ts';

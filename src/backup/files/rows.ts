@@ -46,6 +46,12 @@ function applyChange(before: BackupRow | null, change: BackupRow): BackupRow | n
   }
 }
 
+/** Returns one put, delete or touch that has the effect of two consecutive ones. */
+export function combineChanges(before: BackupRow | null, change: BackupRow): BackupRow {
+  if (before === null || change.kind !== 'touch') return change;
+  return { ...before, version: change.version, expiresAt: change.expiresAt };
+}
+
 /** Orders rows by name. */
 export function byName(a: BackupRow, b: BackupRow): number {
   return a.name < b.name ? -1 : Number(a.name > b.name);
@@ -71,7 +77,16 @@ async function refill(cursor: Cursor): Promise<void> {
  * Yields the keys that exist after applying the sources in order, the oldest first. The changes of one name must not
  * span two batches of a source. It holds one batch of each source in memory.
  */
-export async function* mergeRows(sources: readonly RowSource[]): AsyncGenerator<BackupRow[]> {
+export function mergeRows(sources: readonly RowSource[]): AsyncGenerator<BackupRow[]> {
+  return merge(sources, applyChange);
+}
+
+/** Works like `mergeRows`, but yields one put, delete or touch for each name, which can be applied to older rows. */
+export function mergeChanges(sources: readonly RowSource[]): AsyncGenerator<BackupRow[]> {
+  return merge(sources, combineChanges);
+}
+
+async function* merge(sources: readonly RowSource[], apply: typeof applyChange): AsyncGenerator<BackupRow[]> {
   let cursors: Cursor[] = sources.map((source) => ({ source, rows: [], at: 0 }));
   for (;;) {
     await Promise.all(cursors.filter(({ at, rows }) => at === rows.length).map(refill));
@@ -87,7 +102,7 @@ export async function* mergeRows(sources: readonly RowSource[]): AsyncGenerator<
     const merged: BackupRow[] = [];
     let row: BackupRow | null = null;
     for (let at = 0; at < changes.length; at++) {
-      row = applyChange(row, changes[at]!);
+      row = apply(row, changes[at]!);
       if (changes[at + 1]?.name === changes[at]!.name) continue;
       if (row !== null) merged.push(row);
       row = null;

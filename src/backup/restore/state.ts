@@ -14,6 +14,7 @@ import {
   ancestorIn,
   beginsAfter,
   byName,
+  ChangeSorter,
   type Chunk,
   DamagedFileError,
   mapOfList,
@@ -22,16 +23,13 @@ import {
   type Period,
   parseSegmentName,
   readLayer,
+  sourceOf,
 } from '../files/index.ts';
 import type { Inspection, ReadSegment } from '../restorable/index.ts';
-import { ChangeSorter, sourceOf } from './change-sorter.ts';
 import { Frontier } from './frontier.ts';
 import { PositionFinder } from './held-moment.ts';
 import { notRestorable, type RestorePoint } from './point.ts';
 import type { Selection } from './selection.ts';
-
-/** A restore sorts this many bytes of changes in memory, and the rest in a temporary file. */
-const BACKUP_SORT_BYTES = 16 * 1024 * 1024;
 
 /** What a salvage could not read. */
 export interface Loss {
@@ -90,7 +88,7 @@ export class RestoredState {
     this.#inspection = inspection;
     this.#options = options;
     this.point = point;
-    this.#sorter = new ChangeSorter(options.sortBytes ?? BACKUP_SORT_BYTES);
+    this.#sorter = new ChangeSorter(options.sortBytes);
     this.#positions = point.backup.cut.map(({ index }) => index);
     this.#frontier = new Frontier(this.#positions, point.until);
     this.#positionRow = new PositionFinder(this.#frontier);

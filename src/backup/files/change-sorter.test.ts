@@ -4,8 +4,8 @@ import { expect, it, onTestFinished } from 'vitest';
 import { createRandom } from '../../common/random.ts';
 import { CODEC_COUNTER } from '../../common/text.ts';
 import type { BackupRow } from '../../wire/protocol/index.ts';
-import { byName, mergeRows, type RowSource } from '../files/index.ts';
 import { ChangeSorter, sourceOf } from './change-sorter.ts';
+import { byName, mergeRows, type RowSource } from './rows.ts';
 
 const KINDS = ['put', 'put', 'delete', 'touch'] as const;
 

@@ -1,6 +1,6 @@
 /**
- * Sorts the changes of a restore by partition and name, in bounded memory. What does not fit is written to a temporary
- * file as sorted runs.
+ * Sorts the changes of a restore or an incremental backup by partition and name, in bounded memory. What does not fit is
+ * written to a temporary file as sorted runs.
  * INVARIANT: changes of the same name take effect in the order in which they were added.
  * INVARIANT: a run yields at most one change of each name, so a key that was written very often costs a merge no more
  * memory than any other.
@@ -18,8 +18,11 @@ import {
   packBackupRows,
   unpackBackupRows,
 } from '../../wire/protocol/index.ts';
-import { byName, Envelope, type RowSource } from '../files/index.ts';
+import { Envelope } from './envelope.ts';
+import { byName, combineChanges, type RowSource } from './rows.ts';
 
+/** This many bytes of changes are sorted in memory, and the rest in a temporary file. */
+const BACKUP_SORT_BYTES = 16 * 1024 * 1024;
 /** The size of the pieces in which a run is read. A merge holds one piece of every run. */
 const BLOCK_BYTES = 64 * 1024;
 /** The memory of a row's object, beyond its encoded size. */
@@ -47,9 +50,8 @@ function* splitIntoBlocks(rows: readonly BackupRow[]): Generator<BackupRow[]> {
 function collapse(changes: readonly BackupRow[]): BackupRow[] {
   const collapsed: BackupRow[] = [];
   for (const change of changes) {
-    const before = collapsed.at(-1)?.name === change.name ? collapsed.pop() : undefined;
-    const { version, expiresAt } = change;
-    collapsed.push(before && change.kind === 'touch' ? { ...before, version, expiresAt } : change);
+    const before = collapsed.at(-1)?.name === change.name ? collapsed.pop()! : null;
+    collapsed.push(combineChanges(before, change));
   }
   return collapsed;
 }
@@ -64,8 +66,10 @@ export class ChangeSorter {
   #bytes = 0;
   #file: FileHandle | null = null;
   #fileBytes = 0;
+  /** How often the memory has been emptied into the file. A merge holds a block of that many runs. */
+  spills = 0;
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax = BACKUP_SORT_BYTES) {
     this.#bytesMax = bytesMax;
   }
 
@@ -88,6 +92,7 @@ export class ChangeSorter {
     }
     this.#unsorted.clear();
     this.#bytes = 0;
+    this.spills++;
   }
 
   async #write(rows: readonly BackupRow[]): Promise<Block> {
