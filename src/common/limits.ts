@@ -612,8 +612,15 @@ export const RELAPSE_MEMORY_MS = 1_800_000;
 export const WAL_ARCHIVE_RETENTION_BYTES = 4 * 1024 * 1024 * 1024;
 /** The uncompressed size at which a backup ends a file of rows or changes. It bounds the memory of every command. */
 export const BACKUP_FILE_BYTES = 2 * 1024 * 1024;
+/** The segments of the archive grow up to this size while their uploads hold the service back. */
+export const BACKUP_SEGMENT_BYTES_MAX = 16 * 1024 * 1024;
 /** A partition is copied in full once it has this many layers, because a restore reads all of them side by side. */
 export const BACKUP_LAYERS_MAX = 30;
+/**
+ * An incremental backup takes its changes from the archive only if that is at most this far behind, because it reads
+ * the rest from the nodes' logs.
+ */
+export const BACKUP_ARCHIVE_AGE_MS_MAX = 5 * 60_000;
 /** How long a backup or restore retries one request. It outlasts a failover and the restart of a router. */
 export const BACKUP_REQUEST_TIMEOUT_MS = 60_000;
 /** How often the service stores the changes that it has read. With the upload, it keeps the lag below 10 s. */

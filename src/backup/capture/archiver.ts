@@ -8,6 +8,7 @@
 import { randomBytes } from 'node:crypto';
 import { minOf } from '../../common/arrays.ts';
 import { assert, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
+import { BACKUP_FILE_BYTES, BACKUP_SEGMENT_BYTES_MAX } from '../../common/limits.ts';
 import type { Holding } from '../../common/link-history.ts';
 import {
   DESCRIPTOR_FILE,
@@ -36,6 +37,10 @@ const SETTINGS_WAIT_MS = 500;
 const LAST_SETTINGS_WAIT_MS = 3_000;
 /** The pause before a new chain begins, because whatever has ended the last one may end it too, and between the last polls. */
 const RETRY_MS = 250;
+/** Segments grow while storing them takes more than this share of the archiver's time. */
+const STORING_SHARE_MAX = 0.25;
+/** An upload that takes this long is limited by bandwidth, so a larger one would only delay its changes. */
+const SLOW_STORE_MS = 2_000;
 
 /** The options of an `Archiver`. */
 export interface ArchiverOptions extends RequestOptions {
@@ -77,6 +82,20 @@ function randomId(): string {
   return randomBytes(4).toString('hex');
 }
 
+/**
+ * Returns the size at which the next segment ends. Segments are stored in turn, because one that overtook its predecessor
+ * could leave a hole in the chain. So only larger ones get more through a target with a long round trip.
+ */
+function nextSegmentBytes(
+  bytes: number,
+  last: { wasFull: boolean; collectMs: number; storeMs: number },
+): number {
+  const { wasFull, collectMs, storeMs } = last;
+  const shouldGrow =
+    wasFull && storeMs > STORING_SHARE_MAX * (collectMs + storeMs) && storeMs < SLOW_STORE_MS;
+  return shouldGrow ? Math.min(2 * bytes, BACKUP_SEGMENT_BYTES_MAX) : Math.max(bytes / 2, BACKUP_FILE_BYTES);
+}
+
 /** Writes the archive of one target. */
 export class Archiver {
   readonly #reader: ClusterReader;
@@ -89,6 +108,8 @@ export class Archiver {
   /** When a segment was last due, and when one was last stored, by `performance.now()`. */
   #dueAt = Number.NEGATIVE_INFINITY;
   #storedAt = Number.NEGATIVE_INFINITY;
+  /** When the collecting of the next segment began, by `performance.now()`. */
+  #collectingSince = performance.now();
   /** The time at which this process began to archive, by the cluster's clock. */
   #beganAt: number | null = null;
   /** The settings in the newest segment that has any, as JSON. */
@@ -279,7 +300,8 @@ export class Archiver {
   async #store(follower: LogFollower, settings?: unknown): Promise<void> {
     assert(this.#pending === null, 'a segment is stored before the next one is taken');
     const { name: previous, until: namedUntil, sequence, chain } = this.last!;
-    const { clockChange } = follower;
+    const { clockChange, isFull: wasFull } = follower;
+    const takenAt = performance.now();
     const segment = follower.take();
     const { until } = segment;
     if (clockChange !== null) this.#options.onClockChanged?.(clockChange);
@@ -288,6 +310,10 @@ export class Archiver {
     const lapse = this.#lapses.add(segment);
     this.#pending = { name, previous, bytes, format: formatOf(segment), until, clockChange, lapse };
     await this.#storePending();
+    const collectMs = takenAt - this.#collectingSince;
+    this.#collectingSince = performance.now();
+    const storeMs = this.#collectingSince - takenAt;
+    follower.bytesMax = nextSegmentBytes(follower.bytesMax, { wasFull, collectMs, storeMs });
   }
 
   /** Resolves with the settings if they have changed. If reading them takes more than `waitMs`, a later call gets them. */

@@ -103,6 +103,8 @@ export class LogFollower {
   #partlyDownSince: number | null = null;
   /** The size of the collected entries and the held pages. */
   #bytes = 0;
+  /** The size at which the follower is full. */
+  bytesMax = BACKUP_FILE_BYTES;
   /** The last error of the current or the last round. Null if it has reached every partition. */
   problem: RingkeepError | null = null;
   /** The moments that the clock changes since the last `take` have made uncertain. Null if there were none. */
@@ -161,7 +163,7 @@ export class LogFollower {
 
   /** True if the collected entries should be taken before the next poll. */
   get isFull(): boolean {
-    return this.#bytes >= BACKUP_FILE_BYTES;
+    return this.#bytes >= this.bytesMax;
   }
 
   /** True if the last poll has ended before the end of a log. */
@@ -290,7 +292,7 @@ export class LogFollower {
   async #read(partition: number, round: Round, signal: AbortSignal): Promise<void> {
     const { position, after, leadership, readAt } = this.#progress[partition]!;
     const readers = Math.min(this.#progress.length, LOG_REQUESTS_AT_A_TIME);
-    const bytesMax = Math.min(SCAN_BYTES_MAX, Math.ceil(BACKUP_FILE_BYTES / readers));
+    const bytesMax = Math.min(SCAN_BYTES_MAX, Math.ceil(this.bytesMax / readers));
     const requestedAt = performance.now();
     const page = await this.#reader.log(
       {
