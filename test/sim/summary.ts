@@ -190,6 +190,7 @@ const RARE_PATHS: readonly string[] = [
   'link row cleaned',
   'link service link_run_by_another',
   'link snapshot checked',
+  'backup derived from the archive',
   'backup pruned',
   'backup service archive_recovered',
   'restore inspected by the model',

@@ -36,13 +36,14 @@ export class SteppedArchive {
   static async start(
     db: RingkeepClient,
     prepare: (reader: ClusterReader) => unknown = () => {},
+    key: string | null = null,
   ): Promise<SteppedArchive> {
     const [reader, target] = [new ClusterReader(db.context), new MemoryTarget()];
     prepare(reader);
     const archive = new SteppedArchive(
       reader,
       target,
-      (await openForWriting(target, null, reader.clusterId)).repository,
+      (await openForWriting(target, key, reader.clusterId)).repository,
     );
     await archive.catchUp();
     await archive.backUp();

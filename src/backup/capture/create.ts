@@ -1,5 +1,6 @@
 /**
  * Takes a backup. It copies the partitions without a snapshot while it follows their logs, and ends at an exact cut.
+ * Where the archive has the changes since the previous backup, it derives the new layers from those and reads no rows.
  * It never changes a file that another backup needs, so any number of them may run at once.
  * INVARIANT: an attempt records its progress before it writes any data file, and removes that record only after it
  * has written its manifest. It never removes the record of another attempt, which may still be running. `prune` relies
@@ -27,12 +28,15 @@ import {
   newBackupId,
   type Repository,
   readBackups,
+  readCatalog,
   rightlyDated,
   splitMarkOf,
   type Unfinished,
   unfinishedName,
 } from '../files/index.ts';
 import { forEachPartition, pause, Throttle } from '../pacing/index.ts';
+import { Inspection } from '../restorable/index.ts';
+import { ArchivedChanges, UnusableArchiveError } from './archived-changes.ts';
 import {
   type ClusterReader,
   clusterTimeOf,
@@ -40,6 +44,7 @@ import {
   type PageOptions,
   type RequestOptions,
 } from './cluster-reader.ts';
+import { countKeys, deriveImage } from './derived-image.ts';
 import { LogFollower } from './log-follower.ts';
 import { HistoryLostError, isRolledBackSince } from './log-position.ts';
 import { type CopyContext, PartitionCopy } from './partition-copy.ts';
@@ -73,6 +78,8 @@ export interface CreateOptions extends PageOptions {
   anchor?(): string | null;
   /** Receives a function that tells the progress, at the start of each attempt. */
   onStart?(progress: () => BackupProgress): void;
+  /** Is called before the manifest is stored, if the backup has taken its changes from the archive. */
+  onDerived?(): void;
   /** Receives a sentence for the operator. */
   onNote?(text: string): void;
 }
@@ -133,6 +140,11 @@ function lowestIndexes(ends: readonly LogPage[], earlier: PartitionMap): number[
   return indexes;
 }
 
+/** An image that has been derived from the archive. `keys` is the number by which its keys have grown, and may be negative. */
+interface DerivedCopy extends Pick<PartitionCopy, 'image' | 'keys'> {
+  readonly isDone: true;
+}
+
 class Attempt {
   readonly #context: CopyContext;
   readonly #options: CreateOptions;
@@ -140,12 +152,17 @@ class Attempt {
   readonly #header: Omit<Copy, 'images'>;
   /** The partitions that have images. */
   readonly #imageMap: PartitionMap;
-  readonly #copies: PartitionCopy[];
+  readonly #copies: (PartitionCopy | DerivedCopy)[];
   readonly #startIndexes: readonly number[];
-  readonly #follower: LogFollower;
+  #follower: LogFollower;
   readonly #log: FileRef[] = [];
-  /** The backups that were complete before this one began. */
-  readonly #earlier: readonly Manifest[];
+  /** The backups and the ends of the logs, as they were before this backup began. */
+  readonly #found: Backups;
+  readonly #ends: readonly LogPage[];
+  /** The changes from which the images are to be derived. Null if they are compared with the nodes. */
+  #changes: ArchivedChanges | null = null;
+  /** The number of keys that the derived images had in the base. Null unless images have been derived. */
+  #inheritedKeys: number | null = null;
   /** The cluster's time minus `performance.now()`. All times of a backup are the cluster's. */
   readonly #clockOffsetMs: number;
   #hasSavedProgress = false;
@@ -175,7 +192,8 @@ class Attempt {
     };
     this.#options = options;
     this.#base = base;
-    this.#earlier = found.backups;
+    this.#found = found;
+    this.#ends = ends;
     const isFull = base === undefined || (isResumed && base.isFull);
     this.#imageMap = { ...map, partitions: (base?.images ?? ends).length };
     this.#header = { id, clusterId, fullAt: base?.fullAt ?? now, isFull, ...splitMarkOf(this.#imageMap) };
@@ -201,7 +219,7 @@ class Attempt {
   }
 
   get #keys(): number {
-    return this.#copies.reduce((sum, { keys }) => sum + keys, 0);
+    return this.#copies.reduce((sum, { keys }) => sum + keys, this.#inheritedKeys ?? 0);
   }
 
   get progress(): BackupProgress {
@@ -210,7 +228,10 @@ class Attempt {
     const before = this.#base !== undefined && 'keys' in this.#base ? this.#base.keys : null;
     return {
       keys: this.#keys,
-      total: done.length > 0 ? Math.round(perPartition * this.#copies.length) : before,
+      total:
+        done.length > 0 && this.#inheritedKeys === null
+          ? Math.round(perPartition * this.#copies.length)
+          : before,
     };
   }
 
@@ -223,7 +244,9 @@ class Attempt {
     this.#hasSavedProgress = true;
   }
 
-  async run(): Promise<Manifest> {
+  /** Takes the backup. Unless `mayDerive` is set, it compares every key. */
+  async run(mayDerive: boolean): Promise<Manifest> {
+    if (mayDerive) await this.#findChanges().catch((error: unknown) => this.#noteUnusable(error));
     await this.#saveProgress();
     try {
       return await this.#finish(await this.#copyWhileFollowing());
@@ -232,6 +255,53 @@ class Attempt {
       await this.#saveProgress().catch(() => undefined);
       throw error;
     }
+  }
+
+  /** Looks for the changes since the base in the archive. If it has them, the logs are followed from its end. */
+  async #findChanges(): Promise<void> {
+    const base = this.#base;
+    if (base === undefined || 'updatedAt' in base || base.anchor === null) return;
+    if (base.images.every(({ layers }) => layers.length >= BACKUP_LAYERS_MAX)) return;
+    // Only the base's own files tell how many of its keys belong to an image that must be copied in full.
+    if (findMissing(base.images.flatMap(filesOfImage), this.#found.dataFiles) !== null) return;
+    const { reader, repository } = this.#context;
+    const catalog = await readCatalog(repository, this.#found);
+    const changes = await ArchivedChanges.find(new Inspection(repository, catalog), base, this.#ends);
+    this.#follower = await changes.follow(reader, this.#options.signal);
+    this.#changes = changes;
+  }
+
+  /** Tells the operator why the keys are compared. Throws any error that a comparison would not get around. */
+  #noteUnusable(error: unknown): void {
+    const isUnusable = [UnusableArchiveError, DamagedFileError, HistoryLostError].some(
+      (kind) => error instanceof kind,
+    );
+    if (!isUnusable) throw error;
+    this.#options.onNote?.(`${messageWithoutCode(error as RingkeepError)}, so all keys are compared`);
+  }
+
+  /** Derives all images that have room for another layer, or none if it rejects. */
+  async #derive(changes: ArchivedChanges, outer: AbortSignal): Promise<void> {
+    const { images, keys } = changes.base;
+    const derived = new Map<number, DerivedCopy>();
+    let inheritedKeys = keys;
+    try {
+      await changes.sort(outer);
+      await forEachPartition([...images.keys()], outer, async (partition, signal) => {
+        const base = images[partition]!;
+        if (base.layers.length < BACKUP_LAYERS_MAX) {
+          const { image, addedKeys } = await deriveImage(this.#context, base, changes.of(partition), signal);
+          derived.set(partition, { image, keys: addedKeys, isDone: true });
+        } else {
+          const replacedKeys = await countKeys(this.#context.repository, base, signal);
+          inheritedKeys -= replacedKeys;
+        }
+      });
+    } finally {
+      await changes.close();
+    }
+    for (const [partition, copy] of derived) this.#copies[partition] = copy;
+    this.#inheritedKeys = inheritedKeys;
   }
 
   /** Copies all partitions and takes the cut, while it follows the logs and saves its progress. */
@@ -281,18 +351,25 @@ class Attempt {
     this.#log.push(await repository.write(`${newFileName()}.log`, encodeSegment(segment), formatOf(segment)));
   }
 
-  #copy(options: RequestOptions): Promise<void> {
+  async #copy(options: RequestOptions): Promise<void> {
+    // The log that is being followed begins earlier than a comparison needs it, which does no harm.
+    if (this.#changes !== null)
+      await this.#derive(this.#changes, options.signal).catch((error: unknown) => this.#noteUnusable(error));
+    this.#changes = null;
     // Those that an interrupted attempt has not reached come first, so that every attempt gets further.
     const copied = new Set(this.#base !== undefined && 'copied' in this.#base ? this.#base.copied : []);
     const order = [...this.#copies.keys()].sort((a, b) => Number(copied.has(a)) - Number(copied.has(b)));
     const { priority } = this.#options;
     return forEachPartition(order, options.signal, async (partition, signal) => {
+      const copy = this.#copies[partition];
+      if (!(copy instanceof PartitionCopy)) return;
       try {
-        await this.#copies[partition]!.run({ ...options, signal, priority });
+        await copy.run({ ...options, signal, priority });
       } catch (error) {
         if (!(error instanceof DamagedFileError)) throw error;
-        this.#copies[partition] = this.#copyInFull(partition, error);
-        await this.#copies[partition].run({ ...options, signal, priority });
+        const fullCopy = this.#copyInFull(partition, error);
+        this.#copies[partition] = fullCopy;
+        await fullCopy.run({ ...options, signal, priority });
       }
     });
   }
@@ -350,7 +427,7 @@ class Attempt {
     if (damage !== null) throw damage;
     const added = files.filter(({ name }) => copy.isFull || name.startsWith(`data/${copy.id}/`));
     const addedBytes = added.reduce((sum, { bytes }) => sum + bytes, 0);
-    const follows = this.#earlier.filter(({ time }) => time > moment.time).map(({ id }) => id);
+    const follows = this.#found.backups.filter(({ time }) => time > moment.time).map(({ id }) => id);
     const manifest: Manifest = {
       ...copy,
       ...moment,
@@ -359,6 +436,7 @@ class Attempt {
       addedBytes,
       ...(follows.length > 0 && { follows }),
     };
+    if (this.#inheritedKeys !== null) this.#options.onDerived?.();
     await repository.writeJson(manifestName(manifest.id), manifest, formatOf(manifest));
     return manifest;
   }
@@ -382,7 +460,7 @@ export async function createBackup(
     const attempt = new Attempt(reader, repository, options, found, await reader.logEnds(options));
     options.onStart?.(() => attempt.progress);
     try {
-      const manifest = await attempt.run();
+      const manifest = await attempt.run(attempts === 1);
       // The backup is complete even if the target refuses deletions. `prune` removes the record later.
       await repository.target.delete([unfinishedName(manifest.id)]).catch((error: unknown) => {
         if (!(error instanceof RingkeepError)) throw error;

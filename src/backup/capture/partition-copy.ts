@@ -5,22 +5,18 @@
  * because that backup corrects it. This is how an interrupted backup is resumed.
  */
 
-import { NO_BYTES } from '../../common/bytes.ts';
-import { BACKUP_FILE_BYTES } from '../../common/limits.ts';
 import type { Slice } from '../../common/partition-map.ts';
-import { type BackupRow, backupRowBytes, omitValue, packBackupRows } from '../../wire/protocol/index.ts';
-import { type Chunk, type Image, mergeRows, type Repository, readLayer } from '../files/index.ts';
+import type { BackupRow } from '../../wire/protocol/index.ts';
+import { type Image, mergeRows, type Repository, readLayer } from '../files/index.ts';
 import type { Throttle } from '../pacing/index.ts';
 import type { ClusterReader, PageOptions } from './cluster-reader.ts';
+import { deletionOf, type LayerFiles, LayerWriter } from './layer-writer.ts';
 import { SlicePages } from './slice-pages.ts';
 
 /** What the copies of all partitions share. */
-export interface CopyContext {
+export interface CopyContext extends LayerFiles {
   readonly reader: ClusterReader;
-  readonly repository: Repository;
   readonly throttle: Throttle;
-  /** Returns an unused name for a data file of the backup. */
-  newFileName(): string;
 }
 
 /** The rows of the older layers, one at a time. */
@@ -62,9 +58,7 @@ export class PartitionCopy {
   readonly #slice: Slice;
   readonly #base: Image;
   readonly #startIndex: number;
-  readonly #chunks: Chunk[] = [];
-  #rows: BackupRow[] = [];
-  #bytes = 0;
+  readonly #layer: LayerWriter;
   /** The number of keys that the copy has seen. */
   keys = 0;
   isDone = false;
@@ -74,14 +68,16 @@ export class PartitionCopy {
     this.#slice = slice;
     this.#base = base;
     this.#startIndex = startIndex;
+    this.#layer = new LayerWriter(context);
   }
 
   /** The older layers, and what has been stored of the new one. */
   get image(): Image {
-    const layers = this.#chunks.length > 0 ? [...this.#base.layers, [...this.#chunks]] : this.#base.layers;
+    const layers = this.#layer.addedTo(this.#base);
     return {
       layers,
-      startIndex: this.isDone || this.#chunks.length > 0 ? this.#startIndex : this.#base.startIndex,
+      startIndex:
+        this.isDone || layers.length > this.#base.layers.length ? this.#startIndex : this.#base.startIndex,
     };
   }
 
@@ -107,15 +103,15 @@ export class PartitionCopy {
             break;
           }
           // The few changed values of an incremental copy must not keep their whole pages in memory.
-          if (this.#add(old.current === undefined ? row : { ...row, value: Buffer.from(row.value) }))
-            await this.#flush();
+          if (this.#layer.add(old.current === undefined ? row : { ...row, value: Buffer.from(row.value) }))
+            await this.#layer.flush();
         }
         if (before !== undefined) old.skip();
         this.keys++;
       }
     }
     await this.#deleteBefore(old, null);
-    await this.#flush();
+    await this.#layer.flush();
     this.isDone = true;
   }
 
@@ -125,29 +121,7 @@ export class PartitionCopy {
       if (old.needsLoad) await old.load();
       const row = old.current;
       if (row === undefined || (name !== null && row.name >= name)) return;
-      const deleted = { codec: 0, value: NO_BYTES, fingerprint: 0, version: 0, expiresAt: 0 };
-      if (this.#add({ kind: 'delete', name: row.name, ...deleted })) await this.#flush();
+      if (this.#layer.add(deletionOf(row.name))) await this.#layer.flush();
     }
-  }
-
-  /** Adds a row to the layer. Returns true if the chunk is full. */
-  #add(row: BackupRow): boolean {
-    this.#rows.push(row);
-    this.#bytes += backupRowBytes(row);
-    return this.#bytes >= BACKUP_FILE_BYTES;
-  }
-
-  async #flush(): Promise<void> {
-    const { repository, newFileName } = this.#context;
-    const added = this.#rows;
-    if (added.length === 0) return;
-    this.#rows = [];
-    this.#bytes = 0;
-    const name = newFileName();
-    const [rows, keys] = await Promise.all([
-      repository.write(`${name}.rows`, packBackupRows(added)),
-      repository.write(`${name}.keys`, packBackupRows(added.map(omitValue))),
-    ]);
-    this.#chunks.push({ rows, keys, count: added.length, first: added[0]!.name, last: added.at(-1)!.name });
   }
 }

@@ -113,9 +113,9 @@ export async function listSegments(
   });
 }
 
-/** Lists the backups and the archive of a target. */
-export async function readCatalog(repository: Repository): Promise<Catalog> {
-  const backups = await readBackups(repository);
+/** Lists the backups and the archive of a target. `listed` are its backups, if the caller has just listed them. */
+export async function readCatalog(repository: Repository, listed?: Backups): Promise<Catalog> {
+  const backups = listed ?? (await readBackups(repository));
   const segments = await listSegments(repository.target, backups.backups);
   const pruned = await orDamage(fetchJson<Pick<Catalog, 'archiveFrom'>>(repository, PRUNED_FILE));
   const archiveFrom = pruned instanceof DamagedFileError ? 0 : pruned.archiveFrom;

@@ -22,10 +22,11 @@ export interface Chunk {
 export interface Image {
   /**
    * The oldest first. A layer has the puts and deletes, sorted by name, in which one backup found the partition to
-   * differ from the layers before it.
+   * differ from the layers before it. One that was derived from the archive may also have touches, and its
+   * fingerprints are 0.
    */
   readonly layers: readonly (readonly Chunk[])[];
-  /** The log index at which the copying of the newest layer began. If the partition was split, the lowest of its parts. */
+  /** The log index at which the last comparison with the nodes began. If the partition was split, the lowest of its parts. */
   readonly startIndex: number;
 }
 
@@ -66,11 +67,11 @@ export interface Manifest extends Copy {
   readonly follows?: readonly string[];
   /** By partition. */
   readonly cut: readonly PartitionCut[];
-  /** The segments with the changes from the `startIndex` of each image to the cut. */
+  /** The segments with the changes up to the cut, from the start of the copy or from the end of the archive that was used. */
   readonly log: readonly FileRef[];
   /** The name of a segment of the archive that was stored before the cut. Null if there was no archive. */
   readonly anchor: string | null;
-  /** The number of keys that the copying has seen. */
+  /** The number of keys in the images. */
   readonly keys: number;
   /** The size of the files that this backup has added. */
   readonly addedBytes: number;

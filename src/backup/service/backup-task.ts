@@ -66,6 +66,7 @@ export class BackupTask implements Task {
     const isRepair = this.#inspector.view!.isLatestDamaged;
     log.info('backup_started', isRepair ? { reason: 'the newest backup or the archive is damaged' } : {});
     let chain: string | null = null;
+    let isFromArchive = false;
     const { id, isFull, keys, addedBytes, time, primaryTime, anchor } = await createBackup(
       reader,
       repository,
@@ -81,12 +82,16 @@ export class BackupTask implements Task {
           chain = archiver.last?.chain ?? null;
           return archiver.last?.name ?? null;
         },
+        onDerived: () => {
+          isFromArchive = true;
+        },
         onNote: (note) => log.warn('backup_note', { note }),
       },
     );
     log.info('backup_complete', {
       id,
       isFull,
+      isFromArchive,
       keys,
       addedBytes,
       moment: new Date(primaryTime ?? time).toISOString(),

@@ -120,6 +120,34 @@ export function unpackBackupRows(bytes: Uint8Array): BackupRow[] {
   return rows;
 }
 
+/**
+ * Returns a function that finds the kind of the row with a given name among packed rows that are sorted by name. That
+ * is much cheaper than decoding them if few are looked up. Throws `RangeError` if the bytes are malformed.
+ */
+export function indexBackupRows(bytes: Uint8Array): (name: string) => BackupRow['kind'] | undefined {
+  const packed = asBuffer(bytes);
+  const view = new DataView(packed.buffer, packed.byteOffset, packed.length);
+  const starts: number[] = [];
+  for (let at = 0; at < packed.length; ) {
+    starts.push(at);
+    const end = at + ROW_HEADER_BYTES + view.getUint16(at + 2, true) + view.getUint32(at + 4, true);
+    if (packed[at]! >= ROW_KINDS.length || end > packed.length) throw new RangeError('a row is malformed');
+    at = end;
+  }
+  return (name) => {
+    for (let low = 0, high = starts.length; low < high; ) {
+      const middle = (low + high) >>> 1;
+      const at = starts[middle]!;
+      const nameAt = at + ROW_HEADER_BYTES;
+      const found = packed.toString('latin1', nameAt, nameAt + view.getUint16(at + 2, true));
+      if (found === name) return ROW_KINDS[packed[at]!];
+      if (found < name) low = middle + 1;
+      else high = middle;
+    }
+    return undefined;
+  };
+}
+
 /** Encodes an entry. */
 export function packBackupEntry({ kind, index, timestamp, links, rows }: BackupEntry): Buffer {
   const rowsAt = ENTRY_HEADER_BYTES + LINK_BYTES * links.length;

@@ -52,6 +52,41 @@ function withoutStamps(reader: ClusterReader): void {
 }
 
 describe('after a rollback', () => {
+  it.each([
+    ['other writes', ['a', 'b', 'c']],
+    ['entries that change no key', []],
+  ])(
+    'a backup drops the undone writes of its base, if %s replace them unseen by the archive',
+    async (_, values) => {
+      const { db, put, restart, rollBack } = await startWithSnapshot();
+      const archive = await SteppedArchive.start(db);
+      await archive.catchUp();
+      await restart((data, copy) => {
+        rmSync(copy, { recursive: true });
+        cpSync(data, copy, { recursive: true });
+      });
+      await put(keyIn(0, 'undone', 2), 'undone');
+      const base = await archive.backUp();
+      await rollBack();
+      await put(x, ...values);
+      for (let restarts = 0; restarts < 2 - values.length; restarts++) await restart();
+      await put(x, 'last');
+      await archive.catchUp();
+      expect([archive.losses, base.anchor === null]).toEqual([[], false]);
+      expect(await archive.restored({ backup: (await archive.backUp()).id })).toEqual({ [x]: 'last' });
+    },
+  );
+
+  it('a backup takes no changes from an archive that has not yet noticed it', async () => {
+    const { db, put, rollBack } = await startWithSnapshot();
+    const archive = await SteppedArchive.start(db);
+    await put(keyIn(0, 'undone', 2), 'undone');
+    await archive.catchUp();
+    await rollBack();
+    await put(x, 'a', 'b', 'c');
+    expect(await archive.restored({ backup: (await archive.backUp()).id })).toEqual({ [x]: 'c' });
+  });
+
   it('a running archiver begins a new chain, whether the log is shorter, as long or longer', async () => {
     const { db, put, rollBack } = await startWithSnapshot();
     const archive = await SteppedArchive.start(db);

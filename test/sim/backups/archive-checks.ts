@@ -65,6 +65,7 @@ export class ArchiveChecks {
     const text = `${event} ${JSON.stringify(fields)}`;
     world.trace(`${host}: ${text}`);
     world.count(`backup service ${event}`);
+    if (fields.isFromArchive) world.count('backup derived from the archive');
     this.observeNodes();
     // A file counts as unreadable if two outages of the target hit its two reads.
     const isDamage = event === 'backup_damaged' && !text.includes('cannot be read');

@@ -1,0 +1,57 @@
+/** Stores the rows of a new layer in chunks, each as a `.rows` and a `.keys` file. */
+
+import { NO_BYTES } from '../../common/bytes.ts';
+import { BACKUP_FILE_BYTES } from '../../common/limits.ts';
+import { type BackupRow, backupRowBytes, omitValue, packBackupRows } from '../../wire/protocol/index.ts';
+import type { Chunk, Image, Repository } from '../files/index.ts';
+
+/** Where the layers of a backup are stored. */
+export interface LayerFiles {
+  readonly repository: Repository;
+  /** Returns an unused name for a data file of the backup. */
+  newFileName(): string;
+}
+
+/** Returns the row with which a layer deletes a key. */
+export function deletionOf(name: string): BackupRow {
+  return { kind: 'delete', name, codec: 0, value: NO_BYTES, fingerprint: 0, version: 0, expiresAt: 0 };
+}
+
+/** Receives the rows of one layer in the order of their names. */
+export class LayerWriter {
+  readonly #files: LayerFiles;
+  readonly #chunks: Chunk[] = [];
+  #rows: BackupRow[] = [];
+  #bytes = 0;
+
+  constructor(files: LayerFiles) {
+    this.#files = files;
+  }
+
+  /** Returns the layers of `base`, followed by what has been stored of this one, if anything. */
+  addedTo({ layers }: Image): Image['layers'] {
+    return this.#chunks.length > 0 ? [...layers, [...this.#chunks]] : layers;
+  }
+
+  /** Adds a row. Returns true if the chunk is full, and `flush` must be awaited. */
+  add(row: BackupRow): boolean {
+    this.#rows.push(row);
+    this.#bytes += backupRowBytes(row);
+    return this.#bytes >= BACKUP_FILE_BYTES;
+  }
+
+  /** Stores the rows that have been added since the last call. */
+  async flush(): Promise<void> {
+    const { repository, newFileName } = this.#files;
+    const added = this.#rows;
+    if (added.length === 0) return;
+    this.#rows = [];
+    this.#bytes = 0;
+    const name = newFileName();
+    const [rows, keys] = await Promise.all([
+      repository.write(`${name}.rows`, packBackupRows(added)),
+      repository.write(`${name}.keys`, packBackupRows(added.map(omitValue))),
+    ]);
+    this.#chunks.push({ rows, keys, count: added.length, first: added[0]!.name, last: added.at(-1)!.name });
+  }
+}
