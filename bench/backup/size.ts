@@ -1,10 +1,11 @@
 /**
  * Measures the backup commands on one cluster, first with a tenth of the data and then with all of it. At the
- * full size it also measures `export` and `import`.
+ * full size it also measures `export`, `import`, and an incremental backup whose changes are in the archive.
  * INVARIANT: the part fails unless each restored cluster has exactly the records of the original.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { connect, type Keyspace } from '#src/client/index.ts';
 import { type ClusterUnderTest, spawnCluster } from '../servers/cluster.ts';
 import { measureIdle } from '../servers/idle.ts';
@@ -24,7 +25,7 @@ export interface SizeFlags {
 /** The commands that run at both sizes. */
 const BACKUP_STEPS = ['create', 'incremental', 'verify', 'restore'] as const;
 /** The commands in the order in which they run at the full size. */
-const STEPS = ['create', 'export', 'incremental', 'verify', 'restore', 'import'] as const;
+const STEPS = ['create', 'export', 'incremental', 'verify', 'restore', 'import', 'archived'] as const;
 type Step = (typeof STEPS)[number];
 
 const METRICS: readonly Metric[] = [
@@ -40,6 +41,7 @@ const RATIOS: readonly Ratio[] = (
     ['time', 'seconds', 'create', 'export'],
     ['time', 'seconds', 'restore', 'import'],
     ['size', 'storedMB', 'incremental', 'create'],
+    ['CPU', 'cpuSeconds', 'archived', 'create'],
   ] as const
 ).map(([quantity, metric, numerator, denominator]) => ({
   name: `${numerator}_vs_${denominator}`,
@@ -54,6 +56,7 @@ const IDLE_PERCENT = 25;
 const IDLE_WINDOW = { settleSeconds: 0, seconds: 0.5 };
 const IDLE_WINDOWS_MAX = 40;
 const REQUEST_TIMEOUT_MS = 60_000;
+const POLL_MS = 100;
 const KEYSPACE = 'orders';
 
 /** A running cluster, and the keyspace of its records. */
@@ -112,6 +115,30 @@ class SizePart {
     return { values: { ...usage, serverCpuSeconds: cpuSecondsOf(cluster) - before, ...stored }, notes };
   }
 
+  /** Runs the service, and measures `create` once the archive has the changes since the service's first backup. */
+  #withArchive(
+    source: Site,
+    dataSet: DataSet,
+    target: string,
+    create: () => Promise<Measurement>,
+  ): Promise<Measurement> {
+    const list = (folder: string): string[] =>
+      readdirSync(join(target, folder)).filter((name) => /^\d/.test(name));
+    const backups = list('backups').length;
+    const args = ['backup', 'run', '--to', target, '--verify-every', 'off', '--url', source.cluster.url];
+    return this.#commands.withService(args, async (checkService) => {
+      const waitFor = async (isDone: () => boolean): Promise<void> => {
+        while (!isDone())
+          await delay(POLL_MS, undefined, { signal: this.#context.stopped }).then(checkService);
+      };
+      await waitFor(() => list('backups').length > backups);
+      await changeRecords(source.store, dataSet);
+      const changedAt = Date.now();
+      await waitFor(() => list('archive').some((name) => Number.parseInt(name, 10) > changedAt));
+      return create();
+    });
+  }
+
   /** Measures the steps on a cluster that has the records. */
   async measure(name: string, source: Site, dataSet: DataSet, steps: readonly Step[]): Promise<void> {
     const files = mkdtempSync(join(this.#context.directory, 'files-'));
@@ -122,6 +149,7 @@ class SizePart {
       create,
       export: () => timeOn(source, 'export', exported, '--all-keyspaces'),
       incremental: () => changeRecords(source.store, dataSet).then(create),
+      archived: () => this.#withArchive(source, dataSet, target, create),
       verify: () => this.#time(source, ['backup', 'verify', '--from', target]),
       restore: () =>
         this.withCluster(async (site) => {
