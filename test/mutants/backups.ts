@@ -49,6 +49,18 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     reason: WRONG_RESTORE,
   },
   {
+    name: 'a backup is derived from an archive of another history than its base',
+    breaks: ['G11'],
+    edits: [{ in: 'ArchivedChanges.sort', read: 'junction.isOneHistory', to: 'true' }],
+    test: 'a backup drops the undone writes of its base',
+  },
+  {
+    name: "a derived backup leaves out the changes in its base's log",
+    breaks: ['G11'],
+    edits: [{ in: 'ArchivedChanges.sort', read: 'this.base.log', to: '$.slice(0, 0)' }],
+    test: 'has the writes after the end of the archive',
+  },
+  {
     name: 'the service releases the entries that it has only read',
     breaks: ['G11'],
     edits: [{ in: 'LogFollower.read', property: 'archivedIndex', to: 'position.index' }],

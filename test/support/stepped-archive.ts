@@ -1,5 +1,5 @@
 /** An archive and its backups in a target in memory, which a test advances step by step. */
-import { Archiver, type ArchiverOptions } from '../../src/backup/capture/index.ts';
+import { Archiver, type ArchiverOptions, type CreateOptions } from '../../src/backup/capture/index.ts';
 import { listSegments } from '../../src/backup/files/index.ts';
 import {
   ClusterReader,
@@ -72,8 +72,8 @@ export class SteppedArchive {
     });
   }
 
-  backUp(): Promise<Manifest> {
-    return createBackup(this.reader, this.repository, REQUESTS);
+  backUp(options: Partial<CreateOptions> = {}): Promise<Manifest> {
+    return createBackup(this.reader, this.repository, { ...REQUESTS, ...options });
   }
 
   /** Resolves with the names of the segments. */

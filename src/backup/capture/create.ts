@@ -68,6 +68,8 @@ export interface BackupProgress {
 export interface CreateOptions extends PageOptions {
   /** Copies everything again if the last full copy began before this time of the cluster's clock, in Unix ms. */
   readonly fullBefore?: number;
+  /** Compares every key with the nodes, even if the archive has the changes. */
+  readonly mustCompare?: boolean;
   /** Limits the bytes that the nodes read for the copy. */
   readonly bytesPerSecond?: number;
   /** Reads the users, roles and settings. */
@@ -80,6 +82,8 @@ export interface CreateOptions extends PageOptions {
   onStart?(progress: () => BackupProgress): void;
   /** Is called before the manifest is stored, if the backup has taken its changes from the archive. */
   onDerived?(): void;
+  /** Receives the reason for which the keys are compared although the previous backup has an archive. */
+  onArchiveUnused?(reason: string): void;
   /** Receives a sentence for the operator. */
   onNote?(text: string): void;
 }
@@ -277,7 +281,7 @@ class Attempt {
       (kind) => error instanceof kind,
     );
     if (!isUnusable) throw error;
-    this.#options.onNote?.(`${messageWithoutCode(error as RingkeepError)}, so all keys are compared`);
+    this.#options.onArchiveUnused?.(messageWithoutCode(error as RingkeepError));
   }
 
   /** Derives all images that have room for another layer, or none if it rejects. */
@@ -460,7 +464,7 @@ export async function createBackup(
     const attempt = new Attempt(reader, repository, options, found, await reader.logEnds(options));
     options.onStart?.(() => attempt.progress);
     try {
-      const manifest = await attempt.run(attempts === 1);
+      const manifest = await attempt.run(attempts === 1 && !options.mustCompare);
       // The backup is complete even if the target refuses deletions. `prune` removes the record later.
       await repository.target.delete([unfinishedName(manifest.id)]).catch((error: unknown) => {
         if (!(error instanceof RingkeepError)) throw error;

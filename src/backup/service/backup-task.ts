@@ -85,6 +85,7 @@ export class BackupTask implements Task {
         onDerived: () => {
           isFromArchive = true;
         },
+        onArchiveUnused: (reason) => log.info('backup_compares_keys', { reason }),
         onNote: (note) => log.warn('backup_note', { note }),
       },
     );

@@ -51,6 +51,7 @@ async function takeBackup(
     onStart: (current) => {
       progress = current;
     },
+    onArchiveUnused: (reason) => note(flags, `comparing all keys, because ${reason}`),
     onNote: (text) => note(flags, text),
   });
   return withProgress(

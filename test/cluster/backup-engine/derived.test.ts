@@ -51,6 +51,7 @@ async function start({ key = null as string | null, nodes = ['n1'] } = {}) {
     const backup = await createBackup(archive.reader, archive.repository, {
       ...REQUESTS,
       onNote,
+      onArchiveUnused: onNote,
       ...options,
     });
     return { backup, notes, scanned: [...new Set(page.mock.calls.map(([scan]) => scan.partition))].sort() };

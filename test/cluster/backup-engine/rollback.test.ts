@@ -156,17 +156,18 @@ describe('after a rollback', () => {
     expect([archive.losses, await archive.restored()]).toEqual([[ROLLED_BACK], { [x]: 'undone' }]);
   });
 
-  it('a backup that has copied the old history starts again', async () => {
+  it.each(['copied', 'derived'])('a backup that has %s the old history starts again', async (how) => {
     const { db, put, rollBack } = await startWithSnapshot();
     const archive = await SteppedArchive.start(db);
     await put(x, 'undone');
+    if (how === 'derived') await archive.catchUp();
     const cut = archive.reader.cut.bind(archive.reader);
     vi.spyOn(archive.reader, 'cut').mockImplementationOnce(async (options) => {
       await rollBack();
       await put(keyIn(0, 'z', 2), 'since');
       return cut(options);
     });
-    const { id } = await archive.backUp();
+    const { id } = await archive.backUp({ mustCompare: how === 'copied' });
     expect(await archive.restored({ backup: id })).toEqual({ [x]: 'early', [keyIn(0, 'z', 2)]: 'since' });
   });
 });

@@ -28,6 +28,7 @@ import { keyIn, stallCommit } from '../../support/unfinished-transactions.ts';
 import { eventually } from '../../support/wait.ts';
 
 const REQUESTS = { signal: new AbortController().signal, timeoutMs: 60_000, readSettings: async () => null };
+const COMPARED = { mustCompare: true };
 const KEYS = Array.from({ length: 60 }, (_, at) => `key${at}`);
 
 async function open(partitions: number, nodes = 1): Promise<{ url: string; db: RingkeepClient }> {
@@ -249,8 +250,8 @@ describe('a backup', () => {
         }
         return page({ ...scan, bytesMax: 170_000 }, options);
       });
-      if (how === 'is resumed') await expect(archive.backUp()).rejects.toThrow('interrupted');
-      const { id, cut } = await archive.backUp();
+      if (how === 'is resumed') await expect(archive.backUp(COMPARED)).rejects.toThrow('interrupted');
+      const { id, cut } = await archive.backUp(COMPARED);
       expect(cut).toHaveLength(3);
       expect(await archive.restored({ backup: id })).toEqual({
         ...state,
@@ -269,7 +270,7 @@ describe('a backup', () => {
     const unsplit = [archive.archiver.last!.name, `backups/${(await archive.backUp()).id}`];
     await split(db, 7);
     await Promise.all([db.put('key0', 'new'), db.delete('key1')]);
-    const incremental = await archive.backUp();
+    const incremental = await archive.backUp(COMPARED);
     expect(rowsAddedBy(incremental)).toBe(2);
     await markTime();
     await db.put('key2', 'archived');

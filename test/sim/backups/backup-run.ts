@@ -139,7 +139,7 @@ export class BackupRun {
     );
   }
 
-  /** Takes the backups that a schedule rarely does: an incremental one after the splits, and one whose cut has patches. */
+  /** Takes the backups that a schedule rarely does: a comparison after the splits, and one whose cut has patches. */
   async #backUpByHand(): Promise<void> {
     const { cluster, target, options } = this.#deps;
     const db = cluster.sdk.connect('backup-operator');
@@ -150,10 +150,10 @@ export class BackupRun {
       signal: new AbortController().signal,
       readSettings: async () => null,
     };
-    for (let left = cluster.shape.transactions ? MANUAL_BACKUPS_MAX : 1; left > 0; left--) {
+    for (let taken = 0; taken < (cluster.shape.transactions ? MANUAL_BACKUPS_MAX : 1); taken++) {
       const backup = await db
         .ready()
-        .then(() => createBackup(reader, repository, requests))
+        .then(() => createBackup(reader, repository, { ...requests, mustCompare: taken === 0 }))
         .catch(nullIfUnanswered);
       if (backup === null || backup.cut.some(({ patches }) => patches !== '')) return;
     }
