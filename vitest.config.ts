@@ -33,7 +33,7 @@ const SLOW = [
   'src/node/core/memory.test.ts',
   'src/node/core/replication/{expiry,session-archiver}.test.ts',
   'src/node/{wal/crash,wal/rewrites,shell/reopening}.test.ts',
-  'src/router/controller/{random-walk,leaders/leader-zone,replicas/hosts,replicas/placement-rule}.test.ts',
+  'src/router/controller/{many-partitions,random-walk,leaders/leader-zone,replicas/hosts,replicas/placement-rule}.test.ts',
   'src/router/{controller/splits/split-steps,shell/cluster-scrubs}.test.ts',
   'src/wire/codecs/{compiled-codecs,well-formed}.test.ts',
   'lab/check/{search,minimize,transactions/brute-force,transactions/check}.test.ts',

@@ -21,6 +21,7 @@ import {
   recordPromise,
   sameLeader,
   sameRecord,
+  sameSet,
   updateLeaderCount,
 } from './state/index.ts';
 
@@ -113,6 +114,7 @@ export function adoptRecord(
   if (old !== null && record !== null && sameRecord(old, record)) return;
   state.record = record;
   context.dirtyRecords.add(state.partition);
+  if (!sameSet(old?.voters ?? [], record?.voters ?? [])) context.moves.votingNodes = null;
   if (old !== null && (record === null || record.revision < old.revision)) {
     emit(context, 'error', 'store_went_back', { partition: state.partition, epoch: old.epoch });
     state.unverifiedRecords.push(old);
@@ -133,6 +135,11 @@ export function adoptRecord(
   updateLeaderCount(context, state, record.leader?.node ?? null);
 }
 
+function restartTimeouts({ options, unestablished }: Context, state: PartitionState, now: number): void {
+  state.recordSince = now;
+  state.backlogMs = Math.max(0, unestablished.size - options.backlogFree) * options.backlogMs;
+}
+
 function adoptEpoch(
   context: Context,
   state: PartitionState,
@@ -140,13 +147,15 @@ function adoptEpoch(
   record: PartitionRecord,
   now: number,
 ): void {
+  if (record.established) context.unestablished.delete(state.partition);
+  else context.unestablished.add(state.partition);
   if (old === null || old.configuration !== record.configuration) {
     state.configurationSince = now;
     context.moves.configurationChanges += 1;
   }
   if (old === null || old.epoch !== record.epoch || old.reservationId !== record.reservationId) {
     if (old?.leader) state.lastLeader = old.leader;
-    state.recordSince = now;
+    restartTimeouts(context, state, now);
     state.sealReplies.clear();
     state.sealsSent.clear();
     state.quorumAt = null;
@@ -158,7 +167,7 @@ function adoptEpoch(
     else finishChange(context, state, now);
   }
   if (record.leader !== null && !sameLeader(old?.leader ?? null, record.leader)) {
-    state.recordSince = now;
+    restartTimeouts(context, state, now);
     finishChange(context, state, now);
   }
   if (record.established) {

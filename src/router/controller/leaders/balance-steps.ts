@@ -5,6 +5,7 @@
  * INVARIANT: the nodes inside and outside the leader zone are balanced as separate groups, so balancing never
  * moves a leader out of the zone.
  */
+import { maxOf, minOf } from '../../../common/arrays.ts';
 import type { Replica } from '../../../common/topology.ts';
 import { FITNESS } from '../sickness/index.ts';
 import { type Context, lacksArchiveLog, type PartitionState, updateLeaderCount } from '../state/index.ts';
@@ -24,56 +25,94 @@ import { fitnessOf, logReplacement } from './sick-leaders.ts';
  */
 const LOAD_CHECK_MS = 1_000;
 
-/** Performs one step of leader balancing, which starts at most two handovers. */
+/** A step of balancing starts one handover for this many partitions, so that only that share of the keys is paused. */
+const PARTITIONS_PER_HANDOVER = 64;
+/** Choosing handovers visits all partitions, so the next step waits this many ms for each further handover of a batch. */
+const BATCH_PAUSE_MS = 6;
+
+/** Performs one step of leader balancing, which starts a batch of handovers, or a swap of two leaders. */
 export function balanceLeaders(context: Context, now: number): void {
-  const { options, nodes, store } = context;
+  const { options, nodes, partitions } = context;
+  const batchSize = Math.min(Math.ceil(partitions.size / PARTITIONS_PER_HANDOVER), options.drainMax);
   if (now - context.stableSince < options.balanceAfterMs) return;
+  if (now - context.balancedAt < (batchSize - 1) * BATCH_PAUSE_MS) return;
   if (countChanges(context, () => true) >= options.plannedMax) return;
+  context.balancedAt = now;
   const trusted = nodes.leaderCandidates().filter((node) => !context.sickness.isAvoided(node));
   const counts = new Map(trusted.map((node) => [node, 0]));
   if (counts.size < 2) return;
-  const leaderships: LoadedLeadership[] = [];
-  const transferring = new Set<number>();
   let newestLeaderAt = 0;
-  for (const state of context.partitions.values()) {
-    const { record, partition } = state;
-    if (record === null || record.leader === null) return;
-    // A partition with a handover in progress counts for its future leader and cannot be handed over again
-    // meanwhile.
-    const nextLeader = record.voters.find((replica) => replica.id === state.change?.preferred);
-    const leader = nextLeader?.node ?? record.leader.node;
-    if (counts.has(leader)) counts.set(leader, counts.get(leader)! + 1);
+  for (const state of partitions.values()) {
+    if (!state.record?.leader) return;
+    addTo(counts, futureLeaderOf(state), 1);
     newestLeaderAt = Math.max(newestLeaderAt, state.recordSince);
-    if ([...record.learners, ...(record.child?.replicas ?? [])].some(({ node }) => nodes.live(node) !== null))
-      transferring.add(partition);
-    // Writers would experience a handover right after a split as one long pause.
-    const hasJustSplit = now - state.cutOverAt < options.balanceAfterMs;
-    // A new leader would restart a voter's snapshot.
-    const mustStay = hasJustSplit || nodes.reportOf(partition, record.leader)?.sendsSnapshot === true;
-    const isMovable = !mustStay && canHandOver(state, now) && !store.isBusy(`partition/${partition}`);
-    const candidates = isMovable ? balanceCandidates(context, state) : [];
-    const load = nodes.loadOf(partition, record.leader.node);
-    leaderships.push({ partition, leader, load, candidates: candidates.map(({ node }) => node) });
   }
   const inside = new Map([...counts].filter(([node]) => isInLeaderZone(context, node)));
   const outside = new Map([...counts].filter(([node]) => !inside.has(node)));
-  const [intoZone] = inside.size === 0 ? [] : balanceByZone(inside, leaderships);
-  if (intoZone !== undefined) return handOver(context, intoZone, now);
   const groups = [inside, outside].filter(({ size }) => size > 1);
-  // Skip partitions that have a live learner or child. A new leader would restart the learner's transfer, which
-  // balancing does not justify.
-  const eligible = leaderships.map((one) =>
-    transferring.has(one.partition) ? { ...one, candidates: [] } : one,
-  );
-  const [byCount] = groups.flatMap((group) => balanceByCount(group, eligible));
-  if (byCount !== undefined) return handOver(context, byCount, now);
   // A new leader's load is known only after some time, so wait for the effect of one handover before starting
   // the next.
-  if (now - newestLeaderAt < options.loadSteadyMs || now - context.loadCheckedAt < LOAD_CHECK_MS) return;
-  if (countChanges(context, () => true) > 0) return;
+  const isLoadCheckDue =
+    now - newestLeaderAt >= options.loadSteadyMs && now - context.loadCheckedAt >= LOAD_CHECK_MS;
+  const leadsOutsideZone = inside.size > 0 && [...inside.values()].reduce((a, b) => a + b) < partitions.size;
+  const isUneven = groups.some((group) => maxOf(group.values()) - minOf(group.values()) > 1);
+  if (!leadsOutsideZone && !isUneven && !isLoadCheckDue) return;
+
+  const leaderships = [...partitions.values()].map((state) => leadershipOf(context, state, now));
+  // Skip partitions that have a live learner or child. A new leader would restart the learner's transfer, which
+  // only the leader zone justifies.
+  const eligible = leaderships.map((one) =>
+    isTransferring(context, partitions.get(one.partition)!) ? { ...one, candidates: [] } : one,
+  );
+  for (let started = 0; started < batchSize; started++) {
+    const intoZone = leadsOutsideZone ? balanceByZone(inside, leaderships) : [];
+    const [handover] =
+      intoZone.length > 0 ? intoZone : groups.flatMap((one) => balanceByCount(one, eligible));
+    if (handover === undefined) break;
+    handOver(context, handover, now);
+    const { partition, from, to } = handover;
+    for (const list of [leaderships, eligible])
+      list[partition] = { partition, leader: to, load: 0, candidates: [] };
+    for (const group of [inside, outside]) {
+      addTo(group, from, -1);
+      addTo(group, to, 1);
+    }
+  }
+  if (!isLoadCheckDue || countChanges(context, () => true) > 0) return;
   context.loadCheckedAt = now;
   const byLoad = groups.map((group) => balanceByLoad(group, eligible, options.loadGainMin));
   for (const handover of byLoad.find(({ length }) => length > 0) ?? []) handOver(context, handover, now);
+}
+
+/** Changes a node's number of leaders, if `counts` has that node. */
+function addTo(counts: Map<string, number>, node: string, change: number): void {
+  const count = counts.get(node);
+  if (count !== undefined) counts.set(node, count + change);
+}
+
+/** Returns the node for which a partition counts: its leader's, or the target's if a handover is in progress. */
+function futureLeaderOf({ record, change }: PartitionState): string {
+  const next = change === null ? undefined : record!.voters.find(({ id }) => id === change.preferred);
+  return next?.node ?? record!.leader!.node;
+}
+
+function isTransferring({ nodes }: Context, { record }: PartitionState): boolean {
+  const isLive = ({ node }: Replica): boolean => nodes.live(node) !== null;
+  return record!.learners.some(isLive) || record!.child?.replicas.some(isLive) === true;
+}
+
+/** Describes a partition that has a leader. It has no candidates if it cannot be handed over now. */
+function leadershipOf(context: Context, state: PartitionState, now: number): LoadedLeadership {
+  const { options, nodes, store } = context;
+  const { partition } = state;
+  const leader = state.record!.leader!;
+  // Writers would experience a handover right after a split as one long pause.
+  const hasJustSplit = now - state.cutOverAt < options.balanceAfterMs;
+  // A new leader would restart a voter's snapshot.
+  const mustStay = hasJustSplit || nodes.reportOf(partition, leader)?.sendsSnapshot === true;
+  const isMovable = !mustStay && canHandOver(state, now) && !store.isBusy(`partition/${partition}`);
+  const candidates = isMovable ? balanceCandidates(context, state).map(({ node }) => node) : [];
+  return { partition, leader: futureLeaderOf(state), load: nodes.loadOf(partition, leader.node), candidates };
 }
 
 /**

@@ -106,9 +106,10 @@ export function leaderProblem(context: Context, state: PartitionState, now: numb
   if (health === 'lost') return `leader's replica on ${leader.node} is lost`;
   const sickness = stuckLeaderProblem(context, state, now);
   if (sickness !== '') return sickness;
+  const { leadTimeoutMs, establishMs, establishMsMax } = context.options;
   const report = context.nodes.reportOf(state.partition, leader);
   if (report?.ledEpoch !== record.epoch) {
-    const timeoutMs = backoff(context.options.leadTimeoutMs, context.options.establishMsMax, state.failures);
+    const timeoutMs = backoff(leadTimeoutMs, establishMsMax, state.failures) + state.backlogMs;
     return now - state.recordSince < timeoutMs
       ? ''
       : `${leader.node} has not started leading after ${timeoutMs} ms`;
@@ -117,8 +118,7 @@ export function leaderProblem(context: Context, state: PartitionState, now: numb
   // If the partition has two voters and one is lost, the leader cannot commit until a learner replaces the
   // lost voter. A failover would only restart the transfer to that learner.
   if (hasOneOfTwoVotersLeft(context, record)) return '';
-  const { establishMs, establishMsMax } = context.options;
-  const timeoutMs = backoff(establishMs, establishMsMax, state.failures);
+  const timeoutMs = backoff(establishMs, establishMsMax, state.failures) + state.backlogMs;
   return now - state.recordSince < timeoutMs
     ? ''
     : `${leader.node} has committed nothing after ${timeoutMs} ms`;
@@ -329,7 +329,8 @@ function shouldRevertVoters(context: Context, state: PartitionState, now: number
 /**
  * Returns whether to keep waiting for Seal replies from live replicas after a quorum has replied. A late
  * reply may come from a replica with a more recent log. The wait lasts at most `sealGraceMs` (see guarantee
- * G3 in docs/concepts/guarantees.md).
+ * G3 in docs/concepts/guarantees.md). A new partition, which has no clients yet, waits longer if many are created at
+ * once. The node that is the last to create its replicas would otherwise lead none of them.
  */
 function awaitsRemainingReplies(
   context: Context,
@@ -337,7 +338,8 @@ function awaitsRemainingReplies(
   now: number,
   replies: Replies,
 ): boolean {
-  if (now - state.quorumAt! >= context.options.sealGraceMs) return false;
+  const isNew = neverHadLeader(state.record!) && state.splitAt === null;
+  if (now - state.quorumAt! >= context.options.sealGraceMs + (isNew ? state.backlogMs : 0)) return false;
   return replicasToSeal(state.record!).some(
     (replica) =>
       !replies.has(replica.id) &&

@@ -194,9 +194,8 @@ export function unhealthyVoter(
 function isLostVoter(context: Context, state: PartitionState, replica: Replica, now: number): boolean {
   if (context.nodes.live(replica.node) === null || lacksKey(context, replica.node)) return false;
   const health = context.nodes.health(state.partition, replica);
-  return (
-    health === 'lost' || (health === 'pending' && now - state.recordSince >= context.options.leadTimeoutMs)
-  );
+  const createMs = context.options.leadTimeoutMs + state.backlogMs;
+  return health === 'lost' || (health === 'pending' && now - state.recordSince >= createMs);
 }
 
 /**

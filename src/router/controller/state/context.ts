@@ -90,6 +90,8 @@ export class PartitionState {
    */
   recordSince = 0;
   configurationSince = 0;
+  /** The time that nodes may need for other partitions before they get to this one, as estimated at `recordSince`. */
+  backlogMs = 0;
   /** The accepted Seal replies for the current epoch reservation, by replica id. */
   readonly sealReplies = new Map<string, SealReply>();
   /** The last Seal sent to each replica for the current epoch reservation, by replica id. */
@@ -239,6 +241,8 @@ class MovePlannerState {
   settledGoal: PlacementGoal | null = null;
   /** A counter that is incremented whenever the voters of any partition change. */
   configurationChanges = 0;
+  /** A cache of the nodes that hold voters. Null after the voters of a partition have changed. */
+  votingNodes: ReadonlySet<string> | null = null;
   /**
    * Voters that should be moved but have no possible destination. This list is a cache, and `stuckKey`
    * identifies the partitions' voters and the eligible nodes for which it was computed.
@@ -282,6 +286,8 @@ export class Context {
   readonly partitions = new Map<number, PartitionState>();
   /** The number of partitions that each node leads, by node id. */
   readonly leaderCounts = new Map<string, number>();
+  /** The partitions whose records have no established leader. */
+  readonly unestablished = new Set<number>();
   /**
    * The last time that a failover started, or that a node attached, was declared dead or came back. Leaders
    * are balanced only once `balanceAfterMs` has passed since this time.
@@ -293,6 +299,8 @@ export class Context {
   readonly archiveProgressAt = new Map<string, number>();
   /** The last report on each link, and its time. A new link has the time of its creation, and no report. */
   readonly linkReports = new Map<string, { readonly at: number; readonly report: LinkReport | null }>();
+  /** When the balancer last counted the leaders. */
+  balancedAt = Number.NEGATIVE_INFINITY;
   /** When the balancer last checked the request load of the leaders. */
   loadCheckedAt = Number.NEGATIVE_INFINITY;
   /**

@@ -44,6 +44,14 @@ export const CONTROLLER_DEFAULTS = {
   establishMs: 3_000,
   establishMsMax: 60_000,
   /**
+   * While more than `backlogFree` partitions need a leader at once, each further one adds `backlogMs` to the two
+   * timeouts above, and to the waits for the voters of a new partition.
+   */
+  // A node works through such partitions in order, and needs about a millisecond for each. Failing over those at the end
+  // of its queue would only lengthen the queue.
+  backlogFree: 64,
+  backlogMs: 5,
+  /**
    * A change of voters is reverted if no leader has committed an entry with the new voters within this time.
    */
   reconfigureMs: 10_000,
@@ -97,7 +105,8 @@ export const CONTROLLER_DEFAULTS = {
   planMovesMax: 2_000,
   /**
    * The maximum number of concurrent handovers and changes of voters for balancing, moves and repairs.
-   * `drainMax` is the separate limit for handovers from nodes that are shutting down.
+   * `drainMax` is the separate limit for handovers from nodes that are shutting down, and for a batch of handovers
+   * that balances a cluster with many partitions.
    */
   plannedMax: 2,
   drainMax: 16,
