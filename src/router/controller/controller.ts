@@ -403,8 +403,8 @@ export class Controller {
       this.#context.splits.waitingFor !== '';
     if (!this.isQuiescent || hasNews || now - this.#steppedAt >= QUIESCENT_STEP_MS) {
       const checksAll = this.#context.outbox.events.length > 0 || now - this.#steppedAt >= QUIESCENT_STEP_MS;
-      if (checksAll || this.#context.partitions.size <= SWEPT_PARTITIONS) this.#steppedAt = now;
-      this.#step(now, checksAll ? undefined : this.#partitionsInTurn());
+      if (checksAll) this.#steppedAt = now;
+      this.#step(now, checksAll ? undefined : this.#partitionsInTurn(now));
     }
     const { nodes, options } = this.#context;
     this.isQuiescent =
@@ -588,10 +588,12 @@ export class Controller {
     this.#stepHandovers(now);
   }
 
-  *#partitionsInTurn(): Iterable<number> {
+  *#partitionsInTurn(now: number): Iterable<number> {
     const { partitions } = this.#context;
     const from = this.#sweepFrom < partitions.size ? this.#sweepFrom : 0;
     this.#sweepFrom = from + SWEPT_PARTITIONS;
+    // A completed round replaces the periodic check of all partitions.
+    if (this.#sweepFrom >= partitions.size) this.#steppedAt = now;
     for (const state of partitions.values()) {
       const { partition } = state;
       if (!isSettled(state) || (partition >= from && partition < this.#sweepFrom)) yield partition;

@@ -39,7 +39,8 @@ import { isMovePossible } from './reconfiguration.ts';
  * master key is never in the goal.
  */
 export function currentGoal(context: Context, now: number): PlacementGoal {
-  const before = new Set((context.store.movePlan()?.goal ?? inferGoal(context)).nodes.map(({ id }) => id));
+  const planned = context.store.movePlan()?.goal.nodes;
+  const before = planned === undefined ? votingNodes(context) : new Set(planned.map(({ id }) => id));
   const isEligible = ({ id }: NodeRecord): boolean =>
     context.nodes.live(id) !== null || (before.has(id) && !isLost(context, now, id));
   const nodes = context.store
@@ -64,11 +65,17 @@ function sameGoal(a: PlacementGoal, b: PlacementGoal): boolean {
  * Returns a placement goal that lists the nodes that currently hold voters. It stands in for the previous
  * goal until the first move plan exists.
  */
-function inferGoal({ partitions, store }: Context): PlacementGoal {
-  const voting = new Set<string>();
-  for (const { record } of partitions.values()) for (const { node } of record?.voters ?? []) voting.add(node);
-  const nodes = [...voting].sort().map((id) => goalNode(store.node(id) ?? { id, zone: '' }));
+function inferGoal(context: Context): PlacementGoal {
+  const { store } = context;
+  const nodes = [...votingNodes(context)].sort().map((id) => goalNode(store.node(id) ?? { id, zone: '' }));
   return { replicationFactor: store.cluster()!.replicationFactor, nodes };
+}
+
+function votingNodes({ partitions, moves }: Context): ReadonlySet<string> {
+  moves.votingNodes ??= new Set(
+    [...partitions.values()].flatMap(({ record }) => record?.voters.map(({ node }) => node) ?? []),
+  );
+  return moves.votingNodes;
 }
 
 /**
