@@ -25,6 +25,7 @@ export interface NodeVitalFacts {
   readonly unsyncedMs: number;
   readonly stuck: readonly number[];
   readonly oldLocks?: readonly { readonly partition: number; readonly ageMs: number }[] | undefined;
+  readonly oversizedSnapshots?: readonly number[] | undefined;
   readonly clockAheadMs?: number | undefined;
   readonly clockBehindMs?: number | undefined;
   readonly logAheadMs?: number | undefined;

@@ -228,6 +228,18 @@ describe('nodes', () => {
     expect(outline({}, { n2: { isDiskLow: true } })).toEqual(['degraded', 'disk_low n2']);
   });
 
+  it('are told how much space they need if a snapshot does not fit', () => {
+    const n2 = { isDiskLow: true, ...vitals({ oversizedSnapshots: [1] }) };
+    expect(outline({}, { n2 })).toEqual(['degraded', 'disk_low n2']);
+    expect(judge({}, { n2 }).problems).toMatchObject([
+      {
+        message: expect.stringContaining('has no room for a new copy of partition 1 beside the outdated one'),
+        action: expect.stringContaining('Free as much space as one partition takes'),
+        partitions: [1],
+      },
+    ]);
+  });
+
   it('are reported before they refuse clients', () => {
     const holding = (clients: number) => outline({}, { n2: vitals({ clients, clientsMax: 100 }) });
     expect([holding(89), holding(90)]).toEqual([['healthy'], ['degraded', 'clients_near_limit n2']]);

@@ -119,10 +119,21 @@ function diskProblems({ now, records }: ClusterFacts, { id, isDiskLow, vitals }:
     ? ` (${formatBytes(vitals.diskFreeBytes)} of ${formatBytes(vitals.diskTotalBytes)} free)`
     : '';
   const disk = `The disk of ${id}${space}`;
-  if (vitals?.refusesWrites)
-    return [{ ...base, kind: 'disk_full', message: `${disk} is full, so the node refuses writes.` }];
   const problems: HealthProblem[] = [];
-  if (isDiskLow) {
+  const partitions = vitals?.oversizedSnapshots?.toSorted((a, b) => a - b) ?? [];
+  if (partitions.length > 0) {
+    const message = `${disk} has no room for a new copy of ${partitionsText(partitions)} beside the outdated one, so the node cannot catch up.`;
+    const action =
+      'Free as much space as one partition takes, or enlarge the disk. The cluster deletes the outdated copy first only ' +
+      'if that makes enough room, two other replicas are up to date, and replicas move automatically.';
+    problems.push({ ...base, kind: 'disk_low', message, action, partitions });
+  }
+  if (vitals?.refusesWrites)
+    return [
+      { ...base, kind: 'disk_full', message: `${disk} is full, so the node refuses writes.` },
+      ...problems,
+    ];
+  if (isDiskLow && partitions.length === 0) {
     const message = `${disk} is nearly full, so the node accepts no new replicas.`;
     problems.push({ ...base, kind: 'disk_low', message });
   }

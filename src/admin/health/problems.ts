@@ -78,7 +78,7 @@ export type ProblemKind =
   | 'disk_stalled'
   /** Warning. A node refuses writes for lack of space. */
   | 'disk_full'
-  /** Warning. A node has too little space to accept new replicas. */
+  /** Warning. A node has too little space to accept new replicas, or for a snapshot that it needs to catch up. */
   | 'disk_low'
   /** Warning. Steady growth will fill a node's disk within 24 hours. It is a notice if that takes longer. */
   | 'disk_filling'

@@ -542,6 +542,7 @@ function buildReport(replica: Replica, leader: Leader | undefined): ReplicaRepor
     lacksArchiveLog: replica.lacksArchiveLog,
     ...(laggingVoters.length > 0 && { laggingVoters }),
     ...(leader?.sendsSnapshot && { sendsSnapshot: true }),
+    ...(replica.snapshotFit.asksForReplacement && { asksForReplacement: true }),
     ...(modulus > 0 && { split: { modulus, epoch, voters, isPurged } }),
   };
 }
@@ -566,6 +567,7 @@ function hasSameStatus(last: ReplicaReport, replica: Replica, leader: Leader | u
     (last.split?.isPurged ?? true) === ownership.isPurged &&
     last.levelTarget === (leader?.caughtUpTarget() ?? '') &&
     (last.sendsSnapshot ?? false) === (leader?.sendsSnapshot ?? false) &&
+    (last.asksForReplacement ?? false) === replica.snapshotFit.asksForReplacement &&
     stringArraysEqual(last.laggingVoters ?? NO_IDS, leader?.laggingVoters() ?? NO_IDS) &&
     (leader === undefined || stringArraysEqual(last.levelLearners, leader.caughtUpLearners()))
   );

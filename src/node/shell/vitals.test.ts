@@ -8,6 +8,7 @@ function createSampler(totalBytes = 100 * GIB) {
   const state = {
     disk: { isFull: false },
     leaderships: () => [],
+    replicas: { byPartition: new Map() },
     transactions: { oldLocks: () => [] },
     clock: { errorMs: 0 },
     walBytes: 0,

@@ -81,6 +81,9 @@ export class VitalsSampler {
       oldLocks: core.transactions.oldLocks(),
       clients,
       clientsMax,
+      oversizedSnapshots: [...core.replicas.byPartition.values()]
+        .filter(({ snapshotFit }) => snapshotFit.isShort)
+        .map(({ partition }) => partition),
       ...damageVitals(damage()),
     };
     this.#isReported = false;

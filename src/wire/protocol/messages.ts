@@ -556,6 +556,7 @@ export interface NodeVitals {
   logAheadMs?: number; // The most by which log time is ahead of the cluster's time in a partition that the node leads. Since protocol 8.
   clients?: number; // The streams of clients on the node. Since protocol 9.
   clientsMax?: number; // The limit on those streams. Since protocol 9.
+  oversizedSnapshots?: number[]; // Partitions whose voters on this node cannot catch up, because their snapshots do not fit on its disk. Since protocol 9.
 }
 /** The oldest lock of a transaction in one replica. */
 export interface OldLock {
@@ -608,6 +609,7 @@ export interface ReplicaReport {
   split?: SplitReport | null; // The latest split that the replica has decided, if any. Since protocol 8.
   laggingVoters?: readonly string[]; // The voters that are too far behind the leader to take over. Since protocol 9.
   sendsSnapshot?: boolean; // True if the leader is sending a snapshot to a voter. Since protocol 9.
+  asksForReplacement?: boolean; // True if this voter needs a snapshot that fits on its disk only in place of its rows. Since protocol 9.
 }
 /** A `split` entry in the log of a partition or of one of its ancestors. */
 export interface SplitReport {

@@ -382,7 +382,7 @@ export function sizeOfNodePart(part: NodePart): number {
     size += 100 + 3 * (reply.replica.length + reply.reservationId.length);
   }
   for (const report of part.reports ?? []) {
-    size += 168 + 3 * (report.replica.length + report.reservationId.length + report.levelTarget.length);
+    size += 171 + 3 * (report.replica.length + report.reservationId.length + report.levelTarget.length);
     size += sizeOfReplicas(report.voters) + sizeOfReplicas(report.previousVoters);
     if (report.split) size += NESTED + 3 * NUMBER + sizeOfReplicas(report.split.voters);
     for (const learner of report.levelLearners) size += 8 + 3 * learner.length;

@@ -65,6 +65,7 @@
  *         Also Request.low_priority, which clients send only under this version, and earlier versions ignore
  *         Also ReplicaReport.lagging_voters and sends_snapshot, and SnapshotOffer.bytes and is_urgent, which earlier versions
  *         ignore; and SnapshotPull.wait_ms, which answers only an offer that has `bytes`
+ *         Also ReplicaReport.asks_for_replacement and NodeVitals.oversized_snapshots, which earlier versions ignore
  *
  * A new version gets a constant in common/protocol-versions.ts, and its predecessor remains available through `--protocol-max`
  * (docs/reference/compatibility.md).

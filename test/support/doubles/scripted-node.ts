@@ -40,8 +40,8 @@ export interface FakeReplica {
   paused: boolean;
   levelTarget: string;
   levelLearners: string[];
-  /** What it reports about voters that are behind. */
-  lag?: Pick<ReplicaReport, 'laggingVoters' | 'sendsSnapshot'>;
+  /** What it reports about voters that are behind, or about being one. */
+  lag?: Pick<ReplicaReport, 'laggingVoters' | 'sendsSnapshot' | 'asksForReplacement'>;
   /** The latest split that it has decided as a leader. */
   split?: SplitReport;
 }

@@ -63,6 +63,7 @@ export const CORE_EVENTS = [
   'scrub_running',
   'scrub_undecided',
   'snapshot_chunk_damaged',
+  'snapshot_does_not_fit',
   'snapshot_given_up',
   'snapshot_installed',
   'snapshot_started',

@@ -440,9 +440,10 @@ export class Follower {
     this.#requester.invite = () => pull(0);
     // A leader that has just started has not measured its rows yet.
     const estimate = bytes !== undefined && bytes > 1 ? bytes : replica.rowsBytes;
-    if (replica.host.snapshotQueue.admit(this.#requester, estimate, isUrgent)) return true;
-    pull(SNAPSHOT_WAIT_MS);
-    return false;
+    const isAdmitted = replica.host.snapshotQueue.admit(this.#requester, estimate, isUrgent);
+    if (isAdmitted) replica.snapshotFit.onStarted(estimate);
+    else pull(SNAPSHOT_WAIT_MS);
+    return isAdmitted;
   }
 
   onChunk(chunk: SnapshotChunk): void {
@@ -450,7 +451,14 @@ export class Follower {
   }
 
   tick(): void {
-    this.#receiver?.tick();
+    if (this.#receiver === null) return;
+    const replica = this.#replica;
+    if (replica.snapshotFit.check()) {
+      replica.event('warn', 'snapshot_does_not_fit', { receivedBytes: replica.snapshotBytes });
+      replica.isReportDue = true;
+      replica.markDirty();
+    }
+    this.#receiver.tick();
   }
 
   /** Aborts the snapshot install that is in progress, if there is one, and waits for no other. */

@@ -36,6 +36,7 @@ import {
   UnknownEntryError,
   type WriteResult,
 } from '../state/index.ts';
+import { SnapshotFit } from '../transfers/index.ts';
 import { Freshness } from './freshness.ts';
 import { LogTime } from './log-time.ts';
 
@@ -95,6 +96,7 @@ export class Replica {
   currentLeader: ReplicaName | null = null;
   /** The approximate size of this replica's rows in the store's table files, as last measured. */
   rowsBytes = 0;
+  readonly snapshotFit: SnapshotFit = new SnapshotFit(this);
   /**
    * True once the node has dropped this replica. Late store results must then be ignored, so that they cannot
    * affect a new replica of the same partition on this node.

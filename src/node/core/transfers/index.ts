@@ -4,6 +4,7 @@
  */
 export { isMove, TransferBudget } from './budget.ts';
 export { DiskHeadroom } from './disk-headroom.ts';
+export { SnapshotFit } from './snapshot-fit.ts';
 export { SnapshotQueue, type SnapshotRequester } from './snapshot-queue.ts';
 export { type WalHold, WalHolds } from './wal-holds.ts';
 export { type LearnerMatch, NEARLY_CAUGHT_UP_ENTRIES, STALLED_MS, WriteThrottle } from './write-throttle.ts';

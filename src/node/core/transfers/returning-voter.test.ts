@@ -71,6 +71,28 @@ describe('a voter that needs snapshots', () => {
     expect(countOf(c, 'snapshot_installed')).toBe(PARTITIONS);
   });
 
+  it.each([
+    ['asks to be replaced if its own rows are in the way', 0.5 * GIB, GIB, true, true],
+    ['keeps its rows if deleting them would not help', 0.5 * GIB, 0.1 * GIB, true, false],
+    ['does not blame a snapshot that fitted at its start', 1.5 * GIB, GIB, false, false],
+  ])('and runs out of space %s', (_, freeBytes, ownBytes, isShort, asksForReplacement) => {
+    const bench = returnForSnapshots(GIB, freeBytes);
+    const c = bench.node('c');
+    const driver = [...c.core.replicas.drivers.values()].find(
+      ({ replica }) => replica.snapshotBytes !== null,
+    )!;
+    driver.replica.rowsBytes = ownBytes;
+    const observe = () => [driver.replica.snapshotFit.isShort, driver.report().asksForReplacement ?? false];
+    expect(observe()).toEqual([false, false]);
+    c.measureDisk(1.5 * DISK_RESERVE);
+    bench.advance(100);
+    expect(observe()).toEqual([isShort, asksForReplacement]);
+    c.measureDisk(10 * GIB);
+    c.resumeWrites();
+    bench.advance(4_000);
+    expect(observe()).toEqual([false, false]);
+  });
+
   it('fetches all at once if its partitions lose their quorum without it', () => {
     const bench = returnForSnapshots(GIB);
     bench.cut.add('b');

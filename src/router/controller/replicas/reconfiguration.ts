@@ -134,13 +134,33 @@ function nextVoterChange(context: Context, state: PartitionState, now: number): 
   if (lost !== null) return { outgoing: lost, node: lost.node, reason: 'repair' };
   const forJump = voterChangeForJump(context, record);
   if (forJump !== null) return { ...forJump, reason: 'jump' };
-  if (move === null) return null;
+  if (move === null) {
+    const outgoing = voterWithoutRoom(context, state);
+    return outgoing === null ? null : { outgoing, node: null, reason: 'repair' };
+  }
   if (!isMovePossible(context, record, move)) {
     state.move = null;
     return null;
   }
   const outgoing = record.voters.find(({ node }) => node === move.from) ?? null;
   return { outgoing, node: move.to, reason: 'move' };
+}
+
+/**
+ * Returns a voter to remove because its snapshot fits on its disk only in place of its rows, or null. Its node deletes those
+ * once the remaining voters have committed an entry without it, and the next plan of moves adds a voter again. At least two
+ * voters remain, all of them up to date.
+ */
+function voterWithoutRoom({ nodes, store }: Context, { partition, record }: PartitionState): Replica | null {
+  const { voters, leader, child } = record!;
+  const lagging = nodes.reportOf(partition, leader!)?.laggingVoters;
+  if (lagging?.length !== 1 || child) return null;
+  const voter = voters.find(({ id }) => id === lagging[0]);
+  if (voter === undefined || nodes.live(voter.node) === null) return null;
+  if (!nodes.reportOf(partition, voter)?.asksForReplacement) return null;
+  const plan = store.movePlan()?.state;
+  const isRefilled = store.moveSettings().automatic && plan !== 'aborting' && plan !== 'aborted';
+  return isRefilled && voters.length >= Math.max(3, store.cluster()!.replicationFactor) ? voter : null;
 }
 
 /**
