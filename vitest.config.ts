@@ -41,7 +41,7 @@ const SLOW = [
   'test/deploy/{render,render-again,compose-secure,encryption,link}.test.ts',
   'test/fuzz/fuzz.test.ts',
   'test/mutants/list.test.ts',
-  'test/sim/{contention,archive-retention,moves-under-writes,recovery,revoked-views,splits,transactions}.test.ts',
+  'test/sim/{contention,archive-retention,moves-under-writes,recovery,revoked-views,sizes,splits,transactions}.test.ts',
   'test/sim/{applications,links,sdk,sickness}/*.test.ts',
   'test/store/{model,purge,reclaimer,value-log,value-log-damage,version-order,views}.test.ts',
   'test/sim/{admin-calls,deadlines,slow-links,takeovers,too-few-members,wrong-clocks}.test.ts',

@@ -413,7 +413,8 @@ export class Cluster {
       valueBytesMax: 1_000_000,
       checkpointBytes: world.pick([2_000, 6_000, 1_000_000]),
       walRetentionBytes: world.pick([1_000, 20_000]),
-      walHeldBytes: 100_000,
+      // With sizes, the larger limit spares most voters their snapshots.
+      walHeldBytes: shape.sizes ? world.pick([10_000, 100_000]) : 100_000,
       walArchiveBytes: 1_000_000,
       diskReserveBytes: RESERVE_BYTES,
       sessionWindowMs: shape.sessionWindowMs,
@@ -454,6 +455,7 @@ export class Cluster {
       clockRate: this.overrides.clockRate,
       clockOffsetMsMax: this.overrides.clockOffsetMsMax ?? 2_000,
       hasPlainLoad: shape.plainLoad === true,
+      hasSizes: shape.sizes === true,
       stopNode: (node: SimNode) => this.stopNode(node, 'process'),
       // Slow reads outlast a round among the voters, so that a read is confirmed before the data for a
       // decision is loaded.

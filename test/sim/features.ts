@@ -50,6 +50,8 @@ const ROWS = {
   cleanStops: { share: 0.6 },
   /** Stores close the views that clients, scrubs and outgoing snapshots are reading. */
   revokedViews: { share: 0.15 },
+  /** Replicas report sizes, so that snapshots queue or do not fit, and leaders keep their WAL for absent voters. */
+  sizes: { share: 0.4 },
   /** The backup service runs amid faults of its own, and its target is restored. It needs the current protocol. */
   backups: { share: 0.15, excludes: ['mixedVersions', 'oldSessions'] },
   /** The model of all features runs on the published SDK. It needs the current protocol. */

@@ -182,6 +182,7 @@ export const COMMON_PATHS: readonly string[] = [
 /** The further paths that a large set of seeds must exercise together. */
 const RARE_PATHS: readonly string[] = [
   ...ELECTION_PATHS,
+  'WAL kept for a voter',
   'link command switch-over',
   'link command copy-again',
   'link command remove',

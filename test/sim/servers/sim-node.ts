@@ -34,6 +34,7 @@ import { NodeStore } from './node-store.ts';
 import { NodeSessions } from './node-streams.ts';
 import { describeMessage, type PeerLinks, type PeerPacket } from './peer-links.ts';
 import { buildRegister, type NodePlacement } from './register.ts';
+import { FREE_BYTES_MAX, measureReplicas, spaceBesideSnapshots } from './replica-sizes.ts';
 import { type DirectoryDeps, SimDirectory, WAL_DIRECTORY } from './sim-directory.ts';
 
 /**
@@ -46,8 +47,6 @@ const PLAIN_FORMS = { plainShare: 0.98, decodesOneIn: 16 };
 const LATE_MS_MAX = 100;
 /** How long a graceful stop waits for its checkpoint. */
 const CHECKPOINT_MS = 200;
-/** The free space of a disk that no fault limits. It is finite, so that the core keeps its ledger. */
-const FREE_BYTES_MAX = 2 ** 40;
 
 /** The dependencies of a node. */
 export interface NodeDeps extends DirectoryDeps {
@@ -64,6 +63,7 @@ export interface NodeDeps extends DirectoryDeps {
   readonly clockRate: number | undefined;
   readonly clockOffsetMsMax: number;
   readonly hasPlainLoad: boolean;
+  readonly hasSizes: boolean;
   /** Ends a process together with all connections to it. */
   stopNode(node: SimNode): void;
 }
@@ -175,6 +175,7 @@ export class SimNode {
         const wal = this.wal!;
         core.onWalSize(wal.bytes(), wal.writtenBytes(), (partition) => wal.firstIndex(partition));
         core.checkRetention(wal);
+        if (this.deps.hasSizes) measureReplicas(core, world.seed);
         if (this.deps.world.now >= this.nextSpaceCheckAt) this.measureSpace(core);
         core.tick(this.lateness.next() < 0.1 ? this.lateness.next() * LATE_MS_MAX : 0);
       });
@@ -443,7 +444,10 @@ export class SimNode {
 
   /** Reports the disk to the core. The simulated store takes no space on it, and neither holds batches nor compacts. */
   private measureSpace(core: NodeCore): void {
-    const freeBytes = Math.min(this.disk.freeBytesSync(), FREE_BYTES_MAX);
+    const freeBytes = Math.min(
+      this.disk.freeBytesSync(),
+      this.deps.hasSizes ? spaceBesideSnapshots(core) : FREE_BYTES_MAX,
+    );
     const measurement = {
       freeBytes,
       heldBytes: 0,
@@ -626,12 +630,16 @@ export class SimNode {
         this.dispatch(() => done(error, result)),
       );
     }
+    if ((effects.walFloors?.keepBytes ?? 0) > core.options.walRetentionBytes && core.walHolds.bytes === 0)
+      world.count('WAL kept for a voter');
     if (effects.walFloors !== null)
       wal.truncateHead(effects.walFloors.floors, effects.walFloors.keepBytes, effects.walFloors.wanted);
     for (const effect of effects.store) this.storage.executeEffect(effect);
     this.sendPeers(effects.peers);
     for (const reply of effects.sealReplies) invariants.onSealReply(this.id, reply);
     if (effects.sealReplies.length > 0) control.toControllers(this.id, { sealReplies: effects.sealReplies });
+    if (effects.reports.some((report) => report.asksForReplacement))
+      world.count('voter asked for its replacement');
     if (effects.reports.length > 0) control.toControllers(this.id, { reports: effects.reports });
     for (const slot of effects.receipts) {
       const { slots } = core.requests;
@@ -648,6 +656,8 @@ export class SimNode {
     }
     for (const { event, level, ...fields } of effects.events) {
       world.count(`node ${event}`);
+      // Most simulated snapshots would end before the next measurement.
+      if (event === 'snapshot_started' && this.deps.hasSizes) this.nextSpaceCheckAt = 0;
       world.trace(`${this.id}: ${level} ${event} ${JSON.stringify(fields)}`);
     }
     if (effects.topologyChanged !== null) this.directory.topology = core.topology();
@@ -661,6 +671,7 @@ export class SimNode {
         invariants.onSent(this.id, message);
         clients.transactions.onSent(message);
         world.count(`peer ${message.body}`);
+        if (message.snapshotPull?.waitMs) world.count('snapshot waited for its turn');
       }
       world.trace(`${this.id} -> ${queue.node}: ${messages.map(describeMessage).join(', ')}`);
       peers.send(this.id, queue.node, messages);
