@@ -14,6 +14,7 @@ import { contradicts } from './formation/index.ts';
 import { finishChange } from './leaders/index.ts';
 import { adoptOrigin, countImpliedBy, originOf } from './splits/index.ts';
 import {
+  backlogMsOf,
   type Context,
   emit,
   type NodeState,
@@ -135,9 +136,9 @@ export function adoptRecord(
   updateLeaderCount(context, state, record.leader?.node ?? null);
 }
 
-function restartTimeouts({ options, unestablished }: Context, state: PartitionState, now: number): void {
+function restartTimeouts(context: Context, state: PartitionState, now: number): void {
   state.recordSince = now;
-  state.backlogMs = Math.max(0, unestablished.size - options.backlogFree) * options.backlogMs;
+  state.backlogMs = backlogMsOf(context, context.unestablished.size);
 }
 
 function adoptEpoch(

@@ -53,6 +53,18 @@ describe('1,024 partitions on three nodes', () => {
     expect(cluster.eventsNamed('failover_started')).toHaveLength(2_048);
   });
 
+  it('keep their leaders when all nodes restart, although one answers two seconds later', () => {
+    const cluster = settledCluster();
+    for (const id of THREE) cluster.node(id).restart();
+    cluster.passes = (kind, node) => kind !== 'seal' || node !== 'n3';
+    cluster.run(2_000);
+    // The partitions that the others have led do not wait.
+    expect(cluster.store.records().filter((record) => cluster.isServed(record)).length).toBeGreaterThan(680);
+    cluster.passes = () => true;
+    cluster.until('leaders', () => cluster.settled(), 1_500);
+    expect(spread(cluster)).toBe(1);
+  });
+
   it('give a restarted node its share in batches, with no needless handover', () => {
     const cluster = settledCluster();
     cluster.node('n3').up = false;

@@ -18,6 +18,7 @@ import type { ReplicaReport, SealReply } from '../../../wire/protocol/index.ts';
 import { FITNESS } from '../sickness/index.ts';
 import {
   allocateReplica,
+  backlogMsOf,
   type Context,
   confirmEstablished,
   emit,
@@ -329,8 +330,7 @@ function shouldRevertVoters(context: Context, state: PartitionState, now: number
 /**
  * Returns whether to keep waiting for Seal replies from live replicas after a quorum has replied. A late
  * reply may come from a replica with a more recent log. The wait lasts at most `sealGraceMs` (see guarantee
- * G3 in docs/concepts/guarantees.md). A new partition, which has no clients yet, waits longer if many are created at
- * once. The node that is the last to create its replicas would otherwise lead none of them.
+ * G3 in docs/concepts/guarantees.md), plus `backlogWaitMs`.
  */
 function awaitsRemainingReplies(
   context: Context,
@@ -338,14 +338,28 @@ function awaitsRemainingReplies(
   now: number,
   replies: Replies,
 ): boolean {
-  const isNew = neverHadLeader(state.record!) && state.splitAt === null;
-  if (now - state.quorumAt! >= context.options.sealGraceMs + (isNew ? state.backlogMs : 0)) return false;
+  if (now - state.quorumAt! >= context.options.sealGraceMs + backlogWaitMs(context, state, replies))
+    return false;
   return replicasToSeal(state.record!).some(
     (replica) =>
       !replies.has(replica.id) &&
       context.nodes.isAlive(replica.node) &&
       context.nodes.health(state.partition, replica) !== 'lost',
   );
+}
+
+/**
+ * Returns how long a partition waits for a voter that may be busy with many others. Otherwise the slowest node would lead
+ * nothing after the cluster has formed or restarted. A new partition waits for all voters, and others only for their last
+ * leader, if that has restarted.
+ */
+function backlogWaitMs(context: Context, state: PartitionState, replies: Replies): number {
+  const { record, splitAt, lastLeader } = state;
+  if (neverHadLeader(record!)) return splitAt === null ? state.backlogMs : 0;
+  if (lastLeader === null || replies.has(lastLeader.replica)) return 0;
+  const node = context.nodes.live(lastLeader.node);
+  if (node === null || node.boot === lastLeader.boot || isStuck(context, state, node.id)) return 0;
+  return backlogMsOf(context, node.reports.size);
 }
 
 /**

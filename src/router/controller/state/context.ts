@@ -344,6 +344,11 @@ export function emit(
   context.outbox.events.push({ level, event, ...fields });
 }
 
+/** Returns the time in ms that a node is allowed for working through this many partitions, beyond the usual timeouts. */
+export function backlogMsOf({ options }: Context, partitions: number): number {
+  return Math.max(0, partitions - options.backlogFree) * options.backlogMs;
+}
+
 /** Writes a partition's record by compare-and-swap, after asserting that the transition is legal. */
 export function writeRecord(context: Context, state: PartitionState, next: PartitionRecord): void {
   checkTransition(state.record, next);

@@ -16,6 +16,7 @@ export {
   stepBackups,
 } from './backup-targets.ts';
 export {
+  backlogMsOf,
   Context,
   emit,
   isResendDue,

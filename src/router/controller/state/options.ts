@@ -45,7 +45,7 @@ export const CONTROLLER_DEFAULTS = {
   establishMsMax: 60_000,
   /**
    * While more than `backlogFree` partitions need a leader at once, each further one adds `backlogMs` to the two
-   * timeouts above, and to the waits for the voters of a new partition.
+   * timeouts above, and to the waits for the voters of a new partition and for a leader that has restarted.
    */
   // A node works through such partitions in order, and needs about a millisecond for each. Failing over those at the end
   // of its queue would only lengthen the queue.
