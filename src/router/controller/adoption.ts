@@ -14,6 +14,7 @@ import { contradicts } from './formation/index.ts';
 import { finishChange } from './leaders/index.ts';
 import { adoptOrigin, countImpliedBy, originOf } from './splits/index.ts';
 import {
+  backlogMsOf,
   type Context,
   emit,
   type NodeState,
@@ -21,6 +22,7 @@ import {
   recordPromise,
   sameLeader,
   sameRecord,
+  sameSet,
   updateLeaderCount,
 } from './state/index.ts';
 
@@ -113,6 +115,7 @@ export function adoptRecord(
   if (old !== null && record !== null && sameRecord(old, record)) return;
   state.record = record;
   context.dirtyRecords.add(state.partition);
+  if (!sameSet(old?.voters ?? [], record?.voters ?? [])) context.moves.votingNodes = null;
   if (old !== null && (record === null || record.revision < old.revision)) {
     emit(context, 'error', 'store_went_back', { partition: state.partition, epoch: old.epoch });
     state.unverifiedRecords.push(old);
@@ -133,6 +136,11 @@ export function adoptRecord(
   updateLeaderCount(context, state, record.leader?.node ?? null);
 }
 
+function restartTimeouts(context: Context, state: PartitionState, now: number): void {
+  state.recordSince = now;
+  state.backlogMs = backlogMsOf(context, context.unestablished.size);
+}
+
 function adoptEpoch(
   context: Context,
   state: PartitionState,
@@ -140,13 +148,15 @@ function adoptEpoch(
   record: PartitionRecord,
   now: number,
 ): void {
+  if (record.established) context.unestablished.delete(state.partition);
+  else context.unestablished.add(state.partition);
   if (old === null || old.configuration !== record.configuration) {
     state.configurationSince = now;
     context.moves.configurationChanges += 1;
   }
   if (old === null || old.epoch !== record.epoch || old.reservationId !== record.reservationId) {
     if (old?.leader) state.lastLeader = old.leader;
-    state.recordSince = now;
+    restartTimeouts(context, state, now);
     state.sealReplies.clear();
     state.sealsSent.clear();
     state.quorumAt = null;
@@ -158,7 +168,7 @@ function adoptEpoch(
     else finishChange(context, state, now);
   }
   if (record.leader !== null && !sameLeader(old?.leader ?? null, record.leader)) {
-    state.recordSince = now;
+    restartTimeouts(context, state, now);
     finishChange(context, state, now);
   }
   if (record.established) {

@@ -18,6 +18,7 @@ import type { ReplicaReport, SealReply } from '../../../wire/protocol/index.ts';
 import { FITNESS } from '../sickness/index.ts';
 import {
   allocateReplica,
+  backlogMsOf,
   type Context,
   confirmEstablished,
   emit,
@@ -106,9 +107,10 @@ export function leaderProblem(context: Context, state: PartitionState, now: numb
   if (health === 'lost') return `leader's replica on ${leader.node} is lost`;
   const sickness = stuckLeaderProblem(context, state, now);
   if (sickness !== '') return sickness;
+  const { leadTimeoutMs, establishMs, establishMsMax } = context.options;
   const report = context.nodes.reportOf(state.partition, leader);
   if (report?.ledEpoch !== record.epoch) {
-    const timeoutMs = backoff(context.options.leadTimeoutMs, context.options.establishMsMax, state.failures);
+    const timeoutMs = backoff(leadTimeoutMs, establishMsMax, state.failures) + state.backlogMs;
     return now - state.recordSince < timeoutMs
       ? ''
       : `${leader.node} has not started leading after ${timeoutMs} ms`;
@@ -117,8 +119,7 @@ export function leaderProblem(context: Context, state: PartitionState, now: numb
   // If the partition has two voters and one is lost, the leader cannot commit until a learner replaces the
   // lost voter. A failover would only restart the transfer to that learner.
   if (hasOneOfTwoVotersLeft(context, record)) return '';
-  const { establishMs, establishMsMax } = context.options;
-  const timeoutMs = backoff(establishMs, establishMsMax, state.failures);
+  const timeoutMs = backoff(establishMs, establishMsMax, state.failures) + state.backlogMs;
   return now - state.recordSince < timeoutMs
     ? ''
     : `${leader.node} has committed nothing after ${timeoutMs} ms`;
@@ -329,7 +330,7 @@ function shouldRevertVoters(context: Context, state: PartitionState, now: number
 /**
  * Returns whether to keep waiting for Seal replies from live replicas after a quorum has replied. A late
  * reply may come from a replica with a more recent log. The wait lasts at most `sealGraceMs` (see guarantee
- * G3 in docs/concepts/guarantees.md).
+ * G3 in docs/concepts/guarantees.md), plus `backlogWaitMs`.
  */
 function awaitsRemainingReplies(
   context: Context,
@@ -337,13 +338,28 @@ function awaitsRemainingReplies(
   now: number,
   replies: Replies,
 ): boolean {
-  if (now - state.quorumAt! >= context.options.sealGraceMs) return false;
+  if (now - state.quorumAt! >= context.options.sealGraceMs + backlogWaitMs(context, state, replies))
+    return false;
   return replicasToSeal(state.record!).some(
     (replica) =>
       !replies.has(replica.id) &&
       context.nodes.isAlive(replica.node) &&
       context.nodes.health(state.partition, replica) !== 'lost',
   );
+}
+
+/**
+ * Returns how long a partition waits for a voter that may be busy with many others. Otherwise the slowest node would lead
+ * nothing after the cluster has formed or restarted. A new partition waits for all voters, and others only for their last
+ * leader, if that has restarted.
+ */
+function backlogWaitMs(context: Context, state: PartitionState, replies: Replies): number {
+  const { record, splitAt, lastLeader } = state;
+  if (neverHadLeader(record!)) return splitAt === null ? state.backlogMs : 0;
+  if (lastLeader === null || replies.has(lastLeader.replica)) return 0;
+  const node = context.nodes.live(lastLeader.node);
+  if (node === null || node.boot === lastLeader.boot || isStuck(context, state, node.id)) return 0;
+  return backlogMsOf(context, node.reports.size);
 }
 
 /**
