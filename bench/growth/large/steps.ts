@@ -19,6 +19,8 @@ type Values = Measurement['values'];
 /** The size of the full study, in which a node stays away for `AWAY_MS`. A smaller study shortens that time in proportion. */
 export const FULL_RECORDS = 30_000_000;
 const AWAY_MS = 600_000;
+/** The time that the idle nodes of the full study get to give back the space of the deleted keys. */
+const REST_MS = 300_000;
 const ROUNDS = 3;
 const POLL_MS = 500;
 const LOG_INTERVAL_MS = 30_000;
@@ -170,5 +172,6 @@ export const STEPS: readonly Step[] = [
   { name: 'split', isSteady: true, run: split },
   { name: 'back up', isSteady: true, run: backUp },
   { name: 'delete half', isSteady: true, run: deleteHalf },
+  { name: 'rest', isSteady: false, run: (site) => waitInProportion(site, REST_MS).then(() => ({})) },
   { name: 'check', isSteady: false, run: async ({ traffic }) => ({ keys: await traffic.checkAll() }) },
 ];
