@@ -12,7 +12,7 @@ const CORRUPTION_MODES = ['bit', 'bit', 'bit', 'zeroed page', 'old page', 'cut s
 const FILES = {
   table: /^store\/\d+\.ldb$/,
   'value file': /^store\/\d+\.values$/,
-  'list of tables': /^store\/(MANIFEST-\d+|CURRENT|CHECKED)$/,
+  'list of tables': /^store\/(MANIFEST-\d+|CURRENT|CHECKED|CHECKED-EDITS)$/,
   'other file of the store': /^store\/(\d+\.log|LOG)$/,
   'WAL segment': /\.wal$/,
   'other file of the WAL': /^wal\/(MANIFEST|RESERVE|\d+\.sum)$/,

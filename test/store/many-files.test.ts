@@ -3,7 +3,15 @@ import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { decodeChecked, OpenFile, type StoreDamage, StoreFiles } from '../../src/disk/tables/index.ts';
+import { DiskError } from '../../src/disk/disk.ts';
+import {
+  decodeChecked,
+  encodeChecked,
+  OpenFile,
+  readChecked,
+  type StoreDamage,
+  StoreFiles,
+} from '../../src/disk/tables/index.ts';
 import type { LevelStoreOptions, Page, StoreView } from '../../src/node/store/index.ts';
 import { ValueLog } from '../../src/node/store/values/index.ts';
 import { call } from '../contract/callbacks.ts';
@@ -152,6 +160,34 @@ describe('a long list of tables', () => {
     expect(fixture.store.checked.fileRepairs).toMatchObject([{ file: 'CHECKED-EDITS', lost: [] }]);
     expect(await fixture.expectIntact()).toEqual([]);
     expect((await fixture.open(EDITS)).store.checked.fileRepairs).toEqual([]);
+  });
+
+  it('continues with edits while the whole list does not fit on the disk', async () => {
+    const fixture = await new ValueLogFixture().open(EDITS);
+    await addTables(fixture, span(0, 10));
+    const { replace } = StoreFiles.prototype;
+    const full = new DiskError('ENOSPC', 'no space left on device');
+    const spy = vi.spyOn(StoreFiles.prototype, 'replace').mockImplementation(function (
+      this: StoreFiles,
+      name,
+      contents,
+    ) {
+      return name === 'CHECKED' ? Promise.reject(full) : replace.call(this, name, contents);
+    });
+    await addTables(fixture, span(10, 30));
+    expect(spy.mock.calls.map(([name]) => name)).toContain('CHECKED');
+    expect((await readChecked(new StoreFiles(fixture.folder))).tables).toHaveLength(30);
+  });
+
+  it('keeps its lost ranges if its edits are damaged', async () => {
+    const fixture = await new ValueLogFixture().open(EDITS);
+    await addTables(fixture, span(0, 12));
+    await fixture.close();
+    const path = join(fixture.folder, 'CHECKED');
+    const lost = [{ from: keyOf(1), to: keyOf(2) }];
+    fs.writeFileSync(path, await encodeChecked({ ...decodeChecked(fs.readFileSync(path)), lost }));
+    fs.writeFileSync(`${path}-EDITS`, 'damaged');
+    expect((await fixture.open(EDITS)).store.checked.lost).toEqual(lost);
   });
 
   it('is read from the golden sample', async () => {

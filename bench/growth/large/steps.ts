@@ -21,6 +21,8 @@ export const FULL_RECORDS = 30_000_000;
 const AWAY_MS = 600_000;
 /** The time that the idle nodes of the full study get to give back the space of the deleted keys. */
 const REST_MS = 300_000;
+/** Two of the 12 partitions split, which is as many as are copied at a time. A whole doubling repeats that six times. */
+const SPLIT_PARTITIONS = 14;
 const ROUNDS = 3;
 const POLL_MS = 500;
 const LOG_INTERVAL_MS = 30_000;
@@ -30,9 +32,9 @@ const RECOVERY_MS_MAX = 3_600_000;
 const PROBE_KEYS = 300;
 const RECEIVED = /^ringkeep_node_copied_bytes_total.*received/;
 
-async function medianOf(measure: () => Promise<number>): Promise<number> {
+async function medianOf(measure: () => Promise<number>, rounds = ROUNDS): Promise<number> {
   const samples: number[] = [];
-  for (let round = 0; round < ROUNDS; round++) samples.push(await measure());
+  for (let round = 0; round < rounds; round++) samples.push(await measure());
   return spreadIfAny(samples)!.median;
 }
 
@@ -96,13 +98,15 @@ async function measureRates(site: Site): Promise<Values> {
 async function restart(site: Site, how: 'kill' | 'stop'): Promise<Values> {
   const { cluster } = site;
   let readMB = 0;
+  // A node that keeps crashing verifies all its files, so it is killed only once.
+  const rounds = how === 'kill' ? 1 : ROUNDS;
   const startSeconds = await medianOf(async () => {
     await cluster.end('n2', how);
     const seconds = await secondsOf(() => cluster.startNode('n2'));
     readMB = Math.max(readMB, cluster.ioBytes('n2', 'rchar') / 1e6);
     await waitUntilWhole(site);
     return seconds;
-  });
+  }, rounds);
   return { startSeconds, readMB };
 }
 
@@ -134,7 +138,7 @@ async function addNode(site: Site): Promise<Values> {
 }
 
 async function split({ client }: Site): Promise<Values> {
-  await client.admin.splitPartitions({ partitions: 24 });
+  await client.admin.splitPartitions({ partitions: SPLIT_PARTITIONS });
   return {};
 }
 

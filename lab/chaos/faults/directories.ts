@@ -5,7 +5,7 @@
 import { cp, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { RingkeepError } from '#src/common/errors.ts';
-import { CHECKED_NAME, decodeChecked, StoreFiles, tableName } from '#src/disk/tables/index.ts';
+import { readChecked, StoreFiles, tableName } from '#src/disk/tables/index.ts';
 import { type ClusterProcess, eventually, STEP_TIMEOUT_MS } from '../cluster/index.ts';
 import {
   type ActiveFault,
@@ -200,7 +200,7 @@ const flipKey = directoryFault(
   },
   async (node, { random }) => {
     const files = new StoreFiles(join(node.data, 'store'));
-    const { tables } = decodeChecked(await files.read(CHECKED_NAME));
+    const { tables } = await readChecked(files);
     if (tables.length === 0) throw new RingkeepError('NOT_READY', 'the store has no table file');
     const path = join(files.directory, tableName(pick(random, tables)));
     const bit = pickBit(await readFile(path), 'keys', random);

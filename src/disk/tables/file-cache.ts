@@ -12,7 +12,8 @@ export class FileCache {
   readonly #filesMax: number;
   /** The files with an open descriptor, in the order in which eviction considers them. */
   readonly #open = new Set<CachedFile>();
-  readonly #removals = new Set<Promise<void>>();
+  readonly #linkRemovals = new Set<Promise<void>>();
+  #fileRemovals: Promise<void> = Promise.resolve();
 
   constructor(directory: StoreFiles, filesMax: number) {
     this.directory = directory;
@@ -39,18 +40,29 @@ export class FileCache {
     this.#open.delete(file);
   }
 
-  /** Deletes a file in the background. The next start deletes it if this fails. */
-  remove(name: string): void {
-    const removal = this.directory
-      .remove([name])
-      .catch(() => {})
-      .finally(() => this.#removals.delete(removal));
-    this.#removals.add(removal);
+  /** Deletes a hard link in the background. The next start deletes it if this fails. */
+  removeLink(name: string): void {
+    const removal = this.#remove(name).finally(() => this.#linkRemovals.delete(removal));
+    this.#linkRemovals.add(removal);
   }
 
-  /** Resolves when the deletions that have been started have ended. */
+  /** Deletes a file likewise, but after the earlier ones. Hundreds may be due at once, and would hold up the fsyncs. */
+  removeFile(name: string): void {
+    this.#fileRemovals = this.#fileRemovals.then(() => this.#remove(name));
+  }
+
+  #remove(name: string): Promise<void> {
+    return this.directory.remove([name]).catch(() => {});
+  }
+
+  /** Resolves when the calls of `removeLink` so far have had their effect. */
+  async linksRemoved(): Promise<void> {
+    await Promise.all(this.#linkRemovals);
+  }
+
+  /** Resolves when all deletions that have been asked for have ended. */
   async settled(): Promise<void> {
-    await Promise.all(this.#removals);
+    await Promise.all([this.linksRemoved(), this.#fileRemovals]);
   }
 }
 
@@ -100,6 +112,12 @@ export class CachedFile {
     return file;
   }
 
+  /** Keeps the descriptor until `close`, outside the cache's count. */
+  keepOpen(): void {
+    this.#use();
+    this.#cache.delete(this);
+  }
+
   unhold(): void {
     this.#holds--;
   }
@@ -141,6 +159,8 @@ export class CachedFile {
     this.#cache.delete(this);
     this.#file?.close();
     this.#file = null;
-    if (removes) this.#cache.remove(this.#linkName ?? this.name);
+    if (!removes) return;
+    if (this.#linkName === null) this.#cache.removeFile(this.name);
+    else this.#cache.removeLink(this.#linkName);
   }
 }

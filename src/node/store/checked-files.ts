@@ -14,6 +14,7 @@ import {
   type StoreFiles,
   type TableChanges,
 } from '../../disk/tables/index.ts';
+import { ignoreFullDisk } from './contract.ts';
 import type { TableSet } from './table-set.ts';
 
 /** The disk space that is set aside for the next list, beyond twice its present size. */
@@ -26,8 +27,10 @@ export type Findings = Pick<CheckedList, 'lost' | 'met'>;
 export class CheckedFiles {
   readonly #files: StoreFiles;
   readonly #editsMax: number;
-  /** The CHECKED that this process has written. Null before that, and after a failed write, which may have replaced it. */
+  /** The CHECKED that this process has written. Null before that, and after a failed write that has replaced it. */
   #base: CheckedId | null = null;
+  /** No table in it has a higher number. */
+  #highestInBase = 0;
   #edits: TableChanges = new Map();
   /** The length and checksum of each file as it was last written. */
   readonly #written = new Map<string, { bytes: number; checksum: number }>();
@@ -46,26 +49,32 @@ export class CheckedFiles {
   /** Durably writes the whole list. */
   async save(set: TableSet, findings: Findings): Promise<void> {
     const bytes = await encodeChecked({ ...set.position, ...findings, ordered: true, tables: set.entries() });
-    this.#base = null;
-    await this.#replace(CHECKED_NAME, bytes);
+    const before = this.#files.stat(CHECKED_NAME)?.ino;
+    await this.#replace(CHECKED_NAME, bytes).catch((error: unknown) => {
+      if (this.#files.stat(CHECKED_NAME)?.ino !== before) this.#base = null;
+      throw error;
+    });
     this.#base = checkedIdOf(bytes, set.position);
+    this.#highestInBase = set.tables().reduce((highest, { entry }) => Math.max(highest, entry.number), 0);
     this.#edits = new Map();
-    if (this.#written.delete(EDITS_NAME)) await this.#files.remove([EDITS_NAME]);
+    this.#written.delete(EDITS_NAME);
+    // Edits that remain do not apply to the new list.
+    if (this.#files.stat(EDITS_NAME) !== undefined) await this.#files.remove([EDITS_NAME]).catch(() => {});
   }
 
-  /**
-   * Durably records the set that results from `changes` to the last one. With `isSpaceShort`, a long list is not written in
-   * full merely because it has many edits.
-   */
-  async saveChanges(
-    set: TableSet,
-    changes: TableChanges,
-    findings: Findings,
-    isSpaceShort: boolean,
-  ): Promise<void> {
+  /** Durably records the set that results from `changes` to the last one. Edits also serve if the whole list does not fit. */
+  async saveChanges(set: TableSet, changes: TableChanges, findings: Findings): Promise<void> {
     const edits = new Map([...this.#edits, ...changes]);
-    const isFullDue = set.size <= this.#editsMax || (edits.size > this.#editsMax && !isSpaceShort);
-    if (this.#base === null || isFullDue) return this.save(set, findings);
+    for (const [number, entry] of changes)
+      if (entry === null && number > this.#highestInBase) edits.delete(number);
+    if (this.#base === null || set.size <= this.#editsMax || edits.size > this.#editsMax) {
+      try {
+        return await this.save(set, findings);
+      } catch (error) {
+        if (this.#base === null || findings.met !== undefined) throw error;
+        ignoreFullDisk(error);
+      }
+    }
     const added = [...edits.values()].filter((entry) => entry !== null);
     const removed = [...edits.keys()].filter((number) => edits.get(number) === null);
     await this.#replace(EDITS_NAME, encodeEdits({ ...set.position, base: this.#base, added, removed }));

@@ -13,6 +13,7 @@ import {
   type CheckedList,
   CURRENT_NAME,
   catchDamage,
+  decodeChecked,
   decodeCurrent,
   EDITS_NAME,
   emptyList,
@@ -84,6 +85,8 @@ class Inspection {
   readonly #trusted: TableEntry[] = [];
   readonly #damaged = new Map<number, StoreDamage>();
   #valueDamage: StoreDamage | null = null;
+  /** The lost ranges in CHECKED, if only its edits are damaged. */
+  #lostBeforeEdits: readonly RowRange[] = [];
 
   constructor(files: StoreFiles, options: InspectionOptions) {
     this.#files = files;
@@ -98,7 +101,7 @@ class Inspection {
       this.#repairs.length > 0 || checkedList?.met !== undefined || this.#valueDamage !== null;
     this.#isQuick = !hasDamage && !this.#options.verifiesAll && !hasFailedTrial(this.#names);
     let list = await this.#chooseList(checkedList, manifestList);
-    let lost = checkedList?.lost ?? [];
+    let lost = checkedList?.lost ?? this.#lostBeforeEdits;
     const isOrdered = checkedList?.ordered === true && checkedList.manifest === list.manifest;
     if (this.#repairs.length + this.#damaged.size > 0) ({ list, lost } = await this.#repair(list, lost));
     await this.#tidy(list);
@@ -126,8 +129,11 @@ class Inspection {
   async #readCheckedList(): Promise<CheckedList | null> {
     if (!this.#names.has(CHECKED_NAME)) return null;
     const checkedList = await catchDamage(readChecked(this.#files));
-    if (checkedList instanceof StoreDamage)
+    if (checkedList instanceof StoreDamage) {
+      if (checkedList.file === EDITS_NAME)
+        this.#lostBeforeEdits = decodeChecked(await this.#files.read(CHECKED_NAME)).lost;
       return this.#recordRepair(checkedList, 'rewritten from the manifest');
+    }
     const { met, ...withoutDamage } = checkedList;
     if (met === undefined || parseValueFileName(met.file) === null) return checkedList;
     this.#valueDamage = new StoreDamage(met.file, met.problem);

@@ -97,7 +97,7 @@ export class LiveTables {
     return this.#serialize(async () => {
       const tables = this.set.tables();
       const unlinked = await this.#pin(tables.map(({ entry }) => entry));
-      for (const number of unlinked) this.#byNumber.get(number)!.file.hold();
+      for (const number of unlinked) this.#byNumber.get(number)!.file.keepOpen();
       if (tables.every(({ index }) => index.isInMemory)) return;
       // Some tables may not have been verified at this start. If LevelDB compacts one and the process crashes, the next
       // start must be able to return to this list.
@@ -265,14 +265,12 @@ export class LiveTables {
       // Fsync the MANIFEST before writing the list of verified tables to the CHECKED file. Otherwise a power
       // failure could leave the MANIFEST older than CHECKED, which would look like damage.
       await manifest.file.sync();
-      await this.#checked.saveChanges(
-        next,
-        saved,
-        { lost: this.lost, ...this.#damageRecord },
-        this.wasSpaceShort,
-      );
+      await this.#checked.saveChanges(next, saved, { lost: this.lost, ...this.#damageRecord });
     } catch (error) {
       next.refs.release();
+      // The next attempt links the new tables again, unless LevelDB has replaced them by then.
+      if (error instanceof DiskError && error.code !== 'EIO')
+        await this.#unpin(Array.from(opened.values(), ({ entry }) => entry));
       throw error;
     }
     this.set = next;
@@ -283,7 +281,7 @@ export class LiveTables {
       this.#byNumber.delete(table.entry.number);
     }
     old.refs.release();
-    await this.#caches.files.settled();
+    await this.#caches.files.linksRemoved();
   }
 
   /** Opens, links and verifies new tables. Resolves with null if LevelDB has already replaced one of them. */
@@ -307,7 +305,7 @@ export class LiveTables {
     const tables = new Map<number, Table>();
     for (const [at, entry] of added.entries()) {
       const file = tableFile(entry, this.#caches, files[at]);
-      if (unlinked.has(entry.number)) file.hold();
+      if (unlinked.has(entry.number)) file.keepOpen();
       tables.set(entry.number, new Table(file, entry, indexes[at]!, this.#caches));
     }
     return tables;

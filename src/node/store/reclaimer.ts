@@ -183,6 +183,9 @@ export class Reclaimer {
         await this.#compactAt(key);
         // The new tables may hold further deleted rows.
         this.#requestPass();
+      }).catch((error: unknown) => {
+        this.#requestPass();
+        throw error;
       });
     }
   }

@@ -10,6 +10,7 @@ import {
   encodeIndex,
   INDEX_HEADER_BYTES,
   type OpenFile,
+  type ReadableFile,
   StoreDamage,
   type StoreFiles,
   type TableEntry,
@@ -40,7 +41,7 @@ export class TableIndex {
   /** Null once the index is in its file. */
   #bytes: Buffer | null = null;
   #root: CheckedBlock | null = null;
-  /** The read of the header that is in progress. Concurrent gets share it, and so its file descriptor. */
+  /** The read of the header that is in progress. Concurrent gets share it. */
   #readingRoot: Promise<CheckedBlock> | null = null;
 
   /** Creates the index of a table that has just been verified, or with only a digest, one that is read from its file. */
@@ -66,17 +67,14 @@ export class TableIndex {
   root(loader: BlockLoader, blocking: boolean): CheckedBlock | Promise<CheckedBlock> {
     if (this.#root !== null) return this.#root;
     if (this.#readingRoot !== null && !blocking) return this.#readingRoot;
-    const root = this.withFile((file) => {
-      const { size } = file.stat();
-      const decode = (header: Buffer): CheckedBlock => {
-        // A wrong checksum or place is found when the root is read.
-        this.#root = decodeIndexHeader(header, this.digest, size);
-        if (this.#root === null) throw new StoreDamage(file.name, 'its header is wrong');
-        return this.#root;
-      };
-      const header = loader.read(file, 0, INDEX_HEADER_BYTES, blocking);
-      return header instanceof Promise ? header.then(decode) : decode(header);
-    });
+    const decode = (header: Buffer): CheckedBlock => {
+      // A wrong checksum or place is found when the root is read.
+      this.#root = decodeIndexHeader(header, this.digest, this.file.stat().size);
+      if (this.#root === null) throw new StoreDamage(this.fileName, 'its header is wrong');
+      return this.#root;
+    };
+    const header = loader.read(this.file, 0, INDEX_HEADER_BYTES, blocking);
+    const root = header instanceof Promise ? header.then(decode) : decode(header);
     if (!(root instanceof Promise)) return root;
     this.#readingRoot = root.finally(() => {
       this.#readingRoot = null;
@@ -84,15 +82,25 @@ export class TableIndex {
     return this.#readingRoot;
   }
 
-  /** Opens the file for one read. Reads are rare beside the cache, and a descriptor for each table would be many. */
-  withFile<T>(read: (file: OpenFile) => T | Promise<T>): T | Promise<T> {
+  /** The file, which is open only while a read runs. Reads are rare beside the cache, and many may wait for a thread. */
+  get file(): ReadableFile {
+    return {
+      name: this.fileName,
+      stat: () => this.#withFile((file) => file.stat()),
+      readSync: (into, offset) => this.#withFile((file) => file.readSync(into, offset)),
+      read: async (into, offset) => {
+        const file = this.#files.open(this.fileName);
+        return file.read(into, offset).finally(() => file.closeSync());
+      },
+    };
+  }
+
+  #withFile<T>(use: (file: OpenFile) => T): T {
     const file = this.#files.open(this.fileName);
-    let result: T | Promise<T> | undefined;
     try {
-      result = read(file);
-      return result instanceof Promise ? result.finally(() => file.closeSync()) : result;
+      return use(file);
     } finally {
-      if (!(result instanceof Promise)) file.closeSync();
+      file.closeSync();
     }
   }
 

@@ -186,10 +186,7 @@ export class Table {
     if (loading !== undefined) return loading;
     // A scan keeps its pieces of the index during other loads, so they are never transient.
     const isTransient = cache !== indexes && cache?.admitsNext() === false;
-    const loaded =
-      cache === indexes
-        ? this.index.withFile((file) => loader.load(file, block, blocking, false))
-        : loader.load(this.file, block, blocking, isTransient);
+    const loaded = loader.load(cache === indexes ? this.index.file : this.file, block, blocking, isTransient);
     const result =
       cache === null || isTransient
         ? loaded

@@ -75,7 +75,7 @@ export class Follower {
   #pendingSeal: Seal | null = null;
   #receiver: SnapshotReceiver | null = null;
   /** This replica's place in the node's queue of snapshots. It invites the leader that has made the latest offer. */
-  readonly #requester: SnapshotRequester = { invite: () => {} };
+  readonly #requester: SnapshotRequester = { invite: () => {}, canBeInvited: () => false };
   /** The local log is known to match the current leader's log up to this index. */
   #verifiedIndex = 0;
   /** True while the follower owes the leader a successful append reply. */
@@ -438,6 +438,7 @@ export class Follower {
         });
     };
     this.#requester.invite = () => pull(0);
+    this.#requester.canBeInvited = () => !replica.host.activityOf(leader.node).isSilent(replica.host.now);
     // A leader that has just started has not measured its rows yet.
     const estimate = bytes !== undefined && bytes > 1 ? bytes : replica.rowsBytes;
     const isAdmitted = replica.host.snapshotQueue.admit(this.#requester, estimate, isUrgent);

@@ -448,8 +448,8 @@ export class Leader {
   laggingVoters(): readonly string[] {
     const { lastIndex, meanBytes } = this.replica.log;
     let ids: readonly string[] = EMPTY;
-    for (const { replica, needsSnapshot, resumeIndex } of this.voters.followers) {
-      const lacksLog = (lastIndex + 1 - resumeIndex) * meanBytes > LAGGING_BYTES;
+    for (const { replica, needsSnapshot, resumeIndex, isCatchingUp } of this.voters.followers) {
+      const lacksLog = (lastIndex + 1 - resumeIndex) * meanBytes > (isCatchingUp ? 0 : LAGGING_BYTES);
       if (lacksLog || needsSnapshot) ids = [...ids, replica.id];
     }
     return ids;
@@ -503,6 +503,7 @@ export class Leader {
       progress.match <= this.replica.log.lastIndex,
       'a follower acknowledges no index beyond the leader’s log',
     );
+    progress.checkCaughtUp(this.replica.log.lastIndex, this.#host.now);
     // Resend the entries that the follower has rejected only with the next heartbeat. Resending immediately
     // would make the leader and the follower spin while the follower lacks disk space or memory.
     if (progress.rejectsWrites) progress.pauseUntilHeartbeat();

@@ -20,6 +20,9 @@ export const APPEND_IN_FLIGHT_BYTES_MAX = 2 * 1024 * 1024;
 /** A learner must have responded within this time to count as caught up, or to cause write throttling. */
 export const RECENTLY_SEEN_MS = 2_000;
 
+/** A follower has caught up once it takes no longer than this to reach what was the end of the leader's log. */
+const CAUGHT_UP_MS = 500;
+
 /**
  * Defines how the leader sends entries to a follower. The states are those of etcd's Raft library, plus one
  * for reading the WAL.
@@ -179,6 +182,9 @@ export class Progress {
   /** Is true from the first offer of a snapshot until `match` advances, also between two offers. */
   needsSnapshot = false;
 
+  /** From a probe until the follower has caught up: an end of the leader's log that it must reach, and when that was the end. */
+  #goal: { readonly index: number; readonly at: number } | null = null;
+
   /** A postponed snapshot is not offered again before this time, because the follower's node is fetching others. */
   snapshotWaitsUntil = Number.NEGATIVE_INFINITY;
 
@@ -273,12 +279,25 @@ export class Progress {
     return true;
   }
 
+  /** True from a probe until the follower keeps up with the log. Its node may be busy with many partitions until then. */
+  get isCatchingUp(): boolean {
+    return this.#goal !== null;
+  }
+
+  /** Checks after an acknowledgement whether the follower has caught up with a log that now ends at `lastIndex`. */
+  checkCaughtUp(lastIndex: number, now: number): void {
+    if (this.#goal === null || this.match < this.#goal.index) return;
+    const hasCaughtUp = this.match === lastIndex || now - this.#goal.at <= CAUGHT_UP_MS;
+    this.#goal = hasCaughtUp ? null : { index: lastIndex, at: now };
+  }
+
   /**
    * Enters the `probe` state, which sends one append at a time, starting at the index `next` (by default
    * `resumeIndex`).
    */
   probe(next: number = this.resumeIndex): void {
     this.state = 'probe';
+    this.#goal ??= { index: 0, at: Number.NEGATIVE_INFINITY };
     this.next = Math.max(next, this.match + 1);
     this.resumeIndex = this.next;
     this.probeOutstanding = false;

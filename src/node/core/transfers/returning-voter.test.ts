@@ -7,21 +7,33 @@ const MIB = 1024 * KIB;
 const GIB = 1024 * MIB;
 const PARTITIONS = 4;
 
+const repeated = (id: string, count: number): string[] => Array.from({ length: count }, () => id);
+
 const countOf = (node: BenchNode, event: string): number =>
   node.eventNames.filter((name) => name === event).length;
 
-/** `a` leads every partition, and has written `count` values of 64 KiB while `c` was cut off. */
-function withAbsentVoter(rowsBytes: number, count: number, partitions = PARTITIONS): CoreBench {
+/** `leaders` has the leader of each partition. They have written `count` values of 64 KiB while `c` was cut off. */
+function withAbsentVoter(rowsBytes: number, count: number, leaders = repeated('a', PARTITIONS)): CoreBench {
   let ids = 0;
-  const bench = new CoreBench(['a', 'b', 'c'], { partitions, random: () => (++ids % 1_000) / 1_000 });
-  for (let partition = 0; partition < partitions; partition++) bench.lead('a', 1, bench.nodes, partition);
+  const random = (): number => (++ids % 1_000) / 1_000;
+  const bench = new CoreBench(['a', 'b', 'c'], { partitions: leaders.length, random });
+  for (const [partition, id] of leaders.entries()) bench.lead(id, 1, bench.nodes, partition);
   bench.advance(200);
   bench.cut.add('c');
   for (let sequence = 1; sequence <= count; sequence++) {
-    bench.put('a', { sequence, lowWater: sequence }, Buffer.alloc(64 * KIB));
+    for (const id of new Set(leaders))
+      bench.put(id, { sequence, lowWater: sequence }, Buffer.alloc(64 * KIB));
     bench.advance(20);
   }
-  for (const replica of bench.node('a').core.replicas.byPartition.values()) replica.rowsBytes = rowsBytes;
+  for (const id of new Set(leaders))
+    for (const replica of bench.node(id).core.replicas.byPartition.values()) replica.rowsBytes = rowsBytes;
+  return bench;
+}
+
+/** The same with large partitions, whose leaders have dropped their logs. */
+function withoutLogs(leaders: string[], count: number): CoreBench {
+  const bench = withAbsentVoter(GIB, count, leaders);
+  for (const id of leaders) bench.node(id).wal.length = 0;
   return bench;
 }
 
@@ -128,8 +140,82 @@ it.each([
   [100, false],
   [160, true],
 ])('a voter that lacks %i values of 64 KiB is reported as lagging: %s', (count, isLagging) => {
-  const { laggingVoters = [] } = withAbsentVoter(0, count, 1).node('a').driver.report();
+  const { laggingVoters = [] } = withAbsentVoter(0, count, ['a']).node('a').driver.report();
   expect(laggingVoters.length > 0).toBe(isLagging);
+});
+
+describe('a queued snapshot', () => {
+  it('is not given up although it waits longer than a stalled one may', () => {
+    const bench = withoutLogs(['a', 'a', 'a', 'a'], 80);
+    const c = bench.node('c');
+    bench.cut.clear();
+    for (let round = 0; round < 12 && countOf(c, 'snapshot_installed') < 4; round++) {
+      c.storeWrites = false;
+      bench.advance(12_000);
+      c.resumeWrites();
+    }
+    const events = ['snapshot_started', 'snapshot_installed', 'snapshot_given_up'];
+    expect(events.map((event) => countOf(c, event))).toEqual([4, 4, 0]);
+  });
+
+  it('does not wait for each of the earlier ones whose leader cannot be reached', () => {
+    const last = 23;
+    const bench = withoutLogs([...repeated('a', last), 'b'], 400);
+    const [, b, c] = bench.trio;
+    const appliedAt = ({ core }: BenchNode): number =>
+      core.replicas.byPartition.get(last)!.machine.appliedIndex;
+    bench.relays = false;
+    bench.cutLinks.add('b c');
+    c.storeWrites = false;
+    bench.cut.clear();
+    bench.advance(1_500);
+    expect(countOf(c, 'snapshot_started')).toBe(2);
+    expect(appliedAt(c)).toBeLessThan(appliedAt(b));
+    bench.cutLinks.clear();
+    bench.cutLinks.add('a c');
+    c.resumeWrites();
+    // This allows for the two stalled snapshots, and for three unanswered invitations.
+    bench.advance(32_000);
+    expect(appliedAt(c)).toBe(appliedAt(b));
+  });
+});
+
+it('snapshots that keep breaking off leave no rows behind', () => {
+  const bench = withoutLogs(['a'], 80);
+  const [a, , c] = bench.trio;
+  const storedBytes = (): number => [...c.rows.values()].reduce((sum, { length }) => sum + length, 0);
+  for (let round = 0; round < 3; round++) {
+    c.storeWrites = false;
+    bench.cut.clear();
+    bench.advance(3_000);
+    bench.cut.add('c');
+    c.resumeWrites();
+    expect(storedBytes()).toBeGreaterThan(64 * KIB);
+    bench.advance(40_000);
+    expect(storedBytes()).toBeLessThan(64 * KIB);
+    expect(a.driver.leadership!.leader.sendsSnapshot).toBe(false);
+  }
+  bench.cut.clear();
+  bench.advance(5_000);
+  expect(c.replica.machine.appliedIndex).toBe(a.replica.machine.appliedIndex);
+  expect(storedBytes()).toBeLessThan(81 * 64 * KIB);
+});
+
+it('a voter that has returned is reported as lagging until it has caught up, however little it lacks', () => {
+  const bench = withAbsentVoter(0, 100, ['a']);
+  const [a, , c] = bench.trio;
+  c.fsyncs = false;
+  bench.cut.clear();
+  bench.reconnect('c');
+  bench.advance(1_000);
+  expect(a.driver.report().laggingVoters).toEqual([c.nameOf(0).id]);
+  c.fsyncs = true;
+  bench.advance(1_000);
+  expect(a.driver.report().laggingVoters).toBeUndefined();
+  c.fsyncs = false;
+  bench.put('a', { sequence: 101, lowWater: 101 }, Buffer.alloc(KIB));
+  bench.advance(100);
+  expect(a.driver.report().laggingVoters).toBeUndefined();
 });
 
 describe('the WAL that an absent voter lacks', () => {

@@ -19,6 +19,8 @@ const SETTLE_MS = 1_000;
 export interface SnapshotRequester {
   /** Asks its leader for a new offer, which will be admitted. */
   invite(): void;
+  /** Returns false if the leader's node has been silent, so that an invitation would only hold up the others. */
+  canBeInvited(): boolean;
 }
 
 interface Turn {
@@ -90,6 +92,8 @@ export class SnapshotQueue {
     for (const [requester, bytes] of this.#waiting) {
       if (!this.#mayStart(bytes)) return;
       this.#waiting.delete(requester);
+      // Its leader, or the next one, makes a new offer when it is back.
+      if (!requester.canBeInvited()) continue;
       this.#turns.set(requester, { bytes, expiresAt: now + INVITATION_MS });
       requester.invite();
     }

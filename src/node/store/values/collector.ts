@@ -210,10 +210,11 @@ export class Collector {
 
   async #probe(): Promise<void> {
     this.#unchecked ??= [...this.#log.set.files];
-    for (const file of this.#unchecked.splice(0, PROBED_FILES_PER_STEP)) {
+    for (const file of this.#unchecked.slice(0, PROBED_FILES_PER_STEP)) {
       const samples = sampledRecords(file);
       const live = await this.#liveAmong(file, samples);
       for (const each of samples) if (!live.has(each)) this.#log.samples.drop(each.sample);
+      this.#unchecked.shift();
     }
   }
 
@@ -294,24 +295,28 @@ export class Collector {
       if (!this.#hasRoomFor(rewrittenBytes)) break;
       this.#isCollecting = true;
       this.#collectedGarbageBytes += Math.ceil(emptiest.bytes - emptiest.samples.liveBytes);
-      await this.#rewrite(emptiest);
+      // With few samples, a file that seems empty can have megabytes of live values.
+      rewrittenBytes += Math.max(0, (await this.#rewrite(emptiest)) - bytes);
       collected.add(emptiest);
     }
     return [...collected];
   }
 
-  /** Writes the live values of a file again. */
-  async #rewrite(file: ValueFile): Promise<void> {
+  /** Writes the live values of a file again, and resolves with their stored bytes. */
+  async #rewrite(file: ValueFile): Promise<number> {
     const values = this.#values;
+    let bytes = 0;
     const offsets: number[] = [];
     for await (const records of file.records(file.bytes)) {
       for (const [{ key, value, offset }, pointer] of await this.#liveAmong(file, records)) {
         values.add({ key, value: file.expand(value, pointer) });
         offsets.push(offset);
+        bytes += pointer.storedBytes;
         if (values.liveBytes >= REWRITE_BYTES) await this.#rewriteValues(file, offsets.splice(0));
       }
     }
     if (offsets.length > 0) await this.#rewriteValues(file, offsets);
+    return bytes;
   }
 
   /** Writes those of `#values` that are still live, and empties it. `offsets` has the offset of each one's record. */
