@@ -19,7 +19,9 @@ const { tableBytesMax, valueFileBytesMax } = LEVEL_STORE_DEFAULTS;
 const FILES = (Number(gibibytes) * 2 ** 30) / (kind === 'tables' ? tableBytesMax : valueFileBytesMax);
 const REPLICAS = 48;
 const VALUES_PER_FILE = 64;
-const ROUNDS = 100;
+const ROUNDS = 10;
+const FILES_PER_ROUND = 12;
+const READ_BATCHES = 10;
 
 /** Returns a key like a node's, which begins with its replica. The keys are in the order of their numbers. */
 function keyOf(file: number, row = 0): Buffer {
@@ -71,18 +73,25 @@ function loopMs(): number {
   return Number.parseInt(readFileSync('/proc/thread-self/schedstat', 'utf8'), 10) / 1e6;
 }
 
-/** Writes, flushes, reads and deletes under an open view, which makes LevelDB compact tables of every level. */
+/**
+ * Writes, flushes, reads and deletes under an open view, which makes LevelDB compact tables of every level. Each round writes
+ * to a few neighbouring files. LevelDB limits a compaction by its bytes, so it would otherwise merge all the tiny tables at once.
+ */
 async function use(store: LevelStore): Promise<void> {
-  const someKeys = () => Array.from({ length: 100 }, () => keyOf(Math.floor(Math.random() * FILES)));
+  const keysIn = (first: number, files: number): Buffer[] =>
+    Array.from({ length: 100 }, () => keyOf(first + Math.floor(Math.random() * files)));
   const range = { from: keyOf(0), to: keyOf(Math.floor(FILES / REPLICAS)) };
   await new Promise((resolve) => store.openView(resolve, { range, purpose: 'scrub' }));
   for (let round = 0; round < ROUNDS; round++) {
-    await write(store, someKeys(), round % 2 === 0 ? 100 : 16_384);
-    if (round % 10 === 0) await promisify(store.sync).call(store);
-    await promisify(store.getMany).call(store, someKeys());
-    await nextTurn();
+    const first = Math.floor(((FILES - FILES_PER_ROUND) * round) / ROUNDS);
+    for (const valueBytes of [16_384, 100]) await write(store, keysIn(first, FILES_PER_ROUND), valueBytes);
+    await promisify(store.sync).call(store);
+    for (let batch = 0; batch < READ_BATCHES; batch++) {
+      await promisify(store.getMany).call(store, keysIn(0, FILES));
+      await nextTurn();
+    }
+    await new Promise((resolve) => store.clear(keyOf(first), keyOf(first + FILES_PER_ROUND), resolve));
   }
-  await new Promise((resolve) => store.clear(range.from, range.to, resolve));
   await promisify(store.sync).call(store);
   await delay(LEVEL_STORE_DEFAULTS.checkIntervalMs);
 }

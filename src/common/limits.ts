@@ -1122,7 +1122,7 @@ export const FSYNC_WARNING_MS = 10;
 export const DISK_FREE_WARNING_BYTES = 1024 * 1024 * 1024;
 /** A lower limit on open files is an error, because LevelDB alone keeps up to 512 open. */
 export const OPEN_FILES_MIN = 1_024;
-/** A lower limit gets a warning. Each connection takes a descriptor, and each GiB of tables about 130. */
+/** A lower limit gets a warning. Each connection takes a descriptor, and a large store about 1,600. */
 export const OPEN_FILES_WARNING = 16_384;
 /** Without a backup service, an older last backup gets a warning. A daily job may be late by a day. */
 export const BACKUP_AGE_WARNING_MS = 2 * 86_400_000;

@@ -3,11 +3,15 @@
  * written, a reused cluster must be loaded with the missing records, and nothing may be left behind. The
  * measured growth is not checked.
  */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, it } from 'vitest';
+import { recordsThatFit } from '../../bench/growth/large/progress.ts';
+import { STEPS } from '../../bench/growth/large/steps.ts';
 import type { NodeMemory } from '../../bench/growth/memory.ts';
 import type { Report } from '../../bench/study/index.ts';
 import { runProgram } from '../support/command.ts';
@@ -73,6 +77,34 @@ describe('growth', () => {
     expect(stdout).toContain('growth by keys');
     expect(readFileSync(join(root, 'growth.html'), 'utf8')).toContain('Memory of the nodes under full load');
     expect(readdirSync(data)).toEqual([]);
+  });
+
+  it('takes a cluster through the steps of the large study, and continues after an interruption', async () => {
+    const data = join(root, 'large');
+    const output = join(root, 'large.json');
+    const args = [PROGRAM, '--quick', '--only', 'large', '--data', data, '--output', output];
+    const first = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'pipe'], timeout: TIMEOUT_MS });
+    let log = '';
+    first.stderr.on('data', (chunk: Buffer) => {
+      log += chunk;
+      if (log.includes('kill a node') && !first.killed) first.kill('SIGINT');
+    });
+    await once(first, 'close');
+    expect(log).toContain('run the same command to continue');
+    const { status, stdout, stderr } = await runProgram(process.execPath, args, { timeoutMs: TIMEOUT_MS });
+    expect(status, stderr + stdout).toBe(0);
+    expect(stderr).toContain('the study was continued after an interruption');
+    const [section] = (JSON.parse(readFileSync(output, 'utf8')) as Report).sections;
+    expect(section!.failures).toEqual([]);
+    expect(section!.cases.map(({ name }) => name)).toEqual(STEPS.map(({ name }) => name));
+    expect(section!.cases.at(-1)!.samples[0]!.values.keys).toBe(10_112);
+    expect(readdirSync(data)).toEqual([]);
+  });
+
+  it('shrinks the large study to fit the disk', () => {
+    expect(recordsThatFit(30_000_000, 100e9)).toBe(30_000_128);
+    expect(recordsThatFit(30_000_000, 25e9) / 1e6).toBeCloseTo(12.7, 1);
+    expect(() => recordsThatFit(1_000, 1e9)).toThrow('choose another disk with --data');
   });
 
   it('refuses a wrong command line', async () => {
