@@ -84,7 +84,8 @@ async function use(store: LevelStore): Promise<void> {
   await new Promise((resolve) => store.openView(resolve, { range, purpose: 'scrub' }));
   for (let round = 0; round < ROUNDS; round++) {
     const first = Math.floor(((FILES - FILES_PER_ROUND) * round) / ROUNDS);
-    for (const valueBytes of [16_384, 100]) await write(store, keysIn(first, FILES_PER_ROUND), valueBytes);
+    // The rows of value files lie above all keys, and would make a new table overlap all others.
+    await write(store, keysIn(first, FILES_PER_ROUND), kind === 'tables' ? 100 : 16_384);
     await promisify(store.sync).call(store);
     for (let batch = 0; batch < READ_BATCHES; batch++) {
       await promisify(store.getMany).call(store, keysIn(0, FILES));
