@@ -243,6 +243,26 @@ function hasHealthierTargets(context: Context, now: number, plan: MovePlan): boo
   return false;
 }
 
+/** Returns whether a new plan would add a voter to a partition that has lost one since the running plan was made. */
+function overlooksMissingVoter(context: Context, now: number, plan: MovePlan): boolean {
+  const { moves: planner, options, partitions } = context;
+  if (planner.refilledAtChange === planner.configurationChanges) return false;
+  if (now - planner.checkedAt < options.planEveryMs) return false;
+  const refilledBy = (moves: readonly VoterMove[]): number[] =>
+    moves.filter(({ from }) => from === null).map(({ partition }) => partition);
+  const planned = new Set(refilledBy(pendingMoves(context, plan)));
+  const isOverlooked = (partition: number): boolean => {
+    const { record } = partitions.get(partition)!;
+    return record !== null && record.voters.length < plan.goal.replicationFactor && !planned.has(partition);
+  };
+  if ([...partitions.keys()].some(isOverlooked)) {
+    const moves = previewMoves(context, now).moves.slice(0, options.planMovesMax);
+    if (refilledBy(moves).some(isOverlooked)) return true;
+  }
+  planner.refilledAtChange = planner.configurationChanges;
+  return false;
+}
+
 /**
  * Recomputes a running plan of replica moves after the eligible nodes, the replication factor or the voters
  * have changed, or a target has fallen sick. Moves in progress are kept.
@@ -294,7 +314,12 @@ export function stepMovePlan(context: Context, now: number): void {
   }
   if (pending.abortRequested) return writePlan(context, { ...last, state: 'aborting' });
   const goal = currentGoal(context, now);
-  if (!sameGoal(goal, last.goal) || isOutdated(context, last) || hasHealthierTargets(context, now, last))
+  if (
+    !sameGoal(goal, last.goal) ||
+    isOutdated(context, last) ||
+    overlooksMissingVoter(context, now, last) ||
+    hasHealthierTargets(context, now, last)
+  )
     return replan(context, now, last, goal);
   pending.planRequested = false;
   if (pendingMoves(context, last).length === 0) {

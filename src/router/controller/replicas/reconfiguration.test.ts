@@ -2,18 +2,31 @@
 import { expect, it } from 'vitest';
 import {
   configure,
+  countPlans,
   createMovesFixture,
   type MovesFixture,
   waitForRebalance,
 } from '../../../../test/support/fixtures/moves-fixture.ts';
+import type { NodeCondition } from '../../../wire/protocol/index.ts';
 
-/** Lets a follower of partition 0 ask for its replacement. Returns it, the other follower, and the leader's replica. */
-function askForReplacement({ cluster }: MovesFixture) {
-  const { leader, voters } = cluster.store.records()[0]!;
+const WELL: NodeCondition = {
+  fsyncMs: 2,
+  stalledMs: 0,
+  stallPausesMs: 0,
+  walBytesPerSecond: 0,
+  refusesWrites: false,
+  pauseMs: 0,
+  cpuPercent: 5,
+  links: [],
+};
+
+/** Lets a follower of a partition ask for its replacement. Returns it, the other follower, and the leader's replica. */
+function askForReplacement({ cluster }: MovesFixture, partition = 0) {
+  const { leader, voters } = cluster.store.records()[partition]!;
   const [voter, other] = voters.filter(({ id }) => id !== leader!.replica);
-  const leading = cluster.replica(leader!.node, 0);
+  const leading = cluster.replica(leader!.node, partition);
   leading.lag = { laggingVoters: [voter!.id] };
-  cluster.replica(voter!.node, 0).lag = { asksForReplacement: true };
+  cluster.replica(voter!.node, partition).lag = { asksForReplacement: true };
   return { voter: voter!, other: other!, leading };
 }
 type Asked = ReturnType<typeof askForReplacement>;
@@ -28,6 +41,50 @@ it('removes the voter, and adds an empty one on its node', () => {
   const { voters } = cluster.store.records()[0]!;
   expect(voters.map(({ node }) => node).sort()).toEqual(['n1', 'n2', 'n3']);
   expect(voters).not.toContainEqual(voter);
+});
+
+it('adds a voter again although a running plan cannot end', () => {
+  const fixture = createMovesFixture();
+  const { cluster, controller } = fixture;
+  cluster.join('n4').diskFull = true;
+  cluster.until('a plan', () => countPlans(cluster) > 0);
+  cluster.run(2_000);
+  const moved = controller.moves.status(cluster.now).moves.map(({ partition }) => partition);
+  const { partition } = cluster.store.records().find((record) => !moved.includes(record.partition))!;
+  const { voter } = askForReplacement(fixture, partition);
+  const voters = () => cluster.store.records()[partition]!.voters;
+  cluster.until('the removal', () => voters().length === 2);
+  cluster.until('a new voter', () => voters().length === 3);
+  expect(voters()).not.toContainEqual(voter);
+  const plans = countPlans(cluster);
+  cluster.run(5_000);
+  expect([controller.moves.status(cluster.now).state, countPlans(cluster)]).toEqual(['running', plans]);
+});
+
+it('keeps the voter until a sick follower has recovered', () => {
+  const fixture = createMovesFixture();
+  const { cluster } = fixture;
+  for (const node of cluster.nodes.values()) node.condition = WELL;
+  const { leader, voters } = cluster.store.records()[0]!;
+  const sick = cluster.node(voters.findLast(({ id }) => id !== leader!.replica)!.node);
+  sick.condition = { ...WELL, fsyncMs: 400 };
+  cluster.until('the verdict', () => cluster.eventsNamed('node_avoided').length > 0);
+  const { voter } = askForReplacement(fixture);
+  cluster.run(2_000);
+  expect(cluster.store.records()[0]!.voters).toContainEqual(voter);
+  sick.condition = WELL;
+  cluster.until('the removal', () => cluster.store.records()[0]!.voters.length === 2, 120_000);
+});
+
+it('keeps the voter while the node of another one is being stopped', () => {
+  const fixture = createMovesFixture();
+  const { cluster } = fixture;
+  const { leader, voters } = cluster.store.records()[0]!;
+  cluster.node(voters.findLast(({ id }) => id !== leader!.replica)!.node).draining = true;
+  cluster.run(200);
+  const { voter } = askForReplacement(fixture);
+  cluster.run(2_000);
+  expect(cluster.store.records()[0]!.voters).toContainEqual(voter);
 });
 
 it.each<[string, (fixture: MovesFixture, asked: Asked) => unknown]>([

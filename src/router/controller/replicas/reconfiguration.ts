@@ -6,6 +6,7 @@
  */
 import type { PartitionRecord, Replica } from '../../../common/topology.ts';
 import { bestTarget, countChanges, findStrayReplica, startChange } from '../leaders/index.ts';
+import { FITNESS } from '../sickness/index.ts';
 import {
   allocateReplica,
   archiveWaitMsMax,
@@ -148,10 +149,11 @@ function nextVoterChange(context: Context, state: PartitionState, now: number): 
 
 /**
  * Returns a voter to remove because its snapshot fits on its disk only in place of its rows, or null. Its node deletes those
- * once the remaining voters have committed an entry without it, and the next plan of moves adds a voter again. At least two
- * voters remain, all of them up to date.
+ * once the remaining voters have committed an entry without it, and a new or recomputed plan of moves adds a voter again. At
+ * least two voters remain, all of them up to date and fit to lead.
  */
-function voterWithoutRoom({ nodes, store }: Context, { partition, record }: PartitionState): Replica | null {
+function voterWithoutRoom(context: Context, { partition, record }: PartitionState): Replica | null {
+  const { nodes, store } = context;
   const { voters, leader, child } = record!;
   const lagging = nodes.reportOf(partition, leader!)?.laggingVoters;
   if (lagging?.length !== 1 || child) return null;
@@ -160,7 +162,24 @@ function voterWithoutRoom({ nodes, store }: Context, { partition, record }: Part
   if (!nodes.reportOf(partition, voter)?.asksForReplacement) return null;
   const plan = store.movePlan()?.state;
   const isRefilled = store.moveSettings().automatic && plan !== 'aborting' && plan !== 'aborted';
-  return isRefilled && voters.length >= Math.max(3, store.cluster()!.replicationFactor) ? voter : null;
+  if (!isRefilled || voters.length < Math.max(3, store.cluster()!.replicationFactor)) return null;
+  const remaining = voters.filter((other) => other !== voter).map(({ node }) => node);
+  return areDependable(context, leader!.node, remaining) ? voter : null;
+}
+
+/** Returns whether each of the nodes `voters` will stay, is well, and could follow `leader` as well as replace it. */
+function areDependable(
+  { nodes, store, sickness }: Context,
+  leader: string,
+  voters: readonly string[],
+): boolean {
+  return voters.every(
+    (node) =>
+      !nodes.isDraining(node) &&
+      store.node(node)?.membership !== 'NODE_LEAVING' &&
+      sickness.fitness(node, () => voters) === FITNESS.well &&
+      (node === leader || sickness.transferFitness(leader, node) === FITNESS.well),
+  );
 }
 
 /**

@@ -228,6 +228,8 @@ class MovePlannerState {
   checkedKey = '';
   /** Identifies the voters, the goal and the avoided nodes at the last check that found no healthier targets. */
   targetsKey = '';
+  /** The value of `configurationChanges` at the last check that found no missing voter that the running plan overlooks. */
+  refilledAtChange = -1;
   /**
    * The current placement goal (the replication factor and the nodes that should hold replicas), serialized
    * for comparison. `goalSince` is when the goal last changed.
