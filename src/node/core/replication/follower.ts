@@ -454,7 +454,8 @@ export class Follower {
     if (this.#receiver === null) return;
     const replica = this.#replica;
     if (replica.snapshotFit.check()) {
-      replica.event('warn', 'snapshot_does_not_fit', { receivedBytes: replica.snapshotBytes });
+      if (replica.snapshotFit.isShort)
+        replica.event('warn', 'snapshot_does_not_fit', { receivedBytes: replica.snapshotBytes });
       replica.isReportDue = true;
       replica.markDirty();
     }

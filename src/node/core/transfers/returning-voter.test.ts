@@ -87,10 +87,17 @@ describe('a voter that needs snapshots', () => {
     c.measureDisk(1.5 * DISK_RESERVE);
     bench.advance(100);
     expect(observe()).toEqual([isShort, asksForReplacement]);
+    // Some space is not enough, but room for the rest of the running snapshot is.
+    c.measureDisk(0.5 * GIB);
+    bench.advance(100);
+    expect(observe()).toEqual([isShort, asksForReplacement]);
     c.measureDisk(10 * GIB);
+    bench.advance(100);
+    expect([driver.replica.snapshotBytes === null, ...observe()]).toEqual([false, false, false]);
     c.resumeWrites();
     bench.advance(4_000);
     expect(observe()).toEqual([false, false]);
+    expect(countOf(c, 'snapshot_does_not_fit')).toBe(Number(isShort));
   });
 
   it('fetches all at once if its partitions lose their quorum without it', () => {

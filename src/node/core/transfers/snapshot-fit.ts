@@ -26,7 +26,7 @@ export class SnapshotFit {
   /** The estimated size of the latest snapshot, and the room for transfers when it started. */
   #bytes = 0;
   #roomBytes = Number.POSITIVE_INFINITY;
-  /** The replica's last index when the space ran out, or -1. The shortage is over once the log has changed. */
+  /** The replica's last index when the space ran out, or -1. The shortage is also over once the log has changed. */
   #shortAtIndex = -1;
 
   constructor(replica: FittedReplica) {
@@ -40,17 +40,18 @@ export class SnapshotFit {
     if (bytes <= this.#roomBytes) this.#shortAtIndex = -1;
   }
 
-  /** Checks the disk during a snapshot. Returns true if a shortage has just begun. */
+  /** Checks the disk during a snapshot. Returns true if a shortage has just begun or ended. */
   check(): boolean {
     const { host, snapshotBytes, log } = this.#replica;
     const { disk, options } = host;
-    if (snapshotBytes === null || this.#bytes <= this.#roomBytes || this.isShort || !disk.isShortOfSpace)
-      return false;
+    if (snapshotBytes === null || this.#bytes <= this.#roomBytes) return false;
     // Unlike a learner, a voter goes on until the disk is full.
     const leftBytes = disk.transferRoomBytes + (TRANSFER_RESERVE_FACTOR - 1) * options.diskReserveBytes;
-    if (!disk.isFull && this.#bytes - snapshotBytes <= leftBytes) return false;
-    this.#shortAtIndex = log.lastIndex;
-    return true;
+    const restFits = !disk.isFull && this.#bytes - snapshotBytes <= leftBytes;
+    // The disk is measured only now and then, so either sign alone would make the state flap.
+    const hasChanged = this.isShort ? restFits && !disk.isShortOfSpace : !restFits && disk.isShortOfSpace;
+    if (hasChanged) this.#shortAtIndex = this.isShort ? -1 : log.lastIndex;
+    return hasChanged;
   }
 
   /** True if the voter is behind because its snapshot does not fit. */
