@@ -520,7 +520,7 @@ export const QUORUM_LOST_MS = 2_000;
 /**
  * In a failover, once a quorum of voters has answered the Seal message that ends the old epoch, the
  * controller waits this long for the remaining replicas before it chooses the new leader. This is the grace
- * period in docs/concepts/guarantees.md, G3.
+ * period in docs/concepts/guarantees.md, G3. It is longer for a restarted leader whose node has many replicas.
  */
 export const SEAL_GRACE_MS = 150;
 /**
@@ -610,9 +610,12 @@ export const RELAPSE_MEMORY_MS = 1_800_000;
  * the archive may get a gap.
  */
 export const WAL_ARCHIVE_RETENTION_BYTES = 4 * 1024 * 1024 * 1024;
-/** The uncompressed size at which a backup ends a file of rows or changes. It bounds the memory of every command. */
+/** The uncompressed size at which a backup ends a file of rows or changes. Only segments of the archive may grow beyond it. */
 export const BACKUP_FILE_BYTES = 2 * 1024 * 1024;
-/** The segments of the archive grow up to this size while their uploads hold the service back. */
+/**
+ * The segments of the archive grow up to this size while their uploads hold the service back. A command decodes one
+ * at a time. That takes up to about 150 MiB of memory, for a segment of 250,000 tiny puts.
+ */
 export const BACKUP_SEGMENT_BYTES_MAX = 16 * 1024 * 1024;
 /** A partition is copied in full once it has this many layers, because a restore reads all of them side by side. */
 export const BACKUP_LAYERS_MAX = 30;
@@ -621,6 +624,11 @@ export const BACKUP_LAYERS_MAX = 30;
  * the rest from the nodes' logs.
  */
 export const BACKUP_ARCHIVE_AGE_MS_MAX = 5 * 60_000;
+/**
+ * Once the last comparison with the nodes is this old, a backup from the archive is followed by one that compares all
+ * keys. That corrects the keys of a rollback that the archive has not noticed.
+ */
+export const BACKUP_COMPARE_EVERY_MS = 24 * 3_600_000;
 /** How long a backup or restore retries one request. It outlasts a failover and the restart of a router. */
 export const BACKUP_REQUEST_TIMEOUT_MS = 60_000;
 /** How often the service stores the changes that it has read. With the upload, it keeps the lag below 10 s. */

@@ -7,6 +7,7 @@
  * belongs to. Whatever casts doubt on that is thrown, and the caller compares the keys instead.
  */
 
+import { tmpdir } from 'node:os';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { BACKUP_ARCHIVE_AGE_MS_MAX } from '../../common/limits.ts';
 import type { BackupRow } from '../../wire/protocol/index.ts';
@@ -38,8 +39,12 @@ import { positionsAfter } from './log-position.ts';
 const ARCHIVE_SHARE_MAX = 0.5;
 /** An archive of up to this many stored bytes is used whatever the size of the images. */
 const SMALL_ARCHIVE_BYTES = 16 * 1024 * 1024;
-/** The most runs that are merged. That is 8 GiB of changes, and 32 MiB of blocks for each image that is being derived. */
+/** The most runs that are merged. That is about 8 GiB of changes. */
 const SPILLS_MAX = 512;
+/** The most memory for merging the runs of one image. Four images are derived at a time. */
+const MERGE_BYTES_MAX = 64 * 1024 * 1024;
+/** The share of the free space that the temporary file may take. The disk may also be that of a node. */
+const DISK_SHARE_MAX = 0.25;
 
 const TOO_MANY_CHANGES = 'the archive has too many changes since the last backup';
 const NOT_CONTINUED = 'the archive does not continue the last backup';
@@ -187,10 +192,24 @@ export class ArchivedChanges {
       for (const { index, rows } of entries)
         if (index > (indexes[partition] ?? 0)) for (const row of rows) this.#sorter.add(image, row);
     }
-    await this.#sorter.spillIfFull().catch((error: unknown) => {
+    await this.#spillIfFull();
+  }
+
+  /** Lets the sorter empty its memory, and throws if the sorting has outgrown a limit. */
+  async #spillIfFull(): Promise<void> {
+    const sorter = this.#sorter;
+    const spillsBefore = sorter.spills;
+    await sorter.spillIfFull().catch((error: unknown) => {
       throw error instanceof RingkeepError ? new UnusableArchiveError(messageWithoutCode(error)) : error;
     });
-    if (this.#sorter.spills > SPILLS_MAX) throw new UnusableArchiveError(TOO_MANY_CHANGES);
+    if (sorter.spills === spillsBefore) return;
+    if (sorter.spills > SPILLS_MAX) throw new UnusableArchiveError(TOO_MANY_CHANGES);
+    if (sorter.mergeBytes > MERGE_BYTES_MAX)
+      throw new UnusableArchiveError('sorting the archived changes would need too much memory');
+    if ((await sorter.diskShare()) > DISK_SHARE_MAX)
+      throw new UnusableArchiveError(
+        `${tmpdir()} has too little free space for sorting the archived changes; set TMPDIR to a larger directory`,
+      );
   }
 
   /** Yields one put, delete or touch for each changed key of an image, in batches and sorted by name. */

@@ -8,7 +8,12 @@
  */
 
 import { assert, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
-import { BACKUP_LAYERS_MAX, BACKUP_RESUME_MS, CLOCK_DIFFERENCE_ERROR_MS } from '../../common/limits.ts';
+import {
+  BACKUP_COMPARE_EVERY_MS,
+  BACKUP_LAYERS_MAX,
+  BACKUP_RESUME_MS,
+  CLOCK_DIFFERENCE_ERROR_MS,
+} from '../../common/limits.ts';
 import { type PartitionMap, sliceOf, slicesOf } from '../../common/partition-map.ts';
 import {
   ancestorIn,
@@ -82,7 +87,7 @@ export interface CreateOptions extends PageOptions {
   onStart?(progress: () => BackupProgress): void;
   /** Is called before the manifest is stored, if the backup has taken its changes from the archive. */
   onDerived?(): void;
-  /** Receives the reason for which the keys are compared although the previous backup has an archive. */
+  /** Receives the reason for which the keys are compared although there is a previous backup and an archive. */
   onArchiveUnused?(reason: string): void;
   /** Receives a sentence for the operator. */
   onNote?(text: string): void;
@@ -167,6 +172,8 @@ class Attempt {
   #changes: ArchivedChanges | null = null;
   /** The number of keys that the derived images had in the base. Null unless images have been derived. */
   #inheritedKeys: number | null = null;
+  /** The time of the last backup that compared all keys. Null unless images have been derived. */
+  #comparedAt: number | null = null;
   /** The cluster's time minus `performance.now()`. All times of a backup are the cluster's. */
   readonly #clockOffsetMs: number;
   #hasSavedProgress = false;
@@ -264,11 +271,21 @@ class Attempt {
   /** Looks for the changes since the base in the archive. If it has them, the logs are followed from its end. */
   async #findChanges(): Promise<void> {
     const base = this.#base;
-    if (base === undefined || 'updatedAt' in base || base.anchor === null) return;
-    if (base.images.every(({ layers }) => layers.length >= BACKUP_LAYERS_MAX)) return;
-    // Only the base's own files tell how many of its keys belong to an image that must be copied in full.
-    if (findMissing(base.images.flatMap(filesOfImage), this.#found.dataFiles) !== null) return;
     const { reader, repository } = this.#context;
+    if (base === undefined || 'updatedAt' in base) return;
+    if (base.anchor === null) {
+      if ((await listSegments(repository.target)).length === 0) return;
+      throw new UnusableArchiveError('the last backup was taken without this archive');
+    }
+    if (base.images.every(({ layers }) => layers.length >= BACKUP_LAYERS_MAX))
+      throw new UnusableArchiveError(`every partition has ${BACKUP_LAYERS_MAX} layers and is copied in full`);
+    // A time in the future, from a clock that was ahead, must not put the comparison off.
+    const now = clusterTimeOf(this.#ends);
+    if (Math.abs(now - (base.comparedAt ?? now)) >= BACKUP_COMPARE_EVERY_MS)
+      throw new UnusableArchiveError('the daily comparison with the nodes is due');
+    // Only the base's own files tell how many of its keys belong to an image that must be copied in full.
+    const damage = findMissing(base.images.flatMap(filesOfImage), this.#found.dataFiles);
+    if (damage !== null) throw damage;
     const catalog = await readCatalog(repository, this.#found);
     const changes = await ArchivedChanges.find(new Inspection(repository, catalog), base, this.#ends);
     this.#follower = await changes.follow(reader, this.#options.signal);
@@ -286,7 +303,7 @@ class Attempt {
 
   /** Derives all images that have room for another layer, or none if it rejects. */
   async #derive(changes: ArchivedChanges, outer: AbortSignal): Promise<void> {
-    const { images, keys } = changes.base;
+    const { images, keys, time, comparedAt = time } = changes.base;
     const derived = new Map<number, DerivedCopy>();
     let inheritedKeys = keys;
     try {
@@ -306,6 +323,7 @@ class Attempt {
     }
     for (const [partition, copy] of derived) this.#copies[partition] = copy;
     this.#inheritedKeys = inheritedKeys;
+    this.#comparedAt = comparedAt;
   }
 
   /** Copies all partitions and takes the cut, while it follows the logs and saves its progress. */
@@ -439,6 +457,7 @@ class Attempt {
       keys: this.#keys,
       addedBytes,
       ...(follows.length > 0 && { follows }),
+      ...(this.#comparedAt !== null && { comparedAt: this.#comparedAt }),
     };
     if (this.#inheritedKeys !== null) this.#options.onDerived?.();
     await repository.writeJson(manifestName(manifest.id), manifest, formatOf(manifest));

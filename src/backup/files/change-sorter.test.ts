@@ -1,4 +1,7 @@
 /** Compares sorted and merged changes with a `Map`. */
+import { randomBytes } from 'node:crypto';
+import { statfsSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import fc from 'fast-check';
 import { expect, it, onTestFinished } from 'vitest';
 import { createRandom } from '../../common/random.ts';
@@ -107,4 +110,24 @@ it('gives a merge one small change per run of a key that was written very often'
     expect(rows).toHaveLength(1);
     expect(rows[0]!.value.buffer.byteLength).toBeLessThan(100_000);
   }
+});
+
+it('counts the largest block of each run as the memory of a merge, for the partition that needs most', async () => {
+  const sorter = openSorter(1_000_000);
+  for (let run = 0; run < 3; run++) {
+    for (let at = 0; at < 1_000; at++) sorter.add(0, change('put', `k${at}`, 1, 'x'.repeat(1_000)));
+    sorter.add(1, change('put', 'large', 1, 'x'.repeat(300_000)));
+    await sorter.spillIfFull();
+  }
+  expect(sorter.mergeBytes / 300_000).toBeCloseTo(3, 1);
+});
+
+it('tells which share of the free space its file takes', async () => {
+  const sorter = openSorter(1);
+  expect(await sorter.diskShare()).toBe(0);
+  sorter.add(0, { ...change('put', 'a', 1), value: randomBytes(1_000_000) });
+  await sorter.spillIfFull();
+  const { bavail, bsize } = statfsSync(tmpdir());
+  // Other tests use the same disk, so only the magnitude is certain.
+  expect(Math.log10((await sorter.diskShare()) * bavail * bsize)).toBeCloseTo(6, 0);
 });

@@ -8,7 +8,7 @@
  * leaves nothing behind.
  */
 import { randomBytes } from 'node:crypto';
-import { type FileHandle, open, unlink } from 'node:fs/promises';
+import { type FileHandle, open, statfs, unlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { RingkeepError } from '../../common/errors.ts';
@@ -32,6 +32,10 @@ const ROW_OVERHEAD_BYTES = 200;
 interface Block {
   readonly offset: number;
   readonly length: number;
+}
+
+function memoryOf(row: BackupRow): number {
+  return backupRowBytes(row) + ROW_OVERHEAD_BYTES;
 }
 
 /** Splits sorted rows into blocks, but never between the changes of one name. */
@@ -63,6 +67,8 @@ export class ChangeSorter {
   readonly #unsorted = new Map<number, BackupRow[]>();
   /** The runs of each partition, the oldest first. */
   readonly #runs = new Map<number, Block[][]>();
+  /** By partition, the sum of the memory that the largest block of each run takes once it is decoded. */
+  readonly #mergeBytes = new Map<number, number>();
   #bytes = 0;
   #file: FileHandle | null = null;
   #fileBytes = 0;
@@ -78,7 +84,7 @@ export class ChangeSorter {
     if (!this.#unsorted.has(partition)) this.#unsorted.set(partition, []);
     // The copy lets go of the segment, of which only a few rows may be kept.
     this.#unsorted.get(partition)!.push({ ...row, value: Buffer.from(row.value) });
-    this.#bytes += backupRowBytes(row) + ROW_OVERHEAD_BYTES;
+    this.#bytes += memoryOf(row);
   }
 
   /** Moves the changes to the temporary file if they exceed the memory limit. */
@@ -86,13 +92,34 @@ export class ChangeSorter {
     if (this.#bytes < this.#bytesMax) return;
     for (const [partition, rows] of this.#unsorted) {
       const run: Block[] = [];
-      for (const block of splitIntoBlocks(rows.sort(byName))) run.push(await this.#write(block));
+      let largestBytes = 0;
+      for (const block of splitIntoBlocks(rows.sort(byName))) {
+        run.push(await this.#write(block));
+        const blockBytes = block.reduce((sum, row) => sum + memoryOf(row), 0);
+        largestBytes = Math.max(largestBytes, blockBytes);
+      }
+      this.#mergeBytes.set(partition, (this.#mergeBytes.get(partition) ?? 0) + largestBytes);
       if (!this.#runs.has(partition)) this.#runs.set(partition, []);
       this.#runs.get(partition)!.push(run);
     }
     this.#unsorted.clear();
     this.#bytes = 0;
     this.spills++;
+  }
+
+  /**
+   * The most memory that the merge of one partition may need for the blocks of the file, in bytes. Large values and
+   * keys that were written very often make it large.
+   */
+  get mergeBytes(): number {
+    return Math.max(0, ...this.#mergeBytes.values());
+  }
+
+  /** Resolves with the share of the otherwise free disk space that the temporary file takes, from 0 to 1. */
+  async diskShare(): Promise<number> {
+    if (this.#fileBytes === 0) return 0;
+    const space = await statfs(tmpdir()).catch(() => null);
+    return this.#fileBytes / (this.#fileBytes + (space === null ? 0 : space.bavail * space.bsize));
   }
 
   async #write(rows: readonly BackupRow[]): Promise<Block> {

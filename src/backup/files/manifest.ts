@@ -65,6 +65,8 @@ export interface Manifest extends Copy {
   readonly primaryTime?: number;
   /** The ids of backups that were taken earlier, but have a later `time` because the clock was ahead. */
   readonly follows?: readonly string[];
+  /** Only if the backup was derived from the archive: the `time` of the last backup that compared all keys with the nodes. */
+  readonly comparedAt?: number;
   /** By partition. */
   readonly cut: readonly PartitionCut[];
   /** The segments with the changes up to the cut, from the start of the copy or from the end of the archive that was used. */

@@ -1,18 +1,33 @@
 /** Takes incremental backups from the archive, and checks them against full copies of the same cluster. */
+import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { CreateOptions } from '../../../src/backup/capture/index.ts';
-import { decodeSegment, encodeSegment, nameLapse, type Segment } from '../../../src/backup/files/index.ts';
+import {
+  ChangeSorter,
+  decodeSegment,
+  encodeSegment,
+  manifestName,
+  nameLapse,
+  readBackups,
+  readLayer,
+  type Segment,
+} from '../../../src/backup/files/index.ts';
 import {
   ClusterReader,
   createBackup,
   type Manifest,
+  openForReading,
   openForWriting,
   prune,
   verify,
 } from '../../../src/backup/index.ts';
 import { RingkeepError } from '../../../src/common/errors.ts';
-import { BACKUP_ARCHIVE_AGE_MS_MAX, BACKUP_LAYERS_MAX } from '../../../src/common/limits.ts';
+import {
+  BACKUP_ARCHIVE_AGE_MS_MAX,
+  BACKUP_COMPARE_EVERY_MS,
+  BACKUP_LAYERS_MAX,
+} from '../../../src/common/limits.ts';
 import { MemoryTarget } from '../../support/doubles/memory-target.ts';
 import { InProcessCluster } from '../../support/in-process-cluster.ts';
 import { readRestoredKeys } from '../../support/restored-keys.ts';
@@ -218,6 +233,14 @@ describe('a backup whose changes are in the archive', () => {
     }
   });
 
+  it('passes the time of the last comparison on', async () => {
+    const { backUp, derive } = await start();
+    const { backup: compared } = await backUp({ mustCompare: true });
+    const derived = [await derive(), await derive()];
+    expect(derived.map(({ comparedAt }) => comparedAt)).toEqual([compared.time, compared.time]);
+    expect((await backUp({ mustCompare: true })).backup.comparedAt).toBeUndefined();
+  });
+
   it('is a base for a comparison, and needs no pruned file', async () => {
     const { db, archive, backUp, expectCurrent, derive } = await start();
     await Promise.all([db.put('key1', 'new'), db.delete('key2'), db.expire('key3', HOUR_MS)]);
@@ -251,6 +274,10 @@ describe('a backup compares all keys', () => {
   async function rewrite({ archive }: Site, name: string, fields: Partial<Segment>): Promise<void> {
     const segment = await archive.repository.read(name, decodeSegment);
     await archive.repository.write(name, encodeSegment({ ...segment, ...fields }));
+  }
+
+  function amend({ archive }: Site, base: Manifest, fields: Partial<Manifest>): Promise<unknown> {
+    return archive.repository.writeJson(manifestName(base.id), { ...base, ...fields });
   }
 
   /** Each case receives the segment that has the changes, and the base. */
@@ -331,6 +358,52 @@ describe('a backup compares all keys', () => {
       },
     ],
     [
+      'sorting would take much of the free disk space',
+      /too little free space/,
+      async ({ db, archive }) => {
+        for (const name of KEYS) await db.put(name, 'v'.repeat(MIB / 4));
+        await archive.catchUp();
+        const share = vi.spyOn(ChangeSorter.prototype, 'diskShare').mockResolvedValue(0.3);
+        onTestFinished(() => share.mockRestore());
+      },
+    ],
+    [
+      'merging the changes of a hot key would take too much memory',
+      /too much memory/,
+      async ({ db, archive }) => {
+        for (let count = 1; count <= 400; count++) {
+          await db.put(y, 'v'.repeat(MIB / 4));
+          if (count % 50 === 0) await archive.catchUp();
+        }
+      },
+    ],
+    [
+      'the last comparison is a day old',
+      /daily comparison/,
+      (site, _, base) => amend(site, base, { comparedAt: base.time - BACKUP_COMPARE_EVERY_MS }),
+    ],
+    [
+      'the last comparison is dated far ahead',
+      /daily comparison/,
+      (site, _, base) => amend(site, base, { comparedAt: base.time + 2 * BACKUP_COMPARE_EVERY_MS }),
+    ],
+    [
+      'the base has no anchor',
+      /without this archive/,
+      (site, _, base) => amend(site, base, { anchor: null }),
+    ],
+    [
+      'no image has room for another layer',
+      /every partition has 30 layers/,
+      (site, _, base) => {
+        const images = base.images.map((image) => ({
+          ...image,
+          layers: Array.from({ length: BACKUP_LAYERS_MAX }, (_, at) => image.layers[at] ?? []),
+        }));
+        return amend(site, base, { images });
+      },
+    ],
+    [
       'it resumes an interrupted one',
       /resuming/,
       async ({ archive, backUp }) => {
@@ -354,6 +427,33 @@ describe('a backup compares all keys', () => {
     expect([scanned, notes[0]]).toEqual([[0, 1, 2, 3], expect.stringMatching(note)]);
     expect(backup.keys).toBe((await site.expectCurrent(backup)).keys);
   });
+});
+
+it('gives no reason for comparing the keys if the target has no archive', async () => {
+  const { archive } = await start();
+  const { repository } = await openForWriting(new MemoryTarget(), null, archive.reader.clusterId);
+  const onArchiveUnused = vi.fn();
+  for (let count = 0; count < 2; count++)
+    await createBackup(archive.reader, repository, { ...REQUESTS, onArchiveUnused });
+  expect(onArchiveUnused).not.toHaveBeenCalled();
+});
+
+it('restores the golden sample of a derived layer', async () => {
+  const sample = readFileSync(new URL('../../golden/derived-backup.json', import.meta.url), 'utf8');
+  const { files, keys } = JSON.parse(sample) as { files: Record<string, string>; keys: unknown };
+  const target = new MemoryTarget();
+  for (const [name, bytes] of Object.entries(files)) await target.put(name, Buffer.from(bytes, 'base64'));
+  const repository = await openForReading(target, null);
+  const [full, derived] = (await readBackups(repository)).backups;
+  expect(derived!.comparedAt).toBe(full!.time);
+  const layer: string[] = [];
+  for await (const rows of readLayer(repository, derived!.images[0]!.layers[1]!, 'rows'))
+    layer.push(...rows.map(({ kind, fingerprint }) => `${kind} ${fingerprint}`));
+  expect(layer).toEqual(['put 0', 'put 0', 'delete 0', 'touch 0']);
+  expect((await verify(repository)).problems).toEqual([]);
+  expect(Object.fromEntries((await readRestoredKeys(repository, { backup: derived!.id })).keys)).toEqual(
+    keys,
+  );
 });
 
 describe('the archiver', () => {
