@@ -54,7 +54,11 @@ export class Progress {
       ? (JSON.parse(readFileSync(this.#file, 'utf8')) as State)
       : {
           records: recordsThatFit(wanted, bavail * bsize),
-          ...{ loaded: 0, deleted: 0, writes: 0, nodes: ['n1', 'n2', 'n3'], results: {} },
+          loaded: 0,
+          deleted: 0,
+          writes: 0,
+          nodes: ['n1', 'n2', 'n3'],
+          results: {},
         };
     mkdirSync(this.directory, { recursive: true, mode: 0o700 });
     this.save();

@@ -11,6 +11,7 @@ import { randomBytes } from 'node:crypto';
 import { type FileHandle, open, statfs, unlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { maxOf } from '../../common/arrays.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import {
   type BackupRow,
@@ -112,7 +113,7 @@ export class ChangeSorter {
    * keys that were written very often make it large.
    */
   get mergeBytes(): number {
-    return Math.max(0, ...this.#mergeBytes.values());
+    return maxOf(this.#mergeBytes.values(), 0);
   }
 
   /** Resolves with the share of the otherwise free disk space that the temporary file takes, from 0 to 1. */
