@@ -14,8 +14,8 @@ import type { Measurement, SectionContext, Table } from '../../study/index.ts';
 import { LargeCluster } from './cluster.ts';
 import { Progress } from './progress.ts';
 import { VALUE_BYTES } from './records.ts';
-import { type Site, STEPS, type Step, waitUntilWhole } from './steps.ts';
-import { STEADY_PUTS_PER_SECOND, Traffic } from './traffic.ts';
+import { type Site, STEADY, STEPS, type Step, waitUntilWhole } from './steps.ts';
+import { Traffic } from './traffic.ts';
 
 export { FULL_RECORDS } from './steps.ts';
 
@@ -47,10 +47,10 @@ const TABLES: readonly Table[] = [
 
 /** Runs a step, with the steady load if it has one. Rejects at once if that load fails. */
 async function runWithLoad(step: Step, site: Site): Promise<Measurement['values']> {
-  if (!step.isSteady) return step.run(site);
+  if (step.load === 0) return step.run(site);
   const ended = new AbortController();
   const running = step.run(site).finally(() => ended.abort());
-  return (await Promise.all([running, site.traffic.runSteadily(ended.signal)]))[0];
+  return (await Promise.all([running, site.traffic.runSteadily(step.load, ended.signal)]))[0];
 }
 
 async function measureStep(step: Step, site: Site): Promise<Measurement> {
@@ -79,7 +79,7 @@ async function measureStep(step: Step, site: Site): Promise<Measurement> {
     throw new RingkeepError('INTERNAL', `a healthy node was declared dead: ${dead.message}`);
   const { count, p99: p99Ms, max: maxMs } = measuredLatencyOf(traffic.latencies);
   const usage = { rssMiB, openFiles: peak.openFiles, storeGB: cluster.storeBytes('n1') / 1e9 };
-  return { values: { seconds, calls: step.isSteady ? count : null, p99Ms, maxMs, ...usage, ...values } };
+  return { values: { seconds, calls: step.load > 0 ? count : null, p99Ms, maxMs, ...usage, ...values } };
 }
 
 async function measureSteps(site: Site, context: SectionContext, notes: readonly string[]): Promise<void> {
@@ -87,7 +87,7 @@ async function measureSteps(site: Site, context: SectionContext, notes: readonly
   const values = `values of ${VALUE_BYTES.small} and ${VALUE_BYTES.large} bytes`;
   await context.runSection({
     name: `large cluster, ${state.records} keys`,
-    description: `${values}; the steady load makes ${STEADY_PUTS_PER_SECOND} puts a second, and as many gets`,
+    description: `${values}; the steady load makes ${STEADY.full} puts a second, ${STEADY.light} from the split on, and as many gets`,
     tables: TABLES,
     notes,
     cases: STEPS.map(({ name }) => ({ name })),

@@ -23,6 +23,8 @@ const AWAY_MS = 600_000;
 const REST_MS = 300_000;
 /** Two of the 12 partitions split, which is as many as are copied at a time. A whole doubling repeats that six times. */
 const SPLIT_PARTITIONS = 14;
+/** The puts a second of the steady load. Bulk work yields to clients, so on two cores it would take hours beside the full load. */
+export const STEADY = { full: 1_000, light: 100 } as const;
 const ROUNDS = 3;
 const POLL_MS = 500;
 const LOG_INTERVAL_MS = 30_000;
@@ -157,25 +159,25 @@ async function deleteHalf(site: Site): Promise<Values> {
   return {};
 }
 
-/** A step. `isSteady` says whether the steady load runs beside it, and `ends` names the node that it may take down. */
+/** A step. `load` is the puts a second of the steady load beside it, and `ends` names the node that it may take down. */
 export interface Step {
   readonly name: string;
-  readonly isSteady: boolean;
+  readonly load: number;
   readonly ends?: string;
   run(site: Site): Promise<Values>;
 }
 
 /** The steps in their order. */
 export const STEPS: readonly Step[] = [
-  { name: 'load', isSteady: false, run: load },
-  { name: 'restart a node', isSteady: false, ends: 'n2', run: (site) => restart(site, 'stop') },
-  { name: 'rates', isSteady: false, run: measureRates },
-  { name: 'kill a node', isSteady: true, ends: 'n2', run: (site) => restart(site, 'kill') },
-  { name: 'keep a node away', isSteady: true, ends: 'n3', run: keepAway },
-  { name: 'add a node', isSteady: true, run: addNode },
-  { name: 'split', isSteady: true, run: split },
-  { name: 'back up', isSteady: true, run: backUp },
-  { name: 'delete half', isSteady: true, run: deleteHalf },
-  { name: 'rest', isSteady: false, run: (site) => waitInProportion(site, REST_MS).then(() => ({})) },
-  { name: 'check', isSteady: false, run: async ({ traffic }) => ({ keys: await traffic.checkAll() }) },
+  { name: 'load', load: 0, run: load },
+  { name: 'restart a node', load: 0, ends: 'n2', run: (site) => restart(site, 'stop') },
+  { name: 'rates', load: 0, run: measureRates },
+  { name: 'kill a node', load: STEADY.full, ends: 'n2', run: (site) => restart(site, 'kill') },
+  { name: 'keep a node away', load: STEADY.full, ends: 'n3', run: keepAway },
+  { name: 'add a node', load: STEADY.full, run: addNode },
+  { name: 'split', load: STEADY.light, run: split },
+  { name: 'back up', load: STEADY.light, run: backUp },
+  { name: 'delete half', load: STEADY.light, run: deleteHalf },
+  { name: 'rest', load: 0, run: (site) => waitInProportion(site, REST_MS).then(() => ({})) },
+  { name: 'check', load: 0, run: async ({ traffic }) => ({ keys: await traffic.checkAll() }) },
 ];

@@ -10,8 +10,6 @@ import { monotonicMs } from '../../load/monotonic.ts';
 import { type Progress, WRITES_AHEAD } from './progress.ts';
 import { identify, keyOf, LARGE_EVERY, revisionsAfter, targetOf, valueFor } from './records.ts';
 
-/** The steady load makes this many puts a second, and as many gets. */
-export const STEADY_PUTS_PER_SECOND = 1_000;
 const TICK_MS = 20;
 /** The steady load falls behind its rate rather than have more calls in flight. */
 const STEADY_IN_FLIGHT_MAX = 4_000;
@@ -125,8 +123,8 @@ export class Traffic {
     if (found === null || found.revision < acknowledged) throw wrong(`a get of ${key} gave a wrong value`);
   }
 
-  /** Runs the steady load until `ended` is aborted, and then waits for its calls. */
-  async runSteadily(ended: AbortSignal): Promise<void> {
+  /** Makes puts, and as many gets, at a steady rate until `ended` is aborted, and then waits for its calls. */
+  async runSteadily(putsPerSecond: number, ended: AbortSignal): Promise<void> {
     const calls = new Set<Promise<void>>();
     const failures: unknown[] = [];
     const start = (call: Promise<void>, dueAt: number): void => {
@@ -137,7 +135,7 @@ export class Traffic {
       calls.add(timed);
     };
     for (let dueAt = monotonicMs(); !ended.aborted && failures.length === 0; await delay(TICK_MS)) {
-      for (const now = monotonicMs(); dueAt <= now; dueAt += 1_000 / STEADY_PUTS_PER_SECOND) {
+      for (const now = monotonicMs(); dueAt <= now; dueAt += 1_000 / putsPerSecond) {
         if (calls.size >= STEADY_IN_FLIGHT_MAX) continue;
         start(this.#write(), now);
         start(this.#read(), now);
