@@ -117,7 +117,8 @@ export async function runLarge(records: number, seconds: number, context: Sectio
     const site = { ...context, stopped, progress, cluster, client, traffic, seconds };
     await measureSteps(site, context, notes).finally(() => {
       ended.abort();
-      return client.close();
+      // `close` would wait for a split.
+      client.destroy();
     });
   } catch (error) {
     context.log(`run the same command to continue, or delete ${progress.directory}`);
