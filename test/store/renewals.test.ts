@@ -12,6 +12,7 @@ import { soon } from '../support/wait.ts';
 import {
   ALL,
   expectRows,
+  FILE_BYTES,
   keyOf,
   NEVER_MS,
   pointerTo,
@@ -78,9 +79,11 @@ describe('a renewal', () => {
     const seen = new Map(fixture.model);
     await fixture.delete(OTHERS);
     // These renewals race with the collector.
-    while (fs.existsSync(first!)) await fixture.renew(KEPT);
+    while (fixture.store.stats().viewDiskBytes < FILE_BYTES) await fixture.renew(KEPT);
     expect(await fixture.expectIntact()).toEqual([]);
     expectRows(await call<Page>((done) => view.read(ALL, done)), seen);
+    view.close();
+    await soon(() => expect(fs.existsSync(first!)).toBe(false));
   });
 
   it('reads its record from the files that are current after the lookup of its key', async () => {

@@ -3,7 +3,6 @@
  * INVARIANT: a descriptor is closed early only if its file has a name that stays until the file's last user releases it.
  * INVARIANT: no descriptor is closed during a read.
  */
-import type { Stats } from 'node:fs';
 import { type OpenFile, StoreDamage, type StoreFiles } from './files.ts';
 
 /** The open files of one store. */
@@ -122,7 +121,7 @@ export class CachedFile {
     this.#holds--;
   }
 
-  stat(): Stats {
+  stat(): ReturnType<OpenFile['stat']> {
     return this.#use().stat();
   }
 

@@ -126,6 +126,7 @@ function report(partition: number): ReplicaReport {
     levelLearners: ['x'],
     laggingVoters: ['y'],
     sendsSnapshot: true,
+    asksForReplacement: true,
     lacksArchiveLog: true,
     split: { modulus: 48, epoch: 3, voters: [{ id: 'c', node: 'n1' }], isPurged: true },
     durableEpoch: 5,
