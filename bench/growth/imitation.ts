@@ -8,6 +8,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import { printJson } from '#src/cli/shared/index.ts';
 import { NodeDisk } from '#src/disk/node-disk.ts';
 import * as tables from '#src/disk/tables/index.ts';
 import { LEVEL_STORE_DEFAULTS, type LevelStore, openLevelStore, TableIndex } from '#src/node/store/index.ts';
@@ -119,7 +120,7 @@ async function measure(): Promise<void> {
   for (const timer of [turns, files]) clearInterval(timer);
   values.rssMiB = Number(/VmHWM:\s+(\d+)/.exec(readFileSync('/proc/self/status', 'utf8'))![1]) / 1_024;
   await promisify(store.close).call(store);
-  process.stdout.write(JSON.stringify(values));
+  await printJson(values);
 }
 
 // The store's timers do not keep a process alive.
