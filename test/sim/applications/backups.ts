@@ -39,15 +39,18 @@ async function restoreCopy(
 
 export function backups(world: SimulatedWorld): Feature {
   const run = new BackupRun(world.sim);
+  /** The service starts before the other features, which can only inspect a state that has their first writes. */
+  let allStartedAt = 0;
   return {
     start: () => run.start(),
     async script() {
+      allStartedAt = world.sim.world.now;
       run.injectFaults();
       await world.healed;
       run.heal();
     },
     async finish(actor) {
-      const checked = await run.finish();
+      const checked = (await run.finish()).filter(({ began }) => began >= allStartedAt);
       const ofBackups = checked.filter(({ moment }) => moment.backup !== undefined);
       const timed = checked.filter(({ moment }) => moment.until !== undefined);
       for (const candidates of [checked.slice(-1), ofBackups.slice(-3), timed])
