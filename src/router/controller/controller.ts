@@ -388,7 +388,9 @@ export class Controller {
     if (this.#formation.mode === 'starting') return;
     this.#tickedAt = now;
     this.#context.store.tick(now);
-    const verdicts = this.#context.nodes.tick(now);
+    const { options, nodes, unestablished } = this.#context;
+    const backlog = Math.max(0, unestablished.size - options.backlogFree);
+    const verdicts = nodes.tick(now, backlog * options.backlogSilenceMs);
     for (const { node, verdict } of verdicts) {
       this.#context.stableSince = now;
       const { alive, reason } = verdict;
@@ -406,7 +408,6 @@ export class Controller {
       if (checksAll) this.#steppedAt = now;
       this.#step(now, checksAll ? undefined : this.#partitionsInTurn(now));
     }
-    const { nodes, options } = this.#context;
     this.isQuiescent =
       this.formed && now - this.#lastActiveAt >= options.quiesceAfterMs && nodes.isStable(now);
     nodes.expectSlowTicks(this.isQuiescent);

@@ -65,6 +65,28 @@ describe('1,024 partitions on three nodes', () => {
     expect(spread(cluster)).toBe(1);
   });
 
+  it('allow a node a longer silence while they all need a leader', () => {
+    const cluster = settledCluster();
+    cluster.passes = (kind) => kind !== 'seal';
+    for (const id of THREE) cluster.node(id).restart();
+    cluster.run(500);
+    cluster.node('n3').stalled = true;
+    cluster.run(1_400);
+    expect(cluster.eventsNamed('node_dead')).toEqual([]);
+    cluster.run(500);
+    expect(cluster.eventsNamed('node_dead')).toHaveLength(1);
+  });
+
+  it('lose a silent node as soon as other clusters, and only once', () => {
+    const cluster = settledCluster();
+    cluster.passes = (kind) => kind !== 'seal';
+    cluster.node('n3').stalled = true;
+    cluster.run(900);
+    expect(cluster.eventsNamed('node_dead')).toHaveLength(1);
+    cluster.run(2_000);
+    expect(cluster.eventsNamed('node_dead')).toHaveLength(1);
+  });
+
   it('give a restarted node its share in batches, with no needless handover', () => {
     const cluster = settledCluster();
     cluster.node('n3').up = false;

@@ -479,7 +479,8 @@ function rank(context: Context, state: PartitionState, replica: Replica): number
     penaltyUnless(!context.nodes.isDraining(replica.node)),
     Math.max(fitness, FITNESS.doubtful),
     penaltyUnless(state.change?.preferred === replica.id),
-    fitness,
+    // Creating many replicas at once is enough to make a node doubtful.
+    first ? FITNESS.well : fitness,
     penaltyUnless(!lacksArchiveLog(context, state.partition, replica)),
     penaltyUnless(isInLeaderZone(context, replica.node)),
     penaltyUnless(state.lastLeader?.replica === replica.id),

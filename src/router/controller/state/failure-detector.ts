@@ -181,9 +181,9 @@ export class FailureDetector {
 
   /**
    * Returns whether a node counts as alive or dead, and why. The node must have been passed to `watch` or
-   * `connected` before.
+   * `connected` before. Its silence may last `busyMs` longer than usual.
    */
-  verdict(now: number, node: string): Verdict {
+  verdict(now: number, node: string, busyMs = 0): Verdict {
     const watched = this.#nodes.get(node);
     assert(watched !== undefined, `node ${node} is watched`);
     const { floorMs, disconnectMs, firstContactMs, phiThreshold } = this.#options;
@@ -202,7 +202,7 @@ export class FailureDetector {
     // A quiescent node sends heartbeats only once per slow tick. Extend the silence that is always tolerated
     // (`floorMs`) accordingly, so that such a node may stall as long as an active node.
     const isQuiescent = (watched.intervals.at(-1) ?? 0) > (HEARTBEAT_MS + SLOW_TICK_MS) / 2;
-    const toleratedMs = floorMs + (isQuiescent ? SLOW_TICK_MS - HEARTBEAT_MS : 0);
+    const toleratedMs = floorMs + busyMs + (isQuiescent ? SLOW_TICK_MS - HEARTBEAT_MS : 0);
     if (silenceMs < Math.max(toleratedMs, watched.announcedPauseMs) || phi < phiThreshold)
       return { alive: true, reason: '', phi };
     return {

@@ -210,12 +210,15 @@ export class NodeRegistry {
     if (node !== undefined) setReport(node.reports, report);
   }
 
-  /** Advances the failure detector and returns the nodes that have changed between alive and dead. */
-  tick(now: number): { node: string; verdict: Verdict }[] {
+  /**
+   * Advances the failure detector and returns the nodes that have changed between alive and dead. A live node may be
+   * silent for `busyMs` longer than usual. A dead one may not, because its own failovers would bring it back to life.
+   */
+  tick(now: number, busyMs = 0): { node: string; verdict: Verdict }[] {
     this.#detector.tick(now);
     const changed: { node: string; verdict: Verdict }[] = [];
     for (const [node, before] of this.#verdicts) {
-      const verdict = this.#assess(now, node);
+      const verdict = this.#assess(now, node, before.alive ? busyMs : 0);
       // Keep the assessment made when the node was declared dead, so that the reported reason does not change
       // while the node stays dead.
       if (!before.alive && !verdict.alive) continue;
@@ -228,8 +231,8 @@ export class NodeRegistry {
   }
 
   /** Returns the failure detector's verdict, with STOP_ANNOUNCED as the reason if that explains it. */
-  #assess(now: number, id: string): Verdict {
-    const verdict = this.#detector.verdict(now, id);
+  #assess(now: number, id: string, busyMs: number): Verdict {
+    const verdict = this.#detector.verdict(now, id, busyMs);
     // A node that falls silent with its stream open hangs, even if it was asked to stop.
     const hasExited = !verdict.alive && this.shutdowns.isStopping(id) && !this.#nodes.get(id)?.attached;
     return hasExited ? { ...verdict, reason: STOP_ANNOUNCED } : verdict;

@@ -51,6 +51,8 @@ export const CONTROLLER_DEFAULTS = {
   // of its queue would only lengthen the queue.
   backlogFree: 64,
   backlogMs: 5,
+  /** Each such partition adds this much to the silence that a node is allowed, which may handle them all in one turn. */
+  backlogSilenceMs: 1,
   /**
    * A change of voters is reverted if no leader has committed an entry with the new voters within this time.
    */
