@@ -33,6 +33,8 @@ const RECOVERY_MS_MAX = 3_600_000;
 /** Enough keys to reach every partition. */
 const PROBE_KEYS = 300;
 const RECEIVED = /^ringkeep_node_copied_bytes_total.*received/;
+const LAG = /^ringkeep_node_replication_lag_seconds.*"n3"/;
+const LEVEL_SECONDS = 2;
 
 async function medianOf(measure: () => Promise<number>, rounds = ROUNDS): Promise<number> {
   const samples: number[] = [];
@@ -112,16 +114,26 @@ async function restart(site: Site, how: 'kill' | 'stop'): Promise<Values> {
   return { startSeconds, readMB };
 }
 
+/** Resolves when `n3` trails its leaders by little. A write that waited for all voters would end its yielding to clients. */
+async function waitUntilLevel({ cluster, stopped }: Site): Promise<void> {
+  for (const until = monotonicMs() + RECOVERY_MS_MAX; monotonicMs() < until; ) {
+    await delay(POLL_MS, null, { signal: stopped });
+    if ((await cluster.metric('n1', LAG)) + (await cluster.metric('n2', LAG)) < LEVEL_SECONDS) return;
+  }
+  throw new RingkeepError('NOT_READY', 'n3 did not catch up');
+}
+
 async function keepAway(site: Site): Promise<Values> {
   const { cluster, traffic } = site;
   await cluster.end('n3', 'kill');
   await waitInProportion(site, AWAY_MS);
-  const puts = await rateOf(site, 'put');
   const caughtUp = new AbortController();
   const [catchUpPuts, catchUpSeconds] = await Promise.all([
     traffic.measureRate('put', caughtUp.signal),
-    secondsOf(() => cluster.startNode('n3').then(() => waitUntilWhole(site))).finally(() => caughtUp.abort()),
+    secondsOf(() => cluster.startNode('n3').then(() => waitUntilLevel(site))).finally(() => caughtUp.abort()),
   ]);
+  await waitUntilWhole(site);
+  const puts = await medianOf(() => rateOf(site, 'put'));
   return { puts, catchUpPuts, catchUpSeconds, copiedMB: (await cluster.metric('n3', RECEIVED)) / 1e6 };
 }
 

@@ -370,17 +370,17 @@ describe('planned changes', () => {
   });
 
   it.each([
-    ['that is behind', true],
-    ['while a snapshot is sent', false],
-  ])('gives no leadership to a voter %s', (_, isBehind) => {
+    ['that is behind', 12],
+    ['whose node is behind in another partition', 1],
+    ['while a snapshot is sent', 0],
+  ])('gives no leadership to a voter %s', (_, lagging) => {
     const cluster = settledCluster(12);
     cluster.node('n1').up = false;
     cluster.until('failover', () => cluster.settled());
     const leaders = Array.from({ length: 12 }, (_, partition) => {
       const leader = cluster.replica(cluster.store.record(partition).leader!.node, partition);
-      leader.lag = isBehind
-        ? { laggingVoters: [cluster.replica('n1', partition).id] }
-        : { sendsSnapshot: true };
+      if (lagging === 0) leader.lag = { sendsSnapshot: true };
+      else if (partition < lagging) leader.lag = { laggingVoters: [cluster.replica('n1', partition).id] };
       return leader;
     });
     cluster.node('n1').restart();

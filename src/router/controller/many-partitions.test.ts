@@ -1,6 +1,7 @@
 /** Tests how the controller treats nodes that have hundreds of partitions to create, to lead or to take over at once. */
 import { describe, expect, it } from 'vitest';
 import { ScriptedCluster } from '../../../test/support/doubles/scripted-cluster.ts';
+import { WELL } from '../../../test/support/doubles/scripted-node.ts';
 
 const THREE = ['n1', 'n2', 'n3'];
 
@@ -26,6 +27,18 @@ describe('1,024 partitions on three nodes', () => {
     cluster.start();
     return cluster;
   }
+
+  it('get even first leaders, although creating its replicas makes one node look slow', () => {
+    const cluster = new ScriptedCluster(THREE, 1_024);
+    for (const id of THREE) cluster.node(id).condition = { ...WELL, pauseMs: id === 'n3' ? 300 : 0 };
+    cluster.passes = (kind) => kind !== 'seal';
+    cluster.start();
+    cluster.run(500);
+    cluster.node('n3').condition = WELL;
+    cluster.passes = () => true;
+    cluster.until('first leaders', () => cluster.settled());
+    expect(spread(cluster)).toBe(1);
+  });
 
   it('get even first leaders, although one node needs two seconds longer to create its replicas', () => {
     const cluster = formWithBusyNode();

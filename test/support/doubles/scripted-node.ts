@@ -254,3 +254,15 @@ function emptyReplica(id: string, partition: number): FakeReplica {
     levelLearners: [],
   };
 }
+
+/** The condition of a node that has no trouble. */
+export const WELL: NodeCondition = {
+  fsyncMs: 2,
+  stalledMs: 0,
+  stallPausesMs: 0,
+  walBytesPerSecond: 0,
+  refusesWrites: false,
+  pauseMs: 0,
+  cpuPercent: 5,
+  links: [],
+};

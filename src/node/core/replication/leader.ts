@@ -105,6 +105,8 @@ export class Leader {
   pauseTarget = '';
   /** The log index of the newest snapshot that this leader has started to send. 0 if there is none. */
   snapshotIndex = 0;
+  /** The highest log index that a call has wanted on every voter. A voter that lacks it catches up at full speed. */
+  awaitedIndex = 0;
   readonly gates = new Gates();
   readonly watched = new WatchedEntries();
   /** Reused for each plain entry. */
@@ -147,6 +149,12 @@ export class Leader {
     this.isSplit = true;
     this.modulus *= 2;
     return this.modulus;
+  }
+
+  /** Returns whether every voter has the entry at `index`, and notes that a call waits for that. */
+  awaitAllVoters(index: number): boolean {
+    this.awaitedIndex = Math.max(this.awaitedIndex, index);
+    return this.minVoterMatch() >= index;
   }
 
   /** True while the log has a `split` that is not decided. It may have committed, so the leader serves nothing. */

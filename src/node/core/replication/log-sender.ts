@@ -3,6 +3,7 @@
  * heartbeats. leader.ts handles the replies.
  * INVARIANT: entries that predate a learner are sent to it under the rate limit for moves; that limit never
  * applies to later entries.
+ * INVARIANT: a voter's catching up yields to clients only while no commit, write or handover waits for it.
  * INVARIANT: the replicas of a child get only committed entries, and `configuration` 0.
  */
 import { NO_BYTES } from '../../../common/bytes.ts';
@@ -36,6 +37,9 @@ const LOG_COPY_BYTES_MIN = 4 * 1024 * 1024;
  */
 const FRESHNESS_HEARTBEATS = 3;
 
+/** A voter's snapshot stops yielding to clients at this share of its WAL hold, well before writers would be throttled. */
+const PACED_HOLD_SHARE = 1 / 8;
+
 const EMPTY: never[] = [];
 const NO_ENTRIES: PackedEntries = { bytes: NO_BYTES, count: 0 };
 const NO_ECHO = { echo: 0, echoBoot: 0 };
@@ -52,6 +56,8 @@ interface Leader {
   readonly serving: boolean;
   readonly pauseTarget: string;
   readonly removalIndex: number;
+  readonly needsLaggingVoter: boolean;
+  readonly awaitedIndex: number;
   snapshotIndex: number;
   send(to: ReplicaName, body: PeerBody): void;
 }
@@ -95,9 +101,14 @@ export class LogSender {
       if (progress.state === 'probe' && progress.probeOutstanding) return;
       if (log.epochAt(progress.next - 1) === undefined || this.#isLogLargerThanSnapshot(progress))
         return this.#startSnapshot(progress);
-      progress.waitsForBudget = !this.#mayTransfer(progress);
+      const isInWal = progress.next < log.firstInMemory;
+      const isPaced = isInWal && this.#yieldsToClients(progress);
+      if (!isPaced) progress.pace.reset();
+      progress.waitsForBudget = isPaced
+        ? !progress.pace.admits(log.totalBytes, this.#host.transfers)
+        : !this.#mayTransfer(progress);
       if (progress.waitsForBudget) return;
-      if (progress.next < log.firstInMemory) return this.#readWalFor(progress);
+      if (isInWal) return this.#readWalFor(progress, isPaced);
       const { appendEntriesMax, appendBytesTarget } = this.#host.options;
       const countMax = progress.rejectsWrites ? 1 : Math.min(appendEntriesMax, last - progress.next + 1);
       this.#sendAppend(progress, log.slice(progress.next, countMax, appendBytesTarget));
@@ -118,6 +129,25 @@ export class LogSender {
     if (isVoter || match > 0) return false;
     const { log, rowsBytes } = this.#replica;
     return (log.lastIndex - next + 1) * log.meanBytes > Math.max(LOG_COPY_BYTES_MIN, rowsBytes);
+  }
+
+  /** Returns true if a follower is a voter for which nothing waits. */
+  #yieldsToClients({ isVoter, replica, match }: Progress): boolean {
+    const leader = this.#leader;
+    return (
+      isVoter &&
+      replica.id !== leader.pauseTarget &&
+      match >= leader.awaitedIndex &&
+      !leader.needsLaggingVoter
+    );
+  }
+
+  /** Returns true if a follower's snapshot may take its time, because much more of the WAL after it can be retained. */
+  #canHoldMoreWal({ replica }: Progress): boolean {
+    const hold = this.#host.walHolds.get(replica.id);
+    return (
+      hold !== null && hold.heldBytes < PACED_HOLD_SHARE * hold.bytesMax && this.#host.disk.mayKeepExtraLog
+    );
   }
 
   /**
@@ -187,7 +217,7 @@ export class LogSender {
       : this.#replica.log.lastIndex;
   }
 
-  #readWalFor(progress: Progress): void {
+  #readWalFor(progress: Progress, isPaced: boolean): void {
     const from = progress.next;
     const before = progress.state;
     progress.state = 'reading';
@@ -196,7 +226,7 @@ export class LogSender {
       partition: this.#replica.partition,
       from,
       countMax: progress.rejectsWrites ? 1 : appendEntriesMax,
-      bytesMax: from <= progress.transferEndIndex ? appendBytesTarget : appendBytesTarget * 4,
+      bytesMax: isPaced || from <= progress.transferEndIndex ? appendBytesTarget : appendBytesTarget * 4,
       done: (error, result) => {
         if (!this.#leader.isCurrent || progress.state !== 'reading') return;
         if (progress.isCopy && !this.#leader.followers.includes(progress)) return;
@@ -208,19 +238,20 @@ export class LogSender {
         // entries read, and allow a new append from the new index.
         if (progress.next !== from) progress.probeOutstanding = false;
         else if (result.gone) this.#startSnapshot(progress);
-        else this.#sendWalEntries(progress, result.entries);
+        else this.#sendWalEntries(progress, result.entries, isPaced);
         this.#replica.markDirty();
       },
     });
   }
 
-  #sendWalEntries(progress: Progress, entries: WalEntry[]): void {
+  #sendWalEntries(progress: Progress, entries: WalEntry[], isPaced: boolean): void {
     const { log } = this.#replica;
     const inLog = entries.filter((entry) => entry.index <= this.#lastIndexFor(progress));
     for (const entry of inLog) {
       assert(log.epochAt(entry.index) === entry.epoch, 'the WAL holds the entries of this log');
     }
     const bytes = packEntries(inLog.map((entry) => entry.payload));
+    if (isPaced) progress.pace.charge(bytes.length, this.#host.transfers);
     this.#sendAppend(progress, { bytes, count: inLog.length });
   }
 
@@ -229,7 +260,9 @@ export class LogSender {
     progress.state = 'snapshot';
     progress.needsSnapshot = true;
     progress.closeSender();
-    progress.sender = new SnapshotSender(this.#replica, this.#leader.epoch, progress.replica);
+    progress.sender = new SnapshotSender(this.#replica, this.#leader.epoch, progress.replica, () =>
+      this.#yieldsToClients(progress) && this.#canHoldMoreWal(progress) ? progress.pace : null,
+    );
     progress.lastProgressAt = this.#host.now;
     this.#host.walHolds.begin(progress.replica.id);
     this.#leader.snapshotIndex = this.#replica.machine.decidedIndex;

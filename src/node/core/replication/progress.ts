@@ -7,6 +7,7 @@
 import type { Replica as ReplicaName } from '../../../common/topology.ts';
 import type { DiskState } from '../../../wire/protocol/index.ts';
 import { type PeerActivity, SILENT_MS } from '../host/index.ts';
+import { CatchUpPace } from '../transfers/index.ts';
 import { FollowerClock } from './freshness.ts';
 import type { SnapshotSender } from './snapshot-sender.ts';
 
@@ -196,10 +197,13 @@ export class Progress {
   readonly transferEndIndex: number;
 
   /**
-   * Is true if the node's bandwidth limit for replica moves did not allow sending this learner's next
+   * Is true if a bandwidth limit, for replica moves or for catching up, did not allow sending this follower's next
    * entries. The leader then retries on every timer tick.
    */
   waitsForBudget = false;
+
+  /** Limits the WAL entries and the snapshots that a voter is sent. */
+  readonly pace = new CatchUpPace();
 
   /**
    * The leader has reserved this many bytes of the node's bandwidth for replica moves, for the next append to
@@ -297,6 +301,7 @@ export class Progress {
    */
   probe(next: number = this.resumeIndex): void {
     this.state = 'probe';
+    this.pace.reset();
     this.#goal ??= { index: 0, at: Number.NEGATIVE_INFINITY };
     this.next = Math.max(next, this.match + 1);
     this.resumeIndex = this.next;

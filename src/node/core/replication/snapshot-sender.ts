@@ -19,7 +19,7 @@ import {
   TABLE_OUTCOMES,
   verifyRow,
 } from '../state/index.ts';
-import { isMove } from '../transfers/index.ts';
+import { type CatchUpPace, isMove } from '../transfers/index.ts';
 import type { Replica } from './replica.ts';
 
 const OFFER_RETRY_MS = 300;
@@ -73,6 +73,7 @@ export class SnapshotSender {
   readonly #epoch: number;
   readonly id: string;
   readonly #to: ReplicaName;
+  readonly #currentPace: () => CatchUpPace | null;
   #view: StoreView | null = null;
   #mark: AppliedMark | null = null;
   #generation = 0;
@@ -84,7 +85,9 @@ export class SnapshotSender {
   #reading = false;
   #sentAll = false;
 
-  constructor(replica: Replica, epoch: number, to: ReplicaName) {
+  /** `currentPace` returns the pace of the receiver while its snapshot yields to clients, and otherwise null. */
+  constructor(replica: Replica, epoch: number, to: ReplicaName, currentPace: () => CatchUpPace | null) {
+    this.#currentPace = currentPace;
     this.#host = replica.host;
     this.#replica = replica;
     this.#epoch = epoch;
@@ -159,8 +162,11 @@ export class SnapshotSender {
     if (pull === null || this.#view === null || this.#reading) return;
     const record = this.#host.recordOf(this.#replica.partition);
     const isForMove = record !== undefined && isMove(record, this.#to);
-    const chunkBytes = this.#host.transfers.chunkBytes(isForMove);
-    if (!this.#host.transfers.reserveSend(chunkBytes, isForMove, this)) {
+    const { transfers } = this.#host;
+    const chunkBytes = transfers.chunkBytes(isForMove);
+    const pace = this.#currentPace();
+    const isDue = pace?.admits(this.#replica.log.totalBytes, transfers) ?? true;
+    if (!isDue || !transfers.reserveSend(chunkBytes, isForMove, this)) {
       // Repeat the snapshot offer as a keepalive, so that the receiver does not time out while the bandwidth
       // limit delays its chunk.
       if (this.#host.now - this.#lastOfferAt >= KEEPALIVE_INTERVAL_MS) this.#offer();
@@ -188,10 +194,9 @@ export class SnapshotSender {
         if (error?.code === 'ESTALE') return this.#onViewRevoked();
         if (error !== null) return this.#replica.onReadError('a snapshot', error);
         if (result === undefined || !this.#verify(result.rows)) return;
-        this.#host.transfers.refundSend(
-          chunkBytes - this.#sendChunk(pull, result.rows, result.more),
-          isForMove,
-        );
+        const sentBytes = this.#sendChunk(pull, result.rows, result.more);
+        transfers.refundSend(chunkBytes - sentBytes, isForMove);
+        pace?.charge(sentBytes, transfers);
         this.#serve();
       },
     });

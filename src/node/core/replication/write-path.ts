@@ -452,7 +452,7 @@ export class WritePath {
     if (result.kind === 'refused')
       return this.#refuse(handle, result.code, REFUSAL_MESSAGES[result.code] ?? 'the write had no effect');
     if (result.kind === 'duplicate') return;
-    const isOnAllVoters = ack === 'all' && this.#leader.minVoterMatch() >= result.index;
+    const isOnAllVoters = ack === 'all' && this.#leader.awaitAllVoters(result.index);
     // A write whose condition failed has changed nothing, so it need not wait for all voters.
     if (ack === 'all' && !isOnAllVoters && result.kind === 'applied') {
       // For a duplicate request, the original result is read from the store asynchronously. That read can

@@ -101,6 +101,11 @@ export class ReplicaLog {
     this.lastTimestamp = start.logTime;
   }
 
+  /** The encoded size of all entries added since the log was opened. */
+  get totalBytes(): number {
+    return this.#bytes;
+  }
+
   /** The mean encoded size of the entries added since the log was opened, or 0 if there are none. */
   get meanBytes(): number {
     return this.#count === 0 ? 0 : this.#bytes / this.#count;

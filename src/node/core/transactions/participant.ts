@@ -253,8 +253,7 @@ export class Participant {
       vote <= index && replica.machine.transactions.locks.get(id)?.index !== vote,
       'a commit is confirmed only after its vote and its `finish` entry are decided',
     );
-    if (!incoming.request.allVoters || leader.minVoterMatch() >= index)
-      this.#peers.reply(incoming, { index });
+    if (!incoming.request.allVoters || leader.awaitAllVoters(index)) this.#peers.reply(incoming, { index });
     else this.#replicating.push({ incoming, index, since: host.now });
   }
 

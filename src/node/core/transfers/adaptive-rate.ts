@@ -36,6 +36,8 @@ const INITIAL_RATE_FACTOR = 4;
  * them counts as latency without transfers.
  */
 const NEGLIGIBLE_RATE_FACTOR = 1.5;
+/** A transfer that overloads a node also stalls at times, so latency counts only this long after its last burst. */
+const SETTLING_MS = 1_000;
 /**
  * The bandwidth limit is raised only if transfers use at least this fraction of it; below that, it is not the
  * bottleneck.
@@ -58,6 +60,8 @@ export class AdaptiveRate {
   #latencySumMs = 0;
   #replyCount = 0;
   #lastRequestAt = 0;
+  /** The end of the last window in which transfers were not negligible. */
+  #busyAt = Number.NEGATIVE_INFINITY;
   /** Mean client latency while no significant transfer is running. Null until it has been measured. */
   #baselineMs: number | null = null;
 
@@ -94,6 +98,7 @@ export class AdaptiveRate {
     const elapsed = now - this.#windowStart;
     if (elapsed < WINDOW_MS) return;
     const usedRate = (Math.max(sent - this.#sentAtStart, received - this.#receivedAtStart) * 1_000) / elapsed;
+    if (usedRate > NEGLIGIBLE_RATE_FACTOR * this.#rateMin) this.#busyAt = now;
     // If no request was answered in this measurement window, clients may be waiting longer than ever. Use the
     // age of the oldest open request as their latency.
     const latencyMs = this.#replyCount > 0 ? this.#latencySumMs / this.#replyCount : this.#oldestRequestMs();
@@ -113,7 +118,7 @@ export class AdaptiveRate {
 
   #adjust(usedRate: number, meanMs: number): void {
     const baselineMs = this.#baselineMs;
-    if (usedRate <= NEGLIGIBLE_RATE_FACTOR * this.#rateMin)
+    if (this.#lastRequestAt - this.#busyAt >= SETTLING_MS)
       this.#baselineMs = baselineMs === null ? meanMs : baselineMs + (meanMs - baselineMs) * BASELINE_WEIGHT;
     if (usedRate === 0) this.#allowedRate = Math.min(this.#allowedRate, INITIAL_RATE_FACTOR * this.#rateMin);
     else if (meanMs > (baselineMs ?? 0) * SLOWDOWN_FACTOR + SLOWDOWN_MARGIN_MS)

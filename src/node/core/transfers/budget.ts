@@ -2,7 +2,8 @@
  * Limits the bytes that a node sends and receives to fill replicas, using token buckets with a queue each. A
  * transfer that replaces a lost replica is urgent: it uses the node's own rate, or the move rate if that is
  * higher. A transfer that only moves a replica uses the cluster's move rate in each direction, reduced while
- * clients are delayed (`AdaptiveRate`).
+ * clients are delayed (`AdaptiveRate`). What voters have missed has an adaptive limit of its own, which no
+ * setting of moves lowers.
  * INVARIANT: a bucket never holds more than a quarter of a second's worth of bytes, or one chunk if that is
  * more.
  * INVARIANT: waiting transfers are served in first-come order: each gets one chunk before any gets its next.
@@ -42,6 +43,9 @@ const CHUNK_FRACTION_MIN = 1 / 16;
  * delayed.
  */
 export const CHUNKS_PER_SECOND_MIN = 2;
+
+/** The rate at which a node sends voters what they have missed if no client is delayed. It is more than a node can send. */
+const CATCH_UP_BYTES_PER_SECOND = 1024 * 1024 * 1024;
 
 /**
  * The sender or receiver of a transfer, which asks for bandwidth. Its object identity determines its position
@@ -118,12 +122,16 @@ export class TransferBudget {
    */
   sentLogBytes = 0;
   receivedLogBytes = 0;
+  /** Total bytes that were sent to voters under a `CatchUpPace`. */
+  catchUpBytes = 0;
   readonly #urgentRate: number;
   readonly #chunk: number;
   readonly #adaptive: AdaptiveRate;
   readonly #urgent: TokenBucket;
   readonly #outbound: TokenBucket;
   readonly #inbound: TokenBucket;
+  readonly #catchUpRate: AdaptiveRate;
+  readonly #catchUp: TokenBucket;
 
   /**
    * Creates the budgets. `chunk` is the maximum chunk size in bytes. `oldestRequestMs` returns the age of the
@@ -136,11 +144,14 @@ export class TransferBudget {
     this.#urgent = new TokenBucket(urgentRate, chunk);
     this.#outbound = new TokenBucket(CHUNKS_PER_SECOND_MIN * chunk, chunk);
     this.#inbound = new TokenBucket(CHUNKS_PER_SECOND_MIN * chunk, chunk);
+    this.#catchUpRate = new AdaptiveRate(CHUNKS_PER_SECOND_MIN * chunk, oldestRequestMs);
+    this.#catchUp = new TokenBucket(CHUNKS_PER_SECOND_MIN * chunk, chunk);
   }
 
   /** Records the latency of an answered client request. */
   recordLatency(latencyMs: number): void {
     this.#adaptive.recordLatency(latencyMs);
+    this.#catchUpRate.recordLatency(latencyMs);
   }
 
   /**
@@ -157,6 +168,8 @@ export class TransferBudget {
     this.#urgent.refill(now, Math.max(this.#urgentRate, isCustomRate ? moveRate : this.moveLimit));
     this.#outbound.refill(now, this.moveLimit);
     this.#inbound.refill(now, this.moveLimit);
+    this.#catchUpRate.tick(now, lateMs, CATCH_UP_BYTES_PER_SECOND, this.catchUpBytes, 0);
+    this.#catchUp.refill(now, this.#catchUpRate.limit);
   }
 
   /** Bytes per second that moves may use now, in each direction. */
@@ -184,6 +197,11 @@ export class TransferBudget {
    */
   refundSend(bytes: number, isForMove: boolean): void {
     (isForMove ? this.#outbound : this.#urgent).add(bytes);
+  }
+
+  /** Takes bandwidth for one chunk of what a voter has missed. Returns its bytes, or 0 if the voter must wait. */
+  takeForCatchUp(requester: BudgetRequester): number {
+    return this.#catchUp.take(this.#chunk, requester) ? this.#chunk : 0;
   }
 
   /**

@@ -3,6 +3,7 @@
  * WAL retention, and throttles writes.
  */
 export { isMove, TransferBudget } from './budget.ts';
+export { CatchUpPace } from './catch-up-pace.ts';
 export { DiskHeadroom } from './disk-headroom.ts';
 export { SnapshotFit } from './snapshot-fit.ts';
 export { SnapshotQueue, type SnapshotRequester } from './snapshot-queue.ts';

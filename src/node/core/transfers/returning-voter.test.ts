@@ -151,6 +151,63 @@ it.each([
   expect(laggingVoters.length > 0).toBe(isLagging);
 });
 
+describe.each([
+  ['its log', withAbsentVoter.bind(null, GIB, 400, ['a'])],
+  ['a snapshot', withoutLogs.bind(null, ['a'], 400)],
+])('a voter that lacks 25 MiB and is sent %s', (_, createBench) => {
+  /** Lets `c` return while clients wait for a second. `turn` runs every 20 ms. Returns the ms until it has caught up. */
+  function returnAmidDelays(bench: CoreBench, turn: (count: number) => void = () => {}): number {
+    const a = bench.node('a');
+    const advance = (latencyMs: number): void => {
+      a.core.transfers.recordLatency(latencyMs);
+      bench.advance(20);
+    };
+    for (let count = 0; count < 50; count++) advance(1);
+    bench.cut.delete('c');
+    let count = 0;
+    for (; count < 1_500 && a.driver.report().laggingVoters !== undefined; count++) {
+      turn(count);
+      advance(1_000);
+    }
+    expect(a.driver.report().laggingVoters).toBeUndefined();
+    return 20 * count;
+  }
+
+  it('catches up at once if no client is delayed', () => {
+    const bench = createBench();
+    bench.advance(1_500);
+    bench.cut.delete('c');
+    bench.advance(1_000);
+    expect(bench.node('a').driver.report().laggingVoters).toBeUndefined();
+  });
+
+  it('yields to delayed clients', () => {
+    expect(returnAmidDelays(createBench())).toBeGreaterThan(5_000);
+  });
+
+  it('gains on writers that exceed its budget', () => {
+    const bench = createBench();
+    const write = (count: number): void => {
+      const sequence = 1_000 + count;
+      bench.put('a', { sequence, lowWater: sequence }, Buffer.alloc(64 * KIB));
+    };
+    expect(returnAmidDelays(bench, write)).toBeLessThan(15_000);
+  });
+
+  it('does not yield if a write waits for all voters', () => {
+    const bench = createBench();
+    const request = bench.put('a', { sequence: 1_000, lowWater: 1_000, ack: 'ACK_ALL' });
+    expect(returnAmidDelays(bench)).toBeLessThan(1_500);
+    expect(bench.outcome('a', request)).toBe('all');
+  });
+
+  it('does not yield once the quorum needs it', () => {
+    const bench = createBench();
+    const cutOther = (count: number): void => void (count === 25 && bench.cut.add('b'));
+    expect(returnAmidDelays(bench, cutOther)).toBeLessThan(4_000);
+  });
+});
+
 describe('a queued snapshot', () => {
   it('is not given up although it waits longer than a stalled one may', () => {
     const bench = withoutLogs(['a', 'a', 'a', 'a'], 80);

@@ -58,7 +58,8 @@ export function balanceLeaders(context: Context, now: number): void {
   const isUneven = groups.some((group) => maxOf(group.values()) - minOf(group.values()) > 1);
   if (!leadsOutsideZone && !isUneven && !isLoadCheckDue) return;
 
-  const leaderships = [...partitions.values()].map((state) => leadershipOf(context, state, now));
+  const behind = nodesThatAreBehind(context);
+  const leaderships = [...partitions.values()].map((state) => leadershipOf(context, state, behind, now));
   // Skip partitions that have a live learner or child. A new leader would restart the learner's transfer, which
   // only the leader zone justifies.
   const eligible = leaderships.map((one) =>
@@ -101,8 +102,21 @@ function isTransferring({ nodes }: Context, { record }: PartitionState): boolean
   return record!.learners.some(isLive) || record!.child?.replicas.some(isLive) === true;
 }
 
+/** Returns the nodes that have a lagging voter. Catching up keeps them busy, so their other voters may answer late too. */
+function nodesThatAreBehind(context: Context): Set<string> {
+  const behind = new Set<string>();
+  for (const state of context.partitions.values())
+    for (const voter of state.record!.voters) if (isLagging(context, state, voter)) behind.add(voter.node);
+  return behind;
+}
+
 /** Describes a partition that has a leader. It has no candidates if it cannot be handed over now. */
-function leadershipOf(context: Context, state: PartitionState, now: number): LoadedLeadership {
+function leadershipOf(
+  context: Context,
+  state: PartitionState,
+  behind: ReadonlySet<string>,
+  now: number,
+): LoadedLeadership {
   const { options, nodes, store } = context;
   const { partition } = state;
   const leader = state.record!.leader!;
@@ -111,15 +125,15 @@ function leadershipOf(context: Context, state: PartitionState, now: number): Loa
   // A new leader would restart a voter's snapshot.
   const mustStay = hasJustSplit || nodes.reportOf(partition, leader)?.sendsSnapshot === true;
   const isMovable = !mustStay && canHandOver(state, now) && !store.isBusy(`partition/${partition}`);
-  const candidates = isMovable ? balanceCandidates(context, state).map(({ node }) => node) : [];
+  const candidates = isMovable ? balanceCandidates(context, state, behind).map(({ node }) => node) : [];
   return { partition, leader: futureLeaderOf(state), load: nodes.loadOf(partition, leader.node), candidates };
 }
 
 /**
  * Returns the voters that may take over a partition. Balancing justifies neither a gap in a backup's archive, nor a
- * pause for a voter that is behind, nor a node or link that may be sick.
+ * pause for a node that is behind, nor a node or link that may be sick.
  */
-function balanceCandidates(context: Context, state: PartitionState): Replica[] {
+function balanceCandidates(context: Context, state: PartitionState, behind: ReadonlySet<string>): Replica[] {
   const { voters, leader } = state.record!;
   const lacksLog = (replica: Replica): boolean => lacksArchiveLog(context, state.partition, replica);
   const isLogLost = lacksLog({ id: leader!.replica, node: leader!.node });
@@ -129,7 +143,7 @@ function balanceCandidates(context: Context, state: PartitionState): Replica[] {
   return voters.filter(
     (voter) =>
       canLead(context, state, voter) &&
-      !isLagging(context, state, voter) &&
+      !behind.has(voter.node) &&
       isWell(voter) &&
       (isLogLost || !lacksLog(voter)),
   );

@@ -7,18 +7,6 @@ import {
   type MovesFixture,
   waitForRebalance,
 } from '../../../../test/support/fixtures/moves-fixture.ts';
-import type { NodeCondition } from '../../../wire/protocol/index.ts';
-
-const WELL: NodeCondition = {
-  fsyncMs: 2,
-  stalledMs: 0,
-  stallPausesMs: 0,
-  walBytesPerSecond: 0,
-  refusesWrites: false,
-  pauseMs: 0,
-  cpuPercent: 5,
-  links: [],
-};
 
 /** Lets a follower of a partition ask for its replacement. Returns it, the other follower, and the leader's replica. */
 function askForReplacement({ cluster }: MovesFixture, partition = 0) {
