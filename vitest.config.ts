@@ -95,7 +95,7 @@ const SIDE_BY_SIDE = {
 /** Cluster tests spend much of their time waiting for timeouts, so they get more workers than there are cores. */
 const OVERLAPPING = { maxWorkers: availableParallelism() + 1, sequence: { groupOrder: 5 } };
 /** CI runs only these tests of packed packages. The others take minutes, and install the newest bundlers and test runners. */
-const PACKAGE_TESTS = 'test/release/{package,interfaces}.test.ts';
+const PACKAGE_TESTS = 'test/release/{package,client-package,interfaces}.test.ts';
 /** They install without a lock file, as users do. They ignore later releases of libraries, so that those cannot fail an unchanged commit. */
 const PINNED_DATE = '2026-12-28';
 const MACHINE_LOCK = 'test/all/machine-lock.ts';

@@ -1,5 +1,5 @@
 /**
- * Tests programs that import the packed package, are bundled with no option but the platform, and run without
+ * Tests programs that import the packed packages, are bundled with no option but the platform, and run without
  * node_modules.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -22,6 +22,7 @@ import { RingkeepLevel } from 'ringkeep/level';
   await level.put('c', 'stored');
   console.log((await db.get('a')).at.getTime(), await keyv.get('b'), await level.get('c'));
   await level.close();
+  await db.admin.status();
   await db.close();
 })();`;
 
@@ -29,8 +30,16 @@ let project: string;
 let cluster: OperatedCluster;
 
 beforeAll(async () => {
-  project = await makeProject(inject('packed').file, 'esbuild@0', 'rolldown@1', 'webpack@5', 'webpack-cli@6');
+  project = await makeProject(
+    inject('packed').file,
+    inject('packedClient'),
+    'esbuild@0',
+    'rolldown@1',
+    'webpack@5',
+    'webpack-cli@6',
+  );
   writeFileSync(join(project, 'app.mjs'), PROGRAM);
+  writeFileSync(join(project, 'light.mjs'), PROGRAM.replaceAll("'ringkeep", "'ringkeep-client"));
   writeFileSync(
     join(project, 'app.cjs'),
     PROGRAM.replace(/^import (.*) from (.*);/gm, 'const $1 = require($2);'),
@@ -58,6 +67,9 @@ it.each([
   'rolldown app.mjs --platform=node --format=cjs --file=OUT/main.cjs',
   'rolldown modules.mjs --platform=node --file=OUT/main.mjs',
   'webpack ./app.mjs --target=node --output-path=OUT',
+  'esbuild light.mjs --bundle --platform=node --outfile=OUT/main.cjs',
+  'rolldown light.mjs --platform=node --file=OUT/main.mjs',
+  'webpack ./light.mjs --target=node --output-path=OUT',
 ])('%s', { timeout: INSTALL_MS }, async (call) => {
   const cwd = mkdtempSync(join(tmpdir(), 'ringkeep-bundled-'));
   onTestFinished(() => rmSync(cwd, { recursive: true }));

@@ -1,4 +1,4 @@
-/** Packs the package, once for all tests of this folder. */
+/** Packs both packages, once for all tests of this folder. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,6 +9,8 @@ declare module 'vitest' {
   interface ProvidedContext {
     /** The tarball and its contents. */
     packed: { file: string; paths: string[] };
+    /** The tarball of `ringkeep-client`. */
+    packedClient: string;
   }
 }
 
@@ -19,5 +21,14 @@ export async function setup(project: TestProject): Promise<() => void> {
     output.slice(output.indexOf('[\n')),
   );
   project.provide('packed', { file: join(directory, filename), paths: files.map(({ path }) => path) });
+  const client = await runIn(ROOT, 'npm', [
+    'run',
+    '--silent',
+    'pack:client',
+    '--',
+    '--pack-destination',
+    directory,
+  ]);
+  project.provide('packedClient', join(directory, client.trim()));
   return () => rmSync(directory, { recursive: true });
 }

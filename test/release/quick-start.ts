@@ -7,6 +7,11 @@ import { ROOT, runIn } from '../support/user-project.ts';
 const README = readFileSync(join(ROOT, 'README.md'), 'utf8');
 const block = (text: string, language: string) => text.split(`\`\`\`${language}\n`)[1]!.split('```')[0]!;
 
+/** Returns the first program of a page, for the cluster at `url`. */
+export function programOf(page: string, url: string): string {
+  return block(readFileSync(join(ROOT, page), 'utf8'), 'js').replace(/ringkeep:\/\/[^']+/, url);
+}
+
 /** Runs the commands and the program in a project that has installed Ringkeep, against a cluster of `up`. */
 export async function expectQuickStartToRun(
   cwd: string,
@@ -19,6 +24,6 @@ export async function expectQuickStartToRun(
   expect(printed).toContain('\n{"name":"Ada"}\n');
   // The last command is `curl`, which prints no newline.
   expect(printed.endsWith('\n{"name":"Ada"}')).toBe(true);
-  writeFileSync(join(cwd, 'code.mjs'), block(README, 'js').replace(/ringkeep:\/\/[^']+/, url));
+  writeFileSync(join(cwd, 'code.mjs'), programOf('README.md', url));
   expect(await runIn(cwd, process.execPath, ['code.mjs'])).toBe('{ tea: 2 }\n');
 }

@@ -35,6 +35,8 @@ export interface UpReady {
   readonly http?: string | null;
   readonly linkFile?: string | null;
   readonly gateway?: Omit<UpProcess, 'data'> | null;
+  /** With `--secure`, the file with the variables by which a program logs in. */
+  readonly envFile?: string;
   readonly data: string;
   readonly ephemeral: boolean;
 }

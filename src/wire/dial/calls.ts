@@ -170,10 +170,11 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
     this.#method = methodOf(options.name);
     const onRecords: OnRecords = (bytes, start, end) => this.#passRecords(bytes, start, end);
     this.#reader = new FrameReader((bytes) => this.#decode(bytes), undefined, options.onRecords && onRecords);
-    const buffer = sharedReadBuffer();
     const link = linkTo(options.address);
     this.#link = link;
-    const callback = (count: number): boolean => {
+    // Bun 1.4 passes a buffer of its own instead of filling the given one.
+    const callback = (count: number, filled: Uint8Array): boolean => {
+      const buffer = filled as Buffer;
       if (link === null || link.inbound.isClear) this.#onData(buffer, count);
       else this.#receiveLater(link, Buffer.from(buffer.subarray(0, count)));
       return true;
@@ -185,7 +186,7 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
       noDelay: true,
       // With this offer, the handshakes of nodes and routers go ahead of those of clients (server/handshake-queue.ts).
       ...(credentials?.isMember && { ALPNProtocols: ['h2'] }),
-      onread: { buffer, callback },
+      onread: { buffer: sharedReadBuffer(), callback },
     };
     const first = encodeFrame(this.#method.requestSerialize(options.first));
     let hasSentPreface = false;

@@ -1,0 +1,69 @@
+/**
+ * A plugin that replaces imports of the compiled sources: timers with the real ones, and what few programs need with modules that
+ * load it at its first use. A client that only speaks the framed transport then never reads or runs grpc-js.
+ */
+import { dirname, join } from 'node:path';
+
+const DIST = join(import.meta.dirname, '../../dist');
+const PREFIX = '\0stand-in:';
+const LOAD_LIBRARY = JSON.stringify(join(import.meta.dirname, 'load-library.mjs'));
+/** The module with the timers and clocks that no test can fake. */
+export const REAL_TIME = join(import.meta.dirname, 'real-time.mjs');
+
+/** Libraries that are loaded from node_modules, with the names that are imported. */
+const INSTALLED = {
+  'classic-level': ['ClassicLevel'],
+  pino: ['pino'],
+  'prom-client': ['collectDefaultMetrics', 'Counter', 'Gauge', 'Registry'],
+  snappy: ['uncompressSync'],
+};
+/** Libraries that are bundled into files of their own, by the name of the file. */
+const SEPARATE = { grpc: '@grpc/grpc-js', protobuf: 'protobufjs/light.js', cron: 'croner' };
+/** Modules of the SDK that extend classes of grpc-js. They stay in its file, but run at their first use. */
+const DEFERRED = ['channel', 'close-aware-credentials'].map((name) => join(DIST, `wire/dial/${name}.js`));
+
+/** The inputs of the build that make the separate files. */
+export const SEPARATE_INPUTS = Object.fromEntries(
+  Object.entries(SEPARATE).map(([file, library]) => [file, `\0separate:${library}`]),
+);
+
+function lazily(names, load) {
+  const getters = names.map((name) => `get ${name}() { return (loaded ??= ${load}).${name}; }`);
+  return `let loaded; module.exports = { ${getters} };`;
+}
+
+const exportsOf = async (id) => Object.keys((await import(id)).default ?? (await import(id)));
+
+const SOURCES = {
+  'node:timers': `export * from ${JSON.stringify(REAL_TIME)};`,
+  'node:timers/promises': `export { delay as setTimeout, nextTurn as setImmediate } from ${JSON.stringify(REAL_TIME)};`,
+};
+for (const [library, names] of Object.entries(INSTALLED))
+  SOURCES[library] = lazily(
+    names,
+    `require(${LOAD_LIBRARY}).loadLibrary('${library}', () => require('${library}'))`,
+  );
+for (const [file, library] of Object.entries(SEPARATE))
+  SOURCES[library] = lazily(await exportsOf(library), `require('./${file}.js').library`);
+for (const file of DEFERRED)
+  SOURCES[file] = lazily(await exportsOf(file), `require(${JSON.stringify(file)})`);
+
+export const standIns = {
+  name: 'stand-ins',
+  resolveId(id, importer = '') {
+    if (id.startsWith('\0separate:')) return id;
+    if (importer.startsWith(PREFIX))
+      return id.startsWith('./') || id in INSTALLED ? { id, external: true } : null;
+    if (importer.startsWith('\0separate:')) return this.resolve(id, import.meta.filename);
+    const name = id.startsWith('.') ? join(dirname(importer), id) : id;
+    if (!Object.hasOwn(SOURCES, name)) return null;
+    if (importer.startsWith(DIST)) return PREFIX + name;
+    return Object.values(SEPARATE).includes(id) ? null : { id, external: true };
+  },
+  load(id) {
+    if (id.startsWith(PREFIX)) return SOURCES[id.slice(PREFIX.length)];
+    return id.startsWith('\0separate:')
+      ? `export const library = require('${id.slice('\0separate:'.length)}');`
+      : null;
+  },
+};
