@@ -17,10 +17,14 @@ const INSTALLED = {
   'prom-client': ['collectDefaultMetrics', 'Counter', 'Gauge', 'Registry'],
   snappy: ['uncompressSync'],
 };
-/** Libraries that are bundled into files of their own, by the name of the file. */
-const SEPARATE = { grpc: '@grpc/grpc-js', protobuf: 'protobufjs/light.js', cron: 'croner' };
-/** Modules of the SDK that extend classes of grpc-js. They stay in its file, but run at their first use. */
-const DEFERRED = ['channel', 'close-aware-credentials'].map((name) => join(DIST, `wire/dial/${name}.js`));
+/** What is bundled into files of its own, by the name of the file: libraries, and our modules that extend classes of grpc-js. */
+const SEPARATE = {
+  grpc: '@grpc/grpc-js',
+  protobuf: 'protobufjs/light.js',
+  cron: 'croner',
+  channel: join(DIST, 'wire/dial/channel.js'),
+  'channel-credentials': join(DIST, 'wire/dial/close-aware-credentials.js'),
+};
 
 /** The inputs of the build that make the separate files. */
 export const SEPARATE_INPUTS = Object.fromEntries(
@@ -45,15 +49,13 @@ for (const [library, names] of Object.entries(INSTALLED))
   );
 for (const [file, library] of Object.entries(SEPARATE))
   SOURCES[library] = lazily(await exportsOf(library), `require('./${file}.js').library`);
-for (const file of DEFERRED)
-  SOURCES[file] = lazily(await exportsOf(file), `require(${JSON.stringify(file)})`);
 
 export const standIns = {
   name: 'stand-ins',
   resolveId(id, importer = '') {
     if (id.startsWith('\0separate:')) return id;
-    if (importer.startsWith(PREFIX))
-      return id.startsWith('./') || id in INSTALLED ? { id, external: true } : null;
+    if (importer.startsWith(PREFIX) && (id.startsWith('./') || id in INSTALLED))
+      return { id, external: true };
     if (importer.startsWith('\0separate:')) return this.resolve(id, import.meta.filename);
     const name = id.startsWith('.') ? join(dirname(importer), id) : id;
     if (!Object.hasOwn(SOURCES, name)) return null;
@@ -62,8 +64,10 @@ export const standIns = {
   },
   load(id) {
     if (id.startsWith(PREFIX)) return SOURCES[id.slice(PREFIX.length)];
-    return id.startsWith('\0separate:')
-      ? `export const library = require('${id.slice('\0separate:'.length)}');`
-      : null;
+    if (!id.startsWith('\0separate:')) return null;
+    const path = JSON.stringify(id.slice('\0separate:'.length));
+    return id.includes(DIST)
+      ? `export * as library from ${path};`
+      : `export const library = require(${path});`;
   },
 };

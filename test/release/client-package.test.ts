@@ -124,7 +124,8 @@ describe('beside ringkeep, ringkeep-client', () => {
       const lock = await db.lock('lock', { ttlMs: 10_000 });
       await cluster.advance(61_000);
       assert.equal(await db.get('a'), undefined);
-      assert.equal((await db.put('a', 2, { ifFence: lock.fence })).applied, !lock.signal.aborted);
+      assert.equal((await db.put('lock', 2, { ifFence: lock.fence })).fenced, true);
+      assert.equal(lock.signal.aborted, true);
       const keyv = new KeyvRingkeep(db);
       await keyv.set('b', 'cached');
       assert.equal(await keyv.get('b'), 'cached');

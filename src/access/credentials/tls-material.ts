@@ -63,8 +63,10 @@ function buildChain(
  */
 function signsFor(key: KeyObject, { publicKey }: X509Certificate): boolean {
   const message = Buffer.from('key check');
+  // Deno has no default digest for these types, and EdDSA takes none.
+  const digest = key.asymmetricKeyType === 'ec' || key.asymmetricKeyType === 'rsa' ? 'sha256' : null;
   try {
-    return verify(null, message, publicKey, sign(null, message, key));
+    return verify(digest, message, publicKey, sign(digest, message, key));
   } catch {
     return false;
   }

@@ -492,7 +492,8 @@ function withTokenTimeout(timeoutMs: number, pendingHello: Promise<Hello>): Prom
 /** Creates the network implementation of `Connector`. Its connections use TLS if `credentials` is given. */
 export function createConnector(credentials: Credentials | null): Connector {
   return {
-    ...adminCaller(credentials, callOnce),
+    // The package loads grpc-js when `callOnce` is first read.
+    ...adminCaller(credentials, (...args) => callOnce(...args)),
 
     createPollingCaller() {
       const pool = new ChannelPool();
