@@ -274,7 +274,7 @@ export class Keyspace<T = unknown> {
    * key is written or deleted during the load, so it never replaces a newer value.
    *
    * Rejects with the error that `load` throws, which is not cached, or with RingkeepError: DEADLINE_EXCEEDED if there
-   * is no value within `timeoutMs`, INVALID_ARGUMENT if a loader depends on its own key, or the errors of `get` and `put`.
+   * is no value within `timeoutMs`, INVALID_ARGUMENT if a loader needs its own key from this client, or the errors of `get` and `put`.
    *
    * @example
    * const page = await db.getOrLoad('page:front', async () => '<h1>News</h1>', { ttlMs: 60_000 });
