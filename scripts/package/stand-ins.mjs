@@ -21,7 +21,6 @@ const INSTALLED = {
 const SEPARATE = {
   grpc: '@grpc/grpc-js',
   protobuf: 'protobufjs/light.js',
-  cron: 'croner',
   channel: join(DIST, 'wire/dial/channel.js'),
   'channel-credentials': join(DIST, 'wire/dial/close-aware-credentials.js'),
 };

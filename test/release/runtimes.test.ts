@@ -109,7 +109,7 @@ describe.each<[string, (file: string) => string[]]>([
     const reach = (count: number): Promise<boolean> =>
       eventually(
         `a count of ${count}`,
-        async (missing) => Number(await db.get('count')) >= count || missing(),
+        async (missing) => Number(await db.get('count')) >= count || missing('a lower count'),
       );
     const ended = run('count.mjs', { RINGKEEP_URL: cluster.url });
     await reach(10);
@@ -149,9 +149,9 @@ it.each(['--turbopack', '--webpack'])(
     });
     const get = async (path: string): Promise<string> =>
       (await fetch(`http://127.0.0.1:${port}${path}`)).text();
-    expect(await eventually('the server', (missing) => get('/static').catch(() => missing()))).toContain(
-      'read during the build',
-    );
+    expect(
+      await eventually('the server', (missing) => get('/static').catch((error) => missing(String(error)))),
+    ).toContain('read during the build');
     expect(await get('/')).toContain('visit 1');
     expect(await get('/tour')).toBe('["ok",true]');
     expect(await get('/')).toContain('visit 2');

@@ -621,6 +621,10 @@ export class NodeCore implements Host {
 
   // ---------------------------------------------------------------- the Host interface for replicas
 
+  get canKeepMoreLog(): boolean {
+    return this.disk.mayKeepExtraLog && !this.#voterRetention.isNearLimit;
+  }
+
   get logCacheBytes(): number {
     return this.options.logCacheBytes / Math.max(1, this.replicas.byPartition.size);
   }

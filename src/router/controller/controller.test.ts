@@ -390,6 +390,17 @@ describe('planned changes', () => {
     cluster.until('balance', () => cluster.settled() && spread(cluster) <= 1, 15_000);
   });
 
+  it('gives leaderships to a node whose voter of one partition stays behind for ten minutes', () => {
+    const cluster = settledCluster(12);
+    cluster.node('n1').up = false;
+    cluster.until('failover', () => cluster.settled());
+    const { node } = cluster.store.record(0).leader!;
+    cluster.replica(node, 0).lag = { laggingVoters: [cluster.replica('n1', 0).id] };
+    cluster.node('n1').restart();
+    cluster.until('balance', () => cluster.settled() && spread(cluster) <= 1, 620_000);
+    expect(cluster.store.record(0).leader!.node).not.toBe('n1');
+  });
+
   it('reserves an epoch even if the target does not catch up, and the old leader keeps leading', () => {
     const cluster = settledCluster(1);
     const old = cluster.store.record(0).leader!;

@@ -121,6 +121,8 @@ export interface Host {
   readonly snapshotQueue: SnapshotQueue;
   /** Tracks the WAL data that is retained for replicas to which this node sends a snapshot. */
   readonly walHolds: WalHolds;
+  /** True if the node could retain much more WAL for voters that are behind. */
+  readonly canKeepMoreLog: boolean;
   /**
    * Stops retaining the WAL data that was kept so that the replica with this id could catch up after a
    * snapshot.

@@ -37,7 +37,9 @@ const LOG_COPY_BYTES_MIN = 4 * 1024 * 1024;
  */
 const FRESHNESS_HEARTBEATS = 3;
 
-/** A voter's snapshot stops yielding to clients at this share of its WAL hold, well before writers would be throttled. */
+/** A voter stops yielding to clients if nothing has committed for this long. */
+const COMMIT_STALL_MS = 250;
+/** It also stops at this share of the WAL hold for its snapshot, well before writers would be throttled. */
 const PACED_HOLD_SHARE = 1 / 8;
 
 const EMPTY: never[] = [];
@@ -72,6 +74,8 @@ export class LogSender {
   readonly #body = { body: 'append', append: emptyAppend() } as const;
   /** The number of upcoming timer ticks on which heartbeats are sent even if none is due. */
   #eagerHeartbeats = 0;
+  /** The commit index that `#isCommitStalled` last saw, and when it last advanced or had nothing to wait for. */
+  #lastCommit = { index: -1, at: 0 };
 
   constructor(leader: Leader, sendConfirmRequest: (to: ReplicaName) => void) {
     this.#leader = leader;
@@ -131,23 +135,24 @@ export class LogSender {
     return (log.lastIndex - next + 1) * log.meanBytes > Math.max(LOG_COPY_BYTES_MIN, rowsBytes);
   }
 
-  /** Returns true if a follower is a voter for which nothing waits. */
+  /** Returns true if a follower is a voter for which nothing waits, and for which the WAL can be kept much longer. */
   #yieldsToClients({ isVoter, replica, match }: Progress): boolean {
     const leader = this.#leader;
-    return (
-      isVoter &&
-      replica.id !== leader.pauseTarget &&
-      match >= leader.awaitedIndex &&
-      !leader.needsLaggingVoter
-    );
+    if (!isVoter || replica.id === leader.pauseTarget || match < leader.awaitedIndex) return false;
+    if (!leader.serving || this.#isCommitStalled() || leader.needsLaggingVoter) return false;
+    const { walHolds, canKeepMoreLog } = this.#host;
+    if (!walHolds.has(replica.id)) return canKeepMoreLog;
+    const hold = walHolds.get(replica.id);
+    return canKeepMoreLog && hold !== null && hold.heldBytes < PACED_HOLD_SHARE * hold.bytesMax;
   }
 
-  /** Returns true if a follower's snapshot may take its time, because much more of the WAL after it can be retained. */
-  #canHoldMoreWal({ replica }: Progress): boolean {
-    const hold = this.#host.walHolds.get(replica.id);
-    return (
-      hold !== null && hold.heldBytes < PACED_HOLD_SHARE * hold.bytesMax && this.#host.disk.mayKeepExtraLog
-    );
+  /** Returns true if entries have waited for a while without any commit, as when the disk of the other voter hangs. */
+  #isCommitStalled(): boolean {
+    const { commitIndex, lastIndex } = this.#replica.log;
+    const { now } = this.#host;
+    if (commitIndex === lastIndex || commitIndex !== this.#lastCommit.index)
+      this.#lastCommit = { index: commitIndex, at: now };
+    return now - this.#lastCommit.at > COMMIT_STALL_MS;
   }
 
   /**
@@ -261,7 +266,7 @@ export class LogSender {
     progress.needsSnapshot = true;
     progress.closeSender();
     progress.sender = new SnapshotSender(this.#replica, this.#leader.epoch, progress.replica, () =>
-      this.#yieldsToClients(progress) && this.#canHoldMoreWal(progress) ? progress.pace : null,
+      this.#yieldsToClients(progress) ? progress.pace : null,
     );
     progress.lastProgressAt = this.#host.now;
     this.#host.walHolds.begin(progress.replica.id);

@@ -33,6 +33,8 @@ export class VoterRetention {
   #wal: WalExtent | null = null;
   /** The bytes that the last checkpoint kept beyond `walRetentionBytes`. */
   #extraBytes = 0;
+  /** True if the WAL that voters lacked at the last check was over half of what may be kept for them. */
+  isNearLimit = false;
   #checkedAt = Number.NEGATIVE_INFINITY;
 
   constructor(host: RetentionHost, replicas: ReadonlyMap<number, Replica>, checkpoints: Checkpoints) {
@@ -59,6 +61,7 @@ export class VoterRetention {
   #wantedBytes(): number {
     const { options, disk } = this.#host;
     const wal = this.#wal;
+    this.isNearLimit = false;
     if (wal === null || !disk.mayKeepExtraLog) return 0;
     const floors = new Map<number, number>();
     const nodes = new Set<string>();
@@ -75,7 +78,9 @@ export class VoterRetention {
     const extraBytes = floors.size === 0 ? 0 : wal.tailBytes(floors) - options.walRetentionBytes;
     if (extraBytes <= 0) return 0;
     const diskBytes = (disk.transferRoomBytes + this.#extraBytes) / 2;
-    return extraBytes <= Math.min(this.#sharedBytes(nodes), options.walHeldBytes, diskBytes) ? extraBytes : 0;
+    const bytesMax = Math.min(this.#sharedBytes(nodes), options.walHeldBytes, diskBytes);
+    this.isNearLimit = extraBytes > bytesMax / 2;
+    return extraBytes <= bytesMax ? extraBytes : 0;
   }
 
   /** Returns the size of this node's replicas that have a voter on one of these nodes. */

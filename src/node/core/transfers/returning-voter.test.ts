@@ -206,6 +206,33 @@ describe.each([
     const cutOther = (count: number): void => void (count === 25 && bench.cut.add('b'));
     expect(returnAmidDelays(bench, cutOther)).toBeLessThan(4_000);
   });
+
+  it('does not yield once a commit waits for the hung disk of the other voter', () => {
+    const bench = createBench();
+    const hangOther = (count: number): void => {
+      if (count !== 25) return;
+      bench.node('b').fsyncs = false;
+      bench.put('a', { sequence: 1_000, lowWater: 1_000 });
+    };
+    expect(returnAmidDelays(bench, hangOther)).toBeLessThan(1_500);
+  });
+
+  it('does not yield if the disk of its leader has no room for more log', () => {
+    const bench = createBench();
+    bench.node('a').measureDisk(1.5 * DISK_RESERVE);
+    expect(returnAmidDelays(bench)).toBeLessThan(1_500);
+  });
+});
+
+it('a voter that is behind catches up at once after a failover, because the new epoch needs it', () => {
+  const bench = withAbsentVoter(GIB, 400, ['a']);
+  const [, b, c] = bench.trio;
+  bench.cut.clear();
+  bench.cut.add('a');
+  bench.lead('b', 2, [b, c]);
+  const request = bench.put('b', { sequence: 1_000, lowWater: 1_000 });
+  bench.advance(100);
+  expect(bench.outcome('b', request)).toBe('quorum');
 });
 
 describe('a queued snapshot', () => {

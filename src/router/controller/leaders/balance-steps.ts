@@ -30,6 +30,9 @@ const PARTITIONS_PER_HANDOVER = 64;
 /** Choosing handovers visits all partitions, so the next step waits this many ms for each further handover of a batch. */
 const BATCH_PAUSE_MS = 6;
 
+/** A voter that still lags this long after the last change of the nodes may be stuck, so it bars only its own partition. */
+const CATCH_UP_MS_MAX = 600_000;
+
 /** Performs one step of leader balancing, which starts a batch of handovers, or a swap of two leaders. */
 export function balanceLeaders(context: Context, now: number): void {
   const { options, nodes, partitions } = context;
@@ -58,7 +61,8 @@ export function balanceLeaders(context: Context, now: number): void {
   const isUneven = groups.some((group) => maxOf(group.values()) - minOf(group.values()) > 1);
   if (!leadsOutsideZone && !isUneven && !isLoadCheckDue) return;
 
-  const behind = nodesThatAreBehind(context);
+  const behind =
+    now - context.stableSince < CATCH_UP_MS_MAX ? nodesThatAreBehind(context) : new Set<string>();
   const leaderships = [...partitions.values()].map((state) => leadershipOf(context, state, behind, now));
   // Skip partitions that have a live learner or child. A new leader would restart the learner's transfer, which
   // only the leader zone justifies.
@@ -143,6 +147,7 @@ function balanceCandidates(context: Context, state: PartitionState, behind: Read
   return voters.filter(
     (voter) =>
       canLead(context, state, voter) &&
+      !isLagging(context, state, voter) &&
       !behind.has(voter.node) &&
       isWell(voter) &&
       (isLogLost || !lacksLog(voter)),

@@ -1,5 +1,6 @@
 /** Tests the replacement of a voter whose snapshot fits on its disk only in place of its rows. */
 import { expect, it } from 'vitest';
+import { WELL } from '../../../../test/support/doubles/scripted-node.ts';
 import {
   configure,
   countPlans,
