@@ -328,6 +328,15 @@ describe('the WAL that an absent voter lacks', () => {
     expect(keptBytes(bench, 40 * MIB)).toBe(MIB);
   });
 
+  it('ends the yielding to clients at half of its limit', () => {
+    const bench = withAbsentVoter(10 * MIB, 20);
+    const canKeepMoreAt = (bytes: number): boolean => {
+      keptBytes(bench, bytes);
+      return bench.node('a').core.canKeepMoreLog;
+    };
+    expect([20 * MIB, 22 * MIB, MIB].map(canKeepMoreAt)).toEqual([true, false, true]);
+  });
+
   it('is not kept beyond its limit, beyond half of the spare disk space, or once a part of it is gone', () => {
     const bench = withAbsentVoter(GIB, 20);
     expect(keptBytes(bench, 66 * MIB)).toBe(MIB);
