@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished, vi }
 import { openCluster } from '../support/cluster.ts';
 import { type CommandResult, runProgram } from '../support/command.ts';
 import { freePort } from '../support/processes.ts';
-import { startUp } from '../support/up-cluster.ts';
+import { cleanUpAfterEach, startUp } from '../support/up-cluster.ts';
 import { INSTALL_MS, makeProject, runIn } from '../support/user-project.ts';
 import { eventually } from '../support/wait.ts';
 
@@ -28,6 +28,7 @@ await db.close();`,
 const db = connect(process.env.RINGKEEP_URL, { tls: { servername: 'other.example' }, requestTimeoutMs: 2000 });
 console.log(await db.get('a').catch(({ code }) => code), await db.admin.status().catch(({ code }) => code));
 await db.close();`,
+  'web/package.json': '{ "type": "module" }',
   'web/next.config.mjs':
     "export default { output: 'standalone', outputFileTracingRoot: import.meta.dirname + '/..' };",
   'web/app/layout.js': 'export default ({ children }) => <html><body>{children}</body></html>;',
@@ -50,6 +51,8 @@ export async function GET() {
 
 let project: string;
 const tool = (name: string): string => join(project, 'node_modules/.bin', name);
+
+cleanUpAfterEach();
 
 beforeAll(async () => {
   project = await makeProject(inject('packedClient'), 'bun', 'deno', 'esbuild', 'next', 'react', 'react-dom');
