@@ -44,11 +44,11 @@ describe('the comparison', () => {
     const first = ['routed_put_256_32_clients_cold', 'get_256', 'routed_get_256', 'put_256'];
     const shared = [
       ...['put_1024', 'routed_put_256', 'routed_put_256_32_clients', 'routed_put_64_32_clients'],
-      ...['put_1', 'put_at_2000', 'routed_put_at_2000'],
+      ...['routed_mixed_64_32_clients', 'put_1', 'routed_mixed_1', 'put_at_2000', 'routed_put_at_2000'],
     ];
     const large = ['routed_put_256_1kib', 'routed_put_64_16kib'];
     expect(Object.fromEntries(measured)).toEqual({
-      etcd: [...first, ...shared, ...large],
+      etcd: [...first, ...shared, 'routed_if_absent_64_32_clients', ...large],
       redis: ['get_256', 'set_256', 'set_wait_256', 'set_wait_64'],
       ringkeep: [
         ...[...first, 'put_64', 'if_version_256', 'increment_256', ...shared],
@@ -57,6 +57,7 @@ describe('the comparison', () => {
           'ycsb_a_256',
           'ycsb_b_256',
           'routed_put_256_32_clients_ttl',
+          'routed_if_absent_64_32_clients',
           'put_256_1kib',
         ],
         ...large,
