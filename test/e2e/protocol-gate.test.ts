@@ -308,8 +308,10 @@ it('is upgraded from 0.2.0, and goes back to it by the documented steps', {
   await expect(mixed.restart(cluster.node('n1'), BEFORE_SPLITS)).rejects.toThrow(
     'exited before it was ready',
   );
-  // The concurrent conditional writes of `expectAgreement` were coalesced, which needs format 7.
-  expect(await cluster.node('n1').logTail()).toContain('data format 7, this build supports up to 4');
+  // The format is 7 if any of the concurrent conditional writes happened to be coalesced.
+  const format = formatOf(cluster, 'n1');
+  expect([5, 7]).toContain(format);
+  expect(await cluster.node('n1').logTail()).toContain(`data format ${format}, this build supports up to 4`);
   await mixed.lowerFormat(held);
   for (const member of [cluster.router, ...cluster.nodes]) await mixed.change(member, BEFORE_SPLITS);
   await mixed.expectRenewed();
