@@ -39,7 +39,7 @@ const FRESHNESS_HEARTBEATS = 3;
 
 /** A voter stops yielding to clients if nothing has committed for this long. */
 const COMMIT_STALL_MS = 250;
-/** It also stops at this share of the WAL hold for its snapshot, well before writers would be throttled. */
+/** A voter stops yielding once this share of its WAL hold is used, well before writers would be throttled. */
 const PACED_HOLD_SHARE = 1 / 8;
 
 const EMPTY: never[] = [];
