@@ -296,6 +296,11 @@ export const UNARY_IN_FLIGHT_MAX = 1_024;
  */
 export const SERVER_REPLY_BYTES_MAX = 128 * 1024 * 1024;
 /**
+ * The bytes by which a server's TLS connections to SDK clients may together enlarge their send buffers, which Node.js
+ * frees only when a connection closes. Beyond this limit, a connection sends its replies in smaller pieces, and so more slowly.
+ */
+export const TLS_SEND_BUFFER_BYTES_MAX = 64 * 1024 * 1024;
+/**
  * Maximum number of read views that a node keeps open, and how long an unused one is kept. The store cannot free
  * the data that an open view shows.
  */

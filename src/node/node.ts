@@ -384,7 +384,7 @@ class NodeShell {
       listen: options.listen,
       ...listenerOptions,
       identity: () => this.#reporter.identity(),
-      limits: capacityOf(processResources(), options.clientsMax),
+      limits: capacityOf(processResources(), options.clientsMax, this.#guard !== null),
       services: options.hooks?.intercept(services) ?? services,
     });
     this.#server.setServing(true);

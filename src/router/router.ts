@@ -631,7 +631,7 @@ class Router {
         ...this.#control.identity(),
       }),
       limits: {
-        ...capacityOf(processResources(), this.#options.clientsMax),
+        ...capacityOf(processResources(), this.#options.clientsMax, this.#guard !== null),
         inFlightMax: this.#options.streamInFlightMax ?? limits.STREAM_IN_FLIGHT_MAX,
       },
       services: this.#options.hooks?.intercept(services) ?? services,

@@ -16,6 +16,14 @@ it.each([
   },
 );
 
+it.each([
+  [GIB, 6_144],
+  [2 * GIB, 12_288],
+  [64 * GIB, 12_288],
+])('gives a server with TLS and %i bytes %i clients', (memoryBytes, streamsMax) => {
+  expect(capacityOf({ openFilesMax: null, memoryBytes }, undefined, true)).toMatchObject({ streamsMax });
+});
+
 it('lets the flag exceed the memory, but not the descriptors, and says how many it needs', () => {
   const capacity = (openFilesMax: number) => capacityOf({ openFilesMax, memoryBytes: GIB }, 20_000);
   expect(() => capacity(16_384)).toThrow('allows 10240 clients; raise that limit to 29398');

@@ -15,8 +15,10 @@ export interface Resources {
   readonly memoryBytes: number;
 }
 
-/** The memory within which a server stays (guarantee G9). SERVER_STREAMS_MAX clients take up to half of it. */
+/** The memory within which a server stays (guarantee G9). SERVER_STREAMS_MAX clients without TLS take up to half of it. */
 const SERVER_MEMORY_BYTES = 1024 ** 3;
+/** The memory that as many clients need with TLS. Each then takes about 100 KiB, mostly for OpenSSL's state and buffers. */
+const SECURE_SERVER_MEMORY_BYTES = 2 * SERVER_MEMORY_BYTES;
 const CONNECTIONS_SHARE = 3 / 4;
 
 /** Returns the number of clients that the descriptors allow. With few of them, the reserve is a quarter of the connections. */
@@ -25,16 +27,19 @@ function clientsAllowedBy(connections: number): number {
 }
 
 /**
- * Returns a server's limits on the streams of clients and on connections. `clientsMax` is the operator's choice, if any.
+ * Returns a server's limits on the streams of clients and on connections. `clientsMax` is the operator's choice, if any, and
+ * `isSecure` says whether the server accepts TLS.
  * @throws RingkeepError INVALID_ARGUMENT if it is not a positive whole number, or needs more descriptors than there are
  */
 export function capacityOf(
   { openFilesMax, memoryBytes }: Resources,
   clientsMax?: number,
+  isSecure = false,
 ): Pick<StreamLimits, 'streamsMax' | 'connectionsMax'> {
   const connections = Math.floor((openFilesMax ?? Number.POSITIVE_INFINITY) * CONNECTIONS_SHARE);
   const byDescriptors = clientsAllowedBy(connections);
-  const byMemory = Math.ceil(SERVER_STREAMS_MAX * Math.min(1, memoryBytes / SERVER_MEMORY_BYTES));
+  const neededBytes = isSecure ? SECURE_SERVER_MEMORY_BYTES : SERVER_MEMORY_BYTES;
+  const byMemory = Math.ceil(SERVER_STREAMS_MAX * Math.min(1, memoryBytes / neededBytes));
   const streamsMax = clientsMax ?? Math.min(byMemory, byDescriptors);
   if (!Number.isInteger(streamsMax) || streamsMax < 1)
     throw new RingkeepError(

@@ -22,6 +22,7 @@ import {
 import { readInto } from './accepted-reads.ts';
 import { PieceWriter } from './piece-writer.ts';
 import { peerOf } from './port.ts';
+import type { PendingLimit } from './send-buffers.ts';
 import type { Call, Gate } from './streams.ts';
 
 /**
@@ -45,9 +46,9 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Gat
 
   /**
    * Takes over a paused socket from which the preface, the fixed string that opens a framed connection, has
-   * been read.
+   * been read. `pendingLimit` bounds the bytes that are passed to the socket at a time.
    */
-  constructor(name: StreamName, socket: Socket) {
+  constructor(name: StreamName, socket: Socket, pendingLimit?: PendingLimit) {
     super();
     this.#socket = socket;
     this.#peer = peerOf(socket);
@@ -64,9 +65,10 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Gat
       onTimeout: () =>
         this.#isPaused && socket.writableLength === 0 ? this.#keepalive.markReceived() : socket.destroy(),
     });
-    this.#writer = new PieceWriter(socket, () => {
+    const onProgress = (): void => {
       if (this.#isPaused) this.#keepalive.markReceived();
-    });
+    };
+    this.#writer = new PieceWriter(socket, onProgress, pendingLimit);
     const onRecords = (bytes: Buffer, start: number, end: number): void => {
       if (!this.#isHolding()) return this.#emitRecords(bytes, start, end);
       this.#heldFrames.push({ bytes: Buffer.from(bytes.subarray(start, end)), hasRecords: true });

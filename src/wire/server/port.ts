@@ -59,7 +59,7 @@ export interface PortOptions {
    * Returns whether the server offers the streaming method `name` over framed connections (dial/frames.ts).
    */
   acceptsFrames(name: StreamName): boolean;
-  onFrames(name: StreamName, socket: Socket): void;
+  onFrames(name: StreamName, socket: Socket, info: ConnectionInfo): void;
   onOther(socket: Socket): void;
 }
 
@@ -245,7 +245,7 @@ export class Port {
       socket.off('data', onData).pause();
       socket.unshift(name === undefined ? firstBytes : firstBytes.subarray(PREFACE_BYTES));
       if (name === undefined) this.#options.onOther(socket);
-      else this.#options.onFrames(name, socket);
+      else this.#options.onFrames(name, socket, info);
     };
     socket.on('data', onData).resume();
   }

@@ -50,6 +50,7 @@ import { Port } from './port.ts';
 import { serveAttach, serveSubscribe, serveWatch } from './push-streams.ts';
 import { gateOf, readGates } from './read-gate.ts';
 import { ServerRequestStream } from './request-stream.ts';
+import { SendBuffers } from './send-buffers.ts';
 import { type Evict, type Slot, type SlotKind, Slots } from './slots.ts';
 import { StandardServices } from './standard-services.ts';
 import type { Call, Gate } from './streams.ts';
@@ -182,6 +183,7 @@ class ListeningServer implements WireServer {
     this.#addServices(guard?.protect(options.services) ?? options.services);
     // `Port` terminates TLS, so gRPC gets decrypted connections and needs no credentials.
     this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
+    const sendBuffers = new SendBuffers();
     this.#port = new Port({
       helloTimeoutMs: this.#context.limits.helloTimeoutMs,
       connectionsMax: this.#context.limits.connectionsMax,
@@ -189,8 +191,10 @@ class ListeningServer implements WireServer {
       alpn: 'h2',
       acceptsFrames: (name) =>
         name in this.#streamHandlers && (options.identity().protocolMax ?? PROTOCOL_MAX) >= FRAMES_PROTOCOL,
-      onFrames: (name, socket) => {
-        const call = new FramedServerCall(name, socket);
+      onFrames: (name, socket, info) => {
+        // Nodes and routers are few, and carry the replies of many clients, so they must not be slowed down.
+        const isLimited = info.isSecure && !isMemberConnection(info);
+        const call = new FramedServerCall(name, socket, isLimited ? sendBuffers.limitOf(socket) : undefined);
         this.#streamHandlers[name]!(call, call);
       },
       onOther: (socket) => {
