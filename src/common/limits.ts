@@ -296,8 +296,8 @@ export const UNARY_IN_FLIGHT_MAX = 1_024;
  */
 export const SERVER_REPLY_BYTES_MAX = 128 * 1024 * 1024;
 /**
- * The bytes by which a server's TLS connections to SDK clients may together enlarge their send buffers, which Node.js
- * frees only when a connection closes. Beyond this limit, a connection sends its replies in smaller pieces, and so more slowly.
+ * The budget from which a server's TLS connections to SDK clients raise their limits on pending bytes. Node.js keeps up to twice
+ * a connection's limit in buffers until it closes. Once the budget is spent, further connections send in smaller pieces, and so more slowly.
  */
 export const TLS_SEND_BUFFER_BYTES_MAX = 64 * 1024 * 1024;
 /**

@@ -17,8 +17,8 @@ it.each([
 );
 
 it.each([
-  [GIB, 6_144],
-  [2 * GIB, 12_288],
+  [GIB, 4_096],
+  [3 * GIB, 12_288],
   [64 * GIB, 12_288],
 ])('gives a server with TLS and %i bytes %i clients', (memoryBytes, streamsMax) => {
   expect(capacityOf({ openFilesMax: null, memoryBytes }, undefined, true)).toMatchObject({ streamsMax });

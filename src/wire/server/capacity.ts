@@ -17,8 +17,8 @@ export interface Resources {
 
 /** The memory within which a server stays (guarantee G9). SERVER_STREAMS_MAX clients without TLS take up to half of it. */
 const SERVER_MEMORY_BYTES = 1024 ** 3;
-/** The memory that as many clients need with TLS. Each then takes about 100 KiB, mostly for OpenSSL's state and buffers. */
-const SECURE_SERVER_MEMORY_BYTES = 2 * SERVER_MEMORY_BYTES;
+/** The memory of which as many clients take half with TLS. Each then needs about 120 KiB, mostly for OpenSSL's state and buffers. */
+const SECURE_SERVER_MEMORY_BYTES = 3 * SERVER_MEMORY_BYTES;
 const CONNECTIONS_SHARE = 3 / 4;
 
 /** Returns the number of clients that the descriptors allow. With few of them, the reserve is a quarter of the connections. */
