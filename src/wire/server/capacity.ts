@@ -17,8 +17,10 @@ export interface Resources {
 
 /** The memory within which a server stays (guarantee G9). SERVER_STREAMS_MAX clients without TLS take up to half of it. */
 const SERVER_MEMORY_BYTES = 1024 ** 3;
-/** The memory of which as many clients take half with TLS. Each then needs about 120 KiB, mostly for OpenSSL's state and buffers. */
+/** A TLS client needs about 120 KiB, mostly for OpenSSL. SERVER_STREAMS_MAX such clients take up to half of this memory. */
 const SECURE_SERVER_MEMORY_BYTES = 3 * SERVER_MEMORY_BYTES;
+/** Released versions accept this many clients with any amount of memory. */
+const CLIENTS_BY_MEMORY_MIN = 1_024;
 const CONNECTIONS_SHARE = 3 / 4;
 
 /** Returns the number of clients that the descriptors allow. With few of them, the reserve is a quarter of the connections. */
@@ -40,7 +42,7 @@ export function capacityOf(
   const byDescriptors = clientsAllowedBy(connections);
   const neededBytes = isSecure ? SECURE_SERVER_MEMORY_BYTES : SERVER_MEMORY_BYTES;
   const byMemory = Math.ceil(SERVER_STREAMS_MAX * Math.min(1, memoryBytes / neededBytes));
-  const streamsMax = clientsMax ?? Math.min(byMemory, byDescriptors);
+  const streamsMax = clientsMax ?? Math.min(Math.max(byMemory, CLIENTS_BY_MEMORY_MIN), byDescriptors);
   if (!Number.isInteger(streamsMax) || streamsMax < 1)
     throw new RingkeepError(
       'INVALID_ARGUMENT',
