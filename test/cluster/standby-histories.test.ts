@@ -104,6 +104,25 @@ describe('a standby that was recovered', () => {
   });
 });
 
+describe('a step', () => {
+  it('is refused if a rollback has given its version to another position', async () => {
+    const standby = await clusterWithShortLog(2 ** 30);
+    const pair = new Pair((await temporaryCluster()).url, standby.url('r1'));
+    await pair.add();
+    const rollBackAndWrite = async (time: number): Promise<Target> => {
+      await restartWithCopy(standby, '.saved', '');
+      const target = new Target(pair.us);
+      await target.write({ ...(await soon(() => target.read(signal)))!, time }, [], signal);
+      return target;
+    };
+    await restartWithCopy(standby, '', '.saved');
+    const [stale, current] = [await rollBackAndWrite(1), await rollBackAndWrite(2)];
+    expect(stale.version).toBe(current.version);
+    await expect(stale.write(stale.position!, [], signal)).rejects.toMatchObject({ code: 'CONFLICT' });
+    expect((await pair.position()).time).toBe(2);
+  });
+});
+
 it('finds a standby incomplete whose data is older than its position', async () => {
   const standby = await clusterWithShortLog(2 ** 30);
   const pair = new Pair((await temporaryCluster()).url, standby.url('r1'));

@@ -2,11 +2,13 @@
  * Reads the position row of a link, and writes steps: transactions that replace this row together with copied rows.
  * INVARIANT: a step requires the version of the position row and the revision of the target's role. So each entry takes effect
  * once, however many services run, and none after a promotion.
+ * INVARIANT: after a pause, in which the target may have been rolled back, a step is sent only if the row still has its content.
  */
 import { checkSignal, pause } from '../../backup/index.ts';
 import { CODEC_TAGS } from '../../client/calls/index.ts';
 import { getStored, withPriority } from '../../client/features/index.ts';
 import { commitSpec } from '../../client/transactions/index.ts';
+import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import {
   decodePosition,
@@ -21,6 +23,8 @@ import { addressOf, type Row } from './rows.ts';
 
 /** A step conflicts with readers that have waited for its predecessor, and with the steps of another service. */
 const CONFLICT_PAUSE_MS_MAX = 20;
+/** No cluster is stopped, rolled back and started within this time, so consecutive steps need no read between them. */
+const VERSION_TRUSTED_MS = 20;
 
 /** What a link copies, and where it keeps its position. */
 export interface Scope {
@@ -72,6 +76,8 @@ export class Target {
   lastKnown: LinkPosition | null = null;
   /** The version of that row, or 0. Null lets the next step replace any version. */
   version: number | null = 0;
+  /** The content of that row, and when the target last had it, by `performance.now()`. */
+  #row: { readonly value: Uint8Array; seenAt: number } = { value: NO_BYTES, seenAt: 0 };
 
   constructor(member: Member, scope: Scope = STANDBY_SCOPE) {
     this.member = member;
@@ -81,18 +87,36 @@ export class Target {
 
   /** Reads the position. */
   async read(signal: AbortSignal): Promise<LinkPosition | null> {
-    const { positionKeyspace: name, positionKey } = this.scope;
     try {
-      const { found, value, version } = await getStored({ ...this.member.context, name }, positionKey, {
-        signal,
-      });
-      this.position = found ? decodePosition(value) : null;
-      this.lastKnown = this.position ?? this.lastKnown;
-      this.version = found ? version : 0;
+      const { found, value, version } = await this.#readRow(signal);
+      this.#remember(found ? decodePosition(value) : null, found ? value : NO_BYTES, found ? version : 0);
       return this.position;
     } catch (error) {
       throw this.member.blame(error);
     }
+  }
+
+  #readRow(signal: AbortSignal): ReturnType<typeof getStored> {
+    const { positionKeyspace: name, positionKey } = this.scope;
+    return getStored({ ...this.member.context, name }, positionKey, { signal });
+  }
+
+  #remember(position: LinkPosition | null, value: Uint8Array, version: number): void {
+    this.position = position;
+    this.lastKnown = position ?? this.lastKnown;
+    this.version = version;
+    this.#row = { value, seenAt: performance.now() };
+  }
+
+  /** A rollback gives the same versions to other rows, and a step can only require a version. @throws PositionMovedError */
+  async #checkUnchanged(signal: AbortSignal): Promise<void> {
+    const known = this.#row;
+    if (!this.version || performance.now() - known.seenAt < VERSION_TRUSTED_MS) return;
+    const { found, value } = await this.#readRow(signal).catch((error: unknown) =>
+      Promise.reject(this.member.blame(error)),
+    );
+    if (!found || Buffer.compare(value, known.value) !== 0) throw new PositionMovedError(this.member.name);
+    known.seenAt = performance.now();
   }
 
   /**
@@ -101,12 +125,13 @@ export class Target {
    */
   async write(position: LinkPosition, rows: Iterable<Row>, signal: AbortSignal): Promise<void> {
     const { member, scope, version, roleRevision } = this;
+    const value = encodePosition(position);
     const items: TransactionItem[] = [
       {
         keyspace: scope.positionKeyspace,
         key: Buffer.from(scope.positionKey),
         operation: 'put',
-        put: { codec: CODEC_TAGS.json, value: encodePosition(position), ttlMs: 0 },
+        put: { codec: CODEC_TAGS.json, value, ttlMs: 0 },
         condition:
           version === null
             ? null
@@ -120,17 +145,13 @@ export class Target {
     const step = { items, reads: [], reservation: '', link: { roleRevision } };
     for (const deadline = performance.now() + context.requestTimeoutMs; ;) {
       checkSignal(signal);
+      await this.#checkUnchanged(signal);
       const receipt = await context.runner
         .submit(commitSpec(context, step, 'ACK_QUORUM', { signal }))
         .catch((error: unknown) => Promise.reject(member.blame(explainStepError(error))));
       const { conflict } = receipt.transaction!;
       if (receipt.conditionFailed) throw new PositionMovedError(member.name);
-      if (!conflict) {
-        this.position = position;
-        this.lastKnown = position;
-        this.version = receipt.version;
-        return;
-      }
+      if (!conflict) return this.#remember(position, value, receipt.version);
       if (performance.now() >= deadline) throw member.blame(conflictError(conflict));
       await pause(Math.random() * CONFLICT_PAUSE_MS_MAX, signal);
     }
