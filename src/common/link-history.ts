@@ -2,7 +2,8 @@
  * Judges which history a copy holds, and how it relates to that of its source (docs/internals/links.md). It does no I/O.
  * Commands, services, health, `waitFor` and backups present these verdicts, and have none of their own.
  * INVARIANT: a copy counts as complete only if nothing has broken its own history since its position was written.
- * INVARIANT: where the facts leave it open whether a copy has writes that its source lacks, it is taken to have them.
+ * INVARIANT: where the facts leave it open whether a copy has writes that its source lacks, it is taken to have them. If only a
+ * discarded log leaves that open, as after every gap, it is reported as a doubt.
  */
 import type { ClusterRole } from './cluster-role.ts';
 import { TERM_VERSION_GAP } from './limits.ts';
@@ -67,6 +68,8 @@ export interface Judgement extends Holding {
   readonly entriesBehind: number | null;
   /** Why the copy may be the only holder of writes that nobody can list, or null. A new copy destroys them. */
   readonly loss: string | null;
+  /** A warning that the copy may hold such writes although nothing shows it, or null. */
+  readonly doubt: string | null;
   /** Why a copy without such writes still cannot follow the source's logs, or null. */
   readonly gap: string | null;
   /** True if the source was promoted after the copy's position, so that the copy holds an earlier term. */
@@ -142,7 +145,14 @@ function growthOf({ ends, basePartitions }: ClusterHistory, indexes: readonly nu
   });
 }
 
-const NOTHING = { entriesBehind: null, loss: null, gap: null, isSuperseded: false, fork: null } as const;
+const NOTHING = {
+  entriesBehind: null,
+  loss: null,
+  doubt: null,
+  gap: null,
+  isSuperseded: false,
+  fork: null,
+} as const;
 
 /** Judges a copy that has followed this source. */
 function judgeFollower(copy: ClusterHistory, source: ClusterHistory, logBreak: LogBreak | null): Judgement {
@@ -165,7 +175,11 @@ function judgeFollower(copy: ClusterHistory, source: ClusterHistory, logBreak: L
   const loss = causes.find(([applies]) => applies)?.[1] ?? null;
   const holding = judgeCopy(copy);
   const hasGrown = growth.some((entries) => entries > 0);
-  const verdict = { ...NOTHING, ...holding, loss, isSuperseded };
+  const doubt =
+    loss === null && logBreak !== null
+      ? `without its log, a rollback of ${source.name} cannot be detected; if there was one, ${copy.name} may have the only copy of some writes, which a new copy erases`
+      : null;
+  const verdict = { ...NOTHING, ...holding, loss, doubt, isSuperseded };
   if (holding.incomplete !== null) return { ...verdict, relation: 'incomplete' };
   if (loss !== null) return { ...verdict, relation: hasGrown ? 'diverged' : 'ahead' };
   // The entries of a child are counted from before its split, so this is an upper limit.

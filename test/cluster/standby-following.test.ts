@@ -12,7 +12,8 @@ import { Sequencer } from '../../src/link/stream/sequencer.ts';
 import { Leader } from '../../src/node/core/replication/leader.ts';
 import { Participant } from '../../src/node/core/transactions/participant.ts';
 import type { RunningRouter } from '../../src/router/index.ts';
-import { InProcessCluster, shortenLogs } from '../support/in-process-cluster.ts';
+import { InProcessCluster, SHORT_LOG, shortenLogs } from '../support/in-process-cluster.ts';
+import { runInProcess } from '../support/in-process-command.ts';
 import {
   clusterWithShortLog,
   contentsOf,
@@ -393,6 +394,45 @@ describe('a standby that falls behind', () => {
     await stop();
     pair.serve({ copyAgain: true });
     await pair.expectSame();
+  });
+
+  describe('whose primary was rolled back, and has discarded the log that shows it', () => {
+    const WARNING = /a rollback of \S+ cannot be detected; if there was one, \S+ may have the only copy/;
+    const startAfterRollback = async (): Promise<Pair> => {
+      const primary = await clusterWithShortLog(100_000);
+      const pair = new Pair(primary.url('r1'), (await temporaryCluster()).url);
+      const stop = await pair.follow();
+      await restartWithCopy(primary, '', '.saved');
+      await primary.client('r1').put(X, 'undone');
+      await pair.caughtUp();
+      await stop();
+      await restartWithCopy(primary, '.saved', '', { ...SHORT_LOG, walArchiveBytes: 100_000 });
+      await loseLog(primary);
+      return pair;
+    };
+
+    it('is warned by status, by the command and by the service before a new copy', async () => {
+      const pair = await startAfterRollback();
+      expect((await pair.status()).waitingFor).toMatch(WARNING);
+      const { stderr } = await runInProcess(
+        'standby',
+        'add',
+        pair.urls[1],
+        '--of',
+        pair.urls[0],
+        '--copy-again',
+      );
+      expect(stderr).toMatch(WARNING);
+      const unattended = await startAfterRollback();
+      unattended.serve({ copyAgain: true });
+      await unattended.expectSame();
+      expect(unattended.lines.find((line) => line.includes('link_history_unchecked'))).toMatch(WARNING);
+    });
+
+    // The nodes keep nothing that tells this from an ordinary gap, after which released scripts copy without a question.
+    it.fails('needs a confirmation before a new copy erases the undone write', async () => {
+      await expect((await startAfterRollback()).add(true)).rejects.toThrow(/us may have the only copy/);
+    });
   });
 
   it('does not mix in the writes of a primary that was rolled back', async () => {

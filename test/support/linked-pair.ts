@@ -57,14 +57,19 @@ export async function loseLog(cluster: InProcessCluster): Promise<void> {
 }
 
 /** Stops a cluster of `clusterWithShortLog`, copies its directories with the suffix `from` to those with `to`, and starts it again. */
-export async function restartWithCopy(cluster: InProcessCluster, from: string, to: string): Promise<void> {
+export async function restartWithCopy(
+  cluster: InProcessCluster,
+  from: string,
+  to: string,
+  options?: Parameters<InProcessCluster['startNodes']>[2],
+): Promise<void> {
   for (const id of ['r1', 'n1']) {
     await cluster.kill(id);
     rmSync(join(cluster.directory, id + to), { recursive: true, force: true });
     cpSync(join(cluster.directory, id + from), join(cluster.directory, id + to), { recursive: true });
   }
   await cluster.router('r1');
-  await cluster.startNodes(['r1'], ['n1']);
+  await cluster.startNodes(['r1'], ['n1'], options);
 }
 
 /** Resolves with every stored row that a link copies, as sorted text. */

@@ -41,7 +41,7 @@ function standbyAdvice({ direction, peer, peerId, relation }: LinkStatus): Advic
     // A service of version 0.3.0 does not report the relation.
     repair:
       relation === 'behind'
-        ? `Run \`ringkeep standby add ${standby} --of ${primary} --copy-again\`. The standby cannot be promoted until that copy is complete.`
+        ? `Run \`ringkeep standby add ${standby} --of ${primary} --copy-again\`. The standby cannot be promoted until that copy is complete. If the primary was rolled back while the link was down, export the standby first.`
         : `The standby may have the only copy of some writes, so export it before it copies again. ${inspect}`,
     retire:
       direction === 'out'

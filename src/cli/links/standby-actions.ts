@@ -41,12 +41,16 @@ interface YesFlags extends LinkFlags {
   readonly yes: boolean;
 }
 
+function warn(warning: string, { json }: LinkFlags): void {
+  if (!json) printNote(`warning: ${escapeText(warning)}`);
+}
+
 /** Returns the function through which a command asks before it gives up writes. */
-function confirmerOf({ yes, json }: YesFlags): (warning: string) => Promise<void> {
+function confirmerOf(flags: YesFlags): (warning: string) => Promise<void> {
   return async (warning) => {
-    const text = escapeText(warning);
-    if (yes && !json) printNote(`warning: ${text}`);
-    if (yes || (isInteractive() && !json && (await confirm(`Warning: ${text}. Continue?`)))) return;
+    if (flags.yes) return warn(warning, flags);
+    if (isInteractive() && !flags.json && (await confirm(`Warning: ${escapeText(warning)}. Continue?`)))
+      return;
     throw invalidArgument(`${warning}; --yes continues anyway`);
   };
 }
@@ -72,6 +76,7 @@ export async function add(
     const hasBegun = await addStandby(primary, standby, {
       copyAgain: flags.copyAgain,
       confirm: confirmerOf(flags),
+      warn: (warning) => warn(warning, flags),
       signal,
     });
     await warnOfPlainStandby(primary, standby, flags);
@@ -215,6 +220,7 @@ export async function rejoinPrimary(
         found.count = await saveLostWrites(flags.lost, writes);
       },
       giveUp,
+      warn: (warning) => warn(warning, flags),
       signal,
     }),
   );

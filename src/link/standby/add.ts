@@ -75,6 +75,8 @@ async function link(primary: Member, standby: Member, signal: AbortSignal): Prom
 
 interface AddOptions extends CommandOptions {
   readonly copyAgain?: boolean;
+  /** Is called before a new copy that would erase writes if the primary has been rolled back unnoticed. */
+  readonly warn?: (warning: string) => void;
 }
 
 /** Lets an existing standby follow its primary, through a new copy if that is asked for or none has begun. */
@@ -91,7 +93,7 @@ async function addAgain(primary: Member, standby: Member, options: AddOptions): 
     await register(primary, standby);
     return false;
   }
-  const { loss, copy, source } = await compareHistories(target, primary, signal);
+  const { loss, doubt, copy, source } = await compareHistories(target, primary, signal);
   // Unless a recovery has taken the position away, a program has written these keys.
   if (!copyAgain && copy.position === null && copy.recoveries.length === 0)
     await checkEmpty(standby, signal, '--copy-again replaces them');
@@ -100,6 +102,7 @@ async function addAgain(primary: Member, standby: Member, options: AddOptions): 
       options,
       `${loss}; ${standby.name} may have the only copy of those writes, and a new copy erases them, so run ${exportCommand(standby)} first`,
     );
+  if (doubt !== null) options.warn?.(doubt);
   await register(primary, standby);
   await orderCopy(primary, target, source.logEnds, signal);
   return true;

@@ -86,10 +86,20 @@ export function exportCommand({ name }: Member): string {
 export function adviseOnHistory(
   primary: Member,
   standby: Member,
-  { loss, gap, incomplete, isSuperseded }: Pick<Judgement, 'loss' | 'gap' | 'incomplete' | 'isSuperseded'>,
+  {
+    loss,
+    doubt,
+    gap,
+    incomplete,
+    isSuperseded,
+  }: Pick<Judgement, 'loss' | 'doubt' | 'gap' | 'incomplete' | 'isSuperseded'>,
 ): string | null {
   const copyAgain = addCommand(primary, standby, '--copy-again');
-  if (loss === null) return gap && `${gap}; run ${copyAgain}`;
+  if (loss === null)
+    return (
+      gap &&
+      `${gap}; run ${copyAgain}${doubt ? `; ${doubt}, so export ${standby.name} first in that case` : ''}`
+    );
   if (isSuperseded) return `${loss}; run ${rejoinCommand(standby.name, primary.name)}`;
   const keep = incomplete === null ? 'promote or export' : 'export';
   return `${loss}; ${standby.name} may have the only copy, so ${keep} ${standby.name} to keep those writes (${exportCommand(standby)}), or give them up with ${copyAgain}`;

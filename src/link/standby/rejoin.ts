@@ -43,6 +43,8 @@ export interface RejoinOptions {
   readonly save: (writes: AsyncIterable<LostWrite>) => Promise<void>;
   /** Is called if writes may be lost that cannot be listed. It rejects to keep the former primary as it is. */
   readonly giveUp: (reason: string) => Promise<void>;
+  /** Is called before a new copy that would erase writes if the primary has been rolled back unnoticed. */
+  readonly warn?: (warning: string) => void;
   readonly signal: AbortSignal;
 }
 
@@ -178,6 +180,7 @@ export async function rejoin(former: Member, primary: Member, options: RejoinOpt
   }
   const lostWrites = await saveLostWrites(target, comparison, options);
   if (!(await repair(target, primary, comparison, signal))) {
+    if (comparison.doubt !== null) options.warn?.(comparison.doubt);
     if (!isStandby) await clearGroups(former, signal);
     await orderCopy(primary, target, comparison.source.logEnds, signal);
   }

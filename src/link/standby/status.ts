@@ -69,7 +69,15 @@ async function describeLink(
   const loss = (hasBegun && position.isRolledBack && position.gap) || null;
   const judgement =
     typeof compared === 'string'
-      ? { ...judgeCopy(copy), relation: null, entriesBehind: null, gap, loss, isSuperseded: false }
+      ? {
+          ...judgeCopy(copy),
+          relation: null,
+          entriesBehind: null,
+          gap,
+          loss,
+          doubt: null,
+          isSuperseded: false,
+        }
       : compared;
   const { relation, entriesBehind, incomplete, completeBefore } = judgement;
   const advice = adviseOnHistory(primary, standby, judgement);

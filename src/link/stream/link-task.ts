@@ -168,7 +168,7 @@ export class LinkTask {
   async #copyAgain(signal: AbortSignal): Promise<boolean> {
     const { source, target, copiesAgain } = this.#options;
     if (target.position!.isRolledBack || performance.now() < this.#judgeAgainAt) return false;
-    const { loss, incomplete, source: history } = await compareHistories(target, source, signal);
+    const { loss, doubt, incomplete, source: history } = await compareHistories(target, source, signal);
     // A command may have ordered a copy since the position was first read.
     if (target.position?.gap === undefined || target.position.source !== source.id) return false;
     if (loss !== null) await this.#recordGap({ gap: loss, isRolledBack: true }, signal);
@@ -176,6 +176,7 @@ export class LinkTask {
       this.#judgeAgainAt = performance.now() + historyIntervalMs(source);
       return false;
     }
+    if (doubt !== null) this.#log.warn('link_history_unchecked', { reason: doubt });
     await source.awaitRole(signal);
     await beginCopy(source, target, history.logEnds, signal);
     return true;

@@ -165,7 +165,8 @@ export class Commands {
     switch (verb) {
       case 'add': {
         const confirm = (warning: string): Promise<void> => this.#giveUp(warning, invocation);
-        return addStandby(other, one, { copyAgain: flags.has('--copy-again'), confirm, signal });
+        const warn = (): void => this.#ledger.onWarned(sites[0]!, sites[1]!);
+        return addStandby(other, one, { copyAgain: flags.has('--copy-again'), confirm, warn, signal });
       }
       case 'remove':
         return removeStandby(other, [sites[0]!.name]);
@@ -240,7 +241,7 @@ export class Commands {
   }
 
   #rejoin(invocation: Invocation): Promise<unknown> {
-    const { members, signal } = invocation;
+    const { sites, members, signal } = invocation;
     const save = async (lost: AsyncIterable<LostWrite>): Promise<void> => {
       const writes: LostWrite[] = [];
       for await (const write of lost) writes.push(write);
@@ -250,7 +251,8 @@ export class Commands {
       if (writes.length > 0) this.#files.push(writes);
     };
     const giveUp = (reason: string): Promise<void> => this.#giveUp(reason, invocation);
-    return rejoin(members[0]!, members[1]!, { save, giveUp, signal });
+    const warn = (): void => this.#ledger.onWarned(sites[0]!, sites[1]!);
+    return rejoin(members[0]!, members[1]!, { save, giveUp, warn, signal });
   }
 }
 
