@@ -421,6 +421,7 @@ describe('a standby that falls behind', () => {
         '--of',
         pair.urls[0],
         '--copy-again',
+        '--json',
       );
       expect(stderr).toMatch(WARNING);
       const unattended = await startAfterRollback();

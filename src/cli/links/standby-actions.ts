@@ -41,16 +41,19 @@ interface YesFlags extends LinkFlags {
   readonly yes: boolean;
 }
 
-function warn(warning: string, { json }: LinkFlags): void {
-  if (!json) printNote(`warning: ${escapeText(warning)}`);
+/** Nobody has confirmed this risk, so it goes to stderr even with `--json`. */
+function warnOfCopy(warning: string): void {
+  printNote(
+    `warning: ${escapeText(warning)}; in that case, stop the service at once, and export the standby`,
+  );
 }
 
 /** Returns the function through which a command asks before it gives up writes. */
-function confirmerOf(flags: YesFlags): (warning: string) => Promise<void> {
+function confirmerOf({ yes, json }: YesFlags): (warning: string) => Promise<void> {
   return async (warning) => {
-    if (flags.yes) return warn(warning, flags);
-    if (isInteractive() && !flags.json && (await confirm(`Warning: ${escapeText(warning)}. Continue?`)))
-      return;
+    const text = escapeText(warning);
+    if (yes && !json) printNote(`warning: ${text}`);
+    if (yes || (isInteractive() && !json && (await confirm(`Warning: ${text}. Continue?`)))) return;
     throw invalidArgument(`${warning}; --yes continues anyway`);
   };
 }
@@ -76,7 +79,7 @@ export async function add(
     const hasBegun = await addStandby(primary, standby, {
       copyAgain: flags.copyAgain,
       confirm: confirmerOf(flags),
-      warn: (warning) => warn(warning, flags),
+      warn: warnOfCopy,
       signal,
     });
     await warnOfPlainStandby(primary, standby, flags);
@@ -220,7 +223,7 @@ export async function rejoinPrimary(
         found.count = await saveLostWrites(flags.lost, writes);
       },
       giveUp,
-      warn: (warning) => warn(warning, flags),
+      warn: warnOfCopy,
       signal,
     }),
   );

@@ -95,11 +95,8 @@ export function adviseOnHistory(
   }: Pick<Judgement, 'loss' | 'doubt' | 'gap' | 'incomplete' | 'isSuperseded'>,
 ): string | null {
   const copyAgain = addCommand(primary, standby, '--copy-again');
-  if (loss === null)
-    return (
-      gap &&
-      `${gap}; run ${copyAgain}${doubt ? `; ${doubt}, so export ${standby.name} first in that case` : ''}`
-    );
+  const caution = doubt ? `${doubt}, so export ${standby.name} in that case, and then ` : '';
+  if (loss === null) return gap && `${gap}; ${caution}run ${copyAgain}`;
   if (isSuperseded) return `${loss}; run ${rejoinCommand(standby.name, primary.name)}`;
   const keep = incomplete === null ? 'promote or export' : 'export';
   return `${loss}; ${standby.name} may have the only copy, so ${keep} ${standby.name} to keep those writes (${exportCommand(standby)}), or give them up with ${copyAgain}`;

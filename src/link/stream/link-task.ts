@@ -1,7 +1,7 @@
 /**
  * Keeps one link running through errors, stands by while another service runs it, and reports its state to both clusters.
  * INVARIANT: after a gap, a consistent target is left as it is unless `copiesAgain` is set. No copy begins by itself if the
- * source may have lost writes.
+ * histories show that the source may have lost writes.
  */
 import type { LinkState } from '../../admin/health/index.ts';
 import { HistoryLostError, pause } from '../../backup/index.ts';

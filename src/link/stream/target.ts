@@ -112,10 +112,11 @@ export class Target {
   async #checkUnchanged(signal: AbortSignal): Promise<void> {
     const known = this.#row;
     if (!this.version || performance.now() - known.seenAt < VERSION_TRUSTED_MS) return;
-    const { found, value } = await this.#readRow(signal).catch((error: unknown) =>
+    const { found, value, version } = await this.#readRow(signal).catch((error: unknown) =>
       Promise.reject(this.member.blame(error)),
     );
-    if (!found || Buffer.compare(value, known.value) !== 0) throw new PositionMovedError(this.member.name);
+    if (!found || version !== this.version || Buffer.compare(value, known.value) !== 0)
+      throw new PositionMovedError(this.member.name);
     known.seenAt = performance.now();
   }
 

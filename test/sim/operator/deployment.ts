@@ -1,6 +1,6 @@
 /** Holds the three sites of an operator, their services and their true roles, and the story of a run. */
 import { type ClusterRole, isReadOnly, laterRole, NO_ROLE } from '../../../src/common/cluster-role.ts';
-import type { Log, LogFields } from '../../../src/common/log.ts';
+import type { Log } from '../../../src/common/log.ts';
 import { runStandbyService } from '../../../src/link/index.ts';
 import type { ClusterOverrides, ClusterShape } from '../cluster.ts';
 import { Services } from '../links/services.ts';
@@ -119,7 +119,7 @@ export class Deployment {
     services.start();
   }
 
-  #watch(log: Log, link: LogFields = {}): Log {
+  #watch(log: Log, link: Parameters<Log['with']>[0] = {}): Log {
     const warn: Log['warn'] = (event, fields) => {
       log.warn(event, fields);
       if (event === 'link_history_unchecked')

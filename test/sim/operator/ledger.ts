@@ -248,6 +248,7 @@ export class Ledger {
           if (site === this.#primary) this.#owed.delete(key);
         }
       }
+      for (const key of found) account.struckKeys.delete(key);
       for (const key of found) if (!account.keys.has(key)) account.keys.set(key, this.#sight(site));
       account.scannedAt = began;
       reached.add(site);
