@@ -165,8 +165,7 @@ export class Commands {
     switch (verb) {
       case 'add': {
         const confirm = (warning: string): Promise<void> => this.#giveUp(warning, invocation);
-        const warn = (): void => this.#ledger.onWarned(sites[0]!, sites[1]!);
-        return addStandby(other, one, { copyAgain: flags.has('--copy-again'), confirm, warn, signal });
+        return addStandby(other, one, { copyAgain: flags.has('--copy-again'), confirm, signal });
       }
       case 'remove':
         return removeStandby(other, [sites[0]!.name]);
@@ -241,7 +240,7 @@ export class Commands {
   }
 
   #rejoin(invocation: Invocation): Promise<unknown> {
-    const { sites, members, signal } = invocation;
+    const { members, signal } = invocation;
     const save = async (lost: AsyncIterable<LostWrite>): Promise<void> => {
       const writes: LostWrite[] = [];
       for await (const write of lost) writes.push(write);
@@ -251,8 +250,7 @@ export class Commands {
       if (writes.length > 0) this.#files.push(writes);
     };
     const giveUp = (reason: string): Promise<void> => this.#giveUp(reason, invocation);
-    const warn = (): void => this.#ledger.onWarned(sites[0]!, sites[1]!);
-    return rejoin(members[0]!, members[1]!, { save, giveUp, warn, signal });
+    return rejoin(members[0]!, members[1]!, { save, giveUp, signal });
   }
 }
 

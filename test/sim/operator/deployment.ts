@@ -1,6 +1,5 @@
 /** Holds the three sites of an operator, their services and their true roles, and the story of a run. */
 import { type ClusterRole, isReadOnly, laterRole, NO_ROLE } from '../../../src/common/cluster-role.ts';
-import type { Log } from '../../../src/common/log.ts';
 import { runStandbyService } from '../../../src/link/index.ts';
 import type { ClusterOverrides, ClusterShape } from '../cluster.ts';
 import { Services } from '../links/services.ts';
@@ -48,8 +47,6 @@ export class Deployment {
   readonly sites: readonly Site[];
   /** By the sorted names of a pair. */
   readonly #services = new Map<string, Services>();
-  /** Is called when a service logs that it cannot check a source before a new copy. */
-  onUnchecked = (_standby: Site, _source: Site): void => {};
   readonly #copiesAgain: boolean;
   readonly #story: string[] = [];
   #lastPrimary: Site;
@@ -112,20 +109,11 @@ export class Deployment {
     const services =
       this.#services.get(name) ??
       new Services(this.world, name, [one, other], ({ members: [first, second], log, signal }) =>
-        runStandbyService([first!, second!], { ...options, log: this.#watch(log), signal }),
+        runStandbyService([first!, second!], { ...options, log, signal }),
       );
     this.#services.set(name, services);
     services.kill();
     services.start();
-  }
-
-  #watch(log: Log, link: Parameters<Log['with']>[0] = {}): Log {
-    const warn: Log['warn'] = (event, fields) => {
-      log.warn(event, fields);
-      if (event === 'link_history_unchecked')
-        this.onUnchecked(this.find(String(link.target))!, this.find(String(link.source))!);
-    };
-    return { ...log, warn, with: (fields) => this.#watch(log, fields) };
   }
 
   /** Adds a line to the trace, and to the story that a failure prints. */

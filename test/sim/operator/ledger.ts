@@ -3,7 +3,7 @@
  * scan all sites for these keys through the SDK. A failure names one of these rules:
  *
  * - `last copy`: no command or service removes a write from the only site that has it, unless a command has saved it to a file
- *   or has asked first. A write that the source has lost by a fault may also go after a warning that its log is gone.
+ *   or has asked first.
  * - `primary`: a new primary has every write that the former one had, unless its promotion has named an earlier time or has asked
  *   first. A primary loses writes only by a fault.
  * - `following`: a standby in that state has every write that its source had before the time that `status` names.
@@ -35,10 +35,6 @@ interface Sighting {
 /** What is known of one site. Times are virtual ms. */
 interface Account {
   readonly keys: Map<string, Sighting>;
-  /** The writes that faults have taken from it, each with the time of the fault. */
-  readonly struckKeys: Map<string, number>;
-  /** When it was last warned that a rollback of a source cannot be detected. */
-  readonly warnedAt: Map<Site, number>;
   db: RingkeepClient | null;
   /** When the last successful scan began. */
   scannedAt: number;
@@ -72,17 +68,9 @@ export class Ledger {
   constructor(deployment: Deployment) {
     this.#deployment = deployment;
     this.#primary = deployment.sites[0]!;
-    deployment.onUnchecked = (standby, source) => this.onWarned(standby, source);
     for (const site of deployment.sites) {
       const times = { scannedAt: 0, struckAt: NEVER, abandonedUntil: NEVER, clockLeadMsMax: 0 };
-      this.#accounts.set(site, {
-        ...times,
-        keys: new Map(),
-        struckKeys: new Map(),
-        warnedAt: new Map(),
-        db: null,
-        promotion: null,
-      });
+      this.#accounts.set(site, { ...times, keys: new Map(), db: null, promotion: null });
       this.onClockSet(site);
     }
   }
@@ -155,14 +143,6 @@ export class Ledger {
     if (promotion !== null) promotion.completeBefore = Math.min(promotion.completeBefore, completeBefore);
   }
 
-  /** Notes a warning that a new copy of `source` may erase writes that only `standby` has. */
-  onWarned(standby: Site, source: Site): void {
-    this.#of(standby).warnedAt.set(source, this.#deployment.world.now);
-    this.#deployment.tell(
-      `is warned that a rollback of ${source.name} cannot be detected for ${standby.name}`,
-    );
-  }
-
   /** Notes the writes that a command has saved to a file. */
   onSaved(keys: Iterable<string>): void {
     for (const key of keys) this.#release(key);
@@ -223,11 +203,7 @@ export class Ledger {
   #findDestroyed(removed: ReadonlyMap<string, Site>): string[] {
     const isKept = (key: string): boolean =>
       this.#released.has(key) || [...this.#accounts.values()].some(({ keys }) => keys.has(key));
-    const isAnnounced = (key: string): boolean =>
-      this.#of(removed.get(key)!)
-        .warnedAt.entries()
-        .some(([source, at]) => (this.#of(source).struckKeys.get(key) ?? Number.POSITIVE_INFINITY) <= at);
-    return [...removed.keys()].filter((key) => this.writes.has(key) && !isKept(key) && !isAnnounced(key));
+    return [...removed.keys()].filter((key) => this.writes.has(key) && !isKept(key));
   }
 
   /** Brings the accounts up to date. `removed` has the writes that a site has lost without a fault. */
@@ -243,12 +219,8 @@ export class Ledger {
         if (found.has(key) || sighting.at >= began) continue;
         account.keys.delete(key);
         if (account.struckAt < account.scannedAt) removed.set(key, site);
-        else {
-          account.struckKeys.set(key, account.struckAt);
-          if (site === this.#primary) this.#owed.delete(key);
-        }
+        else if (site === this.#primary) this.#owed.delete(key);
       }
-      for (const key of found) account.struckKeys.delete(key);
       for (const key of found) if (!account.keys.has(key)) account.keys.set(key, this.#sight(site));
       account.scannedAt = began;
       reached.add(site);
