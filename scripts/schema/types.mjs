@@ -61,7 +61,7 @@ const OPTIONAL = {
   BatchItem: ['condition'],
   TransactOperation: ['link'],
   TransactionItem: ['condition', 'expiresAt', 'idempotencyKey'],
-  LogStamp: ['fence', 'oldestLock', 'hasRecords'],
+  LogStamp: ['fence', 'oldestLock', 'hasRecords', 'earliestTime', 'latestTime'],
   LinkReport: ['relation', 'isSourceReadOnly'],
   TransactionRead: ['isRange', 'to', 'partition', 'modulus'],
   SnapshotOperation: ['view', 'holdMs', 'transaction', 'counter'],

@@ -3,7 +3,7 @@
  * Commands, services, health, `waitFor` and backups present these verdicts, and have none of their own.
  * INVARIANT: a copy counts as complete only if nothing has broken its own history since its position was written.
  * INVARIANT: where the facts leave it open whether a copy has writes that its source lacks, it is taken to have them. If only a
- * discarded log leaves that open, as after every gap, it is reported as a doubt.
+ * discarded log leaves that open, as after a gap on older servers, it is reported as a doubt.
  */
 import type { ClusterRole } from './cluster-role.ts';
 import { TERM_VERSION_GAP } from './limits.ts';
@@ -34,6 +34,8 @@ export interface LogBreak {
   readonly partition?: number | undefined;
   /** True if the log has other entries up to that one. False if it has only discarded the next ones. */
   readonly isRolledBack: boolean;
+  /** True if the entries are discarded, and nothing else shows whether the partition was rolled back. */
+  readonly isInDoubt?: boolean;
 }
 
 /** What a cluster knows about the history that it holds. */
@@ -176,7 +178,7 @@ function judgeFollower(copy: ClusterHistory, source: ClusterHistory, logBreak: L
   const holding = judgeCopy(copy);
   const hasGrown = growth.some((entries) => entries > 0);
   const doubt =
-    loss === null && logBreak !== null
+    loss === null && logBreak?.isInDoubt
       ? `without its log, a rollback of ${source.name} cannot be detected; if there was one, ${copy.name} may have the only copy of some writes, which a new copy erases`
       : null;
   const verdict = { ...NOTHING, ...holding, loss, doubt, isSuperseded };

@@ -10,6 +10,7 @@ import { addStandby, type Member, promote, removeStandby, Target } from '../../s
 import { LogSource, positionAt } from '../../src/link/stream/index.ts';
 import { Sequencer } from '../../src/link/stream/sequencer.ts';
 import { Leader } from '../../src/node/core/replication/leader.ts';
+import { EpochStarts } from '../../src/node/core/state/index.ts';
 import { Participant } from '../../src/node/core/transactions/participant.ts';
 import type { RunningRouter } from '../../src/router/index.ts';
 import { InProcessCluster, SHORT_LOG, shortenLogs } from '../support/in-process-cluster.ts';
@@ -398,7 +399,7 @@ describe('a standby that falls behind', () => {
 
   describe('whose primary was rolled back, and has discarded the log that shows it', () => {
     const WARNING = /a rollback of \S+ cannot be detected; if there was one, \S+ may have the only copy/;
-    const startAfterRollback = async (): Promise<Pair> => {
+    const startAfterRollback = async (restartsAgain = false): Promise<Pair> => {
       const primary = await clusterWithShortLog(100_000);
       const pair = new Pair(primary.url('r1'), (await temporaryCluster()).url);
       const stop = await pair.follow();
@@ -408,10 +409,14 @@ describe('a standby that falls behind', () => {
       await stop();
       await restartWithCopy(primary, '.saved', '', { ...SHORT_LOG, walArchiveBytes: 100_000 });
       await loseLog(primary);
+      if (restartsAgain) await restartWithCopy(primary, '', '.saved');
       return pair;
     };
 
-    it('is warned by status, by the command and by the service before a new copy', async () => {
+    it('is warned by status, by the command and by the service if the times of the epochs are unknown', async () => {
+      const times = vi.spyOn(EpochStarts.prototype, 'timesAround');
+      times.mockReturnValue({ earliestTime: 0, latestTime: 0 });
+      onTestFinished(() => times.mockRestore());
       const pair = await startAfterRollback();
       expect((await pair.status()).waitingFor).toMatch(WARNING);
       const { stderr } = await runInProcess(
@@ -430,9 +435,15 @@ describe('a standby that falls behind', () => {
       expect(unattended.lines.find((line) => line.includes('link_history_unchecked'))).toMatch(WARNING);
     });
 
-    // The nodes keep nothing that tells this from an ordinary gap, after which released scripts copy without a question.
-    it.fails('needs a confirmation before a new copy erases the undone write', async () => {
+    it('needs a confirmation before a new copy erases the undone write', async () => {
       await expect((await startAfterRollback()).add(true)).rejects.toThrow(/us may have the only copy/);
+    });
+
+    it('keeps the undone write although the service may copy again, also after another restart', async () => {
+      const pair = await startAfterRollback(true);
+      pair.serve({ copyAgain: true });
+      await soon(async () => expect((await pair.position()).gap).toMatch(/eu was rolled back/));
+      expect(await pair.us.client.get(X)).toBe('undone');
     });
   });
 

@@ -49,7 +49,7 @@ export function marksOf(ends: readonly LogPage[]): Marks {
 }
 
 /**
- * Resolves with a partition whose log does not continue from its mark, one that was rolled back if there is any, or with null.
+ * Resolves with a partition whose log does not continue from its mark, one that was or may have been rolled back if there is any, or with null.
  * Partitions whose `ends` equal their marks are not asked again. Rejects with the errors of `ClusterReader.log`.
  */
 export async function findLogBreak(
@@ -76,7 +76,8 @@ export async function findLogBreak(
     },
     LOG_REQUESTS_AT_A_TIME,
   );
-  return breaks.find((found) => found?.isRolledBack) ?? breaks.find((found) => found !== null) ?? null;
+  const found = breaks.filter((each) => each !== null);
+  return found.find((each) => each.isRolledBack) ?? found.find((each) => each.isInDoubt) ?? found[0] ?? null;
 }
 
 async function readStandbyPosition(

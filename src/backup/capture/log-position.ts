@@ -1,13 +1,13 @@
 /**
  * Checks that a partition's log is still the one that was read. After the cluster was rolled back to a disk snapshot,
  * its logs reach the same indexes and epochs again with other entries, but those have later timestamps.
- * INVARIANT: an entry that the leader has discarded is no evidence of a rollback.
+ * INVARIANT: an entry that the leader has discarded shows a rollback only if its epoch cannot have had its timestamp.
  */
 
-import { isSplit, mapBounded } from '../../client/features/index.ts';
+import { isSplit, mapBounded, unlessSplit } from '../../client/features/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { BACKUP_FILE_BYTES, LOG_AHEAD_MS_MIN, SCAN_BYTES_MAX } from '../../common/limits.ts';
-import { type PartitionMap, type Slice, slicesOf } from '../../common/partition-map.ts';
+import { type PartitionMap, type Slice, sliceOf, slicesOf } from '../../common/partition-map.ts';
 import { type BackupEntry, unpackBackupEntries } from '../../wire/protocol/index.ts';
 import {
   DamagedFileError,
@@ -46,13 +46,16 @@ export interface LogPosition {
 export class HistoryLostError extends RingkeepError {
   /** True if the log has other entries up to the position. False if it has only discarded the next ones. */
   readonly isRolledBack: boolean;
+  /** True if the entries are discarded, and nothing else shows whether the partition was rolled back. */
+  readonly isInDoubt: boolean;
 
-  constructor(partition: number, detail: string, isRolledBack: boolean) {
+  constructor(partition: number, detail: string, isRolledBack: boolean, isInDoubt = !isRolledBack) {
     const text = isRolledBack
       ? `the cluster was rolled back: partition ${partition} no longer has changes that were backed up`
       : `partition ${partition} no longer has the changes that the backup needs`;
     super('TOO_OLD', `${text} (${detail})`, 'not_applied', { partition });
     this.isRolledBack = isRolledBack;
+    this.isInDoubt = isInDoubt;
   }
 }
 
@@ -118,6 +121,30 @@ function fits(page: LogPage, after: number, { index, entryTime, lastChange, time
 }
 
 /**
+ * Compares the stamp of a discarded entry with the period of its epoch. A rollback restarts the nodes, so the entries that
+ * replace the lost ones are of an epoch that has begun later. Resolves with whether that has ruled out a rollback.
+ * @throws HistoryLostError, or the errors of `ClusterReader.log`
+ */
+async function checkDiscarded(
+  reader: ClusterReader,
+  partition: number,
+  { index, entryTime }: LogPosition,
+  options: RequestOptions,
+): Promise<boolean> {
+  let end: LogPage | null = null;
+  // A refusal raises the client's count of partitions.
+  while (end === null)
+    end = await unlessSplit(
+      reader.log({ ...sliceOf(partition, reader.map), now: true, after: index }, options),
+    );
+  const { earliestTime = 0, latestTime = 0 } = end.stamp ?? {};
+  if (entryTime < earliestTime || (latestTime > 0 && entryTime > latestTime))
+    throw new HistoryLostError(partition, `its entry ${index} was written at another time`, true);
+  // A log that is ahead of the clock continues from its own last timestamp, and so repeats those of the lost entries.
+  return earliestTime > 0 && !end.clock?.logAheadMs;
+}
+
+/**
  * Reads the entries before a position again, and compares them with what is known about them.
  * @throws HistoryLostError, or the errors of `ClusterReader.log`
  */
@@ -130,13 +157,19 @@ export async function checkPosition(
   const { index, entryTime, lastChange } = position;
   const oneEntry = entryTime > 0;
   const first = oneEntry ? index : (lastChange?.index ?? index + 1 - ENTRIES_READ_AGAIN);
+  let isInDoubt = index > 0;
   // The leader may have discarded the earlier of these.
   for (const after of new Set([first - 1, index - 1, index].map((each) => Math.max(each, 0)))) {
     let page: LogPage;
     try {
       page = await reader.log({ partition, modulus, after, oneEntry, bytesMax: SCAN_BYTES_MAX }, options);
     } catch (error) {
-      if (after < index && error instanceof RingkeepError && error.code === 'TOO_OLD') continue;
+      if (error instanceof RingkeepError && error.code === 'TOO_OLD') {
+        if (after === index)
+          throw new HistoryLostError(partition, messageWithoutCode(error), false, isInDoubt);
+        if (oneEntry) isInDoubt = !(await checkDiscarded(reader, partition, position, options));
+        continue;
+      }
       if (!isSplit(error)) throw explainReadError(partition, error);
       if (after === index) return;
       throw new HistoryLostError(partition, `it was split at or before entry ${index}`, true);

@@ -777,7 +777,7 @@ function writeChanges(writer: ProtoWriter, message: wire.Changes, bytesMax: numb
   if (message.archive) writer.bytes(4, message.archive);
   if (message.time) writer.uint(5, message.time);
   if (message.clock) { const max = 24, mark = writer.begin(6, max); writeLeaderClock(writer, message.clock); writer.end(mark); }
-  if (message.stamp) { const max = 60, mark = writer.begin(7, max); writeLogStamp(writer, message.stamp); writer.end(mark); }
+  if (message.stamp) { const max = 84, mark = writer.begin(7, max); writeLogStamp(writer, message.stamp); writer.end(mark); }
   if (message.node) writer.text(8, message.node);
   if (message.news) { const max = bytesMax, mark = writer.begin(9, max); writeWatchNews(writer, message.news); writer.end(mark); }
 }
@@ -1507,15 +1507,19 @@ function writeLogStamp(writer: ProtoWriter, message: wire.LogStamp): void {
   if (message.fence) writer.uint(3, message.fence);
   if (message.oldestLock) writer.uint(4, message.oldestLock);
   if (message.hasRecords) writer.bool(5, message.hasRecords);
+  if (message.earliestTime) writer.uint(6, message.earliestTime);
+  if (message.latestTime) writer.uint(7, message.latestTime);
 }
 function readLogStamp(reader: ProtoReader, outer: number): wire.LogStamp {
-  const message: Writable<wire.LogStamp> = { entryTime: 0, leadership: 0, fence: 0, oldestLock: 0, hasRecords: false };
+  const message: Writable<wire.LogStamp> = { entryTime: 0, leadership: 0, fence: 0, oldestLock: 0, hasRecords: false, earliestTime: 0, latestTime: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.entryTime = reader.uint();
     else if (field === 2) message.leadership = reader.uint();
     else if (field === 3) message.fence = reader.uint();
     else if (field === 4) message.oldestLock = reader.uint();
     else if (field === 5) message.hasRecords = reader.bool();
+    else if (field === 6) message.earliestTime = reader.uint();
+    else if (field === 7) message.latestTime = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;

@@ -300,7 +300,7 @@ export type ViewUse = 'VIEW_NONE' | 'VIEW_OPEN' | 'VIEW_CLOSE';
 export interface WatchOperation {
   partition: number;
   after: number;
-  now: boolean; // Returns only the current log position. `after` is ignored.
+  now: boolean; // Returns only the current log position. `after` affects only LogStamp.
   from: Uint8Array; // `from` and `to` bound the key range in Request.keyspace, as in ScanOperation.
   to: Uint8Array;
   allKeyspaces: boolean;
@@ -459,6 +459,8 @@ export interface LogStamp {
   fence?: number; // With WatchOperation.now: the revision of the cluster's role, if no write that the role forbids can follow Changes.index. Otherwise 0.
   oldestLock?: number; // With WatchOperation.now: the lowest index of a `prepare` entry whose written keys are still locked, or 0.
   hasRecords?: boolean; // True if all nodes can send and store idempotency records. Since protocol 9.
+  earliestTime?: number; // With WatchOperation.now and `after`: the first timestamp in the epoch of the entry at `after`, even if that is discarded. 0 if it is unknown. Since protocol 9.
+  latestTime?: number; // With the same fields: the timestamp of that entry or a later one. Since protocol 9.
 }
 /** The clock of a partition's leader when a request arrived. */
 export interface LeaderClock {

@@ -66,6 +66,7 @@
  *         Also ReplicaReport.lagging_voters and sends_snapshot, and SnapshotOffer.bytes and is_urgent, which earlier versions
  *         ignore; and SnapshotPull.wait_ms, which answers only an offer that has `bytes`
  *         Also ReplicaReport.asks_for_replacement and NodeVitals.oversized_snapshots, which earlier versions ignore
+ *         Also LogStamp.earliest_time and latest_time, which they ignore too
  *
  * A new version gets a constant in common/protocol-versions.ts, and its predecessor remains available through `--protocol-max`
  * (docs/reference/compatibility.md).

@@ -30,9 +30,3 @@ it('repeats the run of an operator from its seed', async () => {
   expect(again).toBe(first);
   expect(other).not.toBe(first);
 });
-
-// A node forgets the timestamp of the last entry that it has discarded, so `checkPosition` has nothing to compare. A change of the
-// links' timing can make this seed pass without a fix. `npm run test:search -- operator` then finds another.
-it.fails("notices a rollback of a primary whose log now begins exactly after a standby's position", async () => {
-  await simulate(900_313, { operator: true });
-});

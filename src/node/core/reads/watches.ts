@@ -143,7 +143,12 @@ export class Watches {
         ...(archive && {
           time: arrivalTime,
           clock: clockAt(arrivalTime, handle),
-          stamp: { ...this.#stamp(decided, 0, arrivalTime), fence, oldestLock: this.#oldestLock() },
+          stamp: {
+            ...this.#stamp(decided, 0, arrivalTime),
+            fence,
+            oldestLock: this.#oldestLock(),
+            ...(after > 0 && this.#machine.epochs.timesAround(after, this.#machine.logTime)),
+          },
         }),
       };
       return this.#host.reply(handle, { result: 'changes', changes });

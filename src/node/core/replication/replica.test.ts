@@ -130,6 +130,24 @@ describe('a replica in a cluster', () => {
     expect(c.replica.machine.appliedIndex).toBe(a.replica.machine.appliedIndex);
   });
 
+  it('passes the times of the epochs on in a snapshot', () => {
+    const bench = threeNodes();
+    const [a, , c] = bench.trio;
+    bench.cut.add('c');
+    bench.advance(40);
+    bench.lead('a', 2, [a, bench.node('b')]);
+    for (let sequence = 1; sequence <= 8; sequence++) {
+      bench.put('a', { sequence }, Buffer.alloc(MIB / 2));
+      bench.advance(40);
+    }
+    a.wal.length = 0;
+    bench.cut.delete('c');
+    bench.advance(2_000);
+    expect(c.eventNames).toContain('snapshot_started');
+    const times = a.replica.machine.epochs.encodeTimes();
+    expect([times.length, c.replica.machine.epochs.encodeTimes()]).toEqual([32, times]);
+  });
+
   it('keeps the rows of a dropped replica until the drop is durable', () => {
     const bench = threeNodes();
     const [a, b, c] = bench.trio;

@@ -24,6 +24,7 @@ import {
   Outcomes,
   stripRowChecksum,
   TABLE_DEDUP,
+  TABLE_EPOCH_TIMES,
   TABLE_EPOCHS,
   TABLE_META,
   TABLE_VALUES,
@@ -74,6 +75,8 @@ export class SnapshotReceiver {
   #mark: AppliedMark | null = null;
   #dedup: DedupTable | null = null;
   #epochs = new EpochStarts();
+  /** This row precedes that of the epochs. */
+  #epochTimes: Uint8Array = NO_BYTES;
   #trailer = decodeTrailer();
 
   constructor(replica: Replica, offer: SnapshotOffer, hooks: ReceiverHooks) {
@@ -191,7 +194,7 @@ export class SnapshotReceiver {
 
   /**
    * Decodes a received row if it holds state that the state machine keeps in memory: the applied index, the
-   * locks and salted keys stored with it, the dedup table or the first index of each epoch.
+   * locks and salted keys stored with it, the dedup table or the start of each epoch.
    */
   #inspectRow(relative: Uint8Array, value: Uint8Array): void {
     const table = relative[0];
@@ -202,7 +205,9 @@ export class SnapshotReceiver {
       this.#mark = decodeApplied(bytes);
       this.#trailer = decodeTrailer(appliedMarkTrailer(bytes));
     }
-    if (table === TABLE_EPOCHS) this.#epochs = EpochStarts.decode(stripRowChecksum(row, value));
+    if (table === TABLE_EPOCH_TIMES) this.#epochTimes = Buffer.from(stripRowChecksum(row, value));
+    if (table === TABLE_EPOCHS)
+      this.#epochs = EpochStarts.decode(stripRowChecksum(row, value), this.#epochTimes);
     if (table !== TABLE_DEDUP) return;
     const { dedup, index } = DedupTable.decode(stripRowChecksum(row, value), dedupLimits(this.#host.options));
     if (index !== this.offer.index)

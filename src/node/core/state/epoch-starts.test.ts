@@ -23,8 +23,31 @@ describe('EpochStarts', () => {
     expect(starts.encode().byteLength).toBe(16 * EPOCH_STARTS_MAX);
   });
 
+  it('limits the timestamp of an entry by the starts of epochs, as far as it knows them', () => {
+    const starts = new EpochStarts();
+    starts.add(1, 1, 100);
+    starts.add(5, 2);
+    starts.add(9, 7, 300);
+    const times = '0100000000000000640000000000000007000000000000002c01000000000000';
+    expect(starts.encodeTimes().toString('hex')).toBe(times);
+    for (const same of [starts, EpochStarts.decode(starts.encode(), Buffer.from(times, 'hex'))])
+      expect([4, 5, 8, 9].map((index) => Object.values(same.timesAround(index, 400)))).toEqual([
+        [100, 300],
+        [0, 300],
+        [0, 300],
+        [300, 400],
+      ]);
+  });
+
+  it('does not take the time of an earlier epoch for one that an older build has added', () => {
+    const starts = new EpochStarts([{ index: 1, epoch: 1, time: 100 }]);
+    const outdated = starts.encodeTimes();
+    starts.add(5, 2, 200);
+    expect(EpochStarts.decode(starts.encode(), outdated).timesAround(5, 400).earliestTime).toBe(0);
+  });
+
   it('rejects an epoch that does not increase, and bytes of the wrong size', () => {
-    const starts = new EpochStarts([{ index: 4, epoch: 2 }]);
+    const starts = new EpochStarts([{ index: 4, epoch: 2, time: 0 }]);
     expect(() => starts.add(5, 2)).toThrow('in order');
     expect(() => starts.add(4, 3)).toThrow('in order');
     expect(() => EpochStarts.decode(Buffer.alloc(15))).toThrow(DamagedRowError);

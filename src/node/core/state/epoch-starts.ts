@@ -1,28 +1,57 @@
 /**
  * Records the log index at which each recent epoch begins. The list is part of the replicated state, so that
- * a replica can look up the epoch of a decided entry that is not, or no longer, in its log.
- * INVARIANT: the list depends only on the decided log, so it is identical on all replicas at the same decided
+ * a replica can look up the epoch of a decided entry that is not, or no longer, in its log. It also records the timestamps
+ * of those first entries, which show a rollback after the log is discarded (docs/internals/backup.md).
+ * INVARIANT: the indexes depend only on the decided log, so they are identical on all replicas at the same decided
  * index.
+ * INVARIANT: no decision depends on the timestamps. A replica lacks those of the epochs that an older build has decided.
  */
 
-import { asBuffer, readU64, writeU64 } from '../../../common/bytes.ts';
+import { asBuffer, NO_BYTES, readU64, writeU64 } from '../../../common/bytes.ts';
 import { assert } from '../../../common/errors.ts';
 import { EPOCH_STARTS_MAX } from '../../../common/limits.ts';
 import { DamagedRowError } from './layout.ts';
 
-/** Holds the first log index of each of a partition's most recent epochs. */
-export class EpochStarts {
-  readonly #starts: { readonly index: number; readonly epoch: number }[];
+interface EpochStart {
+  readonly index: number;
+  readonly epoch: number;
+  /** The timestamp of the epoch's first entry, or 0 if it is unknown. */
+  readonly time: number;
+}
 
-  constructor(starts: readonly { readonly index: number; readonly epoch: number }[] = []) {
+type Pair = readonly [number, number];
+
+function encodePairs(pairs: readonly Pair[]): Buffer {
+  const buffer = Buffer.allocUnsafe(16 * pairs.length);
+  for (const [i, [first, second]] of pairs.entries()) {
+    writeU64(buffer, 16 * i, first);
+    writeU64(buffer, 16 * i + 8, second);
+  }
+  return buffer;
+}
+
+function decodePairs(bytes: Uint8Array): Pair[] {
+  const buffer = asBuffer(bytes);
+  if (buffer.byteLength % 16 !== 0) throw new DamagedRowError('the list of epoch starts has the wrong size');
+  return Array.from({ length: buffer.byteLength / 16 }, (_, i) => [
+    readU64(buffer, 16 * i),
+    readU64(buffer, 16 * i + 8),
+  ]);
+}
+
+/** Holds the first log index and timestamp of each of a partition's most recent epochs. */
+export class EpochStarts {
+  readonly #starts: EpochStart[];
+
+  constructor(starts: readonly EpochStart[] = []) {
     this.#starts = [...starts];
   }
 
-  /** Records that the decided entry at `index` is the first entry of a higher epoch. */
-  add(index: number, epoch: number): void {
+  /** Records that the decided entry at `index`, with the timestamp `time`, is the first entry of a higher epoch. */
+  add(index: number, epoch: number, time = 0): void {
     const last = this.#starts[this.#starts.length - 1];
     assert(last === undefined || (last.index < index && last.epoch < epoch), 'epochs are recorded in order');
-    this.#starts.push({ index, epoch });
+    this.#starts.push({ index, epoch, time });
     if (this.#starts.length > EPOCH_STARTS_MAX) this.#starts.shift();
   }
 
@@ -36,6 +65,17 @@ export class EpochStarts {
     return this.#starts.find((start) => start.epoch === epoch)?.index;
   }
 
+  /**
+   * Returns the limits of a decided entry's timestamp, given that of the last decided entry. `earliestTime` is the start of
+   * the entry's epoch, or 0 if that is unknown.
+   */
+  timesAround(index: number, logTime: number): { earliestTime: number; latestTime: number } {
+    return {
+      earliestTime: this.#starts.findLast((start) => start.index <= index)?.time ?? 0,
+      latestTime: this.#starts.find((start) => start.index > index && start.time > 0)?.time ?? logTime,
+    };
+  }
+
   /** The epoch of the last decided entry, or 0 if no entry is decided. */
   get lastEpoch(): number {
     return this.#starts.at(-1)?.epoch ?? 0;
@@ -43,23 +83,19 @@ export class EpochStarts {
 
   /** Encodes the list as a u64 first index and a u64 epoch for each epoch. */
   encode(): Buffer {
-    const buffer = Buffer.allocUnsafe(16 * this.#starts.length);
-    for (const [i, { index, epoch }] of this.#starts.entries()) {
-      writeU64(buffer, 16 * i, index);
-      writeU64(buffer, 16 * i + 8, epoch);
-    }
-    return buffer;
+    return encodePairs(this.#starts.map(({ index, epoch }) => [index, epoch]));
   }
 
-  /** Decodes the output of `encode`. Throws `DamagedRowError`. */
-  static decode(bytes: Uint8Array): EpochStarts {
-    const buffer = asBuffer(bytes);
-    if (buffer.byteLength % 16 !== 0)
-      throw new DamagedRowError('the list of epoch starts has the wrong size');
-    const starts: { index: number; epoch: number }[] = [];
-    for (let at = 0; at < buffer.byteLength; at += 16) {
-      starts.push({ index: readU64(buffer, at), epoch: readU64(buffer, at + 8) });
-    }
-    return new EpochStarts(starts);
+  /** Encodes the known timestamps, each as a u64 epoch and a u64 time. */
+  encodeTimes(): Buffer {
+    return encodePairs(this.#starts.filter(({ time }) => time > 0).map(({ epoch, time }) => [epoch, time]));
+  }
+
+  /** Decodes the outputs of `encode` and `encodeTimes`. The second may be outdated. Throws `DamagedRowError`. */
+  static decode(bytes: Uint8Array, timeBytes: Uint8Array = NO_BYTES): EpochStarts {
+    const times = new Map(decodePairs(timeBytes));
+    return new EpochStarts(
+      decodePairs(bytes).map(([index, epoch]) => ({ index, epoch, time: times.get(epoch) ?? 0 })),
+    );
   }
 }

@@ -89,6 +89,7 @@ export {
   storeRange,
   stripRowChecksum,
   TABLE_DEDUP,
+  TABLE_EPOCH_TIMES,
   TABLE_EPOCHS,
   TABLE_EXPIRIES,
   TABLE_META,

@@ -4,7 +4,9 @@
  * store's interface is in `store/contract.ts`.
  *
  *   key     u32 BE partition | u32 BE generation | u8 table | row key
- *   tables  1 values    row key = user key: u8 keyspace length, keyspace, key. Internal keys start with
+ *   tables  0 times     row key empty: the first timestamp of each recent epoch (epoch-starts.ts). Older builds
+ *                       ignore it, but their snapshots carry it. Scrubs exclude it
+ *           1 values    row key = user key: u8 keyspace length, keyspace, key. Internal keys start with
  *                       0xff and sort last: archived dedup sessions (session-archive.ts), idempotency
  *                       records (idempotency.ts), the record of lost commit decisions, the future values
  *                       of prepared transactions (apply-transactions.ts) and sub-counters
@@ -42,6 +44,7 @@ import {
 import { copyWithCrc32c, crc32c, crc32cBetween } from '../../../common/crc32c.ts';
 import { assert } from '../../../common/errors.ts';
 
+export const TABLE_EPOCH_TIMES = 0;
 export const TABLE_VALUES = 1;
 export const TABLE_RESULTS = 2;
 export const TABLE_META = 3;

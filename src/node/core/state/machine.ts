@@ -49,6 +49,7 @@ import {
   storeKey,
   storeRange,
   TABLE_DEDUP,
+  TABLE_EPOCH_TIMES,
   TABLE_EPOCHS,
   TABLE_META,
   TABLE_OUTCOMES,
@@ -392,10 +393,11 @@ export class Machine {
 
   // ---------------------------------------------------------------- decisions
 
-  #startEpoch({ index, epoch }: Entry): void {
+  #startEpoch({ index, epoch, timestamp }: Entry): void {
     this.decidedEpoch = epoch;
-    this.epochs.add(index, epoch);
+    this.epochs.add(index, epoch, timestamp);
     this.#overlay.writeRow(TABLE_EPOCHS, NO_BYTES, this.epochs.encode());
+    this.#overlay.writeRow(TABLE_EPOCH_TIMES, NO_BYTES, this.epochs.encodeTimes());
   }
 
   /**

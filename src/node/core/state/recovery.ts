@@ -20,6 +20,7 @@ import {
   storeKey,
   stripRowChecksum,
   TABLE_DEDUP,
+  TABLE_EPOCH_TIMES,
   TABLE_EPOCHS,
   TABLE_META,
   TABLE_OUTCOMES,
@@ -51,7 +52,7 @@ export function readState(get: (table: number) => Uint8Array | undefined, limits
     : { dedup: new DedupTable(limits), index: 0 };
   const mark = applied ? decodeApplied(applied) : INITIAL_MARK;
   const trailer = decodeTrailer(appliedMarkTrailer(applied ?? NO_BYTES));
-  const epochs = EpochStarts.decode(starts ?? NO_BYTES);
+  const epochs = EpochStarts.decode(starts ?? NO_BYTES, rowOf(TABLE_EPOCH_TIMES) ?? NO_BYTES);
   if (epochs.lastEpoch !== mark.epoch)
     throw new DamagedRowError('the last stored epoch is not that of the last applied entry');
   const outcomes = new Outcomes(mark.index, rowOf(TABLE_OUTCOMES));
