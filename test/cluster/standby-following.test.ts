@@ -447,6 +447,29 @@ describe('a standby that falls behind', () => {
     });
   });
 
+  it('suspects no rollback after changes of leader and a discarded log', async () => {
+    const [primary, nodes] = [new InProcessCluster(), ['n1', 'n2', 'n3']];
+    const options = { ...SHORT_LOG, walArchiveBytes: 0 };
+    await primary.router('r1');
+    await primary.startNodes(['r1'], nodes, options);
+    await primary.waitUntilSettled('r1');
+    const pair = new Pair(primary.url('r1'), (await temporaryCluster()).url);
+    const stop = await pair.follow();
+    await stop();
+    for (const node of nodes) {
+      await primary.kill(node);
+      const others = nodes.filter((other) => other !== node);
+      await shortenLogs(primary, primary.client('r1'), others);
+      await primary.startNodes(['r1'], [node], options);
+      await primary.waitUntilSettled('r1');
+    }
+    pair.serve({ copyAgain: true });
+    await pair.expectSame();
+    const events = pair.lines.join('');
+    expect(events).toContain('link_gap');
+    expect(events).not.toContain('link_history_unchecked');
+  });
+
   it('does not mix in the writes of a primary that was rolled back', async () => {
     const primary = await clusterWithShortLog(2 ** 30);
     const pair = new Pair(primary.url('r1'), (await temporaryCluster()).url);

@@ -76,6 +76,7 @@ export {
   storeRange,
   stripRowChecksum,
   TABLE_DEDUP,
+  TABLE_EPOCH_TIMES,
   TABLE_EPOCHS,
   TABLE_EXPIRIES,
   TABLE_META,

@@ -37,6 +37,7 @@ import {
   storeRange,
   stripRowChecksum,
   TABLE_DEDUP,
+  TABLE_EPOCH_TIMES,
   TABLE_EPOCHS,
   TABLE_EXPIRIES,
   TABLE_META,
@@ -250,7 +251,10 @@ class Salvage {
       const hasEntries = firstIndex <= mark.index + 1 && index <= lastIndex;
       transactions.catchUp(hasEntries ? decodeEntries(entries(mark.index + 1), index) : null);
     }
-    const epochs = EpochStarts.decode(this.#readRow(TABLE_EPOCHS) ?? NO_BYTES);
+    const epochs = EpochStarts.decode(
+      this.#readRow(TABLE_EPOCHS) ?? NO_BYTES,
+      this.#readRow(TABLE_EPOCH_TIMES) ?? NO_BYTES,
+    );
     const state = {
       ...blank,
       mark: { ...mark, index },

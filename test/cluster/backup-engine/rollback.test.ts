@@ -77,6 +77,21 @@ describe('after a rollback', () => {
     },
   );
 
+  it('an archiver and a backup leave the old chain, although the log that shows it is discarded', async () => {
+    const { cluster, db, put, restart, rollBack } = await startWithSnapshot(SHORT_LOG);
+    const archive = await SteppedArchive.start(db);
+    await put(x, 'undone');
+    await archive.catchUp();
+    await rollBack();
+    await put(x, 'since');
+    await shortenLogs(cluster, db, ['n1']);
+    await restart();
+    expect((await archive.backUp()).anchor).toBeNull();
+    archive.restart();
+    await archive.catchUp();
+    expect(await archive.restored()).toMatchObject({ [x]: 'since' });
+  });
+
   it('a backup takes no changes from an archive that has not yet noticed it', async () => {
     const { db, put, rollBack } = await startWithSnapshot();
     const archive = await SteppedArchive.start(db);

@@ -145,7 +145,7 @@ describe('a replica in a cluster', () => {
     bench.advance(2_000);
     expect(c.eventNames).toContain('snapshot_started');
     const times = a.replica.machine.epochs.encodeTimes();
-    expect([times.length, c.replica.machine.epochs.encodeTimes()]).toEqual([32, times]);
+    expect([times.length, c.replica.machine.epochs.encodeTimes()]).toEqual([48, times]);
   });
 
   it('keeps the rows of a dropped replica until the drop is durable', () => {

@@ -28,7 +28,11 @@ describe('EpochStarts', () => {
     starts.add(1, 1, 100);
     starts.add(5, 2);
     starts.add(9, 7, 300);
-    const times = '0100000000000000640000000000000007000000000000002c01000000000000';
+    const times = [
+      '010000000000000001000000000000006400000000000000',
+      '050000000000000002000000000000000000000000000000',
+      '090000000000000007000000000000002c01000000000000',
+    ].join('');
     expect(starts.encodeTimes().toString('hex')).toBe(times);
     for (const same of [starts, EpochStarts.decode(starts.encode(), Buffer.from(times, 'hex'))])
       expect([4, 5, 8, 9].map((index) => Object.values(same.timesAround(index, 400)))).toEqual([
@@ -44,6 +48,13 @@ describe('EpochStarts', () => {
     const outdated = starts.encodeTimes();
     starts.add(5, 2, 200);
     expect(EpochStarts.decode(starts.encode(), outdated).timesAround(5, 400).earliestTime).toBe(0);
+  });
+
+  it('does not keep the time of an epoch whose start a salvage has moved', () => {
+    const outdated = new EpochStarts([{ index: 1, epoch: 1, time: 100 }]).encodeTimes();
+    const salvaged = new EpochStarts([{ index: 50, epoch: 1, time: 0 }]).encode();
+    const times = EpochStarts.decode(salvaged, outdated).timesAround(20, 400);
+    expect(times).toEqual({ earliestTime: 0, latestTime: 400 });
   });
 
   it('rejects an epoch that does not increase, and bytes of the wrong size', () => {

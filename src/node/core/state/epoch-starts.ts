@@ -19,24 +19,27 @@ interface EpochStart {
   readonly time: number;
 }
 
-type Pair = readonly [number, number];
+type Fields = readonly (keyof EpochStart)[];
 
-function encodePairs(pairs: readonly Pair[]): Buffer {
-  const buffer = Buffer.allocUnsafe(16 * pairs.length);
-  for (const [i, [first, second]] of pairs.entries()) {
-    writeU64(buffer, 16 * i, first);
-    writeU64(buffer, 16 * i + 8, second);
-  }
+const INDEX_FIELDS: Fields = ['index', 'epoch'];
+const TIME_FIELDS: Fields = ['index', 'epoch', 'time'];
+
+/** Encodes these fields of each start as u64 values. */
+function encodeList(starts: readonly EpochStart[], fields: Fields): Buffer {
+  const values = starts.flatMap((start) => fields.map((field) => start[field]));
+  const buffer = Buffer.allocUnsafe(8 * values.length);
+  for (const [i, value] of values.entries()) writeU64(buffer, 8 * i, value);
   return buffer;
 }
 
-function decodePairs(bytes: Uint8Array): Pair[] {
-  const buffer = asBuffer(bytes);
-  if (buffer.byteLength % 16 !== 0) throw new DamagedRowError('the list of epoch starts has the wrong size');
-  return Array.from({ length: buffer.byteLength / 16 }, (_, i) => [
-    readU64(buffer, 16 * i),
-    readU64(buffer, 16 * i + 8),
-  ]);
+function decodeList(bytes: Uint8Array, fields: Fields): EpochStart[] {
+  const [buffer, size] = [asBuffer(bytes), 8 * fields.length];
+  if (buffer.length % size !== 0) throw new DamagedRowError('the list of epoch starts has the wrong size');
+  return Array.from({ length: buffer.length / size }, (_, i) => {
+    const start = { index: 0, epoch: 0, time: 0 };
+    for (const [at, field] of fields.entries()) start[field] = readU64(buffer, size * i + 8 * at);
+    return start;
+  });
 }
 
 /** Holds the first log index and timestamp of each of a partition's most recent epochs. */
@@ -83,19 +86,25 @@ export class EpochStarts {
 
   /** Encodes the list as a u64 first index and a u64 epoch for each epoch. */
   encode(): Buffer {
-    return encodePairs(this.#starts.map(({ index, epoch }) => [index, epoch]));
+    return encodeList(this.#starts, INDEX_FIELDS);
   }
 
-  /** Encodes the known timestamps, each as a u64 epoch and a u64 time. */
+  /** Encodes the list with a u64 timestamp after each epoch. */
   encodeTimes(): Buffer {
-    return encodePairs(this.#starts.filter(({ time }) => time > 0).map(({ epoch, time }) => [epoch, time]));
+    return encodeList(this.#starts, TIME_FIELDS);
   }
 
-  /** Decodes the outputs of `encode` and `encodeTimes`. The second may be outdated. Throws `DamagedRowError`. */
+  /**
+   * Decodes the outputs of `encode` and `encodeTimes`. The second may be outdated: an older build adds epochs without it, and
+   * a salvage can move the start of one. Throws `DamagedRowError`.
+   */
   static decode(bytes: Uint8Array, timeBytes: Uint8Array = NO_BYTES): EpochStarts {
-    const times = new Map(decodePairs(timeBytes));
+    const timed = new Map(decodeList(timeBytes, TIME_FIELDS).map((start) => [start.index, start]));
     return new EpochStarts(
-      decodePairs(bytes).map(([index, epoch]) => ({ index, epoch, time: times.get(epoch) ?? 0 })),
+      decodeList(bytes, INDEX_FIELDS).map((start) => {
+        const known = timed.get(start.index);
+        return known?.epoch === start.epoch ? known : start;
+      }),
     );
   }
 }
