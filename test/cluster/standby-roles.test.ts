@@ -1,6 +1,7 @@
 /** Tests promotions, switch-overs and rejoining, also when they are interrupted. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connectPrimary } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
@@ -270,6 +271,26 @@ describe('a switch-over', () => {
     await soon(() => eu.put('a', 1));
     await pair.expectSame();
   });
+
+  it.each(['standby', 'primary'])(
+    'is not assumed if a former %s is rejoining a cluster that was rolled back to be its standby',
+    async (former) => {
+      const { pair, eu } = await startPair();
+      await (await pair.follow())();
+      await pair.eu.readRole();
+      const standbys = former === 'primary' ? pair.eu.role.standbys : [];
+      await pair.eu.changeRole({ kind: 'deposed', primary: pair.us.entry, standbys });
+      if (former === 'primary') {
+        const target = new Target(pair.eu);
+        await target.read(signal);
+        const rejoining = { source: pair.us.id, rejoin: { term: 2, ends: [] } };
+        await target.write({ ...(await pair.position()), ...rejoining }, [], signal);
+      }
+      pair.serve({ abandonedMs: 0 });
+      await delay(2_000);
+      await expect(eu.put('a', 1)).rejects.toMatchObject(READ_ONLY);
+    },
+  );
 
   it('says that it is unfinished if it cannot reopen the primary', async () => {
     const { pair } = await startPair();

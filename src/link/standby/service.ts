@@ -5,6 +5,7 @@
  */
 import { pause } from '../../backup/index.ts';
 import { LINK_SILENT_MS, SWITCH_OVER_WAIT_MS } from '../../common/limits.ts';
+import { holdsCopy } from '../../common/link-history.ts';
 import type { LinkPosition } from '../../common/link-position.ts';
 import type { Log } from '../../common/log.ts';
 import { compareValueLimits, describeError, LinkTask, type Member, Target } from '../stream/index.ts';
@@ -87,11 +88,13 @@ class StandbyService {
   }
 
   async #correctRole(member: Member, other: Member): Promise<void> {
-    const { log, abandonedMs = ABANDONED_MS } = this.#options;
+    const { log, signal, abandonedMs = ABANDONED_MS } = this.#options;
     const { kind, term, revision } = member.role;
     const isOvertaken = other.role.kind === 'primary' && other.role.term > term;
+    // `rejoin` also deposes standbys. One of those has handed nothing over, even if `other` was rolled back to be its standby.
     const isUnsucceeded =
       kind === 'deposed' &&
+      lists(member, other) &&
       this.#unanswered === null &&
       defersTo(member, other) &&
       isSuccessor(other, member);
@@ -108,7 +111,11 @@ class StandbyService {
     } else if (kind === 'switching' || isUnsucceeded) {
       if (this.#switching.revision !== revision) this.#switching = { revision, since: performance.now() };
       if (performance.now() - this.#switching.since < abandonedMs) return;
-      if (isUnsucceeded) await cancelPromotion(other);
+      if (isUnsucceeded) {
+        // A former primary that has begun to rejoin no longer has only its own writes.
+        if (holdsCopy({ role: member.role, position: await new Target(member).read(signal) })) return;
+        await cancelPromotion(other);
+      }
       await reopen(member);
       log.warn('switch_over_abandoned', { cluster: member.name });
     }
