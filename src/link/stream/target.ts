@@ -25,8 +25,6 @@ import { addressOf, type Row } from './rows.ts';
 const CONFLICT_PAUSE_MS_MAX = 20;
 /** No cluster is stopped, rolled back and started within this time, so consecutive steps need no read between them. */
 const VERSION_TRUSTED_MS = 20;
-/** The addition for building a large step. A full one gets about 120 ms in all, which is still less than a start takes. */
-const VERSION_TRUSTED_MS_PER_ROW = 0.025;
 
 /** What a link copies, and where it keeps its position. */
 export interface Scope {
@@ -111,10 +109,9 @@ export class Target {
   }
 
   /** A rollback gives the same versions to other rows, and a step can only require a version. @throws PositionMovedError */
-  async #checkUnchanged(rows: number, signal: AbortSignal): Promise<void> {
+  async #checkUnchanged(signal: AbortSignal): Promise<void> {
     const known = this.#row;
-    const trustedMs = VERSION_TRUSTED_MS + VERSION_TRUSTED_MS_PER_ROW * rows;
-    if (!this.version || performance.now() - known.seenAt < trustedMs) return;
+    if (!this.version || performance.now() - known.seenAt < VERSION_TRUSTED_MS) return;
     const { found, value, version } = await this.#readRow(signal).catch((error: unknown) =>
       Promise.reject(this.member.blame(error)),
     );
@@ -149,7 +146,7 @@ export class Target {
     const step = { items, reads: [], reservation: '', link: { roleRevision } };
     for (const deadline = performance.now() + context.requestTimeoutMs; ;) {
       checkSignal(signal);
-      await this.#checkUnchanged(items.length, signal);
+      await this.#checkUnchanged(signal);
       const receipt = await context.runner
         .submit(commitSpec(context, step, 'ACK_QUORUM', { signal }))
         .catch((error: unknown) => Promise.reject(member.blame(explainStepError(error))));
