@@ -27,7 +27,8 @@ export function regions(world: RealWorld): Feature {
         startService(
           world,
           ['region', 'run', '--name', name, '--url', url, '--peer', peer, '--clean-every', '1s'],
-          'following',
+          // The word alone is also in the cleaner's "is not following".
+          '"state":"following"',
         );
       stops = await Promise.all([
         serve('eu', cluster.url, `us=${other.url}`),
