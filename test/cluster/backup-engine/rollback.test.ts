@@ -4,7 +4,8 @@
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
-import { type ClusterReader, verify } from '../../../src/backup/index.ts';
+import { checkPosition, type LogPosition, positionAfter } from '../../../src/backup/capture/log-position.ts';
+import { ClusterReader, verify } from '../../../src/backup/index.ts';
 import { RingkeepError } from '../../../src/common/errors.ts';
 import { InProcessCluster, SHORT_LOG, shortenLogs } from '../../support/in-process-cluster.ts';
 import { SteppedArchive } from '../../support/stepped-archive.ts';
@@ -90,6 +91,33 @@ describe('after a rollback', () => {
     archive.restart();
     await archive.catchUp();
     expect(await archive.restored()).toMatchObject({ [x]: 'since' });
+  });
+
+  it('a position is refused although the log now begins exactly after it', async () => {
+    const { cluster, db, put, restart, rollBack } = await startWithSnapshot(SHORT_LOG);
+    const partition = 1 - (await db.put('filler', '')).partition;
+    const [key, slice, reader] = [
+      [x, y][partition]!,
+      { partition, modulus: 2 },
+      new ClusterReader(db.context),
+    ];
+    const options = { signal: new AbortController().signal, timeoutMs: 60_000 };
+    const positionOf = async (value: string): Promise<LogPosition> => {
+      await put(key, value);
+      return positionAfter(await reader.log({ ...slice, now: true }, options));
+    };
+    const undone = await positionOf('undone');
+    await rollBack();
+    const kept = await positionOf('since');
+    await shortenLogs(cluster, db, ['n1']);
+    await restart();
+    await put(key, 'later');
+    expect(kept.index).toBe(undone.index);
+    await expect(reader.log({ ...slice, after: kept.index - 1 }, options)).rejects.toMatchObject({
+      code: 'TOO_OLD',
+    });
+    await checkPosition(reader, slice, kept, options);
+    await expect(checkPosition(reader, slice, undone, options)).rejects.toMatchObject({ isRolledBack: true });
   });
 
   it('a backup takes no changes from an archive that has not yet noticed it', async () => {
