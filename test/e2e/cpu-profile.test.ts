@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.ts';
-import { SUSPECT_FLOOR_MS } from '../../src/router/controller/state/failure-detector.ts';
+import { LINK_SILENCE_MS, PROFILE_PAUSE_MS_MAX } from '../../src/common/limits.ts';
 import { plainEndpoint } from '../../src/tools/shared/index.ts';
 import { runCommand } from '../support/command.ts';
 import { CLIENT } from '../support/in-process-cluster.ts';
@@ -72,8 +72,10 @@ it('does not fail over a node that pauses during a profile, and lets it stop at 
   expect((await profile(cluster, node.name, 'second')).stderr).toMatch(
     /another CPU profile .* try again in \d+ s/,
   );
+  // The links of a node that has only just started are not judged yet.
+  await delay(2 * LINK_SILENCE_MS);
   node.signal('SIGSTOP');
-  await delay(2 * SUSPECT_FLOOR_MS);
+  await delay(PROFILE_PAUSE_MS_MAX / 2);
   node.signal('SIGCONT');
   expect((await cluster.whenHealthy()).records[0]!.leader).toEqual(leader);
   node.signal('SIGTERM');

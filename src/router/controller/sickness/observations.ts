@@ -138,7 +138,9 @@ export class Observations {
       if (!node?.condition) return [];
       const { condition, hasJustLapsed } = node;
       node.hasJustLapsed = false;
-      const steadyMs = node.heartbeatAt - node.steadySince;
+      // A node can be live during an interruption, if it has announced a pause or the cluster is busy.
+      const isInterrupted = now - node.heartbeatAt > HEARTBEAT_GAP_MS_MAX;
+      const steadyMs = isInterrupted ? 0 : node.heartbeatAt - node.steadySince;
       const lapses = node.lapsesAt.filter((at) => now - at < LAPSE_MS).length;
       return {
         id,

@@ -260,6 +260,15 @@ describe('links', () => {
     expect(scene.run(500)).toEqual({});
   });
 
+  it('are not blamed, nor is a router, during a pause that the failure detector tolerates', () => {
+    const scene = new Scene();
+    scene.silent.add('n1');
+    scene.run(900);
+    scene.setLinks('n1', ['n2', 'n3'], { silentMs: 1_100 });
+    scene.unreachable.set('r1', ['n1']);
+    expect(scene.run(4_000)).toEqual({});
+  });
+
   it.each([
     { zone: '', link: { roundTripMs: 80, normalRoundTripMs: 80 }, avoided: { n1: 'links_slow' } },
     { zone: 'far', link: { roundTripMs: 300, normalRoundTripMs: 280 }, avoided: {} },
