@@ -146,7 +146,13 @@ it.each([
 
 it('names a garbage collection in the router', async () => {
   const scene = await startUnderLoad();
-  const slowest = await slowestAfter(scene, 'router', async () => scene.cluster.router.signal('SIGWINCH'));
+  // If the only request is still in the socket, the router counts the stall only from its next slow tick on.
+  const slowest = await slowestAfter(
+    scene,
+    'router',
+    async () => scene.cluster.router.signal('SIGWINCH'),
+    true,
+  );
   expect(slowest).toMatchObject({ stage: 'stall', causes: ['gc'], stalledProcess: 'router' });
 });
 
