@@ -146,6 +146,8 @@ export {
   type BatchItemResult,
   type BatchOperation,
   type BatchReceipt,
+  BulkError,
+  type BulkResult,
   type CallOptions,
   CODEC_TAGS,
   type CodecName,

@@ -13,6 +13,7 @@ export {
   encodeItem,
   isProbeReply,
 } from './batch.ts';
+export { BulkError, type BulkResult, checkResults, type PutResult } from './bulk-error.ts';
 export {
   CODEC_TAGS,
   type CodecName,

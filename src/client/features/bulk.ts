@@ -16,6 +16,7 @@ import {
   type Key,
   type LivingOptions,
   OPTION_NAMES,
+  type PutResult,
   pickOptions,
   type ReadOptions,
   type Receipt,
@@ -30,13 +31,7 @@ import { rangeOf } from './range.ts';
 import { scanQuery, scanRows } from './scan.ts';
 import type { UpdateTarget } from './update.ts';
 
-/**
- * The result for one entry of `putMany` or one key of `deleteMany`. `key` is the key as the caller passed it.
- * The result has a `receipt` if `ok` is true, and an `error` otherwise.
- */
-export type PutResult =
-  | { readonly key: Key; readonly ok: true; readonly receipt: Receipt }
-  | { readonly key: Key; readonly ok: false; readonly error: RingkeepError };
+export type { PutResult };
 
 /** The number of keys that `clear` collects before it deletes them. */
 const CLEAR_KEYS = 2_048;
