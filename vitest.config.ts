@@ -13,7 +13,7 @@ delete process.env.NODE_EXTRA_CA_CERTS;
 
 const WITHOUT_PROCESSES = [
   '{src,lab,bench,console}/**/*.test.ts',
-  'test/{all,support,sim,contract,store,fuzz,deploy,types,released}/**/*.test.ts',
+  'test/{all,support,sim,contract,store,fuzz,deploy,types}/**/*.test.ts',
   'test/model/check.test.ts',
   'test/mutants/list.test.ts',
 ];
@@ -179,7 +179,7 @@ export default defineConfig({
         test: {
           ...WITH_PROCESSES,
           name: 'model',
-          include: ['test/model/{model,released}.test.ts'],
+          include: ['test/model/model.test.ts'],
           // A run reports a hang by itself before this limit.
           testTimeout: 900_000,
         },

@@ -136,6 +136,5 @@ export const SEARCHES: readonly Search[] = [
     isFixed: true,
   },
   { ...single('many-clients', [15, 15], vitest('--project many-clients')), isFixed: true },
-  { ...single('model-released', [6, 6], vitest('test/model/released.test.ts')), isFixed: true },
   { name: 'full-size', parts: SIZED.map(fullSizeOf), isFixed: true },
 ];

@@ -4,7 +4,6 @@
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { COMMITS } from '../released/selection.ts';
 import type { Needs } from '../support/programs.ts';
 import { sized } from '../support/scale.ts';
 import type { Command } from './system.ts';
@@ -89,15 +88,6 @@ export const SUITES: readonly Suite[] = [
   { name: 'regions', minutes: 1, fullMinutes: 4 },
   { name: 'growth', minutes: 1, fullMinutes: 40 },
   { name: 'soak', minutes: 1, fullMinutes: 40 },
-  {
-    name: 'released',
-    minutes: 6,
-    fullMinutes: 30,
-    packages: ['curl', 'python3'],
-    command: () => ({
-      line: `npm run --silent test:released${sized(` -- --changed --release ${COMMITS.at(-1)}`, '')}`,
-    }),
-  },
   {
     name: 'chaos',
     minutes: 27,

@@ -5,14 +5,9 @@ import { type Read, sawValue } from './history.ts';
 import { COLLECTION, DOCUMENTS, type Document, documentId, slotsOf } from './keys.ts';
 
 const INDEXES = {
-  email: { on: 'email', unique: true },
-  city: { on: 'city' },
+  email: { on: 'email', unique: true, ignoreCase: true },
+  city: { on: 'city', ignoreCase: true },
   tags: { on: 'tags', each: true },
-};
-const CASELESS_INDEXES = {
-  ...INDEXES,
-  email: { ...INDEXES.email, ignoreCase: true },
-  city: { ...INDEXES.city, ignoreCase: true },
 };
 const VALUES = { email: EMAILS, city: CITIES, tags: DOCUMENT_TAGS };
 
@@ -23,9 +18,7 @@ export interface Lookup {
 }
 
 export function peopleOf(db: RingkeepClient): Collection<Document> {
-  // Version 0.2.0 has neither `putMany` nor `ignoreCase`.
-  const indexes = 'putMany' in db.collection(COLLECTION) ? CASELESS_INDEXES : INDEXES;
-  return db.collection<Document>(COLLECTION, { indexes });
+  return db.collection<Document>(COLLECTION, { indexes: INDEXES });
 }
 
 export function drawLookup(actor: Actor, indexes: readonly Lookup['index'][]): Lookup {

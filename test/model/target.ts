@@ -21,18 +21,12 @@ export class Build {
   readonly sdk: typeof Sdk;
   readonly testing: typeof Testing;
   readonly program: string;
-  /** True for releases up to 0.2.0, which lack some calls and options. */
-  readonly isOldRelease: boolean;
-  readonly hasKeepTtl: boolean;
 
   constructor(directory: string) {
     const require = createRequire(join(directory, 'package.json'));
     this.sdk = require('ringkeep');
     this.testing = require('ringkeep/testing');
     this.program = join(directory, 'bin/ringkeep.js');
-    const { version } = require('./package.json');
-    this.isOldRelease = /^0\.[12]\./.test(version);
-    this.hasKeepTtl = !/^0\.[123]\./.test(version);
   }
 
   /** Runs `ringkeep ARGS` against a cluster. */
@@ -95,7 +89,7 @@ async function startProcesses(build: Build, seed: number, partitions: number): P
   const cluster = await prepareProcesses({ nodes: 3, partitions, nodeFlags });
   for (const process of cluster.processes)
     process.wrapLaunch((launch) => ({ ...launch, args: [build.program, ...launch.args.slice(1)] }));
-  const isEncrypted = !build.isOldRelease && seed % 4 >= 2;
+  const isEncrypted = seed % 4 >= 2;
   if (isEncrypted) encrypt(cluster);
   try {
     await cluster.start();

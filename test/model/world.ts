@@ -26,7 +26,7 @@ export interface Faults {
 /** The system in which the model runs. */
 export interface Environment {
   readonly seed: number;
-  readonly build: Pick<Build, 'sdk' | 'isOldRelease' | 'hasKeepTtl'>;
+  readonly build: Pick<Build, 'sdk'>;
   readonly journal: Journal;
   /** True if the cluster gets a standby, which prevents the salting of counters. */
   readonly hasStandby: boolean;

@@ -34,8 +34,6 @@ async function checkChanges(world: RealWorld, target: string): Promise<void> {
 
 export function archive(world: RealWorld): Feature {
   const { build, cluster, directory, journal, until } = world;
-  // The service of old releases lacks a clean stop.
-  if (build.isOldRelease) return {};
   const target = join(directory, 'archived');
   const service = ['backup', 'run', '--archive-every', '1s', '--to', target, '--url', cluster.url];
   let stop: Stop;

@@ -24,8 +24,7 @@ export function cancellation(world: World): Feature {
   let mayResume = false;
   /** The values that were sent during the current pause. */
   const heldBack = new Set<string>();
-  /** Undefined for releases up to 4ca8b4d2, which have none of these calls. */
-  let worker: Closable | undefined;
+  let worker: Closable;
   const queueOf = ({ db }: Pick<Actor, 'db'>): Queue<string> => db.queue(QUEUE);
 
   async function handle(actor: Actor, { value, complete }: Message<string>): Promise<void> {
@@ -57,7 +56,6 @@ export function cancellation(world: World): Feature {
   }
 
   async function runSeries(actor: Actor): Promise<void> {
-    if (worker === undefined) return;
     const key = actor.chance(0.5) ? actor.id() : undefined;
     const send = async (earlier?: { id: string; value: string }) => {
       // Amid faults, a series may end before it has cancelled its message.
@@ -82,7 +80,6 @@ export function cancellation(world: World): Feature {
   }
 
   async function pause(actor: Actor): Promise<void> {
-    if (worker === undefined) return;
     const [queue, value] = [queueOf(actor), actor.id()];
     await queue.pause();
     if (!mayResume) heldBack.add(value);
@@ -98,7 +95,6 @@ export function cancellation(world: World): Feature {
 
   return {
     async start(actor) {
-      if (queueOf(actor).cancel === undefined) return;
       await queueOf(actor).send('kept', { key: 'kept', delayMs: YEAR_MS });
       const options = {
         concurrency: 4,
@@ -117,7 +113,6 @@ export function cancellation(world: World): Feature {
       'pause a queue': { weight: 0.5, isExclusive: true, run: pause },
     },
     async inspect(copy) {
-      if (worker === undefined) return;
       history.expect(
         await queueOf(copy).cancel({ key: 'kept' }),
         'lost message',
@@ -125,7 +120,6 @@ export function cancellation(world: World): Feature {
       );
     },
     async finish({ db }) {
-      if (worker === undefined) return;
       await queueOf({ db }).resume();
       const rows = db.keyspace(`@queue:${QUEUE}`);
       await until(async () => (await rows.count('next:')) === 0 && (await rows.count('schedule:')) === 1);

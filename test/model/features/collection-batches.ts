@@ -1,4 +1,4 @@
-/** The calls of a collection that version 0.2.0 lacks: `putMany`, `ifAbsent`, and lookups in pages and in another case. */
+/** More calls of a collection: `putMany`, `ifAbsent`, and lookups in pages and in another case. */
 import type { FoundEntry } from '../../../src/client/index.ts';
 import { call } from '../calls.ts';
 import { drawLookup, peopleOf, sawMatches } from '../documents.ts';
@@ -16,8 +16,7 @@ function effectOf(slot: Slot, value: Document, ifAbsent: boolean, applied: boole
   };
 }
 
-export function collectionBatches({ build, history }: World): Feature {
-  if (!('putMany' in build.sdk.Collection.prototype)) return {};
+export function collectionBatches({ history }: World): Feature {
   return {
     writers: {
       'collection put if absent': {

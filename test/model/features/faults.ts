@@ -17,8 +17,7 @@ export function faults({ cluster, history, until, connect }: RealWorld): Feature
     const { testing } = cluster;
     const key = 'never written';
     const node = testing?.leaderOf(key);
-    // Releases up to 0.2.0 have no such faults.
-    if (!testing || !node?.hangDisk) return;
+    if (!testing || !node) return;
     await node.slowDisk(actor.between(1, SLOW_FSYNC_MS_MAX));
     await letOthersRun(actor);
     await node.hangDisk();

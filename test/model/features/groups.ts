@@ -8,7 +8,7 @@ import { type Feature, TIMEOUT_MS, type World } from '../world.ts';
 const LEDGER = 'ledger';
 const RETRIES = { attemptsMax: Infinity, backoffMs: 1, backoffMsMax: 20, onError: () => {} };
 
-export function groups({ build: { isOldRelease }, history }: World): Feature {
+export function groups({ history }: World): Feature {
   return {
     actions: {
       'consumer group': {
@@ -38,9 +38,7 @@ export function groups({ build: { isOldRelease }, history }: World): Feature {
             if (change.attempt === 1 && actor.chance(0.05))
               throw new RetryLaterError('the handler is busy', { delayMs: 5 });
             if (!completes) return feed.addAtLeastOnce(change);
-            await change.complete((tx) =>
-              (isOldRelease ? tx.keyspace(LEDGER) : actor.db.keyspace(LEDGER).within(tx)).increment(group),
-            );
+            await change.complete((tx) => actor.db.keyspace(LEDGER).within(tx).increment(group));
             completions++;
             feed.add(change);
           };
@@ -48,20 +46,18 @@ export function groups({ build: { isOldRelease }, history }: World): Feature {
             group,
             snapshot,
             leaseMs: TIMEOUT_MS,
-            ...(!isOldRelease && { handlerTimeoutMs: 2 * TIMEOUT_MS }),
+            handlerTimeoutMs: 2 * TIMEOUT_MS,
             ...RETRIES,
           };
           const join = () => actor.keyspace(space).consume(feed.prefix, options, handle);
           const members = [
-            isOldRelease
-              ? join()
-              : actor
-                  .keyspace(space)
-                  .consume(
-                    feed.prefix,
-                    (change) => (isHanging ? once(change.signal, 'abort') : handle(change)),
-                    options,
-                  ),
+            actor
+              .keyspace(space)
+              .consume(
+                feed.prefix,
+                (change) => (isHanging ? once(change.signal, 'abort') : handle(change)),
+                options,
+              ),
             join(),
           ];
           const lifetime = async (): Promise<void> => {

@@ -14,8 +14,7 @@ const GROUP = 'lasting';
 const LEDGER = 'lasting-ledger';
 
 export function lastingGroup(world: World): Feature {
-  const { build, faults, history, journal, until } = world;
-  if (build.isOldRelease) return {};
+  const { faults, history, journal, until } = world;
   const delivered = new Map<string, Set<number>>();
   let members: Closable[] = [];
   let slots: Slot[] = [];

@@ -75,8 +75,6 @@ function record({ faults, history, journal }: World, calls: readonly LoadCall[])
 
 export function loads(world: World): Feature {
   const [calls, second] = [[] as LoadCall[], world.connect()];
-  // Released builds lack the call.
-  if (second.getOrLoad === undefined) return {};
   const run = async (actor: Actor): Promise<void> => {
     const slot = actor.slot();
     if (actor.chance(0.7)) await invalidate(actor, slot);

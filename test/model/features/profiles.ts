@@ -17,8 +17,6 @@ export function profiles({ build, cluster, directory, history, until }: RealWorl
       return result.status === 0 || !INTERRUPTED.test(result.stdout + result.stderr);
     });
     const { status, stdout, stderr } = result;
-    // Releases up to 4ca8b4d2 have no profiles.
-    if (/unknown (option '--profile'|command 'slow')/.test(stdout + stderr)) return;
     if (status !== 0) throw new Error(`the profile of ${id} ended with status ${status}: ${stdout}${stderr}`);
     const { samples } = JSON.parse(await readFile(file, 'utf8')) as { samples: number[] };
     history.expect(samples.length > 0, 'error', `the profile of ${id} has no samples`);

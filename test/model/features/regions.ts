@@ -10,7 +10,7 @@ import { type Feature, type RealWorld, TIMEOUT_MS } from '../world.ts';
 
 export function regions(world: RealWorld): Feature {
   const { build, cluster } = world;
-  if (world.hasStandby || !('shared' in build.sdk.RingkeepClient.prototype)) return {};
+  if (world.hasStandby) return {};
   let other: TestCluster | undefined;
   let remote: RingkeepClient;
   let stops: Stop[] = [];

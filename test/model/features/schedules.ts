@@ -14,8 +14,7 @@ const RARELY = { cron: '0 0 29 2 *' };
 const CLAIM_MS = 10_000;
 
 export function schedules(world: World): Feature {
-  const { build, faults, history, fail, until } = world;
-  if (build.isOldRelease) return {};
+  const { faults, history, fail, until } = world;
   let workers: Closable[] = [];
   let firstAt = 0;
   let created = 0;

@@ -8,8 +8,8 @@ export function splits({ history, until }: World): Feature {
   return {
     async script(actor) {
       const { db } = actor;
-      // Released builds lack the call, and some runs must cover a cluster that never splits.
-      if (db.admin.splitPartitions === undefined || actor.chance(0.2)) return;
+      // Some runs must cover a cluster that never splits.
+      if (actor.chance(0.2)) return;
       const base = await db.partitions();
       for (const partitions of [base + 1, 2 * base, 2 * base + actor.between(1, base + 1)]) {
         const due = history.steps.length + actor.between(1, STEPS_BETWEEN);

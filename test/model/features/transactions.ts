@@ -5,7 +5,7 @@ import { claimsOf, drawOperations, effectOf } from '../operations.ts';
 import { type Claims, drawProgram, PROGRAM_REFUSALS } from '../program.ts';
 import type { Feature, World } from '../world.ts';
 
-export function transactions({ build, history }: World): Feature {
+export function transactions({ history }: World): Feature {
   return {
     writers: {
       transaction: {
@@ -18,12 +18,12 @@ export function transactions({ build, history }: World): Feature {
           // A repeat with an idempotency key returns the stored result, whatever its function is. So each
           // transaction has its key to itself.
           const suffix = actor.id();
-          const coalescing = build.isOldRelease ? {} : { coalesce: actor.chance(0.5) };
+          const coalesce = actor.chance(0.5);
           return call({
             send: ({ idempotencyKey, ...options }) =>
               actor.db.transaction(async (tx) => runs.push(await program(tx)), {
                 ...options,
-                ...coalescing,
+                coalesce,
                 ...(idempotencyKey && { idempotencyKey: `${idempotencyKey}:${suffix}` }),
               }),
             record: (run, began) => history.add('transaction', began, runs[run - 1]!),
@@ -42,9 +42,9 @@ export function transactions({ build, history }: World): Feature {
             ...request,
             keyspace: slot.space.keyspace,
           }));
-          const coalescing = build.isOldRelease ? {} : { coalesce: actor.chance(0.5) };
+          const coalesce = actor.chance(0.5);
           return call({
-            send: (options) => actor.db.transact(requests, { ...options, ...coalescing }),
+            send: (options) => actor.db.transact(requests, { ...options, coalesce }),
             record: (receipt, began) => history.add('transact', began, claimsOf(operations, receipt)),
             doubt: (began) => history.doubt('transact', began, () => [effectOf(operations)]),
             summarize: ({ applied }) => applied || undefined,
@@ -59,7 +59,7 @@ export function transactions({ build, history }: World): Feature {
         mayFail: PROGRAM_REFUSALS,
         async run(actor) {
           const [program, controller] = [drawProgram(actor), new AbortController()];
-          const hangs = actor.chance(0.5) && !build.isOldRelease;
+          const hangs = actor.chance(0.5);
           const body = async (tx: Transaction): Promise<void> => {
             await program(tx);
             controller.abort();

@@ -53,8 +53,6 @@ async function interrupt(world: World, actor: Actor): Promise<void> {
 }
 
 export function workers(world: World): Feature {
-  // The model test also runs against releases that lack these calls.
-  if (world.build.sdk.PermanentError === undefined) return {};
   return {
     actions: {
       'interrupt a handler': {

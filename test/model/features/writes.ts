@@ -71,7 +71,7 @@ function singleWriters(world: World): Record<string, Writer> {
       draw(actor, slot) {
         const [value, life, condition] = [actor.document(slot), actor.life(), drawCondition(actor, slot)];
         const put = putOf(slot, value, life, condition);
-        const keeping = world.build.hasKeepTtl && actor.chance(0.2) && { keepTtl: true };
+        const keeping = actor.chance(0.2) && { keepTtl: true };
         const send: Call<Receipt>['send'] = (options) =>
           actor
             .keyspace(slot.space)

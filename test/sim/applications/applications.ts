@@ -81,7 +81,7 @@ export class Applications {
     const environment: SimulatedEnvironment = {
       seed: cluster.world.seed,
       hasStandby: cluster.shape.standby === true,
-      build: { sdk, isOldRelease: false, hasKeepTtl: true },
+      build: { sdk },
       journal: followGhosts(cluster),
       faults,
       connect: (options) =>
