@@ -31,8 +31,6 @@ export function belongsToRegions(keyspace: string): boolean {
 export const SENDER_PREFIX = 'meta:';
 /** The keys of dead letters begin with this prefix. */
 export const DEAD_PREFIX = 'dead:';
-/** In any keyspace, the leases of `getOrLoad` begin with this prefix. */
-export const LOAD_LEASE_PREFIX = '@load:';
 
 /** What a managed keyspace stores. Each kind is also the name of an option of `ringkeep role allow`. */
 export type ManagedKind = keyof typeof MANAGED_PREFIXES;

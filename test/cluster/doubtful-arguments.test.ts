@@ -47,7 +47,6 @@ it.each<[string, () => unknown, unknown]>([
     expect.objectContaining({ applied: false }),
   ],
   ['each character', () => db.transaction((tx) => tx.getMany('az')), [1, undefined]],
-  ['empty array as a prefix', () => keysOf(call(people(), 'scan', [])), ['ada']],
   ['without any bound', () => keysOf(people().find('age', new (class {})())), ['ada']],
   [
     'find in a transaction',

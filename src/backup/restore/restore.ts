@@ -4,7 +4,7 @@
  * INVARIANT: nothing is written if a needed file is damaged, or if the cluster cannot hold a key or value.
  * INVARIANT: keys that exist in the cluster change only if the caller has chosen `overwrite` or `clean`.
  */
-import { listKeyspaces } from '../../client/features/index.ts';
+import { listKeyspaces, scanStoredKeys } from '../../client/features/index.ts';
 import type { Keyspace, RingkeepClient } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { KEY_BYTES_MAX, RESTORE_VERSION_MARGIN } from '../../common/limits.ts';
@@ -76,7 +76,7 @@ export class Restore {
     return this.#loader.counts;
   }
 
-  #keyspace(name: string): Pick<Keyspace, 'keys'> {
+  #keyspace(name: string): Pick<Keyspace, 'context'> {
     return name === '' ? this.#client : this.#client.keyspace(name);
   }
 
@@ -123,8 +123,8 @@ export class Restore {
   }
 
   async #ifOccupied(destination: Destination): Promise<Destination[]> {
-    for await (const _ of this.#keyspace(destination.keyspace).keys(destination.prefix, { limit: 1 }))
-      return [destination];
+    const { context } = this.#keyspace(destination.keyspace);
+    for await (const _ of scanStoredKeys(context, destination.prefix, { limit: 1 })) return [destination];
     return [];
   }
 

@@ -1,5 +1,6 @@
 /** Implements `ringkeep keyspaces`, which prints the names of the keyspaces that have keys. */
 import type { Command } from 'commander';
+import { listKeyspaces } from '../../client/features/index.ts';
 import {
   type ClusterOptions,
   declareCommand,
@@ -17,7 +18,9 @@ const HELP = `A keyspace exists while it has keys. The default keyspace has no n
 In a secure cluster, you see only the keyspaces in which you may read.`;
 
 async function printKeyspaces(flags: ClusterOptions): Promise<void> {
-  const keyspaces = await withClient(flags, (client) => client.keyspaces());
+  const keyspaces = (await withClient(flags, ({ context }) => listKeyspaces(context, {}))).filter(
+    (name) => name !== '',
+  );
   if (flags.json) return printJson({ keyspaces });
   if (keyspaces.length === 0) printNote('there are no named keyspaces that you may read');
   for (const name of keyspaces) await print(escapeText(name));

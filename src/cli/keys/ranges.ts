@@ -1,12 +1,18 @@
 /**
  * Implements `ringkeep scan`, which prints keys in order, and `ringkeep watch`, which prints changes to keys.
- * Both print one line per result.
+ * Both print one line per result. They show what is stored, including internal keys.
  * INVARIANT: Each line is written completely before the next change is requested, so a slow reader slows down
  * only its own watch.
  */
 import { type Command, Option } from 'commander';
 import { formatValue } from '../../client/calls/index.ts';
-import { type Stored, scanStored, watchStored } from '../../client/features/index.ts';
+import {
+  rangeOf,
+  type Stored,
+  scanStored,
+  scanStoredKeys,
+  watchStored,
+} from '../../client/features/index.ts';
 import type { RangeOptions, ScannedEntry, ScannedKey, Watch } from '../../client/index.ts';
 import { keyJson } from '../../common/text.ts';
 import {
@@ -81,12 +87,12 @@ async function scan(prefix: string, flags: ScanFlags): Promise<void> {
   await inKeyspace(flags, async (keyspace) => {
     const { timeout: timeoutMs, json, keys, reverse, limit } = flags;
     if (flags.count) {
-      const found = await countKeys(keyspace, prefix, { ...boundsOf(flags), timeoutMs });
+      const found = await countKeys(keyspace, prefix, { ...boundsOf(flags), timeoutMs }, rangeOf);
       return printResult(flags, { count: found }, `${found}`);
     }
     const options = { ...boundsOf(flags), timeoutMs, reverse, ...omitUndefined({ limit }) };
     const found: AsyncIterable<ScannedKey | ScannedEntry<Stored>> = keys
-      ? keyspace.keys(prefix, options)
+      ? scanStoredKeys(keyspace.context, prefix, options)
       : scanStored(keyspace.context, prefix, options);
     for await (const entry of found) await print(escapeJsonControls(entryLine(entry, json)));
   });
@@ -113,7 +119,12 @@ async function watch(prefix: string, flags: WatchFlags): Promise<void> {
   await inKeyspace(flags, async (keyspace) => {
     const { from, snapshot, keys: keysOnly } = flags;
     const start = from === undefined ? { snapshot } : { from };
-    const changes = watchStored(keyspace.context, prefix, { ...boundsOf(flags), ...start, keysOnly });
+    const changes = watchStored(
+      keyspace.context,
+      prefix,
+      { ...boundsOf(flags), ...start, keysOnly },
+      rangeOf,
+    );
     let isInterrupted = false;
     const stop = (): void => {
       isInterrupted = true;

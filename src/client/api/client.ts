@@ -47,6 +47,7 @@ import {
   type KeyspacesOptions,
   leaseClockFor,
   listKeyspaces,
+  listVisibleKeyspaces,
   NearCache,
   type PageOptions,
   PendingCalls,
@@ -231,7 +232,7 @@ export class RingkeepClient extends DefaultKeyspace {
   }
 
   /**
-   * Resolves with the sorted names of the keyspaces that have at least one key. Each name can be passed to
+   * Resolves with the sorted names of the keyspaces that have at least one key which a scan would yield. Each name can be passed to
    * `keyspace`; the default keyspace has no name and is not listed. In a secure cluster, the list has only
    * the keyspaces in which the user has a `read` grant. The cost grows with the number of keyspaces and
    * partitions, but not with the number of keys. Rejects with the same errors as a scan.
@@ -239,8 +240,8 @@ export class RingkeepClient extends DefaultKeyspace {
    * @example
    * for (const name of await db.keyspaces()) console.log(name, await db.keyspace(name).count());
    */
-  async keyspaces(options: KeyspacesOptions = {}): Promise<string[]> {
-    return (await this.#listKeyspaces(options)).filter((name) => name !== '');
+  keyspaces(options: KeyspacesOptions = {}): Promise<string[]> {
+    return this.context.calls.run(() => listVisibleKeyspaces(this.context, options), 'keyspaces');
   }
 
   /**
@@ -286,12 +287,9 @@ export class RingkeepClient extends DefaultKeyspace {
     return this.#namesAfter(MANAGED_PREFIXES.group, options);
   }
 
-  #listKeyspaces(options: KeyspacesOptions): Promise<string[]> {
-    return this.context.calls.run(() => listKeyspaces(this.context, options), 'keyspaces');
-  }
-
   async #namesAfter(prefix: string, options: KeyspacesOptions): Promise<string[]> {
-    const keyspaces = (await this.#listKeyspaces(options)).filter((name) => name.startsWith(prefix));
+    const all = await this.context.calls.run(() => listKeyspaces(this.context, options), 'keyspaces');
+    const keyspaces = all.filter((name) => name.startsWith(prefix));
     const names = keyspaces.map((name) => name.slice(prefix.length));
     return names.filter((name) => name !== '' && Buffer.byteLength(name) <= QUEUE_NAME_BYTES_MAX);
   }

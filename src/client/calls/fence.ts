@@ -11,6 +11,7 @@
 
 import { RingkeepError } from '../../common/errors.ts';
 import { hashTag } from '../../common/hash.ts';
+import { FENCE_PREFIX, LOCK_PREFIX } from '../../common/internal-keys.ts';
 import { keyText } from '../../common/text.ts';
 import type { BatchItem, Condition, Reply } from '../../wire/protocol/index.ts';
 import { encodeKey, type Key } from './codec.ts';
@@ -63,7 +64,7 @@ export function lockKeys(name: Key): LockKeys {
   }
   const tagged = lacksTag ? Buffer.concat([Buffer.from('{'), bytes, Buffer.from('}')]) : bytes;
   const row = (prefix: string): Uint8Array => encodeKey(Buffer.concat([Buffer.from(prefix), tagged]));
-  return { lease: row('@lock:'), fence: row('@fence:') };
+  return { lease: row(LOCK_PREFIX), fence: row(FENCE_PREFIX) };
 }
 
 /**

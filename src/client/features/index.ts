@@ -14,7 +14,7 @@ export { type PutEntry, takeEntries } from './given-entries.ts';
 export { HistoryRecorder } from './history.ts';
 export { prepareIterator } from './iterators.ts';
 export { nameOf } from './key-name.ts';
-export { type KeyspacesOptions, listKeyspaces } from './keyspace-list.ts';
+export { type KeyspacesOptions, listKeyspaces, listVisibleKeyspaces } from './keyspace-list.ts';
 export { ignoreRingkeepError, Lease } from './lease.ts';
 export { type LeaseClock, leaseClockFor, processLeaseClock, testClocks } from './lease-clock.ts';
 export { holderName, type Lock, leaseTarget, takeLease, takeLock, tryLock } from './lock.ts';
@@ -30,6 +30,7 @@ export {
   type RangeOptions,
   rangeOf,
   rangeOfKey,
+  visibleRangeOf,
 } from './range.ts';
 export { readTopology, recentTopologyOf } from './read-topology.ts';
 export { ReadView } from './read-view.ts';

@@ -4,13 +4,14 @@
  */
 
 import { NO_BYTES } from '../../common/bytes.ts';
+import { RingkeepError } from '../../common/errors.ts';
 import { type Slice, slicesOf } from '../../common/partition-map.ts';
 import { keyspaceEnd } from '../../wire/protocol/index.ts';
-import { checkOptionNames, checkSignal, createSpec, timeoutOf } from '../calls/index.ts';
+import { checkOptionNames, checkSignal, copyOptions, createSpec, timeoutOf } from '../calls/index.ts';
 import { mapBounded } from './concurrency.ts';
 import type { KeyspaceContext } from './context.ts';
-import { rangeOf } from './range.ts';
-import { asPage } from './scan.ts';
+import { rangeOf, visibleRangeOf } from './range.ts';
+import { asPage, scanQuery, scanRows } from './scan.ts';
 import { visitPages } from './slices.ts';
 
 /** Options of `keyspaces`. */
@@ -28,26 +29,63 @@ const OPTION_NAMES: ReadonlySet<string> = new Set(['timeoutMs', 'signal']);
  */
 const PAGE_BYTES = 1_024;
 
-/** Implements `RingkeepClient.keyspaces`. The empty name stands for the default keyspace. */
+/** Resolves with the sorted names of the keyspaces that store any key. The empty name stands for the default keyspace. */
 export async function listKeyspaces(context: KeyspaceContext, options: KeyspacesOptions): Promise<string[]> {
+  return [...(await findKeyspaces(context, options)).keys()].sort();
+}
+
+/** Implements `RingkeepClient.keyspaces`, which omits the default keyspace and those that have only internal keys. */
+export async function listVisibleKeyspaces(
+  context: KeyspaceContext,
+  options: KeyspacesOptions,
+): Promise<string[]> {
+  const given = copyOptions(options);
+  const found = await findKeyspaces(context, given);
+  const query = { ...scanQuery(context, visibleRangeOf('', {}), 'SCAN_KEYS', given), limit: 1 };
+  const isVisible = async (name: string): Promise<boolean> => {
+    try {
+      for (const slice of found.get(name)!)
+        for await (const _ of scanRows({ ...context, name }, query, [slice])) return true;
+      return false;
+    } catch (error) {
+      // A grant for some of the keys lists the keyspace, but does not allow this scan.
+      if (error instanceof RingkeepError && error.code === 'PERMISSION_DENIED') return true;
+      throw error;
+    }
+  };
+  const names = [...found.keys()].filter((name) => name !== '').sort();
+  const verdicts = await mapBounded(names, isVisible);
+  return names.filter((_, at) => verdicts[at]);
+}
+
+/** Resolves with the slices in which each keyspace has keys. */
+async function findKeyspaces(
+  context: KeyspaceContext,
+  options: KeyspacesOptions,
+): Promise<Map<string, Slice[]>> {
   checkOptionNames('keyspaces', options, OPTION_NAMES);
   const { runner, cluster } = context;
   const timeoutMs = timeoutOf(context, options);
   const signal = checkSignal(options.signal);
   if (cluster.partitions === 0) await runner.ready(timeoutMs);
-  const names = new Set<string>();
-  const listPage = async ({ partition, modulus }: Slice, cursor: Uint8Array): Promise<Uint8Array> => {
+  const found = new Map<string, Slice[]>();
+  const listPage = async (slice: Slice, cursor: Uint8Array): Promise<Uint8Array> => {
+    const { partition, modulus } = slice;
     const spec = createSpec('scan', asPage, '', NO_BYTES, performance.now() + timeoutMs);
     spec.scan = { partition, cursor, bytesMax: PAGE_BYTES, allKeyspaces: true, keyspacesOnly: true };
     spec.signal = signal;
     spec.modulus = modulus;
     const page = await runner.submit(spec);
-    for (const { keyspace } of page.rows) names.add(keyspace);
+    for (const { keyspace } of page.rows) {
+      const slices = found.get(keyspace) ?? [];
+      slices.push(slice);
+      found.set(keyspace, slices);
+    }
     const last = page.rows.at(-1);
     // The cursor of a node before protocol 6 points into the last keyspace, so skip the rest of it here.
     const isInsideKeyspace = page.cursor.length > 0 && last !== undefined && last.key.length > 0;
     return isInsideKeyspace ? keyspaceEnd(last.keyspace) : page.cursor;
   };
   await mapBounded(slicesOf(cluster), (slice) => visitPages(rangeOf('', {}), slice, listPage));
-  return [...names].sort();
+  return found;
 }

@@ -7,7 +7,8 @@
 import { isUint8Array } from 'node:util/types';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { hashTag } from '../../common/hash.ts';
-import { checkOptionsObject, encodeKey, invalid, type Key, warnProcessOnce } from '../calls/index.ts';
+import { INTERNAL_PREFIXES, isInternalKey } from '../../common/internal-keys.ts';
+import { checkOptionsObject, encodeKey, invalid, type Key } from '../calls/index.ts';
 
 /** Bounds of a range, besides its prefix. */
 export interface RangeOptions {
@@ -30,6 +31,8 @@ export interface Range {
   readonly to: Uint8Array;
   /** The prefix shared by all keys in the range. */
   readonly prefix: Uint8Array;
+  /** True if scans, counts and watches leave out the internal keys (common/internal-keys.ts) between the ends. */
+  readonly hidesInternalKeys?: boolean;
 }
 
 const ZERO = Uint8Array.of(0);
@@ -43,7 +46,7 @@ export function keyAfter(key: Uint8Array): Uint8Array {
  * Returns the smallest key greater than all keys that begin with `prefix`, or an empty array if there is
  * none.
  */
-function prefixEnd(prefix: Uint8Array): Uint8Array {
+export function prefixEnd(prefix: Uint8Array): Uint8Array {
   let length = prefix.length;
   while (length > 0 && prefix[length - 1] === 0xff) length--;
   if (length === 0) return NO_BYTES;
@@ -62,7 +65,7 @@ function minEnd(one: Uint8Array, other: Uint8Array): Uint8Array {
 }
 
 /**
- * Returns the range of the keys that begin with `prefix` and are within the bounds.
+ * Returns the range of all stored keys that begin with `prefix` and are within the bounds, including internal keys.
  * @throws RingkeepError INVALID_ARGUMENT, KEY_TOO_LARGE
  */
 export function rangeOf(prefix: Key, options: RangeOptions): Range {
@@ -78,6 +81,40 @@ export function rangeOf(prefix: Key, options: RangeOptions): Range {
   if (lt !== undefined) to = minEnd(to, encodeKey(lt));
   if (lte !== undefined) to = minEnd(to, keyAfter(encodeKey(lte)));
   return { from, to, prefix: begin };
+}
+
+const INTERNAL_RANGES = INTERNAL_PREFIXES.map((prefix) => {
+  const from = Buffer.from(prefix);
+  return { from, to: prefixEnd(from) };
+});
+
+/**
+ * Returns the range that an application sees. Unlike `rangeOf`, it has no internal keys, unless `prefix` names them.
+ * @throws RingkeepError INVALID_ARGUMENT, KEY_TOO_LARGE
+ */
+export function visibleRangeOf(prefix: Key, options: RangeOptions): Range {
+  const range = rangeOf(prefix, options);
+  const isInside = ({ from }: Pick<Range, 'from'>): boolean =>
+    range.prefix.every((byte, at) => byte === from[at]);
+  const hidesInternalKeys = INTERNAL_RANGES.some(isInside) && !isInternalKey(range.prefix);
+  return hidesInternalKeys ? { ...range, hidesInternalKeys } : range;
+}
+
+/** Returns whether a range leaves out a key that lies between its ends. */
+export function isHidden({ hidesInternalKeys }: Range, key: Uint8Array): boolean {
+  return hidesInternalKeys === true && isInternalKey(key);
+}
+
+/** Divides a range into the non-empty ranges that lie around its hidden keys. */
+export function visiblePartsOf(range: Range): Range[] {
+  if (!range.hidesInternalKeys) return [range];
+  const parts: Range[] = [];
+  let { from, to, prefix } = range;
+  for (const hidden of INTERNAL_RANGES) {
+    parts.push({ from, to: minEnd(to, hidden.from), prefix });
+    from = maxKey(from, hidden.to);
+  }
+  return [...parts, { from, to, prefix }].filter((part) => !isEmpty(part));
 }
 
 /** Returns whether the range cannot contain any key. */
@@ -101,8 +138,5 @@ export function hasOneTag({ prefix }: Range): boolean {
 }
 
 function isEmptyPrefix(prefix: Key): boolean {
-  if (!Array.isArray(prefix) || prefix.length > 0)
-    return prefix === '' || (isUint8Array(prefix) && prefix.length === 0);
-  warnProcessOnce("an empty array as a prefix selects every key; write '' for that");
-  return true;
+  return prefix === '' || (isUint8Array(prefix) && prefix.length === 0);
 }

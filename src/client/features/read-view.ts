@@ -11,7 +11,7 @@ import { READ_VIEW_IDLE_MS } from '../../common/limits.ts';
 import type { Slice } from '../../common/partition-map.ts';
 import { encodeKey, type Key, type ScanPage } from '../calls/index.ts';
 import type { KeyspaceContext } from './context.ts';
-import { type Range, rangeOf, rangeOfKey } from './range.ts';
+import { type Range, rangeOfKey, visibleRangeOf } from './range.ts';
 import {
   readPage,
   type ScannedEntry,
@@ -105,7 +105,7 @@ export class ReadView<T = unknown> {
    * `keyspace.scan`.
    */
   scan(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedEntry<T>, void, undefined> {
-    const range = rangeOf(prefix, options);
+    const range = visibleRangeOf(prefix, options);
     const query = { ...scanQuery(this.#context, range, 'SCAN_ROWS', options), view: this.#id };
     return this.#context.calls.iterate(
       scanMapped(this.#context, query, toScannedEntry<T>, [this.#slice]),

@@ -10,9 +10,10 @@
 
 import { asBuffer, NO_BYTES } from '../../common/bytes.ts';
 import { assert } from '../../common/errors.ts';
+import { internalPrefixOf } from '../../common/internal-keys.ts';
 import { SCAN_BYTES_MAX } from '../../common/limits.ts';
 import type { Slice } from '../../common/partition-map.ts';
-import type { Reply, ScanContent } from '../../wire/protocol/index.ts';
+import { keyspaceStart, type Reply, type ScanContent } from '../../wire/protocol/index.ts';
 import {
   type AnsweredOperation,
   checkOptionNames,
@@ -32,7 +33,17 @@ import {
 import type { OperationPriority } from '../engine/index.ts';
 import { mapBounded } from './concurrency.ts';
 import type { KeyspaceContext } from './context.ts';
-import { isEmpty, RANGE_NAMES, type Range, type RangeOptions, rangeOf } from './range.ts';
+import {
+  isEmpty,
+  isHidden,
+  prefixEnd,
+  RANGE_NAMES,
+  type Range,
+  type RangeOptions,
+  rangeOf,
+  visiblePartsOf,
+  visibleRangeOf,
+} from './range.ts';
 import { halvesIn, slicesIn, unlessSplit, visitPages } from './slices.ts';
 
 /** Options of a count. */
@@ -165,6 +176,17 @@ export function readPage(
   return runner.submit(spec);
 }
 
+/** Removes the hidden keys from a page. If its cursor lies among such keys, moves it past them, since they may be many. */
+function withoutHiddenKeys(page: ScanPage, keyspace: string, { range, reverse }: PageQuery): ScanPage {
+  if (!range.hidesInternalKeys) return page;
+  const rows = page.rows.filter(({ key }) => !isHidden(range, key));
+  const start = keyspaceStart(keyspace);
+  const prefix = internalPrefixOf(page.cursor.subarray(start.length));
+  if (prefix === undefined) return { ...page, rows };
+  const first = Buffer.concat([start, Buffer.from(prefix)]);
+  return { ...page, rows, cursor: reverse ? first : prefixEnd(first) };
+}
+
 /** The non-empty pages of one slice. At its end, it returns the pages of the slice's halves if that was split. */
 interface SlicePages extends AsyncGenerator<readonly ScanRow[], readonly SlicePages[], undefined> {}
 
@@ -182,11 +204,12 @@ export async function* partitionPages(
   let cursor = from;
   let prefetch: Promise<ScanPage> | null = readPage(context, slice, query, cursor, remaining);
   while (prefetch !== null) {
-    const page: ScanPage | null = await unlessSplit(prefetch);
-    if (page === null) {
+    const stored: ScanPage | null = await unlessSplit(prefetch);
+    if (stored === null) {
       const rest = { ...query, limit: remaining };
       return halvesIn(query.range, slice).map((half) => partitionPages(context, half, rest, cursor));
     }
+    const page = withoutHiddenKeys(stored, context.name, query);
     remaining -= page.rows.length;
     cursor = page.cursor;
     // A page without rows need not be the last one: its keys may all have moved to the other half.
@@ -281,26 +304,30 @@ export async function countPartition(
   onPage: (keys: number) => void = () => {},
 ): Promise<number> {
   let count = 0;
-  await visitPages(query.range, slice, async (part, cursor) => {
-    const page = await readPage(context, part, query, cursor, Number.POSITIVE_INFINITY);
-    count += page.count;
-    onPage(page.count);
-    return page.cursor;
-  });
+  const countRange = (range: Range): Promise<void> =>
+    visitPages(range, slice, async (part, cursor) => {
+      const page = await readPage(context, part, { ...query, range }, cursor, Number.POSITIVE_INFINITY);
+      count += page.count;
+      onPage(page.count);
+      return page.cursor;
+    });
+  // A node reports only a number, from which hidden keys could not be removed.
+  await Promise.all(visiblePartsOf(query.range).map(countRange));
   return count;
 }
 
 /**
- * Implements `Keyspace.count`. If a `progress` callback is given, only some partitions are counted at a time,
+ * Implements `Keyspace.count`. With `rangeOf` as `toRange`, it counts internal keys too. If a `progress` callback is given, only some partitions are counted at a time,
  * so that the first results give an estimate of the total.
  */
 export async function countRows(
   context: KeyspaceContext,
   prefix: Key,
   options: CountOptions,
+  toRange = visibleRangeOf,
   progress?: CountProgress,
 ): Promise<number> {
-  const range = rangeOf(prefix, options);
+  const range = toRange(prefix, options);
   const query = countQuery(context, range, options);
   const { runner, cluster } = context;
   if (isEmpty(range)) return 0;

@@ -6,8 +6,15 @@
 
 import { asStored, getSpec, type Key, type ReadOptions, type StoredEntry } from '../calls/index.ts';
 import type { KeyspaceContext } from './context.ts';
-import { rangeOf } from './range.ts';
-import { type ScannedEntry, type ScanOptions, scanMapped, scanQuery, toScannedKey } from './scan.ts';
+import { rangeOf, visibleRangeOf } from './range.ts';
+import {
+  type ScannedEntry,
+  type ScannedKey,
+  type ScanOptions,
+  scanMapped,
+  scanQuery,
+  toScannedKey,
+} from './scan.ts';
 import { Watch, type WatchOptions } from './watch.ts';
 
 /** An encoded value with its codec tag. */
@@ -22,7 +29,7 @@ export async function getStored(
   return context.runner.submit(getSpec(context, asStored, key, options));
 }
 
-/** Yields the entries whose keys begin with `prefix`. */
+/** Yields the entries whose keys begin with `prefix`, including internal keys. */
 export function scanStored(
   context: KeyspaceContext,
   prefix: Key,
@@ -32,7 +39,25 @@ export function scanStored(
   return scanMapped(context, query, (row) => ({ ...toScannedKey(row), value: row }));
 }
 
-/** Watches the keys that begin with `prefix`. */
-export function watchStored(context: KeyspaceContext, prefix: Key, options: WatchOptions): Watch<Stored> {
-  return new Watch<Stored>(context, prefix, options, (codec, value) => ({ codec, value }));
+/** Yields the keys that begin with `prefix`, including internal keys. */
+export function scanStoredKeys(
+  context: KeyspaceContext,
+  prefix: Key,
+  options: ScanOptions,
+): AsyncGenerator<ScannedKey, void, undefined> {
+  return scanMapped(
+    context,
+    scanQuery(context, rangeOf(prefix, options), 'SCAN_KEYS', options),
+    toScannedKey,
+  );
+}
+
+/** Watches the keys that begin with `prefix`. With `rangeOf` as `toRange`, it watches internal keys too. */
+export function watchStored(
+  context: KeyspaceContext,
+  prefix: Key,
+  options: WatchOptions,
+  toRange = visibleRangeOf,
+): Watch<Stored> {
+  return new Watch<Stored>(context, prefix, options, (codec, value) => ({ codec, value }), toRange);
 }

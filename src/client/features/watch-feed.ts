@@ -27,7 +27,7 @@ import {
   type ScanRow,
 } from '../calls/index.ts';
 import type { KeyspaceContext } from './context.ts';
-import { keyAfter, type Range } from './range.ts';
+import { isHidden, keyAfter, type Range } from './range.ts';
 import { defaultPageBytes, readPage, scanQuery } from './scan.ts';
 import { halvesIn, unlessSplit } from './slices.ts';
 import type { Position } from './watch-position.ts';
@@ -246,7 +246,8 @@ export class WatchFeed {
       current = isLast
         ? { index: change.version, skip: 0, cursor }
         : { index: change.version - 1, skip: countInEntry, cursor };
-      items.push({ change, initial: false, position: current });
+      if (!isHidden(this.#options.range, change.key))
+        items.push({ change, initial: false, position: current });
     }
     this.#position = { index: Math.max(end, index), skip: 0, cursor };
     return items;
@@ -266,7 +267,8 @@ export class WatchFeed {
     this.#page = null;
     const last = page.rows.at(-1);
     const isLastPage = page.cursor.length === 0;
-    const items = page.rows.map((row): FeedItem => {
+    const rows = page.rows.filter(({ key }) => !isHidden(this.#options.range, key));
+    const items = rows.map((row): FeedItem => {
       const isEnd = isLastPage && row === last;
       const position = { index: page.index, skip: 0, cursor: isEnd ? null : keyAfter(row.key) };
       return { change: changeOf(row), initial: true, position };

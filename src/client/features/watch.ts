@@ -18,7 +18,7 @@ import {
 } from '../calls/index.ts';
 import { nameCall } from '../engine/index.ts';
 import type { KeyspaceContext } from './context.ts';
-import { isEmpty, RANGE_NAMES, type Range, type RangeOptions, rangeOf } from './range.ts';
+import { isEmpty, RANGE_NAMES, type Range, type RangeOptions, visibleRangeOf } from './range.ts';
 import { defaultPageBytes } from './scan.ts';
 import { slicesIn, unlessSplit } from './slices.ts';
 import { WatchBuffer } from './watch-buffer.ts';
@@ -127,7 +127,13 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
   readonly #decode: Decode;
 
   /** @internal Use `keyspace.watch(prefix, options)`. */
-  constructor(context: KeyspaceContext, prefix: Key, options: WatchOptions, decode: Decode = decodeOrBytes) {
+  constructor(
+    context: KeyspaceContext,
+    prefix: Key,
+    options: WatchOptions,
+    decode: Decode = decodeOrBytes,
+    toRange = visibleRangeOf,
+  ) {
     checkOptionNames('watch', options, WATCH_NAMES);
     if (options.from !== undefined && options.snapshot === true)
       throw invalid('from and snapshot are mutually exclusive');
@@ -136,7 +142,7 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
     this.#context = context;
     this.#options = { from: options.from, snapshot: options.snapshot, keysOnly: options.keysOnly };
     this.#decode = decode;
-    this.#range = rangeOf(prefix, options);
+    this.#range = toRange(prefix, options);
     // The request of every partition may add a listener to this signal, so disable the leak warning.
     allowManyListeners(this.#abortController.signal);
     const signal = checkSignal(options.signal);

@@ -10,7 +10,13 @@ import { firstModulusOf } from '../../common/partition-map.ts';
 import { keyText } from '../../common/text.ts';
 import type { Receipt } from '../../wire/protocol/index.ts';
 import { decodeOrBytes, invalid } from '../calls/index.ts';
-import { getStored, type KeyspaceContext, type Position, type Range, rangeOf } from '../features/index.ts';
+import {
+  getStored,
+  type KeyspaceContext,
+  type Position,
+  type Range,
+  visibleRangeOf,
+} from '../features/index.ts';
 import { checkFormat, partitionTags, RowEditor, withFormat } from '../messages/index.ts';
 import { runAttempts } from '../transactions/index.ts';
 import type { ConsumerSettings } from './options.ts';
@@ -135,7 +141,7 @@ export async function readDefinition(context: KeyspaceContext): Promise<Definiti
   const { value, version } = await readRow(context, DEFINITION_KEY);
   if (value === undefined) return null;
   const [keyspace, prefix] = checkFormat(DEFINITION_KEY, value) as [string, Uint8Array];
-  const range = rangeOf(prefix, {});
+  const range = visibleRangeOf(prefix, {});
   const { clusterId } = context.cluster;
   return {
     source: { ...context, name: keyspace },

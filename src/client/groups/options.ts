@@ -14,7 +14,7 @@ import {
   type ChangeValue,
   type KeyspaceContext,
   type Range,
-  rangeOf,
+  visibleRangeOf,
 } from '../features/index.ts';
 import { keyspaceOf } from '../messages/index.ts';
 import {
@@ -147,7 +147,7 @@ export function checkConsumer<T>(
     context,
     // Only the SDK writes to the keyspace of a collection, a queue or a group.
     transactionContext: managedIn(source.name) === null ? source : { ...source, ...source.clientDefaults },
-    range: rangeOf(prefix === '' ? prefix : encodeKey(prefix), {}),
+    range: visibleRangeOf(prefix === '' ? prefix : encodeKey(prefix), {}),
     snapshot: checkInitialScanOption(options.snapshot),
     concurrency: checkConcurrency(options.concurrency ?? CONSUMER_CONCURRENCY_MAX),
     leaseMs: Math.ceil(leaseMs),

@@ -7,7 +7,7 @@
 
 import { createHash } from 'node:crypto';
 import { partitionOf } from '../../common/hash.ts';
-import { LOAD_LEASE_PREFIX } from '../../common/managed-keyspaces.ts';
+import { LOAD_LEASE_PREFIX } from '../../common/internal-keys.ts';
 import { type PartitionMap, sliceOfKey } from '../../common/partition-map.ts';
 
 /** The bytes of a key beyond this length are replaced with a hash, so that the longest key has a lease too. */

@@ -11,8 +11,8 @@
 
 import { createHash } from 'node:crypto';
 import { assert, RingkeepError } from '../../common/errors.ts';
+import { TRANSACTION_MARKER_PREFIX } from '../../common/internal-keys.ts';
 import { IDEMPOTENCY_MS } from '../../common/limits.ts';
-import { TRANSACTION_MARKER_PREFIX } from '../../wire/protocol/index.ts';
 import { CODEC_TAGS, checkIdempotencyKey, decodeValue, encodeItem } from '../calls/index.ts';
 import { warnOnce } from '../engine/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';

@@ -22,7 +22,6 @@ import {
   getMany,
   type KeyspaceContext,
   type PageOptions,
-  rangeOf,
   rangeOfKey,
   readPage,
   type ScannedEntry,
@@ -31,6 +30,7 @@ import {
   scanPages,
   scanQuery,
   toScannedEntry,
+  visibleRangeOf,
   withPageReader,
 } from '../features/index.ts';
 import { patchPage, spanOfPage } from './patches.ts';
@@ -79,7 +79,7 @@ export class SnapshotKeyspace<T = unknown> {
     prefix: Key = '',
     options: ScanOptions = {},
   ): AsyncGenerator<ScannedEntry<V>, void, undefined> {
-    const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_ROWS', options);
+    const query = scanQuery(this.#context, visibleRangeOf(prefix, options), 'SCAN_ROWS', options);
     return this.#context.calls.iterate(
       scanMapped(this.#context, query, toScannedEntry<V>),
       'snapshot.scan',

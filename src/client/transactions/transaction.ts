@@ -21,13 +21,13 @@ import { warnOnce } from '../engine/index.ts';
 import {
   getMany,
   type KeyspaceContext,
-  rangeOf,
   type ScannedEntry,
   type ScanOptions,
   scanMapped,
   scanQuery,
   TRANSACTION_SCAN_NAMES,
   toScannedEntry,
+  visibleRangeOf,
 } from '../features/index.ts';
 import { type QueueOptions, queueContext, TransactionQueue } from '../messages/index.ts';
 import { type SharedOptions, SharedTransaction, sharedContext } from '../shared/index.ts';
@@ -137,7 +137,7 @@ export class Transaction<T = unknown> {
     options: Omit<ScanOptions, 'timeoutMs' | 'signal'> = {},
   ): AsyncGenerator<ScannedEntry<V>, void, undefined> {
     checkOptionNames('scan in a transaction', options, TRANSACTION_SCAN_NAMES);
-    const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_ROWS', options);
+    const query = scanQuery(this.#context, visibleRangeOf(prefix, options), 'SCAN_ROWS', options);
     const entries = scanMapped(this.#attempt.scanContext(this.#context), query, toScannedEntry<V>);
     return this.#attempt.calls.trackEach('scan', entries);
   }

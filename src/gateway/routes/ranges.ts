@@ -8,10 +8,10 @@ import {
   isWithin,
   keyAfter,
   type Range,
-  rangeOf,
   scanQuery,
   scanRows,
   slicesIn,
+  visibleRangeOf,
 } from '../../client/features/index.ts';
 import type { CountOptions } from '../../client/index.ts';
 import { NO_BYTES } from '../../common/bytes.ts';
@@ -85,7 +85,7 @@ async function scan(call: Call<ScanQuery>): Promise<unknown> {
   const { limit, reverse, values } = call.query;
   const { context } = call.keyspace;
   const { prefix, bounds } = rangeIn(call.query);
-  const whole = rangeOf(prefix, bounds);
+  const whole = visibleRangeOf(prefix, bounds);
   const { after, cursorAfter } = await pagePlaceIn(call, cursorScopeOf(context.name, whole, reverse));
   const range = after === null ? whole : rangeAfter(whole, after, reverse);
   const options = untilDone(call);

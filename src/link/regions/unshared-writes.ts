@@ -15,9 +15,9 @@ import {
   sumShares,
   visibleRows,
 } from '../../client/shared/index.ts';
+import { TRANSACTION_MARKER_PREFIX } from '../../common/internal-keys.ts';
 import { TERM_VERSION_GAP } from '../../common/limits.ts';
 import { REGION_PREFIX, SEPARATORS, sharedNameOf } from '../../common/managed-keyspaces.ts';
-import { TRANSACTION_MARKER_PREFIX } from '../../wire/protocol/index.ts';
 import { indexesOf, type Member, READS_AT_A_TIME, Target } from '../stream/index.ts';
 import { readRecoveries } from './loss.ts';
 import { activePeers, scopeOf } from './membership.ts';

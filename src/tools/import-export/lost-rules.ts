@@ -6,14 +6,19 @@
 import { nameOf } from '../../client/features/index.ts';
 import { toLatin1 } from '../../common/bytes.ts';
 import { crc32c } from '../../common/crc32c.ts';
-import { LOAD_LEASE_PREFIX, managedIn } from '../../common/managed-keyspaces.ts';
+import {
+  FENCE_PREFIX,
+  LOAD_LEASE_PREFIX,
+  LOCK_PREFIX,
+  TRANSACTION_MARKER_PREFIX,
+} from '../../common/internal-keys.ts';
+import { managedIn } from '../../common/managed-keyspaces.ts';
 import { CODEC_COUNTER } from '../../common/text.ts';
-import { TRANSACTION_MARKER_PREFIX } from '../../wire/protocol/index.ts';
 import type { Row } from './export-row.ts';
 import type { LostTransaction, MarkedRow } from './lost-input.ts';
 import type { TargetFlags } from './target-keyspace.ts';
 
-const LOCK_PREFIXES = ['@lock:', '@fence:', LOAD_LEASE_PREFIX];
+const LOCK_PREFIXES = [LOCK_PREFIX, FENCE_PREFIX, LOAD_LEASE_PREFIX];
 
 /** Why transactions are left out, and what the user can do. */
 export const CAUSES = {

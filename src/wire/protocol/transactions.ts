@@ -15,9 +15,6 @@ import { TRANSACTION_PROTOCOL } from '../../common/protocol-versions.ts';
 import { batchBytes, dependsOnValue } from './batch-items.ts';
 import type { TransactionConflict, TransactionItem, TransactionRead } from './messages.ts';
 
-/** The SDK records a transaction's idempotency key under a key with this prefix. */
-export const TRANSACTION_MARKER_PREFIX = '@transaction:';
-
 /** Returns the message of the error for a transaction or a snapshot that reaches an older `server`. */
 export function describeOlderServer(server: string): string {
   return (
