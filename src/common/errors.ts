@@ -215,8 +215,11 @@ export class RingkeepError extends Error implements ErrorDetails {
     this.reached = details.reached;
     this.voters = details.voters;
     this.rate = details.rate;
-    // Other errors lack these fields, so that they look as they did in earlier releases when they are logged.
-    if (details.key !== undefined) Object.assign(this, { keyspace: details.keyspace, key: details.key });
+    // A key may be a secret, so a logger must not find it. It is read-only, so that no outer call replaces it.
+    if (details.key !== undefined) {
+      Object.assign(this, { keyspace: details.keyspace });
+      Object.defineProperty(this, 'key', { value: details.key, configurable: true });
+    }
     if (details.index !== undefined) Object.assign(this, { index: details.index });
     if (details.modulus !== undefined) Object.assign(this, { modulus: details.modulus });
   }

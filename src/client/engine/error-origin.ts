@@ -15,11 +15,16 @@ import { isPublishing } from './tracing.ts';
 /** The errors that name a call of the application. An outer call passes them on unchanged. */
 const named = new WeakSet<RingkeepError>();
 
+/** Returns whether the key of an error was given to its constructor, which makes it read-only. */
+export function wasCreatedWithKey(error: RingkeepError): boolean {
+  return Object.getOwnPropertyDescriptor(error, 'key')?.writable === false;
+}
+
 /** Sets the keyspace and the key of an error, unless it was created with a key, as for a conflict. */
 export function nameKey(error: RingkeepError, keyspace: string | undefined, given: unknown): RingkeepError {
   const hide = (name: string, value: unknown): boolean =>
     Reflect.defineProperty(error, name, { value, configurable: true, writable: true });
-  if (!Object.keys(error).includes('key')) {
+  if (!wasCreatedWithKey(error)) {
     const isKey = (typeof given === 'string' || isUint8Array(given)) && given.length > 0;
     hide('key', isKey && !isPublishing() ? Buffer.from(given.slice(0, KEY_BYTES_MAX)) : undefined);
     if (keyspace !== undefined) Reflect.set(error, 'keyspace', keyspace);

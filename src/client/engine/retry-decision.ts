@@ -14,7 +14,7 @@ import {
   REQUEST_TIMEOUT_MS_MAX,
 } from '../../common/limits.ts';
 import { isSubscription } from '../../wire/protocol/index.ts';
-import { nameKey } from './error-origin.ts';
+import { nameKey, wasCreatedWithKey } from './error-origin.ts';
 import type { Operation } from './operation.ts';
 import {
   backoffDelayMs,
@@ -290,6 +290,7 @@ export function operationError(
  */
 export function copyError(error: RingkeepError): RingkeepError {
   const { code, outcome, cause, operation, keyspace, key } = error;
-  const copy = new RingkeepError(code, messageWithoutCode(error), outcome, { ...error, cause });
+  const details = { ...error, cause, key: wasCreatedWithKey(error) ? key : undefined };
+  const copy = new RingkeepError(code, messageWithoutCode(error), outcome, details);
   return operation === undefined ? copy : nameKey(Object.assign(copy, { operation }), keyspace, key);
 }

@@ -9,7 +9,6 @@
 
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { CLIENT_HELD_BYTES_MAX, RESERVATION_MS_MAX } from '../../common/limits.ts';
-import { escapeText, keyText } from '../../common/text.ts';
 import { type CallOptions, checkSignal, timeoutOf } from '../calls/index.ts';
 import {
   enclosingQueuedCall,
@@ -310,7 +309,7 @@ export class ScheduledCall implements SlotUser, QueuedCall {
   #queueTimeout(turn: TurnWait | null): RingkeepError {
     const { lastFailure: cause } = this.#scheduler;
     const busyKey = turn && { keyspace: turn.busyKey.keyspace, key: Buffer.from(turn.busyKey.key) };
-    const where = busyKey === null ? '' : ` on the key "${escapeText(keyText(busyKey.key))}"`;
+    const where = busyKey === null ? '' : ' on the same key';
     const reason = cause instanceof Error ? `. The last of those failed with ${cause.message}` : '';
     return new RingkeepError(
       turn === null || this.#isSliding ? 'DEADLINE_EXCEEDED' : turn.timeoutCode,

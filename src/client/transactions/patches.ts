@@ -9,7 +9,7 @@ import { fromLatin1, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { partitionOf } from '../../common/hash.ts';
 import type { Slice } from '../../common/partition-map.ts';
-import { CODEC_COUNTER, isInt64, keyText, parseCounter } from '../../common/text.ts';
+import { CODEC_COUNTER, isInt64, parseCounter } from '../../common/text.ts';
 import { keyspaceEnd, type ScanOperation } from '../../wire/protocol/index.ts';
 import type { ScanPage, ScanRow } from '../calls/index.ts';
 import { nameOf } from '../features/index.ts';
@@ -49,7 +49,7 @@ export function addToCounter(
   if (before !== undefined && before.codec !== CODEC_COUNTER)
     throw new RingkeepError(
       'NOT_A_COUNTER',
-      `${keyText(key)} holds a value that is not a counter; delete it first, or use another key (only increment creates a counter, and put does not)`,
+      'the key holds a value that is not a counter; delete it first, or use another key (only increment creates a counter, and put does not)',
       'not_applied',
       { key: Buffer.from(key) },
     );
@@ -57,7 +57,7 @@ export function addToCounter(
   if (!isInt64(sum))
     throw new RingkeepError(
       'COUNTER_OVERFLOW',
-      `the counter ${keyText(key)} would leave the signed 64-bit range`,
+      'the counter would leave the signed 64-bit range',
       'not_applied',
       { key: Buffer.from(key) },
     );

@@ -4,7 +4,7 @@
  */
 
 import { RingkeepError } from '../../common/errors.ts';
-import { CODEC_COUNTER, isInt64, keyText, narrowBigInt } from '../../common/text.ts';
+import { CODEC_COUNTER, isInt64, narrowBigInt } from '../../common/text.ts';
 import type { PutOperation, TransactionItem } from '../../wire/protocol/index.ts';
 import { addToCounter, type Content, type Patch } from './patches.ts';
 
@@ -44,7 +44,7 @@ export function combineWrites(first: TransactionItem | undefined, second: Transa
     if (!isInt64(delta))
       throw new RingkeepError(
         'COUNTER_OVERFLOW',
-        `the increments of ${keyText(key)} exceed the signed 64-bit range`,
+        'the increments of one counter exceed the signed 64-bit range',
         'not_applied',
         { key: Buffer.from(key) },
       );

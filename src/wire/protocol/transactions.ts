@@ -103,8 +103,7 @@ const CONFLICT_REASONS: Readonly<Record<TransactionConflict['reason'], string>> 
 /** Returns the `CONFLICT` error for a transaction whose last of `attempts` attempts has conflicted. */
 export function conflictError({ keyspace, key, reason }: TransactionConflict, attempts = 1): RingkeepError {
   const where = keyspace === '' ? '' : ` in keyspace ${JSON.stringify(keyspace)}`;
-  const name = JSON.stringify(Buffer.from(key).toString());
   const count = attempts === 1 ? 'conflicted' : `conflicted ${attempts} times, last`;
-  const text = `the transaction ${count} on the key ${name}${where}: ${CONFLICT_REASONS[reason] ?? reason}`;
+  const text = `the transaction ${count} on a key${where}: ${CONFLICT_REASONS[reason] ?? reason}`;
   return new RingkeepError('CONFLICT', text, 'not_applied', { keyspace, key: Buffer.from(key) });
 }
