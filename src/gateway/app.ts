@@ -29,7 +29,6 @@ const METHODS: HTTPMethods[] = ['GET', 'HEAD', 'PUT', 'POST', 'DELETE'];
 const EXPOSED_HEADERS = [
   ...[
     'ETag',
-    'Warning',
     'Retry-After',
     'RateLimit',
     'RateLimit-Policy',
@@ -37,7 +36,9 @@ const EXPOSED_HEADERS = [
     'RateLimit-Remaining',
     'RateLimit-Reset',
   ],
-  ...['Version', 'Codec', 'Expires-At', 'Staleness-Ms', 'Session'].map((name) => `Ringkeep-${name}`),
+  ...['Version', 'Codec', 'Expires-At', 'Staleness-Ms', 'Conflicts', 'Session'].map(
+    (name) => `Ringkeep-${name}`,
+  ),
 ];
 
 /** Keeps a browser from caching a response, or from running a value that it is led to. */

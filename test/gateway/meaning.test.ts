@@ -1,4 +1,4 @@
-/** A request does what its headers and its JSON say, or is refused, or gets a warning. */
+/** A request does what its headers and its JSON say, or is refused. */
 
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
@@ -32,6 +32,7 @@ function send(request: string, lines: string): Promise<string> {
 }
 
 const DATE = 'Sat, 01 Jan 2000 00:00:00 GMT';
+const IN_AN_HOUR = Date.now() + 3_600_000;
 
 describe('headers', () => {
   it.each([
@@ -48,6 +49,17 @@ describe('headers', () => {
     ['PUT keys/k', 'Ringkeep-Version: 1'],
     ['PUT keys/k', 'Content-Range: bytes 0-2/*'],
     ['PUT keys/k', 'Authorization: Bearer a\r\nAuthorization: Bearer b'],
+    ['PUT keys/k', `If-Unmodified-Since: ${DATE}`],
+    ['DELETE keys/k', `If-Unmodified-Since: ${DATE}`],
+    ['DELETE keys/k', 'If-Match: ""'],
+    ['PUT keys/k', 'Ringkeep-Codec: counter'],
+    ['PUT keys/k?codec=json', 'Ringkeep-Codec: msgpack'],
+    ['PUT keys/k', 'Content-Type: text/plain\r\ncontent-type: application/json'],
+    ['PUT keys/k', 'Idempotency-Key: a\r\nIdempotency-Key: b'],
+    ['PUT keys/k', `Ringkeep-Expires-At: ${Math.round(IN_AN_HOUR / 1_000)}`],
+    ['PUT keys/k', `Ringkeep-Expires-At: ${IN_AN_HOUR * 1_000}`],
+    ['PUT keys/k?ttlMs=1000', `Ringkeep-Expires-At: ${IN_AN_HOUR}`],
+    ['PUT keys/k', `Ringkeep-Expires-At: ${IN_AN_HOUR}\r\nIdempotency-Key: a`],
   ])('refuses %s with %j', async (request, lines) => {
     await db.put('k', 'old');
     const name = lines.split(':')[0];
@@ -66,6 +78,7 @@ describe('headers', () => {
     ['PUT keys/k', 'Ringkeep-Version: 1\r\nIf-Match: *'],
     ['PUT keys/k', 'Ringkeep-Codec: string\r\nContent-Type: text/plain'],
     ['PUT keys/k', 'Ringkeep-Session: new\r\nRingkeep-Session: new'],
+    ['PUT keys/k', 'Content-Type: text/plain\r\nContent-Type: text/plain; charset=utf-8'],
     ['PUT keys/k', 'Via: 1.1 a\r\nVia: 1.1 b\r\nPrefer: return=minimal\r\nX-Unknown: 1'],
     ['GET keys/k', `Range: bytes=0-1\r\nIf-Modified-Since: ${DATE}\r\nIdempotency-Key: a`],
     ['GET keys', 'Ringkeep-Session: new\r\nIf-None-Match: "1"'],
@@ -75,29 +88,19 @@ describe('headers', () => {
     expect(await send(request, lines)).toMatch(/^HTTP\/1.1 200 /);
   });
 
-  it.each([
-    ['PUT keys/k', `If-Unmodified-Since: ${DATE}`],
-    ['DELETE keys/k', `If-Unmodified-Since: ${DATE}`],
-    ['PUT keys/k', 'Ringkeep-Expires-At: 1900000000000'],
-    ['PUT keys/k', 'Ringkeep-Codec: counter'],
-    ['PUT keys/k', 'Content-Type: text/plain\r\ncontent-type: application/json'],
-    ['PUT keys/k', 'Idempotency-Key: a\r\nIdempotency-Key: b'],
-  ])('serves %s with %j, and warns', async (request, lines) => {
-    await db.put('k', 'old');
-    expect(await send(request, lines)).toMatch(
-      new RegExp(`^HTTP/1.1 200 .*^warning: 299 - "${lines.split(':')[0]} is`, 'ims'),
-    );
-    expect(await db.get('k')).not.toBe('old');
+  it('keeps the expiry and the codec of a value that is copied with the headers of its get', async () => {
+    await db.put('object', { a: 1 }, { ttlMs: 60_000 });
+    await db.increment('counter', 7, { ttlMs: 60_000 });
+    for (const key of ['object', 'counter']) {
+      const read = await gateway.http.send('GET', `/v1/keys/${key}`);
+      const headers = read.headers as Record<string, string>;
+      await gateway.http.send('PUT', '/v1/keys/copy', { headers, body: read.bytes });
+      const copy = await gateway.http.send('GET', '/v1/keys/copy');
+      expect([copy.text, copy.headers['ringkeep-codec']]).toEqual([read.text, headers['ringkeep-codec']]);
+      const laterMs = Number(copy.headers['ringkeep-expires-at']) - Number(headers['ringkeep-expires-at']);
+      expect(Math.abs(laterMs)).toBeLessThan(10_000);
+    }
   });
-
-  it.each(['DELETE queues/q/dead-letters', 'POST queues/q/dead-letters/retry'])(
-    'serves %s with an Idempotency-Key, and warns',
-    async (request) => {
-      expect(await send(request, 'Idempotency-Key: a')).toMatch(
-        /^HTTP\/1.1 200 .*^warning: 299 .*is ignored/ims,
-      );
-    },
-  );
 });
 
 describe('JSON', () => {
@@ -106,24 +109,18 @@ describe('JSON', () => {
 
   it.each([
     ['counters/c', '{"delta":9007199254740990.5}', 'delta must be integer'],
+    ['counters/c', '{"delta":1,"d\\u0065lta":2}', 'delta is given twice'],
+    ['batch', put('"key":"x","value":1,"key":"b","value":2'), 'operations[0].key is given twice'],
+    ['transaction', put(`"key":"x","value":["${'a'.repeat(20_000)}"],"value":[]`), 'value is given twice'],
     ['counters/c', '{"delta":1e-400}', 'delta must be integer'],
     ['batch', put('"key":"a","value":1,"ifVersion":9007199254740993'), 'ifVersion must be'],
     ['batch', put('"key":"\\ud800","value":1'), 'not well-formed'],
     ['batch', put('"key":"a","codec":"string","value":"\\ud800"'), 'not well-formed'],
-  ])('refuses %s with %s', async (path, body, detail) => {
+  ])('refuses body %# of %s', async (path, body, detail) => {
     expect((await post(path, body)).json).toMatchObject({
       status: 400,
       detail: expect.stringContaining(detail),
     });
-  });
-
-  it.each([
-    ['counters/a', '{"delta":1,"d\\u0065lta":2}', 'delta', 'a'],
-    ['batch', put('"key":"x","value":1,"key":"b","value":2'), 'operations[0].key', 'b'],
-    ['transaction', `{"operations":7,${put('"key":"t","value":2').slice(1)}`, 'operations', 't'],
-  ])('takes the last value in %s with %s, and warns', async (path, body, field, key) => {
-    expect((await post(path, body)).headers.warning).toContain(`${field} is given twice`);
-    expect(await db.get(key)).toBe(2);
   });
 
   it('accepts any spelling of an integer, and leaves values as they are', async () => {

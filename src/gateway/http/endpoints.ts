@@ -9,7 +9,8 @@ export const ENCODING = choice(
   ['percent', 'base64url'],
 );
 const KEYSPACE = text(
-  `The keyspace's name, of at most ${KEYSPACE_BYTES_MAX} bytes. Empty or absent for the default keyspace.`,
+  `The keyspace's name, of at most ${KEYSPACE_BYTES_MAX} bytes. Omit it for the default keyspace.`,
+  { minLength: 1 },
 );
 
 /** One URL of an operation. */

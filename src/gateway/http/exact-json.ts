@@ -12,31 +12,24 @@ function hasFraction(literal: string): boolean {
   return /[1-9]/.test((whole! + fraction).slice(Math.max(0, whole!.length + Number(exponent))));
 }
 
-function checkObject(source: string, fields: Fields, prefix: string): string | undefined {
+function checkObject(source: string, fields: Fields, prefix: string): void {
   const members = new Map<string, string>();
-  let repeated: string | undefined;
   for (const [name, value] of memberSources(source)) {
-    if ((members.get(name) ?? value) !== value && Object.hasOwn(fields, name)) repeated ??= prefix + name;
+    if ((members.get(name) ?? value) !== value)
+      throw invalid(`the field ${prefix}${name} is given twice, with different values; remove one`);
     members.set(name, value);
   }
-  const inner = [...members].map(([name, value]) => checkExactJson(value, fields[name] ?? {}, prefix + name));
-  return repeated ?? inner.find(Boolean);
+  for (const [name, value] of members) checkExactJson(value, fields[name] ?? {}, prefix + name);
 }
 
 /**
- * Checks the text of a body whose parsed form is valid for `schema`. Returns the path of the first field that has
- * different values. The last one applies, as a template that overrides its defaults expects.
- * @throws Problem if an integer has a fraction
+ * Checks the text of a body whose parsed form is valid for `schema`.
+ * @throws Problem if a field has two values, or if an integer has a fraction
  */
-export function checkExactJson(
-  source: string,
-  { type, properties = {}, items }: Schema,
-  path = '',
-): string | undefined {
+export function checkExactJson(source: string, { type, properties = {}, items }: Schema, path = ''): void {
   if (type === 'integer' && hasFraction(source)) throw invalid(`the field ${path} must be integer`);
-  if (type === 'object') return checkObject(source, properties as Fields, path && `${path}.`);
-  if (type !== 'array') return undefined;
-  return elementSources(source)
-    .map((element, index) => checkExactJson(element, items as Schema, `${path}[${index}]`))
-    .find(Boolean);
+  if (type === 'object') checkObject(source, properties as Fields, path && `${path}.`);
+  if (type !== 'array') return;
+  for (const [index, element] of elementSources(source).entries())
+    checkExactJson(element, items as Schema, `${path}[${index}]`);
 }

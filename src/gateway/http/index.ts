@@ -27,4 +27,3 @@ export { hasBody } from './request-body.ts';
 export { addOperations } from './serve.ts';
 export { StreamSlots, streamsMaxFor } from './stream-slots.ts';
 export { bytesOfUrlText, parseQuery, protectPath } from './url-text.ts';
-export { addWarning } from './warnings.ts';

@@ -104,7 +104,7 @@ export interface Operation<Query = never, Body = never> {
   readonly isAnonymous?: boolean;
   /** True if the operation takes the parameter `keyspace`, and is also served below `/v1/keyspaces/{keyspace}`. */
   readonly isInKeyspace?: boolean;
-  /** True if a repeat can affect other messages than the first request did, and no idempotency key prevents that. */
+  /** True if a repeat can affect newer messages or undo a later change, and no idempotency key prevents that. */
   readonly isUnsafeToRepeat?: boolean;
   readonly query?: Fields;
   readonly headers?: Fields;

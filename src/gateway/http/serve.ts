@@ -20,7 +20,6 @@ import type { Call, GatewayContext, Operation } from './operation.ts';
 import { Problem, problemOf, sendProblem } from './problems.ts';
 import { hasBody, receiveBody } from './request-body.ts';
 import { type Validator, Validators } from './validation.ts';
-import { addWarning } from './warnings.ts';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
@@ -74,8 +73,7 @@ function parseBody(
     ({ envelope: call.source, values: call.values } = detachValues(call.source));
   call.body = parseJsonBody(call.source, (call.values?.length ?? 0) === 0);
   validate!(call.body);
-  const repeated = checkExactJson(call.source, spec.json);
-  if (repeated) addWarning(call.reply, `the field ${repeated} is given twice, and its last value applies`);
+  checkExactJson(call.source, spec.json);
 }
 
 function sendFailure(operation: Operation, error: unknown, call: RequestCall): void {
@@ -116,7 +114,7 @@ function routeOf(
       traceRequest(call, operation, endpoint);
       refuseAlteredUrl(request, endpoint);
       validateQuery(request.query);
-      checkHeaders(request, reply);
+      checkHeaders(request);
       if (isAnonymous || call.authenticated !== null) done();
       else authenticate(call).then(() => done(), done);
     },

@@ -1,6 +1,6 @@
 /** Validates the parts of a request against their JSON Schemas, and says in plain words what is wrong. */
 import type { Ajv, ErrorObject, ValidateFunction } from 'ajv';
-import type { Schema } from '../schemas/index.ts';
+import type { Fields, Schema } from '../schemas/index.ts';
 import { invalid } from './problems.ts';
 import { strayPercentProblem } from './url-text.ts';
 
@@ -8,6 +8,8 @@ import { strayPercentProblem } from './url-text.ts';
 export type Validator = (data: unknown) => void;
 
 const NAME_LENGTH_MAX = 64;
+/** A finite number as any language prints it. */
+const DECIMAL = /^-?\d{1,20}(\.\d+)?(e\+?\d{1,2})?$/i;
 
 function describe(
   { keyword, instancePath, params, message }: ErrorObject,
@@ -20,6 +22,8 @@ function describe(
     .replaceAll('/', '.');
   const subject = path === '' ? 'the body' : `the ${noun} ${path}`;
   if (keyword === 'enum') return `${subject} must be one of ${params.allowedValues.join(', ')}`;
+  if (keyword === 'minLength' && params.limit === 1)
+    return `${subject} is empty; give it a value, or omit it`;
   if (keyword !== 'additionalProperties') return `${subject} ${message}`;
   const name = JSON.stringify(params.additionalProperty.slice(0, NAME_LENGTH_MAX));
   if (path !== '') return `${subject} has the unknown field ${name}`;
@@ -47,18 +51,18 @@ export class Validators {
   /** Returns the validator of a query, as `parseQuery` returns it. */
   forQuery(schema: Schema): Validator {
     const validate = this.#lazy(this.#forText, schema, 'parameter');
+    const fields = schema.properties as Fields;
     return (data) => {
       const query = data as Record<string, unknown>;
       for (const name in query) {
         const label = `the parameter ${name.slice(0, NAME_LENGTH_MAX)}`;
         if (query[name] === null) throw strayPercentProblem(label);
         if (Array.isArray(query[name])) throw invalid(`${label} is given twice`);
+        // Ajv converts blanks to 0, and `Infinity` to an integer whose bounds it does not check.
+        if (fields[name]?.type === 'integer' && !DECIMAL.test(query[name] as string))
+          throw invalid(`${label} must be integer`);
       }
       validate(query);
-      // Ajv converts `Infinity` to an integer, and then checks no bounds.
-      for (const name in query)
-        if (typeof query[name] === 'number' && !Number.isFinite(query[name]))
-          throw invalid(`the parameter ${name} must be integer`);
     };
   }
 

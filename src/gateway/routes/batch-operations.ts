@@ -4,7 +4,6 @@ import { elementSources, fieldSource } from '../../common/json-source.ts';
 import { BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
 import { type Call, Problem, type Schema, schema } from '../http/index.ts';
 import { DELTA, KEY_FIELDS, VALUE_FIELDS } from '../schemas/index.ts';
-import { EXPIRY } from './call-options.ts';
 import { deltaIn } from './counters.ts';
 import {
   type AddressedFields,
@@ -13,6 +12,7 @@ import {
   parseKeyFields,
   parseValueFields,
 } from './entries.ts';
+import { EXPIRY } from './expiry.ts';
 
 /** What a list of operations belongs to. */
 type Kind = 'batch' | 'transaction';
@@ -57,7 +57,7 @@ export function operationsSchema(
       ...EXPIRY,
       ifAbsent: schema.flag(`${onlyIf} the key does not exist.`),
       ifExists: schema.flag(`${onlyIf} the key exists.`),
-      ifVersion: schema.integer(`${onlyIf} the key has this version.`, 1),
+      ifVersion: schema.integer(`${onlyIf} the key has this version, or with 0 if it does not exist.`),
     },
   );
   const operations = schema.list('No key may occur twice.', operation, {

@@ -9,7 +9,6 @@ import {
   CLIENT_IDEMPOTENCY_KEY_BYTES_MAX,
   REQUEST_TIMEOUT_MS,
   REQUEST_TIMEOUT_MS_MAX,
-  TTL_MS_MAX,
 } from '../../common/limits.ts';
 import { type PartitionMap, partitionsMaxOf } from '../../common/partition-map.ts';
 import { type Call, schema } from '../http/index.ts';
@@ -19,15 +18,6 @@ export const TIMEOUT = {
     `The timeout, including retries. Defaults to ${REQUEST_TIMEOUT_MS}.`,
     1,
     REQUEST_TIMEOUT_MS_MAX,
-  ),
-};
-export const TTL = {
-  ttlMs: schema.integer('The time to live. By default, the key never expires.', 1, TTL_MS_MAX),
-};
-export const EXPIRY = {
-  ...TTL,
-  keepTtl: schema.flag(
-    'A put keeps the expiry of an existing key. `ttlMs` then applies only to an absent key.',
   ),
 };
 export const WRITE_QUERY = {

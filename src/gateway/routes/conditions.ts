@@ -14,14 +14,14 @@ export const READ_CONDITIONS = {
 };
 export const WRITE_CONDITIONS = {
   'If-Match': schema.text(
-    'Write only if the key has this version, such as `"17"`, or with `*` if it exists.',
+    'Write only if the key has this version, such as `"17"`. `*` means that it exists, and `"0"` that it does not.',
   ),
   'If-None-Match': schema.text('With `*`, write only if the key does not exist.'),
 };
 
 /** A write's condition as parameters, which reach the gateway even if a proxy removes or evaluates the headers. */
 export const CONDITION_QUERY = {
-  ifVersion: schema.integer('Write only if the key has this version.', 1, Number.MAX_SAFE_INTEGER),
+  ifVersion: schema.integer('Write only if the key has this version, or with 0 if it does not exist.'),
   ifAbsent: schema.flag('With `true`, write only if the key does not exist.'),
   ifExists: schema.flag('With `true`, write only if the key exists.'),
 };
@@ -42,12 +42,22 @@ export function conditionFailed(version: number): Problem {
 
 /** Returns the version in an entity tag, or null if no key can have that tag. Shells often eat the quotes. */
 function versionIn(tag: string): number | null {
-  const version = Number(/^("?)([1-9]\d*)\1$/.exec(tag.trim())?.[2]);
+  const version = Number(/^("?)(0|[1-9]\d*)\1$/.exec(tag.trim())?.[2]);
   return Number.isSafeInteger(version) ? version : null;
 }
 
 function matches(header: string, version: number): boolean {
-  return header === '*' || header.split(',').some((tag) => versionIn(tag) === version);
+  // A salted counter exists, although it has no version.
+  return header === '*' || (version > 0 && header.split(',').some((tag) => versionIn(tag) === version));
+}
+
+/**
+ * Checks that `If-Match`, if the request has it, names something.
+ * @throws Problem
+ */
+export function refuseEmptyIfMatch({ 'if-match': ifMatch }: IncomingHttpHeaders): void {
+  if (ifMatch === '' || ifMatch === '""')
+    throw invalid('If-Match is empty; give it a version, or "0" for a key that does not exist');
 }
 
 /** Returns the status with which a read of an existing key is answered. */
@@ -72,7 +82,7 @@ export function conditionOfWrite(
       'ifAbsent and ifExists can only be true; use the other one, or neither to write in any case',
     );
   const inQuery = {
-    ...(ifVersion && { ifVersion }),
+    ...(ifVersion !== undefined && { ifVersion }),
     ...(ifAbsent && { ifAbsent }),
     ...(ifExists && { ifExists }),
   };
@@ -88,6 +98,7 @@ function conditionInHeaders(headers: IncomingHttpHeaders): BatchConditions {
     throw invalid('a write may have If-Match or If-None-Match, but not both');
   if (ifNoneMatch !== undefined && ifNoneMatch !== '*') throw invalid('If-None-Match of a write must be *');
   if (ifMatch === undefined) return ifNoneMatch === undefined ? {} : { ifAbsent: true };
+  refuseEmptyIfMatch(headers);
   if (ifMatch === '*') return { ifExists: true };
   if (ifMatch.includes(',')) throw invalid('If-Match of a write may have only one version');
   const ifVersion = versionIn(ifMatch);

@@ -7,12 +7,12 @@ import { DELTA } from '../schemas/index.ts';
 import {
   RECEIPT_FIELDS,
   receiptOf,
-  TTL,
   WRITE_HEADERS,
   WRITE_QUERY,
   type WriteQuery,
   write,
 } from './call-options.ts';
+import { TTL } from './expiry.ts';
 
 export const COUNTER_VALUE = {
   value: { type: 'integer', format: 'int64', description: "The counter's new value." },

@@ -3,15 +3,7 @@
 import type { DeadLetters } from '../../client/index.ts';
 import { isMessageId } from '../../client/messages/index.ts';
 import { GATEWAY_PAGE_ENTRIES_MAX } from '../../common/limits.ts';
-import {
-  addWarning,
-  type Call,
-  defineOperation,
-  type Operation,
-  Problem,
-  problemOf,
-  schema,
-} from '../http/index.ts';
+import { type Call, defineOperation, type Operation, Problem, problemOf, schema } from '../http/index.ts';
 import { DEAD_LETTER, type DeadLetterFields } from '../schemas/index.ts';
 import { formatWithValue, keyField } from './entries.ts';
 import { groupIn, NAME_QUERY, queueIn } from './queue-names.ts';
@@ -114,13 +106,11 @@ function operationsOf(source: Source): Operation[] {
       id: `${action}All${title}DeadLetters`,
       method,
       path: `${path}${suffix}`,
+      isUnsafeToRepeat: true,
       summary: `${verb} all dead letters`,
       description: 'This is not atomic. After an error, repeat the request for the remaining dead letters.',
       problems: [409, 507],
       async handle(call) {
-        // Clients of version 0.2.0 may send the header with every write, so it cannot be refused.
-        if ('idempotency-key' in call.request.headers)
-          addWarning(call.reply, 'Idempotency-Key is ignored: a repeat also affects newer dead letters');
         return { count: await find(call).deadLetters[`${action}All`]().catch(throwAsPartial) };
       },
     }),

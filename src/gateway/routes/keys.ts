@@ -5,7 +5,6 @@ import { STALENESS_MS_MAX } from '../../common/limits.ts';
 import { type Call, defineOperation, type Operation, Problem, schema, sendProblem } from '../http/index.ts';
 import { CODEC_LABELS, type JsonCodec } from '../schemas/index.ts';
 import {
-  EXPIRY,
   inSession,
   RECEIPT_FIELDS,
   receiptOf,
@@ -22,11 +21,20 @@ import {
   conditionFailed,
   conditionOfWrite,
   READ_CONDITIONS,
+  refuseEmptyIfMatch,
   statusOfRead,
   VERSION_HEADERS,
   WRITE_CONDITIONS,
 } from './conditions.ts';
-import { CODEC_QUERY, fromRequestBody, MSGPACK_TYPE, toResponseBody, VALUE_CONTENT } from './values.ts';
+import { EXPIRY, EXPIRY_HEADER, type ExpiryQuery, expiryOf } from './expiry.ts';
+import {
+  CODEC_HEADER,
+  CODEC_QUERY,
+  fromRequestBody,
+  MSGPACK_TYPE,
+  toResponseBody,
+  VALUE_CONTENT,
+} from './values.ts';
 
 /** The answer to a read of an absent key. */
 export const KEY_NOT_FOUND = new Problem(404, 'NOT_FOUND', 'the key does not exist');
@@ -57,6 +65,7 @@ interface ReadQuery {
 async function read(call: Call<ReadQuery>): Promise<unknown> {
   const { request, reply, keyspace, key } = call;
   const { read, maxStalenessMs, timeoutMs } = call.query;
+  refuseEmptyIfMatch(request.headers);
   const stored = await inSession(call, (session) =>
     getStored(keyspace.context, key, { read, maxStalenessMs, timeoutMs, session } as ReadOptions),
   );
@@ -126,10 +135,7 @@ const HEAD: Operation = {
   responses: { ...GET.responses, 200: { description: 'The key exists.', headers: VALUE_HEADERS } },
 };
 
-const PUT = defineOperation<
-  WriteQuery & BatchConditions & { ttlMs?: number; keepTtl?: boolean; codec?: JsonCodec },
-  Buffer
->({
+const PUT = defineOperation<WriteQuery & BatchConditions & ExpiryQuery & { codec?: JsonCodec }, Buffer>({
   ...WRITE,
   id: 'putValue',
   method: 'PUT',
@@ -142,14 +148,15 @@ const PUT = defineOperation<
     ...CODEC_QUERY,
     ...WRITE_QUERY,
   },
+  headers: { ...WRITE.headers, ...EXPIRY_HEADER, ...CODEC_HEADER },
   body: { content: VALUE_CONTENT },
   responses: { 200: { description: 'The value is written.', content: RECEIPT, headers: VERSION_HEADERS } },
   async handle(call) {
     const { request, query, keyspace, key } = call;
-    const more = { ...conditionOfWrite(request.headers, query), ttlMs: query.ttlMs, keepTtl: query.keepTtl };
+    const condition = conditionOfWrite(request.headers, query);
     const { bytes, codec } = await fromRequestBody(call, { keyspace: keyspace.name, key });
     const receipt = await write(call, (options) =>
-      keyspace.putEncoded(key, bytes, codec, { ...options, ...more }),
+      keyspace.putEncoded(key, bytes, codec, { ...options, ...condition, ...expiryOf(call) }),
     );
     return respond(call, receipt, true);
   },

@@ -36,7 +36,7 @@ import { type JsonCodec, OCCURRENCE_FIELD, VALUE_FIELDS } from '../schemas/index
 import { idempotencyKeyOf } from './call-options.ts';
 import { formatWithValue } from './entries.ts';
 import { NAME_QUERY, queueIn } from './queue-names.ts';
-import { CODEC_QUERY, fromRequestBody, VALUE_CONTENT } from './values.ts';
+import { CODEC_HEADER, CODEC_QUERY, fromRequestBody, VALUE_CONTENT } from './values.ts';
 
 const { choice, closedObject, flag, integer, list, object, orNull, text } = schema;
 
@@ -175,6 +175,7 @@ const SEND = defineOperation<Pick<SendOptions, keyof typeof SEND_FIELDS> & { cod
     'Idempotency-Key': text(
       `Up to ${CLIENT_IDEMPOTENCY_KEY_BYTES_MAX} bytes. For 24 hours, the queue drops further messages with this key.`,
     ),
+    ...CODEC_HEADER,
   },
   body: { content: VALUE_CONTENT },
   responses: {

@@ -118,6 +118,7 @@ function definePauseChange(action: 'pause' | 'resume', summary: string, outcome:
     method: 'POST',
     path: `/queues/{queue}/${action}`,
     tag: 'Queues',
+    isUnsafeToRepeat: true,
     summary,
     description: 'It applies to all workers and receivers. A repeat changes nothing.',
     query: NAME_QUERY,

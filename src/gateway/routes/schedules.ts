@@ -11,7 +11,12 @@ import { type PageQuery, sendPage } from './value-pages.ts';
 
 const { closedObject, integer, list, object, orNull, text } = schema;
 
-const ON_A_SCHEDULE = { path: '/queues/{queue}/schedules/{schedule}', tag: 'Queues', query: NAME_QUERY };
+const ON_A_SCHEDULE = {
+  path: '/queues/{queue}/schedules/{schedule}',
+  tag: 'Queues',
+  isUnsafeToRepeat: true,
+  query: NAME_QUERY,
+};
 
 const LIST = defineOperation<PageQuery>({
   id: 'listSchedules',

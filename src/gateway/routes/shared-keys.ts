@@ -4,19 +4,12 @@ import type { SharedEntry, SharedWriteOptions } from '../../client/index.ts';
 import { toJson } from '../../common/text.ts';
 import { type Call, defineOperation, JSON_TYPE, type Operation, Problem, schema } from '../http/index.ts';
 import type { JsonCodec } from '../schemas/index.ts';
-import {
-  EXPIRY,
-  inSession,
-  SESSION_HEADER,
-  TIMEOUT,
-  WRITE_HEADERS,
-  type WriteQuery,
-  write,
-} from './call-options.ts';
+import { inSession, SESSION_HEADER, TIMEOUT, WRITE_HEADERS, type WriteQuery, write } from './call-options.ts';
 import { deltaIn, INCREMENT_BODY } from './counters.ts';
+import { EXPIRY, EXPIRY_HEADER, type ExpiryQuery, expiryOf } from './expiry.ts';
 import { KEY_NOT_FOUND, STORAGE_HEADERS, valueResponse } from './keys.ts';
 import { formatSharedEntry, SHARED_ENTRY, SHARED_TAG, sharedIn, tokenOf } from './shared-entries.ts';
-import { CODEC_QUERY, fromRequestBody, VALUE_CONTENT } from './values.ts';
+import { CODEC_HEADER, CODEC_QUERY, fromRequestBody, VALUE_CONTENT } from './values.ts';
 
 type ReadQuery = Pick<WriteQuery, 'timeoutMs'>;
 
@@ -97,10 +90,7 @@ const GET_ENTRY = defineOperation<ReadQuery>({
   },
 });
 
-const PUT = defineOperation<
-  WriteQuery & { ttlMs?: number; keepTtl?: boolean; codec?: JsonCodec; resolves?: string },
-  Buffer
->({
+const PUT = defineOperation<WriteQuery & ExpiryQuery & { codec?: JsonCodec; resolves?: string }, Buffer>({
   ...WRITE,
   id: 'putSharedValue',
   method: 'PUT',
@@ -117,10 +107,11 @@ const PUT = defineOperation<
     ...CODEC_QUERY,
     ...WRITE.query,
   },
+  headers: { ...WRITE.headers, ...EXPIRY_HEADER, ...CODEC_HEADER },
   body: { content: VALUE_CONTENT },
   problems: [...WRITE.problems, 412],
   async handle(call) {
-    const { ttlMs, keepTtl, resolves } = call.query;
+    const { resolves } = call.query;
     const value = await fromRequestBody(call, { shared: sharedIn(call).name });
     const check = (entry: SharedEntry<Stored> | undefined): void => {
       if (resolves !== (entry === undefined ? 'none' : tokenOf(entry)))
@@ -134,7 +125,7 @@ const PUT = defineOperation<
       sharedIn(call).putEncoded(
         call.key,
         value,
-        { ...options, ttlMs, keepTtl },
+        { ...options, ...expiryOf(call) },
         resolves === undefined ? null : check,
       ),
     );

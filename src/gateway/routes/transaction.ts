@@ -51,7 +51,8 @@ const TRANSACTION = operationsSchema(
   ],
   {
     keyspace: schema.text(
-      "The key's keyspace. Defaults to that of the request. Empty for the default keyspace.",
+      "The key's keyspace. Defaults to that of the request, so send a transaction that has keys of the default keyspace to that one.",
+      { minLength: 1 },
     ),
     shared: schema.text(
       'The name of a shared keyspace, in place of `keyspace`. The operation then has no condition, and its result no value.',

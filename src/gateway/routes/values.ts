@@ -42,6 +42,12 @@ export const VALUE_CONTENT = {
 export const CODEC_QUERY = {
   codec: schema.choice('Takes the body as JSON, and stores it in this way.', ['json', 'msgpack', 'counter']),
 };
+/** The header with which a put or a send keeps the codec of a get. */
+export const CODEC_HEADER = {
+  'Ringkeep-Codec': schema.text(
+    'As a get returns it. JSON can be stored as `msgpack` or `counter`. Otherwise, it must agree with `Content-Type`.',
+  ),
+};
 
 /** A stored value as it is shown. `isJson` is true if `content` is JSON. */
 export interface ShownValue {
@@ -114,6 +120,20 @@ function checkMsgpack(body: Buffer): void {
   decodeValue(CODEC_TAGS.msgpack, body);
 }
 
+/** Returns the codec in which a body is stored if it is JSON. @throws Problem if `Ringkeep-Codec` contradicts the request */
+function jsonCodecOf(
+  { request, query }: Call<{ readonly codec?: JsonCodec }>,
+  sentAs: CodecLabel,
+): JsonCodec {
+  const named = request.headers['ringkeep-codec'];
+  if (named === undefined || named === (query.codec ?? sentAs)) return query.codec ?? 'json';
+  if (query.codec === undefined && sentAs === 'json' && (named === 'msgpack' || named === 'counter'))
+    return named;
+  throw invalid(
+    `Content-Type or the parameter codec selects ${query.codec ?? sentAs}, but Ringkeep-Codec does not; remove that header`,
+  );
+}
+
 /**
  * Encodes the body of a put or a send. With the parameter `codec`, the body is JSON whatever its type. Rejects with a
  * Problem or RingkeepError if the body is not what its type says, or cannot be written to `destination`.
@@ -125,12 +145,12 @@ export async function fromRequestBody(
   const { body, query, request, context } = call;
   const contentType = request.headers['content-type'] ?? '';
   const sentAs = query.codec === undefined ? codecOfType(contentType) : 'json';
+  const codec = jsonCodecOf(call, sentAs);
   if (sentAs === 'bytes') return new EncodedValue(CODEC_TAGS.bytes, body);
   if (sentAs === 'string') {
     textIn(body, contentType);
     return new EncodedValue(CODEC_TAGS.string, body);
   }
-  const codec = query.codec ?? 'json';
   const text = sentAs === 'json' ? textIn(body, contentType) : null;
   if (body.length > GATEWAY_UNCHECKED_BYTES_MAX) {
     await context.conversions.take(body.length);

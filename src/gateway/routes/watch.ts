@@ -178,6 +178,7 @@ export const WATCH_OPERATION = defineOperation<WatchQuery>({
     values: schema.flag('Whether changes have their values.', { default: true }),
     from: schema.text(
       'The id of the event after which to continue, for clients that cannot set `Last-Event-ID`.',
+      { minLength: 1 },
     ),
     ids: {
       ...schema.choice(
