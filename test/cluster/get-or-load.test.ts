@@ -75,7 +75,7 @@ describe('values', () => {
     expect(await here.getOrLoad('k', unused)).toBe(1);
     expect(kinds).toEqual(['get']);
     await cluster.advance(600_001);
-    expect(await here.getOrLoad('k', () => 2, { ttlMs: undefined })).toBe(2);
+    expect(await here.getOrLoad('k', () => 2, { ttlMs: Infinity })).toBe(2);
     expect(await collect(here.scan())).toMatchObject([{ key: 'k', value: 2, expiresAt: null }]);
   });
 

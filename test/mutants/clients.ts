@@ -74,7 +74,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: 'a put with a fence is sent as a plain put',
     breaks: ['G2'],
-    edits: [{ in: 'hasPlainOptions', read: 'options.ifFence', to: 'undefined' }],
+    edits: [{ in: 'hasPlainOptions', first: 'if (options?.ifFence) return true;' }],
     test: 'has the fields of the ordinary spec of its call',
   },
   {

@@ -126,7 +126,7 @@ export const LINK_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'cleaning deletes any version',
-    { in: 'CleaningPass.deleteObsolete', property: 'ifVersion', to: 'undefined' },
+    { in: 'CleaningPass.deleteObsolete', variable: 'options', to: '{ signal: $.signal }' },
     'waits for a region that lacks the covering write',
     REGIONS,
   ),

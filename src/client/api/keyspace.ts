@@ -43,6 +43,7 @@ import {
   specOfGet,
   specOfPut,
   type TouchOptions,
+  ttlOf,
   type WriteOptions,
   writeSpec,
 } from '../calls/index.ts';
@@ -451,7 +452,7 @@ export class Keyspace<T = unknown> {
       'increment',
       (defaults) => {
         checkOptionsObject('increment', options);
-        const fields = { delta: checkDelta(delta), ttlMs: checkTtl(options.ttlMs) };
+        const fields = { delta: checkDelta(delta), ttlMs: ttlOf(options) };
         return writeSpec(defaults, 'increment', key, options, fields) as OperationSpec<CounterReceipt>;
       },
       key,
@@ -476,7 +477,7 @@ export class Keyspace<T = unknown> {
       'increment',
       (defaults) => {
         checkOptionsObject('add', options);
-        const fields = { delta: checkDelta(delta), ttlMs: checkTtl(options.ttlMs), unread: true };
+        const fields = { delta: checkDelta(delta), ttlMs: ttlOf(options), unread: true };
         return writeSpec(defaults, 'increment', key, options, fields);
       },
       key,

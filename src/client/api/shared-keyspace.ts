@@ -9,6 +9,7 @@ import {
   type EncodedValue,
   type ExpiryOptions,
   type Key,
+  pickExpiry,
   pickOptions,
   timeoutOf,
   writeSpec,
@@ -54,7 +55,7 @@ export interface SharedWriteOptions extends CallOptions {
 /** Options of a put or an update in a shared keyspace. */
 export interface SharedPutOptions extends SharedWriteOptions {
   /** The time to live in ms. The writer's clock sets the expiry, and each reader compares it with its own. */
-  readonly ttlMs?: number | undefined;
+  readonly ttlMs?: number;
 }
 
 type EntryCheck<T> = (entry: SharedEntry<T> | undefined) => void;
@@ -105,19 +106,20 @@ export class SharedKeyspace<T = unknown> {
    */
   async put(key: Key, value: T, options: SharedPutOptions & ExpiryOptions = {}): Promise<void> {
     checkSharedOptions('put', options, PUT_NAMES);
-    const { ttlMs, keepTtl, ...others } = options;
-    await this.#write(encodePut(this.#context, key, value, { ttlMs, keepTtl }), others);
+    const { ttlMs: _ttlMs, keepTtl: _keepTtl, ...others } = options;
+    await this.#write(encodePut(this.#context, key, value, options), others);
   }
 
   /** @internal For the gateway. With a `check`, which throws unless the caller knows the entry, no conflict is recorded. */
   async putEncoded(
     key: Key,
     value: EncodedValue,
-    { ttlMs, keepTtl, ...others }: SharedPutOptions & ExpiryOptions,
+    options: SharedPutOptions & ExpiryOptions,
     check: EntryCheck<T> | null,
   ): Promise<void> {
+    const { ttlMs: _ttlMs, keepTtl: _keepTtl, ...others } = options;
     await this.#write(
-      { ...encodePut(this.#context, key, value, { ttlMs, keepTtl }), resolves: check !== null },
+      { ...encodePut(this.#context, key, value, options), resolves: check !== null },
       others,
       check,
     );
@@ -141,11 +143,12 @@ export class SharedKeyspace<T = unknown> {
     options: SharedPutOptions & ExpiryOptions = {},
   ): Promise<T | undefined> {
     checkSharedOptions('update', options, PUT_NAMES);
-    const { ttlMs, keepTtl, ...others } = options;
+    const { ttlMs: _ttlMs, keepTtl: _keepTtl, ...others } = options;
     const bytes = encodeSharedKey(key);
+    const expiry = pickExpiry(options);
     const body = (attempt: Attempt): Promise<T | undefined> =>
       attempt.runFunction(
-        (shared) => shared.update(bytes, compute, { ttlMs, keepTtl }),
+        (shared) => shared.update(bytes, compute, expiry),
         new SharedTransaction<T>(this.#context, attempt),
       );
     return this.#commit('update', bytes, 0, body, others, () => ({ fingerprint: 'update', body: compute }));

@@ -27,7 +27,6 @@ import {
   OPTION_NAMES,
   type WriteOptions,
 } from './options.ts';
-import { warnProcessOnce } from './process-warnings.ts';
 import type { Receipt } from './results.ts';
 import {
   ackName,
@@ -35,14 +34,13 @@ import {
   type CallDefaults,
   callSpec,
   checkAck,
-  checkCondition,
   checkDelta,
   checkIdempotencyKey,
   checkOptionNames,
   checkPut,
-  checkTtl,
   refuseLeaderAck,
 } from './specs.ts';
+import { checkCondition, fenceOf, ttlOf } from './write-options.ts';
 
 /** The conditions of one batch operation. At most one may be set. */
 export type BatchConditions = Pick<ConditionalOptions, 'ifAbsent' | 'ifExists' | 'ifVersion'>;
@@ -59,23 +57,16 @@ export type BatchOperation<T = unknown> =
       readonly type: 'put';
       readonly key: Key;
       readonly value: T;
-      readonly ttlMs?: number | undefined;
-    } & BatchConditions)
-  // A separate member, so that `Required<BatchOperation>` does not demand `keepTtl`.
-  | ({
-      readonly type: 'put';
-      readonly key: Key;
-      readonly value: T;
-      readonly ttlMs?: number | undefined;
+      readonly ttlMs?: number;
       /** Keeps the expiry of an existing key. */
-      readonly keepTtl: boolean | undefined;
+      readonly keepTtl?: boolean | undefined;
     } & BatchConditions)
   | ({ readonly type: 'delete'; readonly key: Key } & BatchConditions)
   | {
       readonly type: 'increment';
       readonly key: Key;
       readonly delta?: number | bigint | undefined;
-      readonly ttlMs?: number | undefined;
+      readonly ttlMs?: number;
     }
   | ({ readonly type: 'check'; readonly key: Key } & BatchConditions);
 
@@ -123,11 +114,12 @@ export function batchSpec(
   checkOptionNames('batch', options, OPTION_NAMES.batch);
   if (operations === null || typeof operations !== 'object' || !(Symbol.iterator in operations))
     throw invalid('batch takes a list of operations');
-  const batch = encodeItems(defaults, operations, options.ifFence);
+  const fence = fenceOf(options);
+  const batch = encodeItems(defaults, operations, fence);
   const idempotencyKey = checkIdempotencyKey(options.idempotencyKey);
   const ack = checkAck(options.ack, defaults.ack);
   if (idempotencyKey.length > 0 || batch.some(dependsOnValue)) refuseLeaderAck(ack);
-  const resultOf = options.ifFence === undefined ? asBatchReceipt : asFencedReceipt;
+  const resultOf = fence === undefined ? asBatchReceipt : asFencedReceipt;
   const spec = callSpec(defaults, 'batch', resultOf, batch[0]!.key, options);
   return Object.assign(spec, { ack: ackName(ack), batch, idempotencyKey });
 }
@@ -194,10 +186,8 @@ export function encodeItem(defaults: CallDefaults, operation: BatchOperation, na
   checkOptionNames(name, operation, FIELD_NAMES[operation.type]);
   const key = encodeKey(operation.key);
   if (operation.type === 'increment') {
-    if (operation.delta === null)
-      warnProcessOnce('a delta that is null counts as 1; pass a number, or omit it');
-    const delta = operation.delta ?? 1;
-    const increment = { delta: checkDelta(delta), ttlMs: checkTtl(operation.ttlMs) };
+    const { delta = 1 } = operation;
+    const increment = { delta: checkDelta(delta), ttlMs: ttlOf(operation) };
     return { key, operation: 'increment', increment };
   }
   const condition = checkCondition(operation);

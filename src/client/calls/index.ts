@@ -86,13 +86,11 @@ export {
   callSpec,
   checkAck,
   checkDelta,
-  checkFlag,
   checkIdempotencyKey,
   checkKeyspaceName,
   checkNumber,
   checkOptionNames,
   checkSize,
-  checkTtl,
   createSpec,
   decodeEntry,
   getSpec,
@@ -102,3 +100,4 @@ export {
   writeSpec,
 } from './specs.ts';
 export { decodeToken, encodeToken } from './tokens.ts';
+export { checkCondition, checkFlag, checkTtl, fenceOf, pickExpiry, ttlOf } from './write-options.ts';

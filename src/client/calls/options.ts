@@ -67,8 +67,9 @@ export interface FencedOptions extends IdempotentOptions {
    * Write only if the lock acquisition that issued this fence is still valid. The cluster checks this when it
    * executes the write, regardless of what the holder believes (docs/develop/locks.md). The lock must be in the same
    * keyspace, and its name must have the same hash tag as the key. Cannot be used with `ack: 'leader'`.
+   * `undefined` and `null` are refused.
    */
-  readonly ifFence?: Fence | undefined;
+  readonly ifFence?: Fence;
 }
 
 /** Options of a write that may depend on the key's current state. At most one condition may be set. */
@@ -77,26 +78,38 @@ export interface ConditionalOptions extends FencedOptions {
   readonly ifAbsent?: boolean | undefined;
   /** Write only if the key has a value. */
   readonly ifExists?: boolean | undefined;
-  /** Write only if the key's value has this version, as returned by `getEntry` or in a receipt. */
-  readonly ifVersion?: number | undefined;
+  /**
+   * Write only if the key has this version, as returned by `getEntry` or in a receipt. 0 means that the key is absent,
+   * so write `entry?.version ?? 0`. `undefined` and `null` are refused.
+   */
+  readonly ifVersion?: number;
 }
 
 /** Options of a put. */
 export interface PutOptions extends ConditionalOptions {
-  /** The value's time to live in ms, from 1 ms to ten years. By default, the value never expires. */
-  readonly ttlMs?: number | undefined;
+  /**
+   * The value's time to live in ms, from 1 ms to ten years, or `Infinity` for a value that never expires, which is the
+   * default. `undefined` and `null` are refused.
+   */
+  readonly ttlMs?: number;
 }
 
 /** Options of `putMany` and `update`. */
 export interface LivingOptions extends WriteOptions {
-  /** The value's time to live in ms, from 1 ms to ten years. By default, the value never expires. */
-  readonly ttlMs?: number | undefined;
+  /**
+   * The value's time to live in ms, from 1 ms to ten years, or `Infinity` for a value that never expires, which is the
+   * default. `undefined` and `null` are refused.
+   */
+  readonly ttlMs?: number;
 }
 
 /** The options of a put or an update that decide when the value expires. */
 export interface ExpiryOptions {
-  /** The value's time to live in ms, from 1 ms to ten years. By default, the value never expires. */
-  readonly ttlMs?: number | undefined;
+  /**
+   * The value's time to live in ms, from 1 ms to ten years, or `Infinity` for a value that never expires, which is the
+   * default. `undefined` and `null` are refused.
+   */
+  readonly ttlMs?: number;
   /**
    * If true, the new value expires exactly when the value that it replaces would have, or never if that had no time
    * to live. `ttlMs` then applies only if the key is absent or has expired. Cannot be used with `ack: 'leader'`.
@@ -108,8 +121,9 @@ export interface ExpiryOptions {
 export interface IncrementOptions extends FencedOptions {
   /**
    * The counter's time to live in ms, if this call creates the counter. An existing counter keeps its expiry.
+   * By default, and with `Infinity`, it never expires. `undefined` and `null` are refused.
    */
-  readonly ttlMs?: number | undefined;
+  readonly ttlMs?: number;
 }
 
 /** Options of `add`, an increment that does not return the counter's value. */

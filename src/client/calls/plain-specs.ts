@@ -46,7 +46,6 @@ import {
   type CallDefaults,
   checkAck,
   checkOptionNames,
-  checkTtl,
   checkValueBytes,
   createSpec,
   getSpec,
@@ -54,6 +53,7 @@ import {
   timeoutOf,
   writeSpec,
 } from './specs.ts';
+import { ttlOf } from './write-options.ts';
 
 /**
  * The spec of a plain call. It can be submitted once. Most of its fields are inherited, so a spread does not copy it.
@@ -198,7 +198,7 @@ function plainPut(
   const contentBytes = byteLengthOf(content);
   const headerBytes = needsHeader ? packedHeaderBytes(content, contentBytes) : 0;
   checkValueBytes(defaults, headerBytes + contentBytes);
-  const ttlMs = checkTtl(options.ttlMs);
+  const ttlMs = ttlOf(options);
   const ack = checkWrite(defaults, 'put', options);
   const record = PlainRecord.acquire(
     PLAIN_PUT,
@@ -221,8 +221,8 @@ function hasPlainOptions(options: ConditionalOptions & ExpiryOptions): boolean {
     isRecord(options) &&
     options.ifAbsent === undefined &&
     options.ifExists === undefined &&
-    options.ifVersion === undefined &&
-    options.ifFence === undefined &&
+    !('ifVersion' in options) &&
+    !('ifFence' in options) &&
     (options.keepTtl === undefined || options.keepTtl === false) &&
     options.idempotencyKey === undefined
   );

@@ -16,10 +16,9 @@ import {
   KEYSPACE_BYTES_MAX,
   REQUEST_TIMEOUT_MS_MAX,
   STALENESS_MS_MAX,
-  TTL_MS_MAX,
 } from '../../common/limits.ts';
 import { isInt64 } from '../../common/text.ts';
-import type { AckName, Condition, PutOperation, ReadLevelName, Reply } from '../../wire/protocol/index.ts';
+import type { AckName, PutOperation, ReadLevelName, Reply } from '../../wire/protocol/index.ts';
 import { type CodecName, decodeValue, detachBytes, encodeKey, type Key } from './codec.ts';
 import { toFencedBatch } from './fence.ts';
 import { checkOptionsObject, invalid, isIntegerIn } from './invalid.ts';
@@ -33,7 +32,6 @@ import {
   ACKS,
   type Ack,
   type CallOptions,
-  type ConditionalOptions,
   type ExpiryOptions,
   NO_OPTIONS,
   OPTION_NAMES,
@@ -45,6 +43,7 @@ import { copyBytes } from './realms.ts';
 import type { CounterReceipt, Entry, Receipt, StoredEntry } from './results.ts';
 import { Session } from './session.ts';
 import { checkSignal } from './signals.ts';
+import { checkCondition, checkFlag, checkTouchCondition, fenceOf, ttlOf } from './write-options.ts';
 
 /** The settings that calls on one keyspace use unless their options override them. */
 export interface CallDefaults {
@@ -159,7 +158,7 @@ export function checkPut(
   codec: number,
   options: ExpiryOptions,
 ): PutOperation {
-  const put: PutOperation = { value: checkSize(defaults, value), codec, ttlMs: checkTtl(options.ttlMs) };
+  const put: PutOperation = { value: checkSize(defaults, value), codec, ttlMs: ttlOf(options) };
   if (checkFlag('keepTtl', options.keepTtl)) put.keepTtl = true;
   return put;
 }
@@ -176,10 +175,10 @@ export function writeSpec(
   fields: Partial<Pick<OperationSpec, 'put' | 'delta' | 'ttlMs' | 'unread'>> = {},
 ): OperationSpec<Receipt> {
   if (options !== NO_OPTIONS) checkOptionNames(kind, options, OPTION_NAMES[kind]);
-  const condition = checkCondition(options);
+  const condition = kind === 'touch' ? checkTouchCondition(options) : checkCondition(options);
   const ack = checkAck(options.ack, defaults.ack);
   const idempotencyKey = checkIdempotencyKey(options.idempotencyKey);
-  const { ifFence } = options;
+  const ifFence = fenceOf(options);
   const isConditional =
     condition !== null || kind === 'increment' || kind === 'touch' || ifFence !== undefined;
   if (isConditional || fields.put?.keepTtl || idempotencyKey.length > 0) refuseLeaderAck(ack);
@@ -325,36 +324,6 @@ export function checkIdempotencyKey(key: string | Uint8Array | undefined): Uint8
 export function checkDelta(delta: number | bigint): number | bigint {
   if (typeof delta === 'bigint' ? isInt64(delta) : Number.isSafeInteger(delta)) return delta;
   throw invalid('delta must be a signed 64-bit integer');
-}
-
-/** Returns a time to live in ms, 0 if there is none. */
-export function checkTtl(ttlMs: number | undefined): number {
-  if (ttlMs === undefined) return 0;
-  if (isIntegerIn(ttlMs, 1, TTL_MS_MAX)) return ttlMs;
-  throw invalid(`ttlMs must be a whole number of ms, from 1 to ${TTL_MS_MAX}`);
-}
-
-const IF_ABSENT: Condition = { kind: 'CONDITION_ABSENT', version: 0 };
-const IF_EXISTS: Condition = { kind: 'CONDITION_EXISTS', version: 0 };
-
-/** Returns the value of a boolean option that defaults to false. */
-export function checkFlag(name: string, value: boolean | undefined): boolean {
-  if (value === undefined || typeof value === 'boolean') return value === true;
-  throw invalid(`${name} must be true or false`);
-}
-
-/** Returns the condition of a write, null if it has none. */
-export function checkCondition(options: ConditionalOptions): Condition | null {
-  const { ifVersion } = options;
-  const absent = checkFlag('ifAbsent', options.ifAbsent);
-  const exists = checkFlag('ifExists', options.ifExists);
-  const conditions = Number(absent) + Number(exists) + Number(ifVersion !== undefined);
-  if (conditions === 0) return null;
-  if (conditions > 1) throw invalid('ifAbsent, ifExists and ifVersion are mutually exclusive');
-  if (absent) return IF_ABSENT;
-  if (exists) return IF_EXISTS;
-  if (!isIntegerIn(ifVersion!, 1)) throw invalid('ifVersion must be a whole number of at least 1');
-  return { kind: 'CONDITION_VERSION', version: ifVersion! };
 }
 
 /** Returns the encoded value, or throws VALUE_TOO_LARGE if it exceeds the cluster's size limit. */

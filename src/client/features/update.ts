@@ -14,7 +14,6 @@ import {
   checkAck,
   checkFlag,
   checkOptionNames,
-  checkTtl,
   decodeValue,
   type ExpiryOptions,
   encodeKey,
@@ -26,9 +25,11 @@ import {
   type LivingOptions,
   OPTION_NAMES,
   type PutOptions,
+  pickExpiry,
   type Receipt,
   refuseLeaderAck,
   type StoredEntry,
+  ttlOf,
 } from '../calls/index.ts';
 import {
   keepOrigin,
@@ -173,8 +174,8 @@ export async function runUpdate<T>(
   options: LivingOptions & ExpiryOptions,
 ): Promise<UpdateResult<T>> {
   checkOptionNames('update', options, OPTION_NAMES.writeWithTtl);
-  const { ack, ttlMs, keepTtl } = options;
-  checkTtl(ttlMs);
+  const { ack, keepTtl } = options;
+  ttlOf(options);
   checkFlag('keepTtl', keepTtl);
   if (typeof compute !== 'function') throw invalid('update takes a function that computes the value');
   refuseLeaderAck(checkAck(ack, context.ack));
@@ -183,7 +184,7 @@ export async function runUpdate<T>(
   const { deadline } = call;
   const key = encodeKey(given);
   const codec = CODEC_TAGS[context.codec];
-  const writeOptions = { ack, ttlMs, keepTtl };
+  const writeOptions = { ack, ...pickExpiry(options) };
   const sideWrites = new SideWrites(context, 'update');
   const turnKeys = (): TurnKeys => ({
     level: WHOLE_RUN,

@@ -5,11 +5,11 @@ import {
   type CallDefaults,
   checkAck,
   checkOptionNames,
-  checkTtl,
   invalid,
   OPTION_NAMES,
   type ReadOptions,
   refuseLeaderAck,
+  ttlOf,
 } from '../calls/index.ts';
 
 /**
@@ -21,7 +21,7 @@ export type Loader<T> = (context: { readonly signal: AbortSignal }) => T | Promi
 /** Options of `getOrLoad`. `timeoutMs` includes the time of the loader. `read` applies only to the first get. */
 export interface LoadOptions extends ReadOptions {
   /** The time to live of a loaded value in ms, from 1 ms to ten years. By default, the value never expires. */
-  readonly ttlMs?: number | undefined;
+  readonly ttlMs?: number;
   /**
    * The acknowledgement level at which a loaded value is stored: `quorum` or `all`. Defaults to the level of the
    * keyspace or the client, but at least to `quorum`.
@@ -50,8 +50,8 @@ export function splitArguments(
 ): [LoadSettings, ReadOptions] {
   if (typeof load !== 'function') throw invalid('getOrLoad takes a function that loads the value');
   checkOptionNames('getOrLoad', options, LOAD_NAMES);
-  const { ttlMs, ack: requestedAck, ...readOptions } = options;
+  const { ttlMs: _ttlMs, ack: requestedAck, ...readOptions } = options;
   const ack = checkAck(requestedAck, defaults.ack === 'leader' ? 'quorum' : defaults.ack);
   refuseLeaderAck(ack);
-  return [{ load, ttlMs: checkTtl(ttlMs), ack }, readOptions];
+  return [{ load, ttlMs: ttlOf(options), ack }, readOptions];
 }

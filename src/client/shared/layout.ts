@@ -12,7 +12,6 @@ import {
   checkFlag,
   checkOptionNames,
   checkOptionsObject,
-  checkTtl,
   decodeValue,
   EncodedValue,
   type ExpiryOptions,
@@ -21,6 +20,7 @@ import {
   invalid,
   isCodecName,
   type Key,
+  ttlOf,
 } from '../calls/index.ts';
 import {
   type KeyspaceContext,
@@ -114,7 +114,7 @@ export function encodePut(
   context: SharedContext,
   key: Key,
   given: unknown,
-  { ttlMs, keepTtl }: ExpiryOptions,
+  options: ExpiryOptions,
 ): SharedWrite {
   const value =
     given instanceof EncodedValue
@@ -124,8 +124,8 @@ export function encodePut(
   return {
     key: encodeSharedKey(key),
     value,
-    ttlMs: checkTtl(ttlMs),
-    keepTtl: checkFlag('keepTtl', keepTtl),
+    ttlMs: ttlOf(options),
+    keepTtl: checkFlag('keepTtl', options.keepTtl),
     resolves: false,
   };
 }

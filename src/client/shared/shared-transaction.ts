@@ -4,12 +4,13 @@ import {
   checkDelta,
   checkFlag,
   checkOptionNames,
-  checkTtl,
   type ExpiryOptions,
   invalid,
   isRecord,
   type Key,
   OPTION_NAMES,
+  pickExpiry,
+  ttlOf,
 } from '../calls/index.ts';
 import { computeFrom, prepareIterator, type ScanOptions, TRANSACTION_SCAN_NAMES } from '../features/index.ts';
 import { type ScannedSharedEntry, type SharedEntry, toEntry, valueIn } from './entries.ts';
@@ -106,9 +107,9 @@ export class SharedTransaction<T = unknown> {
     return this.#call('update', async () => {
       if (typeof compute !== 'function') throw invalid('update takes a function that computes the value');
       checkSharedOptions('update in a transaction', options, OPTION_NAMES.expiry);
-      const { ttlMs, keepTtl } = options;
-      checkTtl(ttlMs);
-      checkFlag('keepTtl', keepTtl);
+      const expiry = pickExpiry(options);
+      ttlOf(expiry);
+      checkFlag('keepTtl', expiry.keepTtl);
       const bytes = encodeSharedKey(key);
       for (let runs = 0; runs < BATCH_OPERATIONS_MAX; runs++) {
         const lastWrite = store.lastWriteOf(context, bytes);
@@ -118,7 +119,7 @@ export class SharedTransaction<T = unknown> {
         const value = await computeFrom(context, current, (given) => compute(given, conflicts));
         if (store.lastWriteOf(context, bytes) !== lastWrite) continue;
         if (value === undefined) return current();
-        const write = encodePut(context, bytes, value, { ttlMs, keepTtl });
+        const write = encodePut(context, bytes, value, expiry);
         store.write(context, { ...write, resolves: true });
         return context.decode(write.value!.codec, Buffer.from(write.value!.value)) as T;
       }

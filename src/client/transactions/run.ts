@@ -15,6 +15,7 @@ import {
   checkAck,
   checkOptionNames,
   type Fence,
+  fenceOf,
   invalid,
   lockChecks,
   OPTION_NAMES,
@@ -44,7 +45,7 @@ export interface TransactionOptions extends CallOptions {
    * Commit only if the lock acquisition that issued this fence is still valid. The lock may be in any keyspace
    * and have any hash tag.
    */
-  readonly ifFence?: Fence | undefined;
+  readonly ifFence?: Fence;
   /**
    * Lets the client commit this transaction in one request with others that have this option, which raises the
    * rate of many concurrent transactions. They then share their id, and an outage of a partition that one of them
@@ -97,7 +98,8 @@ class Run<R> {
     settings: RunSettings,
   ) {
     checkOptionNames('transaction', options, OPTION_NAMES.transaction);
-    const { ack, ifFence: fence, idempotencyKey, coalesce = false } = options;
+    const { ack, idempotencyKey, coalesce = false } = options;
+    const fence = fenceOf(options);
     if (typeof coalesce !== 'boolean') throw invalid('coalesce must be true or false');
     if (ack === 'leader')
       throw new RingkeepError('CONDITION_UNSUPPORTED', 'a transaction requires ack: quorum or ack: all');

@@ -16,6 +16,8 @@ import {
   isCodecName,
   type Key,
   OPTION_NAMES,
+  pickExpiry,
+  ttlOf,
 } from '../calls/index.ts';
 import { warnOnce } from '../engine/index.ts';
 import {
@@ -153,7 +155,7 @@ export class Transaction<T = unknown> {
    */
   put(key: Key, value: T, options: ExpiryOptions = {}): void {
     checkOptionNames('put in a transaction', options, OPTION_NAMES.expiry);
-    this.#write({ type: 'put', key, value, ttlMs: options.ttlMs, keepTtl: options.keepTtl });
+    this.#write({ type: 'put', key, value, ...pickExpiry(options) });
   }
 
   /**
@@ -179,13 +181,9 @@ export class Transaction<T = unknown> {
    * @example
    * await db.transaction((tx) => tx.increment('takings', 10));
    */
-  increment(
-    key: Key,
-    delta: number | bigint = 1,
-    options: { readonly ttlMs?: number | undefined } = {},
-  ): void {
+  increment(key: Key, delta: number | bigint = 1, options: { readonly ttlMs?: number } = {}): void {
     checkOptionNames('increment in a transaction', options, INCREMENT_NAMES);
-    this.#write({ type: 'increment', key, delta, ttlMs: options.ttlMs } as BatchOperation);
+    this.#write({ type: 'increment', key, delta, ttlMs: ttlOf(options) || Infinity });
   }
 
   #write(operation: BatchOperation): void {

@@ -137,7 +137,7 @@ export class CacheWorkload {
   /** Resolves with the version of the write. */
   async #sendWrite({ kind, key, input, ttlMs }: Operation): Promise<number> {
     const { shape, checks } = this.#cluster;
-    const [value, expiry] = [Buffer.from(input), { ttlMs: ttlMs || undefined }];
+    const [value, expiry] = [Buffer.from(input), { ttlMs: ttlMs || Infinity }];
     if (kind === 'delete') return (await this.#cached.delete(key)).version;
     if (!shape.transactions || this.#world.chance(0.5))
       return (await this.#cached.put(key, value, expiry)).version;

@@ -75,7 +75,7 @@ function readAndWrite(
       await tx.getMany(pickKeys(world, [...keys, ...counters, ...saltedCounters.slice(0, 1)], 2));
     await stallSometimes(world);
     for (const { kind, key, input, ttlMs, keepTtl } of items) {
-      const expiry = { ttlMs: ttlMs || undefined };
+      const expiry = { ttlMs: ttlMs || Infinity };
       if (kind === 'put') tx.put(key, Buffer.from(input), { ...expiry, keepTtl });
       else if (kind === 'increment') tx.increment(key, 1, expiry);
       else tx.delete(key);
