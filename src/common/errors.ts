@@ -238,14 +238,18 @@ export function messageWithoutCode(error: RingkeepError): string {
   return error.message.startsWith(prefix) ? error.message.slice(prefix.length) : error.message;
 }
 
-/**
- * Returns `error`'s text for the log of a server. An error that was created with a key quotes it, as may those that it has
- * caused, so the meaning of the code replaces their text.
- */
-export function messageWithoutKeys(error: RingkeepError): string {
-  for (let each: unknown = error; each instanceof RingkeepError; each = each.cause)
-    if (Object.keys(each).includes('key')) return ERROR_CODES[error.code];
-  return messageWithoutCode(error);
+/** The codes with which one of a request's keys can make the whole request fail. */
+const CODES_OF_ONE_KEY: ReadonlySet<ErrorCode> = new Set([
+  'CONFLICT',
+  'CROSS_PARTITION',
+  'NOT_A_COUNTER',
+  'COUNTER_OVERFLOW',
+  'UNIQUE_VIOLATION',
+]);
+
+/** Returns the key that has made a request fail, if it is known. Show it only to the request's sender, and never log it. */
+export function offendingKeyOf({ code, key }: RingkeepError): Uint8Array | undefined {
+  return CODES_OF_ONE_KEY.has(code) ? key : undefined;
 }
 
 /**

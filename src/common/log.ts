@@ -10,7 +10,7 @@
  */
 import { isatty } from 'node:tty';
 import { type DestinationStream, pino } from 'pino';
-import { messageWithoutKeys, RingkeepError } from './errors.ts';
+import { RingkeepError } from './errors.ts';
 import { RESERVED_FIELDS, type WithoutReservedFields } from './log-fields.ts';
 import { maskSecrets } from './secrets.ts';
 import { escapeControls } from './text.ts';
@@ -63,9 +63,7 @@ export function levelFromEnvironment(environment: NodeJS.ProcessEnv = process.en
 }
 
 function errorFields(error: Error): Record<string, unknown> {
-  const message =
-    error instanceof RingkeepError ? `${error.code}: ${messageWithoutKeys(error)}` : error.message;
-  const fields: Record<string, unknown> = { name: error.name, message: maskSecrets(message) };
+  const fields: Record<string, unknown> = { name: error.name, message: maskSecrets(error.message) };
   if (error instanceof RingkeepError) Object.assign(fields, { code: error.code, outcome: error.outcome });
   else fields.stack = error.stack && maskSecrets(error.stack);
   if (error.cause instanceof Error) fields.cause = errorFields(error.cause);

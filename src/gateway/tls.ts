@@ -28,8 +28,8 @@ export interface ServerTls {
   times(): CertificateTimes;
 }
 
-function invalid(text: string): RingkeepError {
-  return new RingkeepError('INVALID_ARGUMENT', text);
+function invalid(text: string, cause?: unknown): RingkeepError {
+  return new RingkeepError('INVALID_ARGUMENT', text, 'not_applied', { cause });
 }
 
 function filesOf({ certs, id, tlsCa, tlsCert, tlsKey }: GatewayTlsOptions & { id: string }) {
@@ -64,7 +64,7 @@ function follow(sources: TlsSources, { tlsMin = '1.3', id, log }: GatewayOptions
       !(error instanceof RingkeepError && error.message.endsWith(`gateway-${id}.crt cannot be read: ENOENT`))
     )
       throw error;
-    throw invalid(`${messageWithoutCode(error)}; \`ringkeep certs gateway ${id}\` creates it`);
+    throw invalid(`${messageWithoutCode(error)}; \`ringkeep certs gateway ${id}\` creates it`, error);
   }
 }
 

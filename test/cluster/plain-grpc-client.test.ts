@@ -210,7 +210,7 @@ it('a transaction writes several partitions and keyspaces, unless a condition fa
     status: Status.ABORTED,
     code: 'CONFLICT',
     outcome: 'not_applied',
-    message: expect.stringContaining(`the key "${z}"`),
+    message: expect.stringContaining('conflicted on a key: it was written'),
   });
 
   // A caller with its own client id repeats a call safely.

@@ -90,7 +90,7 @@ describe('batch --transaction', () => {
       '4000',
     );
     expect(stderr).toMatch(
-      new RegExp(`^error: CONFLICT .* the key "${Z}".*; nothing was written.*--timeout\\n$`),
+      new RegExp(`^error: CONFLICT .*; nothing was written.*--timeout \\(the key "${Z}"\\)\\n$`),
     );
     expect(status).toBe(4);
   });

@@ -116,3 +116,27 @@ it.each([
   const detail = expect.stringContaining(text);
   expect((await post(path, operations)).json).toMatchObject({ status, outcome: 'not_applied', detail });
 });
+
+it('names the key that has made a request fail, in a field of its own', async () => {
+  await db.keyspace('named').put(Y, 'text');
+  const increments = [X, Y].map((key) => ({ type: 'increment', key }));
+  for (const [path, code] of Object.entries({ transaction: 'NOT_A_COUNTER', batch: 'CROSS_PARTITION' }))
+    expect((await post(`keyspaces/named/${path}`, increments)).json).toMatchObject({
+      code,
+      keyspace: 'named',
+      key: Y,
+    });
+});
+
+it('takes the version 0 for an absent key', async () => {
+  const creations = [
+    (key: string) => post('transaction', [{ type: 'put', key, value: 1, ifVersion: 0 }]),
+    (key: string) => post('batch', [{ type: 'put', key, value: 1, ifVersion: 0 }]),
+    (key: string) => gateway.http.send('PUT', `/v1/keys/${key}?ifVersion=0`),
+    (key: string) => gateway.http.send('PUT', `/v1/keys/${key}`, { headers: { 'if-match': '"0"' } }),
+  ];
+  for (const [index, create] of creations.entries()) {
+    const [first, second] = [await create(`created:${index}`), await create(`created:${index}`)];
+    expect([first.status, second.status]).toEqual([200, 412]);
+  }
+});

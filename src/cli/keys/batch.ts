@@ -103,7 +103,10 @@ async function printReceipt(
 function throwWithAdvice(error: unknown): never {
   if (!(error instanceof RingkeepError) || error.code !== 'CONFLICT') throw error;
   const advice = 'nothing was written, so repeat the command or raise --timeout';
-  throw new RingkeepError(error.code, `${escapeText(messageWithoutCode(error))}; ${advice}`);
+  throw new RingkeepError(error.code, `${escapeText(messageWithoutCode(error))}; ${advice}`, error.outcome, {
+    cause: error,
+    key: error.key,
+  });
 }
 
 async function batch(file: string, flags: BatchFlags): Promise<number> {

@@ -122,7 +122,8 @@ describe('a batch', () => {
     const put = (key: string): BatchOperation => ({ type: 'put', key, value: 1 });
     const apart = await errorOf(db.batch([put('user:1'), put('user:2')]));
     expect(`${apart.code} ${apart.outcome}`).toBe('CROSS_PARTITION not_applied');
-    expect(apart.message).toContain('user:1 and user:2 have different hash tags');
+    expect(apart.message).toContain('operations 0 and 1 have different hash tags');
+    expect(apart.keyText).toBe('user:2');
     expect(apart.message).toContain('{tag}');
     expect((await errorOf(db.batch([put('{a}1'), put('{b}1')]))).code).toBe('CROSS_PARTITION');
     await db.batch([put('user:1')]);

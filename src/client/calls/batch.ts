@@ -169,7 +169,7 @@ function encodeItems(
   const [first] = items;
   if (first === undefined) throw invalid('a batch must have at least one operation');
   if (fence !== undefined) for (const check of fenceChecks(fence, defaults.name, first.key)) add(check);
-  checkKeys(items, first.key);
+  checkKeys(items, defaults.name, first.key);
   if (items.filter(dependsOnValue).length > BATCH_DEPENDENT_MAX) {
     const text = `at most ${BATCH_DEPENDENT_MAX} operations of a batch may be increments or have conditions or keepTtl`;
     throw new RingkeepError('BATCH_TOO_LARGE', text);
@@ -204,16 +204,16 @@ export function encodeItem(defaults: CallDefaults, operation: BatchOperation, na
   return { key, condition, operation: 'check', check: {} };
 }
 
-function checkKeys(items: readonly BatchItem[], first: Uint8Array): void {
+function checkKeys(items: readonly BatchItem[], keyspace: string, first: Uint8Array): void {
   const tag = keyText(hashTag(first));
   const names = new Set<string>();
   for (const { key } of items) {
     if (keyText(hashTag(key)) !== tag) {
       const text =
-        `${keyText(first)} and ${keyText(key)} have different hash tags, so they may be in different partitions; ` +
+        `the keys of operations 0 and ${items.findIndex((item) => item.key === key)} have different hash tags, so they may be in different partitions; ` +
         'use the same {tag} in every key of a batch, or use a transaction: `transact` in the SDK, ' +
         '`ringkeep batch --transaction`, or POST /v1/transaction';
-      throw new RingkeepError('CROSS_PARTITION', text);
+      throw new RingkeepError('CROSS_PARTITION', text, 'not_applied', { keyspace, key: Buffer.from(key) });
     }
     names.add(keyText(key));
   }

@@ -12,7 +12,6 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { hashTag } from '../../common/hash.ts';
 import { FENCE_PREFIX, LOCK_PREFIX } from '../../common/internal-keys.ts';
-import { keyText } from '../../common/text.ts';
 import type { BatchItem, Condition, Reply } from '../../wire/protocol/index.ts';
 import { encodeKey, type Key } from './codec.ts';
 import { invalid } from './invalid.ts';
@@ -60,7 +59,7 @@ export function lockKeys(name: Key): LockKeys {
   const bytes = encodeKey(name);
   const lacksTag = hashTag(bytes).length === bytes.length;
   if (lacksTag && bytes.includes(0x7d)) {
-    throw invalid(`the lock name ${keyText(bytes)} contains a } but no hash tag; add a {tag} to the name`);
+    throw invalid('the name of the lock contains a } but no hash tag; add a {tag} to the name');
   }
   const tagged = lacksTag ? Buffer.concat([Buffer.from('{'), bytes, Buffer.from('}')]) : bytes;
   const row = (prefix: string): Uint8Array => encodeKey(Buffer.concat([Buffer.from(prefix), tagged]));
@@ -90,10 +89,9 @@ export function fenceChecks(fence: Fence, keyspace: string, key: Uint8Array): Ba
       `the lock is in keyspace "${fence.keyspace}" and cannot guard keys in keyspace "${keyspace}"`,
     );
   }
-  const tag = keyText(hashTag(checks[0].key));
-  if (keyText(hashTag(key)) !== tag) {
+  if (Buffer.compare(hashTag(key), hashTag(checks[0].key)) !== 0) {
     const text =
-      `the lock guards keys with the hash tag {${tag}}, which ${keyText(key)} does not have; ` +
+      'the lock guards only keys with its own hash tag, which this key does not have; ' +
       'use the same {tag} in the key and in the name of the lock, or use a transaction';
     throw new RingkeepError('CROSS_PARTITION', text);
   }

@@ -466,7 +466,7 @@ export class OperationRunner {
     } else if (operation.mappedCount < this.cluster.partitions)
       this.#sender.dispatch(operation, this.#clock.now());
     // The refusal has told the client nothing new, so an immediate retry would be refused again.
-    else this.#onFailure(operation, new RingkeepError('UNAVAILABLE', text, error.outcome));
+    else this.#onFailure(operation, new RingkeepError('UNAVAILABLE', text, error.outcome, { cause: error }));
   }
 
   /**

@@ -8,7 +8,6 @@ import { AsyncResource } from 'node:async_hooks';
 import { toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { ownerOf } from '../../common/partition-map.ts';
-import { escapeText, keyText } from '../../common/text.ts';
 import { decodeValue, encodeKey, invalid, type Key, type ReadOptions, timeoutOf } from '../calls/index.ts';
 import { AbortListeners, warnOnce } from '../engine/index.ts';
 import { CallDeadline, type KeyspaceContext } from '../features/index.ts';
@@ -45,13 +44,9 @@ const AWAITED: Readonly<Record<SharedLoad['phase'], string>> = {
   storing: 'the cluster to store the value',
 };
 
-function describeCall({ key }: Call): string {
-  return `getOrLoad of "${escapeText(keyText(key))}"`;
-}
-
-function cycleError(call: Call): RingkeepError {
+function cycleError(): RingkeepError {
   return invalid(
-    `${describeCall(call)} seems to wait for itself: the loader of that key has led to this call, and has not ended`,
+    'getOrLoad seems to wait for itself: the loader of its key has led to this call, and has not ended',
   );
 }
 
@@ -60,7 +55,7 @@ function stopError(code: Parameters<Stop>[0], call: Call, { phase, mayStore }: S
   if (code === 'CLOSED') return new RingkeepError(code, 'the client was closed', outcome);
   if (code === 'CANCELLED')
     return new RingkeepError(code, 'aborted by the caller', outcome, { cause: call.options.signal?.reason });
-  return new RingkeepError(code, `${describeCall(call)} timed out waiting for ${AWAITED[phase]}`, outcome);
+  return new RingkeepError(code, `getOrLoad timed out waiting for ${AWAITED[phase]}`, outcome);
 }
 
 /** The loads of one client. */
@@ -173,7 +168,7 @@ export class ReadThrough {
       const remainingMs = Math.ceil((isInCycle ? cycleAt : endsAt()) - performance.now());
       if (remainingMs > 0) timer = setTimeout(checkTime, remainingMs);
       else if (!isInCycle) stop('DEADLINE_EXCEEDED');
-      else load.fail(waiter, cycleError(call));
+      else load.fail(waiter, cycleError());
     };
     checkTime();
     this.#stops.add(stop);

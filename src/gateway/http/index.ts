@@ -9,6 +9,7 @@ export { ConversionTurns } from './conversion-turns.ts';
 export { ENCODING } from './endpoints.ts';
 export type { DetachedValue } from './envelope.ts';
 export { drain, eventStreamOf, isEventSource, streamEvents } from './event-stream.ts';
+export { keyField } from './key-field.ts';
 export { codecOfType, MSGPACK_TYPES } from './media-types.ts';
 export { createOpenApi, PROBLEM_STATUSES } from './openapi.ts';
 export {

@@ -10,9 +10,11 @@ import {
   type ErrorCode,
   messageWithoutCode,
   type Outcome,
+  offendingKeyOf,
   RingkeepError,
 } from '../../common/errors.ts';
 import { HTTP_CODES } from '../schemas/index.ts';
+import { keyField } from './key-field.ts';
 
 const TITLES = { ...ERROR_CODES, ...HTTP_CODES };
 type ProblemCode = keyof typeof TITLES;
@@ -92,7 +94,9 @@ export function problemOf(error: unknown): Problem | null {
   if (error instanceof Problem) return error;
   if (error instanceof RingkeepError) {
     const { code, outcome, version, partition, retryAfterMs, rate } = error;
-    const details = { outcome, version, partition, retryAfterMs, rate };
+    const key = offendingKeyOf(error);
+    const culprit = key && { keyspace: error.keyspace ?? '', ...keyField(key) };
+    const details = { outcome, version, partition, retryAfterMs, rate, ...culprit };
     return new Problem(STATUSES[code], code, messageWithoutCode(error), details);
   }
   const { statusCode = 500, message } = Object(error) as { statusCode?: number; message: string };

@@ -3,9 +3,17 @@
 import type { DeadLetters } from '../../client/index.ts';
 import { isMessageId } from '../../client/messages/index.ts';
 import { GATEWAY_PAGE_ENTRIES_MAX } from '../../common/limits.ts';
-import { type Call, defineOperation, type Operation, Problem, problemOf, schema } from '../http/index.ts';
+import {
+  type Call,
+  defineOperation,
+  keyField,
+  type Operation,
+  Problem,
+  problemOf,
+  schema,
+} from '../http/index.ts';
 import { DEAD_LETTER, type DeadLetterFields } from '../schemas/index.ts';
-import { formatWithValue, keyField } from './entries.ts';
+import { formatWithValue } from './entries.ts';
 import { groupIn, NAME_QUERY, queueIn } from './queue-names.ts';
 import { type PageQuery, sendPage } from './value-pages.ts';
 

@@ -5,11 +5,10 @@
  */
 import { CODEC_TAGS, EncodedValue, encodeValue } from '../../client/calls/index.ts';
 import type { Stored } from '../../client/features/index.ts';
-import { asBuffer } from '../../common/bytes.ts';
 import { convertedBytesMin } from '../../common/json-extent.ts';
 import { fieldSource, isJson } from '../../common/json-source.ts';
 import { textOf } from '../../common/text.ts';
-import { type Call, type DetachedValue, invalid, parseJsonBody, schema } from '../http/index.ts';
+import { type Call, type DetachedValue, invalid, keyField, parseJsonBody, schema } from '../http/index.ts';
 import type { CodecLabel } from '../schemas/index.ts';
 import { checkValues, type Destination } from './value-checks.ts';
 import { encodeJson, showValue } from './values.ts';
@@ -27,12 +26,6 @@ export interface EntryFields {
   readonly codec?: CodecLabel;
   readonly value?: unknown;
   readonly valueBase64?: string;
-}
-
-/** Returns the field that holds a key. */
-export function keyField(key: Uint8Array): { key: string } | { keyBase64: string } {
-  const text = textOf(key);
-  return text === null ? { keyBase64: asBuffer(key).toString('base64') } : { key: text };
 }
 
 /** Returns the members of a JSON object that hold a value. */

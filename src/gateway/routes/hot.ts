@@ -8,7 +8,7 @@ import {
   HOT_REPORTED_MAX,
   PARTITIONS_MAX,
 } from '../../common/limits.ts';
-import { type Call, defineOperation, invalid, type Operation, schema } from '../http/index.ts';
+import { type Call, defineOperation, invalid, keyField, type Operation, schema } from '../http/index.ts';
 import {
   HOT_SPOTS,
   type HotResponse,
@@ -22,7 +22,6 @@ import {
 import { ADMIN_TIMEOUT, limitParameter, okJson } from './admin-options.ts';
 import { TIMEOUT } from './call-options.ts';
 import { deltaIn } from './counters.ts';
-import { keyField } from './entries.ts';
 
 interface SaltQuery {
   readonly timeoutMs?: number;

@@ -5,7 +5,6 @@ import {
   type TransactMessage,
   type TransactOperation,
 } from '../../client/transactions/index.ts';
-import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { elementSources, fieldSource } from '../../common/json-source.ts';
 import {
   BATCH_OPERATIONS_MAX,
@@ -13,12 +12,12 @@ import {
   GATEWAY_BATCH_BYTES_MAX,
 } from '../../common/limits.ts';
 import { toJson } from '../../common/text.ts';
-import { type Call, defineOperation, JSON_TYPE, Problem, schema } from '../http/index.ts';
+import { type Call, defineOperation, JSON_TYPE, schema } from '../http/index.ts';
 import { VALUE_FIELDS } from '../schemas/index.ts';
 import { type OperationsBody, operationsFailed, operationsIn, operationsSchema } from './batch-operations.ts';
 import { RECEIPT_FIELDS, SESSION_HEADER, TIMEOUT, type WriteQuery, write } from './call-options.ts';
 import { COUNTER_VALUE } from './counters.ts';
-import { type EntryFields, keyField, parseValueFields } from './entries.ts';
+import { type EntryFields, parseValueFields } from './entries.ts';
 import { SELECTOR_FIELDS, SEND_FIELDS, type SelectorFields, selectorOf } from './messages.ts';
 
 interface TransactionBody extends OperationsBody {
@@ -123,13 +122,6 @@ function sharedStepsIn(
   return steps;
 }
 
-/** Rethrows an error. A conflict becomes a problem that has its key in fields of their own. */
-function throwWithConflictKey(error: unknown): never {
-  if (!(error instanceof RingkeepError) || error.code !== 'CONFLICT') throw error;
-  const details = { keyspace: error.keyspace!, ...keyField(error.key!) };
-  throw new Problem(409, 'CONFLICT', messageWithoutCode(error), details);
-}
-
 export const TRANSACTION_OPERATION = defineOperation<WriteQuery, TransactionBody>({
   id: 'writeTransaction',
   method: 'POST',
@@ -173,7 +165,7 @@ export const TRANSACTION_OPERATION = defineOperation<WriteQuery, TransactionBody
     }));
     const { applied, id, repeated, results } = await write(call, (options) =>
       runTransact(call.keyspace.context, operations, options, messages, cancellations, shared),
-    ).catch(throwWithConflictKey);
+    );
     if (!applied) throw operationsFailed(results);
     const values = results.map(({ exact }) => ({ value: exact ?? undefined }));
     return call.reply

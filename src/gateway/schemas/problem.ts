@@ -29,8 +29,10 @@ export const PROBLEM_SCHEMA = object(
       items: INTEGER,
       description: 'The indexes of the failed operations of a batch or a transaction.',
     },
-    keyspace: text('For `CONFLICT`: the keyspace of the key on which the transaction last conflicted.'),
-    key: text('For `CONFLICT`: that key, if it is UTF-8 text.'),
-    keyBase64: text('For `CONFLICT`: the bytes of any other key.', { contentEncoding: 'base64' }),
+    keyspace: text(
+      'The keyspace of the key that has made the request fail, as in a conflict or a refused increment.',
+    ),
+    key: text('That key, if it is UTF-8 text.'),
+    keyBase64: text('The bytes of any other key.', { contentEncoding: 'base64' }),
   },
 );

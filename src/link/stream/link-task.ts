@@ -6,7 +6,7 @@
 import type { LinkState } from '../../admin/health/index.ts';
 import { HistoryLostError, pause } from '../../backup/index.ts';
 import { isReadOnly } from '../../common/cluster-role.ts';
-import { messageWithoutKeys, RingkeepError } from '../../common/errors.ts';
+import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { LINK_SILENT_MS } from '../../common/limits.ts';
 import { describeLogBreak, findBreak, type HistoryRelation } from '../../common/link-history.ts';
 import type { LinkPosition } from '../../common/link-position.ts';
@@ -45,7 +45,7 @@ export function stateOf({ copy, gap, isRolledBack }: LinkPosition): LinkState {
 
 /** Returns the text of an operating error, and throws any other. */
 export function describeError(error: unknown): string {
-  if (error instanceof RingkeepError) return messageWithoutKeys(error);
+  if (error instanceof RingkeepError) return messageWithoutCode(error);
   throw error;
 }
 

@@ -5,8 +5,10 @@ import {
   FailStop,
   messageWithoutCode,
   type Outcome,
+  offendingKeyOf,
   RingkeepError,
 } from '../../common/errors.ts';
+import { escapeText, keyText } from '../../common/text.ts';
 import { DiskError } from '../../disk/disk.ts';
 
 /** Creates an INVALID_ARGUMENT error for invalid user input. */
@@ -41,7 +43,9 @@ const BY_ERRNO: Readonly<Record<string, ErrorCode>> = {
  */
 export function summarizeError(error: unknown): ErrorSummary | null {
   if (error instanceof RingkeepError) {
-    return { code: error.code, message: messageWithoutCode(error), outcome: error.outcome };
+    const key = offendingKeyOf(error);
+    const suffix = key === undefined ? '' : ` (the key "${escapeText(keyText(key))}")`;
+    return { code: error.code, message: messageWithoutCode(error) + suffix, outcome: error.outcome };
   }
   if (error instanceof AssertionError || error instanceof FailStop || !(error instanceof Error)) return null;
   const { code } = error as NodeJS.ErrnoException;
