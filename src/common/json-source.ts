@@ -105,7 +105,7 @@ function needsBigInt(digits: string): boolean {
 }
 
 /** Replaces the strings in a parsed value, without recursion. */
-function replaceStrings(root: unknown, replace: (text: string) => unknown): unknown {
+export function replaceStrings(root: unknown, replace: (text: string) => unknown): unknown {
   const holder = [root];
   const pending: object[] = [holder];
   while (pending.length > 0) {

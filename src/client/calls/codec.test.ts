@@ -23,21 +23,40 @@ describe('codecs', () => {
   it('round-trip JSON values through json and msgpack', async () => {
     await fc.assert(
       fc.property(fc.jsonValue({ stringUnit: 'binary' }), (value) => {
-        const expected = JSON.parse(JSON.stringify(value)) as unknown;
-        expect(roundTrip('json', value)).toEqual(expected);
-        if (!JSON.stringify(value).includes('"__proto__"')) {
-          expect(roundTrip('msgpack', expected)).toEqual(expected);
-        }
+        expect(roundTrip('json', value)).toEqual(value);
+        expect(roundTrip('msgpack', value)).toEqual(value);
       }),
     );
   });
 
-  it('never let stored bytes replace a prototype', () => {
+  it('keep a property named __proto__, and never let it replace a prototype', () => {
     const value = JSON.parse('{"__proto__":{"admin":true}}') as unknown;
     expect(roundTrip('json', value)).toEqual(value);
     const unpacked = roundTrip('msgpack', value) as { admin?: boolean };
-    expect(Object.keys(unpacked)).toEqual(['__proto_']);
+    expect(Object.keys(unpacked)).toEqual(['__proto__']);
     expect(unpacked.admin).toBeUndefined();
+  });
+
+  it.each(['json', 'msgpack'] as const)('keep every finite number in %s', async (codec) => {
+    const edges = [-0, 1e20, 2 ** 53, 2 ** 60, -(2 ** 64), Number.MAX_VALUE, Number.MIN_VALUE];
+    expect(roundTrip(codec, edges)).toEqual(edges);
+    const numbers = fc.array(fc.double({ noNaN: true, noDefaultInfinity: true }), { size: 'medium' });
+    await fc.assert(fc.property(numbers, (value) => void expect(roundTrip(codec, value)).toEqual(value)));
+  });
+
+  it.each(['json', 'msgpack'] as const)(
+    'read an integer of %s as a bigint only if it is not safe',
+    (codec) => {
+      const large = [2n ** 53n, -(2n ** 63n), 2n ** 64n - 1n, 1152921504606847000n];
+      expect(roundTrip(codec, [...large, 2n ** 53n - 1n])).toEqual([...large, Number.MAX_SAFE_INTEGER]);
+    },
+  );
+
+  it.each(['json', 'msgpack'] as const)('refuse properties that %s would drop', (codec) => {
+    for (const value of [/b/.exec('abc'), Object.assign(new Array(1), { total: 1 }), { [Symbol('id')]: 1 }])
+      expect(codeOf(() => encodeValue(codec, { value }))).toBe(REFUSED);
+    const hidden = Object.defineProperty({ a: 1 }, Symbol('cache'), { value: 1 });
+    expect(roundTrip(codec, hidden)).toEqual({ a: 1 });
   });
 
   it('round-trip text and bytes', async () => {

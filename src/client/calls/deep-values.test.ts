@@ -21,7 +21,11 @@ it('gives the same results as the recursive functions', async () => {
       const bytes = encodeValue('msgpack', values);
       expect(packDeep(values, pack)).toEqual(bytes);
       expect(unpackDeep(bytes, unpack)).toEqual(unpack(bytes));
-      expect(stringifyDeep(values)).toBe(JSON.stringify(values));
+    }),
+  );
+  await fc.assert(
+    fc.property(fc.jsonValue(), (value) => {
+      expect(JSON.parse(stringifyDeep(value))).toEqual(value);
     }),
   );
 });
@@ -49,15 +53,15 @@ describe.each(['json', 'msgpack'] as const)('the codec %s', (codec) => {
   });
 });
 
-it('keeps a long integer at the nesting limit', () => {
+it.each(['json', 'msgpack'] as const)('keeps a long integer of %s at the nesting limit', (codec) => {
   const json = nested(VALUE_NESTING_MAX, '9007199254740993');
-  expect(
-    formatValue({ codec: CODEC_TAGS.msgpack, value: encodeValue('msgpack', parseExact(json)) }).json,
-  ).toBe(json);
+  const value = encodeValue(codec, parseExact(json));
+  expect(formatValue({ codec: CODEC_TAGS[codec], value }).json).toBe(json);
+  expect(stringifyDeep(decodeValue(CODEC_TAGS[codec], value))).toBe(json);
 });
 
-it('refuses what MessagePack would change, at any depth', () => {
+it.each(['json', 'msgpack'] as const)('refuses what %s would change, at any depth', (codec) => {
   let value: unknown = new Map();
   for (let level = 0; level < VALUE_NESTING_MAX; level++) value = [value];
-  expect(() => encodeValue('msgpack', value)).toThrow('an object of class Map cannot be stored');
+  expect(() => encodeValue(codec, value)).toThrow('an object of class Map cannot be stored');
 });

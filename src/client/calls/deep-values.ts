@@ -1,12 +1,16 @@
 /**
- * Encodes and decodes values without recursion. `JSON.stringify` and msgpackr can overflow the stack after a few thousand
- * levels, and the exact number depends on the caller and the compiler. The codecs then fall back on these slower functions.
+ * Encodes and decodes values without recursion. The recursive functions can overflow the stack after a few thousand
+ * levels, and the exact number depends on the caller and the compiler. The codecs then fall back on these slower functions,
+ * as `json` also does for numbers that `JSON.stringify` cannot write.
  * INVARIANT: the results equal those of the recursive functions, for every value within VALUE_NESTING_MAX.
  */
-import { isBoxedPrimitive } from 'node:util/types';
 import { asBuffer } from '../../common/bytes.ts';
 import { nestingError } from '../../common/json-extent.ts';
 import { VALUE_NESTING_MAX } from '../../common/limits.ts';
+import { applyToJson, findLossInPart } from './json-losses.ts';
+import { isRawJson, spellNumber } from './json-numbers.ts';
+import { findLossInArray, findLossInObject, type Loss, refusalOf } from './losses.ts';
+import { addProperty } from './msgpack-reader.ts';
 import { endOfToken, isMapMarker, itemsAfter } from './msgpack-tokens.ts';
 import { isPlain } from './realms.ts';
 
@@ -57,17 +61,20 @@ function isContainer(value: unknown): value is object {
   return (
     typeof value === 'object' &&
     value !== null &&
-    (Array.isArray(value) || isPlain(Object.getPrototypeOf(value)))
+    (Array.isArray(value) || (isPlain(Object.getPrototypeOf(value)) && !isRawJson(value)))
   );
 }
 
 /** Spells an array or an object as JSON. `prepare` returns what stands for a member, or undefined if nothing does. */
-function spellJson(value: object, prepare: (member: unknown, name: string) => unknown): Spelling<string> {
+function spellJson(
+  value: object,
+  prepare: (member: unknown, name: string | number) => unknown,
+): Spelling<string> {
   const comma = (index: number): string => (index === 0 ? '' : ',');
   if (Array.isArray(value)) {
     const items = Array.from(
       value,
-      (item, index): Member<string> => [comma(index), prepare(item, `${index}`) ?? null],
+      (item, index): Member<string> => [comma(index), prepare(item, index) ?? null],
     );
     return { head: '[', members: items, tail: ']' };
   }
@@ -78,22 +85,27 @@ function spellJson(value: object, prepare: (member: unknown, name: string) => un
   return { head: '{', members, tail: '}' };
 }
 
-function applyToJson(value: unknown, name: string): unknown {
-  const { toJSON } = (value ?? {}) as { toJSON?: unknown };
-  const result: unknown = typeof toJSON === 'function' ? toJSON.call(value, name) : value;
-  return typeof result === 'function' || typeof result === 'symbol' ? undefined : result;
+/** Throws for a loss. Its path is not known here, and could be too long to show. */
+function refuse(codec: string, found: Loss | null): void {
+  if (found !== null) throw refusalOf(codec, found, false);
+}
+
+function prepareJson(given: unknown, name: string | number): unknown {
+  const part = applyToJson(given, name);
+  refuse('json', findLossInPart(given, part, name));
+  return part;
 }
 
 /**
- * Returns the same text as `JSON.stringify`.
- * @throws RingkeepError INVALID_ARGUMENT if the value is nested too deeply
+ * Returns the same text as `JSON.stringify`, but with exact numbers and bigints.
+ * @throws RingkeepError INVALID_ARGUMENT if a part would be lost, or the value is nested too deeply
  */
 export function stringifyDeep(root: unknown): string {
-  return serialize(applyToJson(root, ''), (value) =>
-    typeof value === 'object' && value !== null && !isBoxedPrimitive(value)
-      ? spellJson(value, applyToJson)
-      : { head: JSON.stringify(value) },
-  ).join('');
+  return serialize(prepareJson(root, ''), (value) => {
+    if (typeof value === 'number' || typeof value === 'bigint') return { head: spellNumber(value) };
+    const isScalar = typeof value !== 'object' || value === null || isRawJson(value);
+    return isScalar ? { head: JSON.stringify(value) } : spellJson(value, prepareJson);
+  }).join('');
 }
 
 /**
@@ -122,6 +134,7 @@ export function packDeep(root: unknown, packScalar: (value: unknown) => Uint8Arr
   const nothing = new Uint8Array();
   const spell = (value: unknown): Spelling<Uint8Array> => {
     if (!isContainer(value)) return { head: packScalar(value) };
+    refuse('msgpack', Array.isArray(value) ? findLossInArray(value, true) : findLossInObject(value));
     if (Array.isArray(value)) {
       const head = value.length < 16 ? Uint8Array.of(0x90 + value.length) : headerOf(0xdc, value.length);
       return { head, members: Array.from(value, (item) => [nothing, item]) };
@@ -136,11 +149,7 @@ export function packDeep(root: unknown, packScalar: (value: unknown) => Uint8Arr
 
 function objectOf(items: readonly unknown[]): object {
   const object: Record<string, unknown> = {};
-  for (let index = 0; index < items.length; index += 2) {
-    const name = items[index];
-    if (typeof name === 'object' && name !== null) throw new TypeError('a name in a map is no scalar');
-    object[name === '__proto__' ? '__proto_' : String(name)] = items[index + 1];
-  }
+  for (let index = 0; index < items.length; index += 2) addProperty(object, items[index], items[index + 1]);
   return object;
 }
 

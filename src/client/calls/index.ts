@@ -18,6 +18,7 @@ export {
   CODEC_TAGS,
   type CodecName,
   decodeOrBytes,
+  decodeRounded,
   decodeValue,
   detachBytes,
   EncodedValue,
@@ -26,7 +27,6 @@ export {
   isCodecName,
   JsonText,
   type Key,
-  mayKeepBytes,
 } from './codec.ts';
 export { type Fence, lockChecks, lockKeys } from './fence.ts';
 export { formatValue } from './format-value.ts';
