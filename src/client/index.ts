@@ -245,6 +245,7 @@ export {
   type Gap,
   type GroupChange,
   type GroupPartition,
+  type GroupResetOptions,
   type GroupStats,
 } from './groups/index.ts';
 export {

@@ -113,7 +113,7 @@ describe('a change that fails', () => {
     const first = start();
     await first.ready();
     const { version } = await db.put('{a}1', 'poison');
-    await db.put('{a}1', 'fine');
+    await db.put('{a}2', 'fine');
     await soon(async () => expect(await db.group(group).stats()).toMatchObject(retrying('Error: failure 1')));
     await first.close();
     start();

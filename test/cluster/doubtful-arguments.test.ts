@@ -3,7 +3,6 @@ import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { keysOf } from '../support/collections.ts';
-import { eventually } from '../support/wait.ts';
 
 let cluster: OperatedCluster;
 let db: RingkeepClient;
@@ -77,29 +76,10 @@ it.each<[string, () => unknown, unknown]>([
     },
     { age: 1, cache: {} },
   ],
-  [
-    'stats has ignored',
-    () => call(db.queue('empty'), 'stats', { signal }),
-    expect.objectContaining({ dead: 0 }),
-  ],
-  ['retryAll has ignored', () => call(db.queue('empty').deadLetters, 'retryAll', 'SIGUSR2', 12), 0],
-  ['delete has ignored', () => call(db.group('absent'), 'delete', { force: true }), false],
   ['not a boolean', () => call(db.group('absent'), 'reset', { snapshot: null }), false],
 ])('a call succeeds, and warns once with "%s"', async (text, run, result) => {
   expect([await run(), await run()]).toEqual([result, result]);
   expect(warnings).toEqual([expect.stringContaining(text)]);
-});
-
-it('deleteAll works as a callback', async () => {
-  const queue = db.queue('failing');
-  const worker = queue.consume(() => Promise.reject(new Error('failed')), {
-    attemptsMax: 1,
-    onError: () => {},
-  });
-  await queue.send(1);
-  await eventually('a dead letter', async () => (await queue.stats()).dead === 1);
-  expect(await worker.close().then(queue.deadLetters.deleteAll.bind(queue.deadLetters))).toBe(1);
-  expect(warnings).toEqual([expect.stringContaining('deleteAll has ignored')]);
 });
 
 it("a transaction's delete takes the arguments of forEach, and options that change nothing", async () => {

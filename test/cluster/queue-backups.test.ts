@@ -105,7 +105,7 @@ it('restores queues and indexes whole, from a backup and from a moment, while th
 
     const parked = restored.queue('parked');
     expect(await parked.stats()).toEqual({ ready: 2, delayed: 1, active: 1, dead: 1 });
-    expect(await parked.send('again', { idempotencyKey: 'k' })).toMatchObject({ repeated: true });
+    expect(await parked.send('ready', { idempotencyKey: 'k' })).toMatchObject({ repeated: true });
     expect(await collect(parked.deadLetters.list())).toMatchObject([
       { value: 'dead', error: 'Error: poison' },
     ]);

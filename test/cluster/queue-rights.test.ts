@@ -55,7 +55,8 @@ it('separates the senders, consumers and inspectors of a queue', async () => {
   await mail(sender).send('poison', { group: 'g' });
   await mail(sender).send('later', { delayMs: 3_600_000 });
   await mail(sender).send('once', { idempotencyKey: 'k' });
-  expect(await mail(sender).send('twice', { idempotencyKey: 'k' })).toMatchObject({ repeated: true });
+  expect(await mail(sender).send('once', { idempotencyKey: 'k' })).toMatchObject({ repeated: true });
+  await expect(mail(sender).send('twice', { idempotencyKey: 'k' })).rejects.toThrow('IDEMPOTENCY_CONFLICT');
   // These transactions conflict on their group, so they also need the right to reserve its keys.
   const sendInTransaction = (db: RingkeepClient, number: number) =>
     db.transaction((tx) => {

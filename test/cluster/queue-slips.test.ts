@@ -35,6 +35,7 @@ const NOT_VALUES = [undefined, new Map(), Promise.resolve(1), /a/, handle, { nes
 const FILTERS = ['abc', { group: 'a' }, ['abc']];
 const SELECTORS = [
   ...FILTERS,
+  ...[undefined, null, '', 7, 'SIGUSR2', { force: true }],
   { id: undefined },
   { messageId: 'a' },
   [],
@@ -101,12 +102,16 @@ describe('a wrong argument', () => {
     before = await stored();
   });
 
-  const SEND = { delayMs: [...NOT_NUMBERS, Date.now()], group: NOT_TEXTS, idempotencyKey: NOT_TEXTS };
+  const SEND = {
+    delayMs: [...NOT_NUMBERS, Date.now(), null, { valueOf: () => expect.unreachable() }],
+    group: NOT_TEXTS,
+    idempotencyKey: NOT_TEXTS,
+  };
   const RETRY = {
     attemptsMax: NOT_NUMBERS,
     backoffMs: NOT_NUMBERS,
     backoffMsMax: NOT_NUMBERS,
-    concurrency: NOT_NUMBERS,
+    concurrency: [...NOT_NUMBERS, null],
     onError: NOT_FUNCTIONS,
   };
   const inTransaction = (use: (tx: Transaction) => unknown) =>
@@ -183,6 +188,8 @@ describe('a wrong argument', () => {
     ...optionSlips('reset', (options) => group().reset(options), { snapshot: [...OF_SOME_CLASS, 'true', 1] }),
     ['a selector of queue.stats', (wrong) => given(queue(), 'stats')(wrong), FILTERS, /whole queue/],
     ['a selector of group.stats', (wrong) => given(group(), 'stats')(wrong), FILTERS, /whole group/],
+    ['a selector of pause', (wrong) => given(queue(), 'pause')(wrong), SELECTORS, /all workers/],
+    ['a selector of resume', (wrong) => given(queue(), 'resume')(wrong), SELECTORS, /whole queue/],
     ['a selector of group.delete', (wrong) => given(group(), 'delete')(wrong), SELECTORS, /whole group/],
     ...Object.entries({ queue, group }).flatMap(([kind, owner]): Slip[] => [
       ...optionSlips(`the list of a ${kind}`, (options) => collect(owner().deadLetters.list(options)), {
@@ -352,23 +359,30 @@ describe('a send', () => {
     await worker.close();
   });
 
-  it.each(['alone', 'in a transaction'])('%s warns if another message has used its key', async (where) => {
-    const warnings: unknown[] = [];
-    const logger = { debug: handle, info: handle, warn: (_: unknown, text: unknown) => warnings.push(text) };
-    const client = cluster.connect({ logger });
+  it('is refused if another message has used its key, without failing the others of its commit', async () => {
+    const queue = db.queue(newName());
+    const sends = ['a', 'a', 'b'].map((idempotencyKey, value) =>
+      queue.send(value, { idempotencyKey, group: 'g' }),
+    );
+    expect(await Promise.allSettled(sends)).toMatchObject([
+      { status: 'fulfilled' },
+      { reason: { code: 'IDEMPOTENCY_CONFLICT' } },
+      { status: 'fulfilled' },
+    ]);
+    await statsReach(queue, { ready: 2 });
+  });
+
+  it('fails its transaction if another message has used its key', async () => {
     const name = newName();
-    const options = { idempotencyKey: 'order:undefined' };
     const send = (value: number) =>
-      where === 'alone'
-        ? client.queue(name).send(value, options)
-        : client.transaction((tx) => tx.queue(name).send(value, options));
+      cluster.connect().transaction((tx) => {
+        tx.put(name, value);
+        tx.queue(name).send(value, { idempotencyKey: 'order:undefined' });
+      });
     await send(1);
-    await send(1);
-    await client.queue(newName()).send(2, options);
-    expect(warnings).toEqual([]);
-    await send(2);
-    expect(warnings).toEqual([expect.stringContaining(`"${name}" with the same idempotencyKey`)]);
-    await statsReach(client.queue(name), { ready: 1 });
+    await expect(send(2)).rejects.toMatchObject({ code: 'IDEMPOTENCY_CONFLICT', outcome: 'not_applied' });
+    expect(await db.get(name)).toBe(1);
+    await statsReach(db.queue(name), { ready: 1 });
   });
 });
 

@@ -111,17 +111,41 @@ describe('a message', () => {
     await soon(async () => expect(await db.keyspace('@queue:files').count('body:')).toBe(0));
   });
 
-  it('is dropped if its idempotency key was used within a day, in any group', async () => {
+  it('is sent once with an idempotency key, which no other message can use for a day', async () => {
     const db = connect();
     const queue = db.queue('mail');
     const idempotencyKey = 'welcome:{1}';
-    const [first, second] = await Promise.all([1, 2].map((value) => queue.send(value, { idempotencyKey })));
+    const [first, second] = await Promise.all([1, 1].map((value) => queue.send(value, { idempotencyKey })));
     expect(second).toEqual({ id: first!.id, repeated: true });
-    for (const group of 'abcd') expect(await queue.send(3, { idempotencyKey, group })).toEqual(second);
-    await db.transaction((tx) => tx.queue('mail').send(4, { idempotencyKey }));
+    const conflict = { code: 'IDEMPOTENCY_CONFLICT', outcome: 'not_applied' };
+    await expect(queue.send(2, { idempotencyKey })).rejects.toMatchObject(conflict);
+    for (const other of [
+      { group: 'a' },
+      { group: 'b' },
+      { key: 'a' },
+      { delayMs: 1 },
+      { at: Date.now() },
+      { replaces: first!.id },
+    ])
+      await expect(queue.send(1, { idempotencyKey, ...other })).rejects.toMatchObject(conflict);
+    await db.transaction((tx) => tx.queue('mail').send(1, { idempotencyKey }));
     await statsReach(queue, { ready: 1 });
     await cluster.advance(24 * 3_600_000);
     expect((await queue.send(5, { idempotencyKey })).repeated).toBe(false);
+  });
+
+  it('repeats a send of an earlier version, and keeps the stored form of its fingerprint', async () => {
+    const db = connect();
+    const rows = db.keyspace('@queue:mail');
+    const { id } = await db.queue('mail').send('welcome', { idempotencyKey: 'k', group: 'a', delayMs: 5 });
+    const [marker, fingerprint] = await collect(rows.scan('meta:key:'));
+    expect([marker!.value, fingerprint!.key, fingerprint!.value]).toEqual([
+      id,
+      `${marker!.key}:fingerprint`,
+      2_540_052_342,
+    ]);
+    await rows.delete(fingerprint!.key);
+    expect(await db.queue('mail').send('welcome', { idempotencyKey: 'k' })).toEqual({ id, repeated: true });
   });
 
   it('can be sent again after a lost reply', async () => {

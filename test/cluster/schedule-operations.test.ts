@@ -2,6 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import { compileFunction } from 'node:vm';
 import { expect, it } from 'vitest';
+import { stateKey } from '../../src/client/schedules/rows.ts';
 import { backupJson, temporaryFolder } from '../support/backup-command.ts';
 import { openCluster } from '../support/cluster.ts';
 import { collect } from '../support/consumers.ts';
@@ -90,8 +91,12 @@ it('warns each caller of the command line and of HTTP of an ambiguous declaratio
   const put = async (timeZone: string) =>
     (await http.send('PUT', '/v1/queues/q/schedules/s', { json: { cron: '@daily', timeZone, value: 1 } }))
       .json.warnings;
-  const warned = [expect.stringContaining('read as Asia/Dhaka')];
-  expect([await put('BST'), await put('BST'), await put('UTC')]).toEqual([warned, warned, undefined]);
+  const warned = [expect.stringContaining('GMT-02:00')];
+  expect([await put('Etc/GMT+2'), await put('Etc/GMT+2'), await put('UTC')]).toEqual([
+    warned,
+    warned,
+    undefined,
+  ]);
   const { stdout, stderr } = await runInProcess(
     'queue',
     'schedule',
@@ -108,6 +113,47 @@ it('warns each caller of the command line and of HTTP of an ambiguous declaratio
     '0 0 */2 * 1',
     expect.stringMatching(/warning: .*both match/),
   ]);
+});
+
+it.each([
+  { cron: '0 9 * * *', timeZone: 'BST', hint: 'name a city' },
+  { cron: '0 0 9 ? * 2', timeZone: 'UTC', hint: 'names such as MON' },
+])('refuses "$cron" in $timeZone everywhere, unless it is stored', async ({ hint, ...timing }) => {
+  const cluster = await openCluster(SMALL);
+  const db = cluster.connect({ logger: { debug() {}, info() {}, warn() {} } });
+  const { schedules } = db.queue('q');
+  const { http } = await openGateway(cluster.url);
+  await expect(schedules.set('s', 1, timing)).rejects.toThrow(hint);
+  const response = await http.send('PUT', '/v1/queues/q/schedules/s', { json: { ...timing, value: 1 } });
+  expect([response.status, response.json.detail]).toEqual([400, expect.stringContaining(hint)]);
+  const flags = ['--cron', timing.cron, '--time-zone', timing.timeZone];
+  const { status, stderr } = await runInProcess(
+    'queue',
+    'schedule',
+    'q',
+    's',
+    '1',
+    '--url',
+    cluster.url,
+    ...flags,
+  );
+  expect([status !== 0, stderr]).toEqual([true, expect.stringContaining(hint)]);
+  expect(await collect(schedules.list())).toEqual([]);
+
+  const { nextAt } = await schedules.set('s', 1, { cron: '0 9 * * *', timeZone: 'CET' });
+  await db
+    .keyspace('@queue:q')
+    .put(stateKey('s'), [1, timing.cron, timing.timeZone, 'all', null, nextAt, null]);
+  expect(await schedules.set('s', 2, timing)).toMatchObject({ ...timing, nextAt });
+  await expect(schedules.set('s', 2, { ...timing, cron: timing.cron.replace('9', '8') })).rejects.toThrow(
+    hint,
+  );
+  await cluster.advance(DAY_MS);
+  const values: unknown[] = [];
+  await using _ = db.queue('q').consume(({ value }) => values.push(value));
+  await soon(() => expect(values).toContain(2));
+  expect(await collect(schedules.list())).toMatchObject([timing]);
+  expect(await schedules.delete('s')).toBe(true);
 });
 
 it('treats the time since a restored backup as downtime', async () => {

@@ -123,7 +123,7 @@ export function addQueueCommand(program: Command, setStatus: SetStatus): void {
         .conflicts('delay'),
     )
     .option('--group <group>', 'handle it after the earlier messages of this group')
-    .option('--idempotency-key <key>', 'for a day, drop further messages with this key')
+    .option('--idempotency-key <key>', 'for a day, ignore a repeat, and refuse other messages with this key')
     .option('--key <key>', 'name it, and replace a waiting message with this key')
     .addOption(
       new Option('--replaces <id>', 'cancel this message in the same commit, if it waits').conflicts('key'),

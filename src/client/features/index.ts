@@ -6,6 +6,7 @@ export { acquire, type LeaseTarget } from './acquire.ts';
 export * from './bulk.ts';
 export { BulkLoader } from './bulk-loader.ts';
 export { CallDeadline } from './call-deadline.ts';
+export { CallLimit, runLimited, WAIT_NAMES } from './call-limit.ts';
 export { type TurnKeys, WHOLE_RUN } from './call-turns.ts';
 export { mapBounded } from './concurrency.ts';
 export type { KeyspaceContext } from './context.ts';

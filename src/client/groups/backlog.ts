@@ -71,7 +71,8 @@ export async function readBacklog(
   } catch (error) {
     if (error instanceof RingkeepError && error.code === 'TOO_OLD') return null;
     if (!controller.signal.aborted) throw error;
-    throw new RingkeepError('DEADLINE_EXCEEDED', `the lag of partition ${partition} was not counted in time`);
+    const text = `the lag of partition ${partition} was not counted in time`;
+    throw new RingkeepError('DEADLINE_EXCEEDED', text, 'not_applied', { cause: error });
   } finally {
     clearTimeout(timer);
   }

@@ -5,29 +5,32 @@
  */
 
 import { RingkeepError } from '../../common/errors.ts';
-import { allowManyListeners, decodeOrBytes, type Key } from '../calls/index.ts';
-import { closedError, type KeyspaceContext, toChange } from '../features/index.ts';
+import { allowManyListeners, type Key } from '../calls/index.ts';
+import { runDetached } from '../engine/index.ts';
+import { closedError, type KeyspaceContext, runLimited, type WaitOptions } from '../features/index.ts';
 import {
+  awaitEnd,
   type CloseOptions,
   type Completion,
-  checkGraceMs,
-  type Delivery,
+  checkClosing,
   GracePeriod,
+  isInsideHandler,
   pause,
   RETRY_PAUSE_MS,
   reportError,
   retryTransient,
   Worker,
-  type WorkerSettings,
 } from '../queues/index.ts';
 import { type Member, shareOf } from './assignment.ts';
 import { createGroup } from './first-offsets.ts';
-import { DEAD_LETTER_SHARDS, type Definition } from './group-rows.ts';
+import type { Definition } from './group-rows.ts';
 import { HandlerSlots } from './handler-slots.ts';
 import { lineageOf } from './lineage.ts';
 import { Membership } from './membership.ts';
 import { type ConsumeArguments, type ConsumerSettings, checkConsumer, type GroupChange } from './options.ts';
+import { OwnedPartitions } from './owned-partitions.ts';
 import { PartitionReader, type ReaderScope } from './partition-reader.ts';
+import { retryWorkerSettings } from './retried-changes.ts';
 
 interface Reading {
   readonly stopController: AbortController;
@@ -56,10 +59,11 @@ export class Consumer {
   readonly #stopController = new AbortController();
   readonly #readings = new Map<number, Reading>();
   readonly #created: Promise<Definition>;
-  readonly #running = new Set<Completion>();
+  readonly #owned = new OwnedPartitions();
+  readonly #running = new Map<object, Completion | null>();
   readonly #grace = new GracePeriod(
     (reason) => {
-      for (const completion of this.#running) completion.interrupt(reason);
+      for (const completion of this.#running.values()) completion?.interrupt(reason);
     },
     () => this.#abandon(),
   );
@@ -95,13 +99,16 @@ export class Consumer {
 
   /**
    * Resolves once the group exists, so that it will receive every write that is acknowledged afterwards. Waits while
-   * the cluster is unavailable. If the consumer cannot start, this rejects with the error of `done`.
+   * the cluster is unavailable, unless `options` limit the wait. If the consumer cannot start, this rejects with the error
+   * of `done`.
    */
-  async ready(): Promise<void> {
-    await this.#created.catch(async (error: unknown) => {
-      await this.done;
-      throw error;
-    });
+  async ready(options: WaitOptions = {}): Promise<void> {
+    await runLimited(this.#settings.context, 'ready', options, () =>
+      this.#created.catch(async (error: unknown) => {
+        await this.done;
+        throw error;
+      }),
+    );
   }
 
   /**
@@ -110,17 +117,20 @@ export class Consumer {
    * that still run after that time, gives their changes back without counting the attempt, and does not wait for them.
    * A later call can shorten the period.
    *
-   * Rejects only with INVALID_ARGUMENT. Do not await it inside a handler, which would then wait for itself.
+   * Inside one of its own handlers or `onGap`, it resolves at once, and the closing continues; `done` tells when that
+   * has ended. Rejects only with INVALID_ARGUMENT, or because of `timeoutMs` or `signal`.
    */
   close(options: CloseOptions | undefined): Promise<void>;
   /** Closes without a time limit. This form can serve as any listener or callback. */
   close(): Promise<void>;
   async close(options: CloseOptions = {}): Promise<void> {
-    const graceMs = checkGraceMs(this.#settings.context, options);
-    this.#grace.limit(graceMs);
-    void this.#worker?.close({ graceMs });
-    this.#stop();
-    await this.done.catch(() => undefined);
+    const { graceMs, limit } = checkClosing(this.#settings.context, options);
+    runDetached(() => {
+      this.#grace.limit(graceMs);
+      void this.#worker?.close({ graceMs });
+      this.#stop();
+    });
+    if (!isInsideHandler(this.#running) && !this.#worker?.isCalledByHandler) await awaitEnd(this.done, limit);
   }
 
   /** Calls `close`, to support `await using`. */
@@ -197,6 +207,7 @@ export class Consumer {
       settings,
       slots: this.#slots,
       crashSlot: this.#crashSlot,
+      owned: this.#owned,
       running: this.#running,
       member,
       lostSignal,
@@ -248,33 +259,14 @@ export class Consumer {
   }
 
   #startWorker(): Worker {
-    const settings = this.#settings;
-    const worker: WorkerSettings<GroupChange> = {
-      ...settings,
-      shards: DEAD_LETTER_SHARDS,
-      concurrency: 1,
-      claimMs: settings.leaseMs,
-      describe: describeRetried,
-      sharedSlots: {
-        take: () => this.#slots.take(this.#stopController.signal),
-        free: () => this.#slots.free(),
-      },
-      onError: this.#report,
-    };
-    return new Worker(worker);
+    return new Worker(
+      retryWorkerSettings({
+        settings: this.#settings,
+        slots: this.#slots,
+        owned: this.#owned,
+        signal: this.#stopController.signal,
+        report: this.#report,
+      }),
+    );
   }
-}
-
-function describeRetried({ claim, body }: Delivery): ReturnType<WorkerSettings<GroupChange>['describe']> {
-  const { type, partition, initial, ...fields } = claim.row.change!;
-  const { codec, value } = body;
-  const change = {
-    ...fields,
-    codec,
-    value,
-    keyspace: '',
-    deleted: type === 'delete',
-    touched: type === 'touch',
-  };
-  return { ...toChange(change, partition, initial, decodeOrBytes), late: true };
 }

@@ -6,6 +6,7 @@
 import { firstModulusOf, sliceOf } from '../../common/partition-map.ts';
 import { baseSlicesIn, type KeyspaceContext, mapBounded, unlessSplit, WatchFeed } from '../features/index.ts';
 import { withFormat } from '../messages/index.ts';
+import { asPartlyApplied } from '../queues/index.ts';
 import {
   CREATED_KEY,
   DEFINITION_KEY,
@@ -66,6 +67,8 @@ export async function resetOffsets(
   snapshot: boolean,
 ): Promise<void> {
   const { range, origin } = definition;
+  const writes: Promise<unknown>[] = [];
+  let hasFailed = false;
   const reset = async (partition: number): Promise<void> => {
     const keys = partitionKeys(context, partition);
     const offset = await firstOffset(definition, partition, snapshot);
@@ -78,12 +81,23 @@ export async function resetOffsets(
       stored.origin === origin
         ? Math.min(stored.modulus, offset.modulus)
         : firstModulusOf(partition, context.cluster.basePartitions);
-    await writeRows(context, (rows) => {
+    if (hasFailed) return;
+    const write = writeRows(context, (rows) => {
       rows.delete(keys.owner);
       rows.put(keys.offset, packOffset(context, { ...offset, modulus }));
     });
+    writes.push(write);
+    await write;
     // A member may already have started the child of a split that this client did not know.
     if ((await readModulus(context, partition)) > offset.modulus) await reset(partition);
   };
-  await mapBounded(baseSlicesIn(range, context.cluster), ({ partition }) => reset(partition));
+  try {
+    await mapBounded(baseSlicesIn(range, context.cluster), ({ partition }) => reset(partition));
+  } catch (error) {
+    hasFailed = true;
+    const isUntouched = (await Promise.allSettled(writes)).every(
+      (write) => write.status === 'rejected' && write.reason?.outcome === 'not_applied',
+    );
+    throw isUntouched ? error : asPartlyApplied(error, 'some partitions may have been reset');
+  }
 }

@@ -7,7 +7,6 @@
 
 import { bytesEqual, NO_BYTES } from '../../common/bytes.ts';
 import { firstModulusOf } from '../../common/partition-map.ts';
-import { keyText } from '../../common/text.ts';
 import type { Receipt } from '../../wire/protocol/index.ts';
 import { decodeOrBytes, invalid } from '../calls/index.ts';
 import {
@@ -166,6 +165,7 @@ export async function requireDefinition({
   if (definition.source.name === source.name && bytesEqual(definition.range.prefix, range.prefix))
     return definition;
   const keyspace = JSON.stringify(definition.source.name);
-  const keys = `the prefix ${keyText(definition.range.prefix)} of the keyspace ${keyspace}`;
-  throw invalid(`the group ${name} consumes ${keys}; use another name for other keys`);
+  throw invalid(
+    `the group ${name} consumes other keys, of the keyspace ${keyspace}; its stats have the prefix. Use another name for these keys`,
+  );
 }

@@ -4,7 +4,14 @@ import { asBuffer } from '../../common/bytes.ts';
 import { GROUP_LAG_COUNTED_MAX } from '../../common/limits.ts';
 import { checkOptionNames, invalid, type Key, type WriteOptions, writeSpec } from '../calls/index.ts';
 import { warnOnce } from '../engine/index.ts';
-import { clearPrefix, type KeyspaceContext, mapBounded } from '../features/index.ts';
+import {
+  clearPrefix,
+  type KeyspaceContext,
+  mapBounded,
+  runLimited,
+  WAIT_NAMES,
+  type WaitOptions,
+} from '../features/index.ts';
 import { checkNoFilter, checkNoSelector, DeadLetters, readStats } from '../queues/index.ts';
 import { PARTITIONS_AT_A_TIME, readBacklog } from './backlog.ts';
 import { resetOffsets } from './first-offsets.ts';
@@ -62,9 +69,15 @@ export interface GroupStats {
   readonly partitions: readonly GroupPartition[];
 }
 
+/** Options of `group.reset`. */
+export interface GroupResetOptions extends WaitOptions {
+  /** Delivers the existing entries first, marked `initial: true`. Defaults to false. */
+  readonly snapshot?: boolean | undefined;
+}
+
 /** What a setting that is off can look like in a program without types. */
 const FALSE_SPELLINGS: ReadonlySet<unknown> = new Set([null, 0, '', '0', 'false']);
-const RESET_NAMES: ReadonlySet<string> = new Set(['snapshot']);
+const RESET_NAMES: ReadonlySet<string> = new Set(['snapshot', ...WAIT_NAMES]);
 
 /**
  * A consumer group, for inspection and repair. `db.consume` creates and runs a group.
@@ -89,45 +102,47 @@ export class ConsumerGroup {
 
   /**
    * Resolves with the group's members and lag, or with null if it does not exist. Counting the lag needs the right to
-   * watch the group's keys.
+   * watch the group's keys. `options` limit the wait.
    */
-  stats(): Promise<GroupStats | null>;
-  async stats(...given: unknown[]): Promise<GroupStats | null> {
-    checkNoFilter(this.#context, given, 'describes the whole group');
-    return this.#context.calls.run(
-      async () => {
-        const context = this.#context;
-        const definition = await readDefinition(context);
-        if (definition === null) return null;
-        const members = await listMembers(context);
-        const offsets = await readActiveOffsets(context, definition);
-        const describe = (active: ActiveOffset) => this.#describe(definition, active, members);
-        const [partitions, { ready, delayed, active, dead }] = await Promise.all([
-          mapBounded(offsets, describe, PARTITIONS_AT_A_TIME),
-          readStats(context, DEAD_LETTER_SHARDS),
-        ]);
-        return {
-          keyspace: definition.source.name,
-          prefix: asBuffer(definition.range.prefix).toString(),
-          members,
-          lag: partitions.reduce((sum, { lag }) => sum + (lag ?? 0), 0),
-          isLagExact: partitions.every(({ lag }) => lag !== null && lag < GROUP_LAG_COUNTED_MAX),
-          dead,
-          retried: ready + delayed + active,
-          partitions,
-        };
-      },
-      'group.stats',
-      this.#context.name,
+  async stats(options: WaitOptions = {}): Promise<GroupStats | null> {
+    return this.#run('stats', checkNoFilter(options, 'describes the whole group'), async (context) => {
+      const definition = await readDefinition(context);
+      if (definition === null) return null;
+      const members = await listMembers(context);
+      const offsets = await readActiveOffsets(context, definition);
+      const describe = (active: ActiveOffset) => this.#describe(context, definition, active, members);
+      const [partitions, { ready, delayed, active, dead }] = await Promise.all([
+        mapBounded(offsets, describe, PARTITIONS_AT_A_TIME),
+        readStats(context, DEAD_LETTER_SHARDS),
+      ]);
+      return {
+        keyspace: definition.source.name,
+        prefix: asBuffer(definition.range.prefix).toString(),
+        members,
+        lag: partitions.reduce((sum, { lag }) => sum + (lag ?? 0), 0),
+        isLagExact: partitions.every(({ lag }) => lag !== null && lag < GROUP_LAG_COUNTED_MAX),
+        dead,
+        retried: ready + delayed + active,
+        partitions,
+      };
+    });
+  }
+
+  #run<R>(method: string, options: WaitOptions, steps: (context: KeyspaceContext) => Promise<R>): Promise<R> {
+    const context = this.#context;
+    return context.calls.run(
+      () => runLimited(context, method, options, steps),
+      `group.${method}`,
+      context.name,
     );
   }
 
   async #describe(
+    context: KeyspaceContext,
     definition: Definition,
     { partition, offset }: ActiveOffset,
     members: string[],
   ): Promise<GroupPartition> {
-    const context = this.#context;
     const { value } = await readRow(context, partitionKeys(context, partition).owner);
     const owner = members.find((member) => member === value) ?? null;
     const { gaps } = offset;
@@ -144,50 +159,34 @@ export class ConsumerGroup {
    * `snapshot` in the `options`, it delivers the existing entries first. Running members follow within seconds.
    * Resolves with false if the group does not exist.
    */
-  reset(options: { readonly snapshot?: boolean | undefined } = {}): Promise<boolean> {
-    return this.#context.calls.run(
-      async () => {
-        checkOptionNames('reset', options, RESET_NAMES);
-        const meansFalse = FALSE_SPELLINGS.has(options.snapshot);
-        if (meansFalse) warnOnce(this.#context, 'reset takes a snapshot that is not a boolean for false');
-        const snapshot = !meansFalse && checkInitialScanOption(options.snapshot);
-        const context = this.#context;
-        const definition = await readDefinition(context);
-        if (definition === null) return false;
-        await resetOffsets(context, definition, snapshot);
-        return true;
-      },
-      'group.reset',
-      this.#context.name,
-    );
+  async reset(options: GroupResetOptions = {}): Promise<boolean> {
+    checkOptionNames('reset', options, RESET_NAMES);
+    const meansFalse = FALSE_SPELLINGS.has(options.snapshot);
+    if (meansFalse) warnOnce(this.#context, 'reset takes a snapshot that is not a boolean for false');
+    const snapshot = !meansFalse && checkInitialScanOption(options.snapshot);
+    return this.#run('reset', { timeoutMs: options.timeoutMs, signal: options.signal }, async (context) => {
+      const definition = await readDefinition(context);
+      if (definition === null) return false;
+      await resetOffsets(context, definition, snapshot);
+      return true;
+    });
   }
 
   /**
    * Deletes the group with its offsets and dead letters. Resolves with false if it does not exist. Rejects with
-   * INVALID_ARGUMENT while it has members.
+   * INVALID_ARGUMENT while it has members. The options in `given` limit the wait.
    */
-  delete(): Promise<boolean>;
-  async delete(...given: unknown[]): Promise<boolean> {
-    checkNoSelector(
-      this.#context,
-      given,
-      'delete',
-      'deletes the whole group; use deadLetters.delete(id) for a dead letter',
-    );
-    return this.#context.calls.run(
-      async () => {
-        const context = this.#context;
-        const { length } = await listMembers(context);
-        if (length > 0)
-          throw invalid(
-            `the group ${JSON.stringify(this.name)} is in use; close its ${length} consumers first`,
-          );
-        const remove = (key: Key, options: WriteOptions) =>
-          context.runner.submit(writeSpec(context, 'delete', key, options));
-        return (await clearPrefix(context, '', {}, remove)) > 0;
-      },
-      'group.delete',
-      this.#context.name,
-    );
+  async delete(...given: [] | [options: WaitOptions]): Promise<boolean> {
+    const scope = 'deletes the whole group; use deadLetters.delete(id) for a dead letter';
+    return this.#run('delete', checkNoSelector(given, 'delete', scope), async (context) => {
+      const { length } = await listMembers(context);
+      if (length > 0)
+        throw invalid(
+          `the group ${JSON.stringify(this.name)} is in use; close its ${length} consumers first`,
+        );
+      const remove = (key: Key, options: WriteOptions) =>
+        context.runner.submit(writeSpec(context, 'delete', key, options));
+      return (await clearPrefix(context, '', {}, remove)) > 0;
+    });
   }
 }

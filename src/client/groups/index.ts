@@ -3,7 +3,7 @@
  * the way of a change to its handler.
  */
 export { Consumer } from './consumer.ts';
-export { ConsumerGroup, type GroupPartition, type GroupStats } from './group.ts';
+export { ConsumerGroup, type GroupPartition, type GroupResetOptions, type GroupStats } from './group.ts';
 export { writesOfEviction, writesOfPromotion } from './handover.ts';
 export type { ChangeHandler, ConsumeArguments, ConsumeOptions, Gap, GroupChange } from './options.ts';
 export { type GroupProgress, ProgressReader } from './progress.ts';

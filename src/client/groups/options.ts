@@ -18,6 +18,7 @@ import {
 } from '../features/index.ts';
 import { keyspaceOf } from '../messages/index.ts';
 import {
+  bindHandler,
   type Completable,
   checkConcurrency,
   checkHandler,
@@ -31,7 +32,7 @@ import {
 
 /** A change, as the handler of a consumer group receives it. */
 export interface GroupChange<T = unknown> extends Change<T>, Completable {
-  /** True if the change was a dead letter and has been retried. Later changes of its key may have been handled. */
+  /** True if the change was a dead letter and has been retried. Its key still has the value that the change has left. */
   readonly late: boolean;
 }
 
@@ -141,7 +142,8 @@ export function checkConsumer<T>(
   if (context.name === source.name) throw invalid('a group cannot consume its own keyspace');
   const leaseMs = checkNumber('leaseMs', options.leaseMs, GROUP_LEASE_MS, LEASE_TTL_MS_MIN, LEASE_TTL_MS_MAX);
   return {
-    ...checkRetryPolicy(options),
+    // A change that became a dead letter during an outage of the handler's target would be missing there.
+    ...checkRetryPolicy(options, Number.POSITIVE_INFINITY),
     group,
     source,
     context,
@@ -149,11 +151,11 @@ export function checkConsumer<T>(
     transactionContext: managedIn(source.name) === null ? source : { ...source, ...source.clientDefaults },
     range: visibleRangeOf(prefix === '' ? prefix : encodeKey(prefix), {}),
     snapshot: checkInitialScanOption(options.snapshot),
-    concurrency: checkConcurrency(options.concurrency ?? CONSUMER_CONCURRENCY_MAX),
+    concurrency: checkConcurrency(options.concurrency, CONSUMER_CONCURRENCY_MAX),
     leaseMs: Math.ceil(leaseMs),
     handlerTimeoutMs: checkHandlerTimeout(options.handlerTimeoutMs),
-    onGap: onGap && bindContext(onGap),
-    handler: bindContext(handler),
+    onGap: onGap && bindHandler(onGap),
+    handler: bindHandler(handler),
     onError: bindContext<[unknown, GroupChange<T>?], void>(options.onError ?? errorLogger(context)),
   };
 }

@@ -29,9 +29,10 @@ import {
   partitionKeys,
   requireDefinition,
 } from './group-rows.ts';
-import type { HandlerSlots } from './handler-slots.ts';
+import { HandlerSlots } from './handler-slots.ts';
 import { readPhase } from './lineage.ts';
 import type { ConsumerSettings, Gap, GroupChange } from './options.ts';
+import type { OwnedPartitions } from './owned-partitions.ts';
 import { handoverPauseMs, IDLE_OFFSET_MS, Ownership, UNSTORED_CHANGES_MAX } from './ownership.ts';
 
 const UNFINISHED = 'the last attempt did not finish; its process may have crashed';
@@ -42,8 +43,9 @@ export interface ReaderScope {
   readonly slots: HandlerSlots;
   /** Retries the changes that were running during a crash one at a time, so that a further crash costs only its cause an attempt. */
   readonly crashSlot: HandlerSlots;
-  /** The deliveries whose handlers are running. */
-  readonly running: Set<Completion>;
+  readonly owned: OwnedPartitions;
+  /** The arguments of the running handlers with their deliveries, and those of running calls of `onGap` with null. */
+  readonly running: Map<object, Completion | null>;
   /** The id of this process in the group. */
   readonly member: string;
   /** Aborted when the membership's lease is lost, or the client closes. */
@@ -62,6 +64,8 @@ export class PartitionReader {
   readonly #settings: ConsumerSettings;
   readonly #partition: number;
   readonly #signal: AbortSignal;
+  /** Keeps the retried dead letters of the partition apart from its changes. */
+  readonly #turn = new HandlerSlots(1);
   /** The number of further changes whose attempts are stored before they begin. */
   #suspects = 0;
   /** The result of an attempt that is stored as unfinished, because the write of its result has failed. */
@@ -111,7 +115,8 @@ export class PartitionReader {
     if (ownership.followsCrash) this.#suspects = UNSTORED_CHANGES_MAX + 1;
     try {
       if (ownership.offset.origin !== origin) await this.#restart(ownership, origin, 'restored');
-      while (!(await this.#read(ownership))) {
+      const owned = { partition: this.#partition, ownership, turn: this.#turn, signal: this.#signal };
+      while (!(await this.#scope.owned.during(owned, () => this.#read(ownership)))) {
         // A cluster that has become a standby discards its log. That is no gap of the group, and this write fails there.
         await ownership.store(ownership.offset);
         await this.#restart(ownership, origin, 'too_old');
@@ -129,11 +134,15 @@ export class PartitionReader {
   async #restart(ownership: Ownership, origin: string, reason: Gap['reason']): Promise<void> {
     const { context, group, onGap } = this.#settings;
     const partition = this.#partition;
+    const gap = { partition, reason };
+    this.#scope.running.set(gap, null);
     try {
-      if (onGap === null) throw gapError(group, { partition, reason });
-      await onGap({ partition, reason });
+      if (onGap === null) throw gapError(group, gap);
+      await onGap(gap);
     } catch (cause) {
       throw new GapError('the consumer stops at a gap', { cause });
+    } finally {
+      this.#scope.running.delete(gap);
     }
     const gaps = ownership.offset.gaps + 1;
     // The initial scan must include the keys of all children that have no offset yet. It passes their splits at once.
@@ -173,7 +182,8 @@ export class PartitionReader {
       }
       if (items === null) {
         const child = halvesIn(range, slice).find(({ partition }) => partition !== slice.partition);
-        await ownership.passSplit(feed.position, child?.partition);
+        if (!(await this.#turn.take(signal))) return true;
+        await ownership.passSplit(feed.position, child?.partition).finally(() => this.#turn.free());
         return this.#read(ownership);
       }
       for (const item of items) if (!(await this.#deliver(ownership, item))) return true;
@@ -193,12 +203,11 @@ export class PartitionReader {
       }
       if (before.retryAt > 0) await this.#waitUntil(ownership, before.retryAt);
       const { slots, crashSlot } = this.#scope;
+      const signal = this.#signal;
       const attempt = (): Promise<boolean> =>
-        slots.run(() => this.#attempt(ownership, item, before), this.#signal);
-      const isHandled = await (before.error === UNFINISHED
-        ? crashSlot.run(attempt, this.#signal)
-        : attempt());
-      if (isHandled || this.#signal.aborted) return isHandled;
+        this.#turn.run(() => slots.run(() => this.#attempt(ownership, item, before), signal), signal);
+      const isHandled = await (before.error === UNFINISHED ? crashSlot.run(attempt, signal) : attempt());
+      if (isHandled || signal.aborted) return isHandled;
     }
   }
 
@@ -288,9 +297,9 @@ export class PartitionReader {
     const onLost = (): void => controller.abort(lostSignal.reason);
     if (lostSignal.aborted) onLost();
     lostSignal.addEventListener('abort', onLost);
-    running.add(completion);
+    running.set(change, completion);
     const failure = await completion.run(() => settings.handler(change), settings.handlerTimeoutMs);
-    running.delete(completion);
+    running.delete(change);
     lostSignal.removeEventListener('abort', onLost);
     if (failure !== null) report(failure.error, change);
     return { completion, failure };

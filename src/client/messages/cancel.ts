@@ -15,7 +15,7 @@ import { shardClocksOf } from './log-clock.ts';
 import type { Outgoing, Target } from './outgoing.ts';
 import type { RowEditor } from './row-editor.ts';
 import { maybeSweepKeys } from './stale-keys.ts';
-import { type Located, leaveGroup, markerOf, type SendReceipt, type Step, sendStep } from './steps.ts';
+import { type Located, leaveGroup, markerOf, type SendResult, type Step, sendStep } from './steps.ts';
 
 /** Names a message: by the `id` that `send` has returned, or by the `key` with which it was sent. */
 export type MessageSelector =
@@ -88,7 +88,7 @@ export function sendOrReplaceStep(
   context: KeyspaceContext,
   shard: number,
   message: Outgoing,
-): Step<SendReceipt> {
+): Step<SendResult> {
   const send = sendStep(shard, message);
   const { replaces, keyHash, idempotencyKey } = message;
   if (replaces === null) return send;
@@ -105,7 +105,8 @@ export function sendOrReplaceStep(
       const replaced = !isRepeat && (await cancelMessage(context, scope.rows, replaces));
       // A replacement adds no key row.
       if (keyHash !== null && !replaced) maybeSweepKeys(context, keyHash);
-      return { ...(await send.apply(scope)), replaced };
+      const result = await send.apply(scope);
+      return result === 'conflict' ? result : { ...result, replaced };
     },
   };
 }

@@ -10,7 +10,7 @@ const PLAUSIBLE_TIME_MIN = 1e11;
 /** Returns the option `delayMs` in whole ms, or 0 without it. Throws INVALID_ARGUMENT. */
 export function checkDelay(delayMs: number | undefined): number {
   if (delayMs === undefined) return 0;
-  if (isDate(delayMs) || delayMs < 0 || delayMs > TTL_MS_MAX)
+  if (isDate(delayMs) || (typeof delayMs === 'number' && (delayMs < 0 || delayMs > TTL_MS_MAX)))
     throw invalid(
       `delayMs must be a number from 0 to ${TTL_MS_MAX}; for a point in time, which may have passed, use the option \`at\``,
     );

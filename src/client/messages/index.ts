@@ -8,7 +8,7 @@ export { cancelMessage, checkSelector, type MessageSelector, sendOrReplaceStep }
 export { isMessageId, newId, timeOfId } from './ids.ts';
 export * from './layout.ts';
 export { asNotApplied, DELAY_SAMPLE_MS_MAX, LogClock, type ShardClocks, shardClocksOf } from './log-clock.ts';
-export { type Outgoing, prepareMessage, type SendOptions } from './outgoing.ts';
+export { type Outgoing, prepareMessage, SEND_NAMES, type SendOptions } from './outgoing.ts';
 export { type Body, RowEditor } from './row-editor.ts';
 export { shiftQueueRow } from './shifted-rows.ts';
 export * from './steps.ts';

@@ -273,8 +273,8 @@ export function unpackRow(key: string, stored: unknown): MessageRow {
 export function checkFormat(key: string, value: unknown): unknown[] {
   if (!Array.isArray(value) || !Number.isInteger(value[0])) throw foreignRowError(key);
   if (value[0] === ROW_FORMAT) return value.slice(1);
-  const text = `the row ${JSON.stringify(key)} has format ${value[0]}; upgrade this program's ringkeep package`;
-  throw new RingkeepError('FORMAT_TOO_NEW', text);
+  const text = `a row of a queue or a consumer group has format ${value[0]}; upgrade this program's ringkeep package`;
+  throw new RingkeepError('FORMAT_TOO_NEW', text, 'not_applied', { key: Buffer.from(key) });
 }
 
 /** Returns a list of fields with the format's number in front. */
@@ -284,5 +284,6 @@ export function withFormat(...fields: unknown[]): unknown[] {
 
 /** Returns the error for a row that has an unexpected value. */
 export function foreignRowError(key: string): RingkeepError {
-  return invalid(`the row ${JSON.stringify(key)} was not written by a queue or a consumer group; delete it`);
+  const text = 'a row was not written by a queue or a consumer group; delete the key in error.keyText';
+  return new RingkeepError('INVALID_ARGUMENT', text, 'not_applied', { key: Buffer.from(key) });
 }

@@ -13,7 +13,6 @@ import {
 import type { KeyspaceContext } from '../features/index.ts';
 import { checkDelay, checkDueTime } from './due-time.ts';
 import { checkMessageId, hashKey, newId, shardOfId } from './ids.ts';
-import { noteKeyUse } from './key-reuse.ts';
 import { shardOfKeyHash } from './key-rows.ts';
 import { checkText, type Occurrence, shardOf } from './layout.ts';
 import type { Body } from './row-editor.ts';
@@ -33,8 +32,8 @@ export interface SendOptions {
    */
   readonly group?: string | undefined;
   /**
-   * A key of 1 to 1,024 bytes. For 24 hours, the queue ignores further messages with the same key, even if the first
-   * one has been handled.
+   * A key of 1 to 1,024 bytes. For 24 hours, a repeat of the send has no effect, even if the message has been handled.
+   * A send with this key and another value or other options rejects with IDEMPOTENCY_CONFLICT.
    */
   readonly idempotencyKey?: string | Uint8Array | undefined;
   /**
@@ -74,7 +73,8 @@ export interface Outgoing {
   readonly occurrence?: Occurrence;
 }
 
-const SEND_NAMES: ReadonlySet<string> = new Set([
+/** The names of the options in `SendOptions`. */
+export const SEND_NAMES: ReadonlySet<string> = new Set([
   'delayMs',
   'at',
   'group',
@@ -109,11 +109,16 @@ function shardFor(
 }
 
 /**
- * Checks the arguments of a send, and encodes the value.
+ * Checks the arguments of a send, and encodes the value. `names` are the options that the caller takes.
  * @throws RingkeepError INVALID_ARGUMENT or VALUE_TOO_LARGE
  */
-export function prepareMessage(context: KeyspaceContext, value: unknown, options: SendOptions): Outgoing {
-  checkOptionNames('send', options, SEND_NAMES);
+export function prepareMessage(
+  context: KeyspaceContext,
+  value: unknown,
+  options: SendOptions,
+  names = SEND_NAMES,
+): Outgoing {
+  checkOptionNames('send', options, names);
   const delayMs = checkDelay(options.delayMs);
   const at = checkDueTime(options.at);
   if (at > 0 && options.delayMs !== undefined)
@@ -128,7 +133,6 @@ export function prepareMessage(context: KeyspaceContext, value: unknown, options
       ? value
       : { codec: CODEC_TAGS[context.codec], bytes: encodeValue(context.codec, value) };
   const body = { codec, value: checkSize(context, bytes) };
-  if (idempotencyKey !== null) noteKeyUse(context, idempotencyKey, bytes);
   return {
     id: newId(),
     body,

@@ -6,7 +6,9 @@
  * rows, each under the number after its predecessor's `sequence`. The group's row has the number after the last one's.
  */
 
+import { RingkeepError } from '../../common/errors.ts';
 import { IDEMPOTENCY_MS } from '../../common/limits.ts';
+import { fingerprintOf } from './fingerprint.ts';
 import { dueId, keyedId, keyHashOf, nextId } from './ids.ts';
 import { keyRowKey, putKeyRow, releaseKey } from './key-rows.ts';
 import {
@@ -61,10 +63,23 @@ export interface Located {
 export interface SendReceipt {
   /** The id of the message. For a repeated send, it is the id of the first message. */
   readonly id: string;
-  /** True if an earlier message had the same idempotency key, so that nothing was sent. */
+  /** True if the same message was sent with this idempotency key before, so that nothing was sent. */
   readonly repeated: boolean;
   /** Present only with the option `key` or `replaces`. True if this send has cancelled a waiting message. */
   readonly replaced?: boolean;
+}
+
+/** The result of a send's step. A conflict is no exception, because that would fail the other steps of its commit. */
+export type SendResult = SendReceipt | 'conflict';
+
+/** Returns the receipt of a send, or throws IDEMPOTENCY_CONFLICT. */
+export function receiptOf(result: SendResult): SendReceipt {
+  if (result !== 'conflict') return result;
+  throw new RingkeepError(
+    'IDEMPOTENCY_CONFLICT',
+    'a message with another value or other options has used this idempotency key; give each message its own key, ' +
+      'and repeat a send with the same arguments',
+  );
 }
 
 const NO_READS: readonly string[] = [];
@@ -163,17 +178,25 @@ export function markerOf(idempotencyKey: Uint8Array): string {
 }
 
 /** Stores a new message together with the row `marker` of its idempotency key, unless that row exists. */
-async function storeOnce(scope: StepScope, message: Outgoing, marker: string): Promise<SendReceipt> {
+async function storeOnce(scope: StepScope, message: Outgoing, marker: string): Promise<SendResult> {
+  // The fingerprint has a row of its own, because earlier versions take the whole marker for the id.
+  const fingerprintKey = `${marker}:fingerprint`;
+  const fingerprint = fingerprintOf(message);
   const firstId = await scope.rows.get(marker);
-  if (firstId !== undefined) return { id: String(firstId), repeated: true };
+  if (firstId !== undefined) {
+    // Those versions store no fingerprint, so any send counts as a repeat of theirs.
+    const first = (await scope.rows.get(fingerprintKey)) ?? fingerprint;
+    return first === fingerprint ? { id: String(firstId), repeated: true } : 'conflict';
+  }
   const receipt = await store(scope, message);
   // The marker may lie in another partition. As the first write, it would make that partition the home.
   scope.rows.put(marker, receipt.id, undefined, IDEMPOTENCY_MS);
+  scope.rows.put(fingerprintKey, fingerprint, undefined, IDEMPOTENCY_MS);
   return receipt;
 }
 
 /** Returns the step that stores a new message. */
-export function sendStep(shard: number, message: Outgoing): Step<SendReceipt> {
+export function sendStep(shard: number, message: Outgoing): Step<SendResult> {
   const { body, delayMs, group, idempotencyKey } = message;
   const marker = idempotencyKey && markerOf(idempotencyKey);
   return {

@@ -9,6 +9,7 @@ import { keyspaceOf, partitionOfShard } from './layout.ts';
 import { shardClocksOf } from './log-clock.ts';
 import { prepareMessage, type SendOptions } from './outgoing.ts';
 import { RowEditor, type RowTransaction } from './row-editor.ts';
+import { receiptOf } from './steps.ts';
 
 /** Options of a queue. */
 export interface QueueOptions {
@@ -53,8 +54,9 @@ export class TransactionQueue<T = unknown> {
 
   /**
    * Buffers a message until the commit. It counts as one of the transaction's writes, and as one more each for a
-   * value above 512 bytes, a `group` and an `idempotencyKey`. A message whose idempotency key has been used is
-   * dropped, and the transaction commits without it. A `key` adds two writes, and replacing adds those of `cancel`.
+   * value above 512 bytes and a `group`. An `idempotencyKey` and a `key` add two each, and replacing adds those of
+   * `cancel`. The transaction commits without a message that repeats an earlier one with its idempotency key, and
+   * rejects with IDEMPOTENCY_CONFLICT if a different message has used that key.
    *
    * @throws RingkeepError INVALID_ARGUMENT or VALUE_TOO_LARGE
    * @example
@@ -69,11 +71,12 @@ export class TransactionQueue<T = unknown> {
       const clocks = shardClocksOf(context);
       await clocks.refresh(context, shard, message.delayMs > 0);
       if (message.at > 0) await clocks.refreshLead(context, shard);
-      await sendOrReplaceStep(context, shard, message).apply({
+      const result = await sendOrReplaceStep(context, shard, message).apply({
         rows: new RowEditor(this.#transaction, context.name),
         shard,
         clocks,
       });
+      receiptOf(result);
     });
   }
 
@@ -89,11 +92,17 @@ export class TransactionQueue<T = unknown> {
    *   if (await tx.queue('expiries').cancel({ key: 'order:7' })) tx.put('paid:7', true);
    * });
    */
-  cancel(selector: MessageSelector): Promise<boolean> {
-    return this.#transaction.calls.track('cancel', this.#cancel(selector));
+  cancel(selector: MessageSelector): Promise<boolean>;
+  cancel(selector: MessageSelector, options?: unknown): Promise<boolean> {
+    return this.#transaction.calls.track('cancel', this.#cancel(selector, options));
   }
 
-  async #cancel(selector: MessageSelector): Promise<boolean> {
+  async #cancel(selector: MessageSelector, options: unknown): Promise<boolean> {
+    // `map` adds the index of each selector.
+    if (options !== undefined && typeof options !== 'number')
+      throw invalid(
+        'cancel in a transaction takes one message and no options; pass those to the transaction',
+      );
     const target = checkSelector(selector);
     const rows = new RowEditor(this.#transaction, this.#context.name);
     let isCancelled = false;

@@ -1,7 +1,7 @@
 /** Represents a claimed message, and ends or extends its claim. Every method is safe to call on a lost claim. */
 
 import { decodeOrBytes } from '../calls/index.ts';
-import { getStored, type KeyspaceContext } from '../features/index.ts';
+import { getStored, type KeyspaceContext, type WaitOptions } from '../features/index.ts';
 import {
   acknowledgeStep,
   type Body,
@@ -102,9 +102,13 @@ export class Claim implements Located {
 }
 
 /** Resolves with the value of a message, or with null if its body row is missing. */
-export async function readBody(context: KeyspaceContext, { shard, row }: Located): Promise<Body | null> {
+export async function readBody(
+  context: KeyspaceContext,
+  { shard, row }: Located,
+  options: WaitOptions = {},
+): Promise<Body | null> {
   if (typeof row.body !== 'number') return row.body;
-  const { found, codec, value } = await getStored(context, keysOf(shard).body(row.id), {});
+  const { found, codec, value } = await getStored(context, keysOf(shard).body(row.id), options);
   return found ? { codec, value } : null;
 }
 

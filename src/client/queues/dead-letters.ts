@@ -1,9 +1,18 @@
 /** Lists, retries and deletes the dead letters of a queue or a consumer group. */
 
 import { asBuffer } from '../../common/bytes.ts';
+import { RingkeepError } from '../../common/errors.ts';
 import { DEAD_PREFIX } from '../../common/managed-keyspaces.ts';
 import { checkOptionNames, copyOptions, decodeOrBytes, invalid } from '../calls/index.ts';
-import { type KeyspaceContext, type ScanOptions, scanStored } from '../features/index.ts';
+import {
+  type CallLimit,
+  type KeyspaceContext,
+  runLimited,
+  type ScanOptions,
+  scanStored,
+  WAIT_NAMES,
+  type WaitOptions,
+} from '../features/index.ts';
 import {
   type Body,
   discardStep,
@@ -16,6 +25,7 @@ import {
 } from '../messages/index.ts';
 import { checkNoSelector } from './argument-checks.ts';
 import { readBody } from './claim.ts';
+import { asPartlyApplied } from './partial-failure.ts';
 import { writerOf } from './registry.ts';
 import { REFUSED } from './step-batcher.ts';
 
@@ -53,21 +63,30 @@ export interface DeadLetter<T = unknown> {
   readonly failedAt: number;
 }
 
-/** Options of `deadLetters.list`. */
-export interface DeadLetterListOptions {
+/** Options of `deadLetters.list`. As in a scan, `timeoutMs` applies to each request. */
+export interface DeadLetterListOptions extends WaitOptions {
   /** Lists only the dead letters that follow the one with this id. */
   readonly after?: string | undefined;
   /** The most dead letters to list. */
   readonly limit?: number | undefined;
 }
 
-const LIST_NAMES: ReadonlySet<string> = new Set(['after', 'limit']);
+const LIST_NAMES: ReadonlySet<string> = new Set(['after', 'limit', ...WAIT_NAMES]);
 const LETTERS_AT_A_TIME = 512;
 const ID = /^[0-9a-z]{1,40}$/;
 
 function checkId(id: string): string {
   if (typeof id === 'string' && ID.test(id)) return id;
   throw invalid('the id of a dead letter consists of digits and small letters; take it from the list');
+}
+
+async function* scanLetters(
+  context: KeyspaceContext,
+  prefix: string,
+  options: ScanOptions,
+): AsyncGenerator<Located, void, undefined> {
+  for await (const { key, keyBytes, value } of scanStored(context, prefix, options))
+    yield { shard: shardOf(keyBytes), key, row: unpackRow(key, decodeOrBytes(value.codec, value.value)) };
 }
 
 /**
@@ -107,15 +126,18 @@ export class DeadLetters<T = unknown> {
 
   async *#read(options: DeadLetterListOptions): AsyncGenerator<DeadLetter<Body>, void, undefined> {
     checkOptionNames('list', options, LIST_NAMES);
-    const { after, limit } = options;
+    const { after, limit, timeoutMs, signal } = options;
     // In a key, the id is followed by a colon, which sorts before the semicolon.
     const bounds = {
       ...(after !== undefined && { gt: `${DEAD_PREFIX}${checkId(after)};` }),
       ...(limit !== undefined && { limit }),
     };
-    for await (const letter of this.#scan(DEAD_PREFIX, bounds)) {
+    for await (const letter of scanLetters(this.#context, DEAD_PREFIX, { ...bounds, timeoutMs, signal })) {
       const { id, group, change, attempts, error, details, time: failedAt } = letter.row;
-      const body = (change?.type ?? 'put') === 'put' ? await readBody(this.#context, letter) : null;
+      const body =
+        (change?.type ?? 'put') === 'put'
+          ? await readBody(this.#context, letter, { timeoutMs, signal })
+          : null;
       yield {
         id,
         value: body ?? undefined,
@@ -136,56 +158,79 @@ export class DeadLetters<T = unknown> {
   }
 
   /**
-   * Delivers a dead letter again, with all its attempts. A message goes to the end of its group, and a change
-   * arrives after the later changes of its key. Resolves with false if there is no dead letter with this `id`.
+   * Delivers a dead letter again, with all its attempts. A message goes to the end of its group. A change whose key has
+   * changed since is not delivered, and becomes a dead letter again. Resolves with false if there is no dead letter with
+   * this `id`. `options` limit the wait.
    */
-  async retry(id: string): Promise<boolean> {
-    return (await this.#apply(`${DEAD_PREFIX}${checkId(id)}:`, resendStep)) > 0;
+  async retry(id: string, options: WaitOptions = {}): Promise<boolean> {
+    return (await this.#apply('retry', `${DEAD_PREFIX}${checkId(id)}:`, options)) > 0;
   }
 
-  /** Deletes a dead letter. Resolves with false if there is none with this `id`. */
-  async delete(id: string): Promise<boolean> {
-    return (await this.#apply(`${DEAD_PREFIX}${checkId(id)}:`, discardStep)) > 0;
+  /** Deletes a dead letter. Resolves with false if there is none with this `id`. `options` limit the wait. */
+  async delete(id: string, options: WaitOptions = {}): Promise<boolean> {
+    return (await this.#apply('delete', `${DEAD_PREFIX}${checkId(id)}:`, options)) > 0;
   }
 
-  /** Retries all dead letters, each once and in the order of the list, and resolves with their number. */
-  retryAll(): Promise<number>;
-  async retryAll(...given: unknown[]): Promise<number> {
-    checkNoSelector(this.#context, given, 'retryAll', 'retries every dead letter; use retry(id) for one');
-    return this.#apply(DEAD_PREFIX, resendStep);
+  /**
+   * Retries all dead letters, each once and in the order of the list, and resolves with their number. This is not atomic:
+   * an error has the outcome `unknown` if some may have been retried. The options in `given` limit the wait.
+   */
+  async retryAll(...given: [] | [options: WaitOptions]): Promise<number> {
+    const options = checkNoSelector(given, 'retryAll', 'retries every dead letter; use retry(id) for one');
+    return this.#apply('retry', DEAD_PREFIX, options);
   }
 
-  /** Deletes all dead letters, and resolves with their number. */
-  deleteAll(): Promise<number>;
-  async deleteAll(...given: unknown[]): Promise<number> {
-    checkNoSelector(this.#context, given, 'deleteAll', 'deletes every dead letter; use delete(id) for one');
-    return this.#apply(DEAD_PREFIX, discardStep);
+  /** Deletes all dead letters, and resolves with their number. It fails like `retryAll`, and takes the same options in `given`. */
+  async deleteAll(...given: [] | [options: WaitOptions]): Promise<number> {
+    const options = checkNoSelector(given, 'deleteAll', 'deletes every dead letter; use delete(id) for one');
+    return this.#apply('delete', DEAD_PREFIX, options);
   }
 
-  async *#scan(prefix: string, options: ScanOptions): AsyncGenerator<Located, void, undefined> {
-    for await (const { key, keyBytes, value } of scanStored(this.#context, prefix, options))
-      yield { shard: shardOf(keyBytes), key, row: unpackRow(key, decodeOrBytes(value.codec, value.value)) };
-  }
-
-  #apply(prefix: string, stepFor: (letter: Located) => Step): Promise<number> {
-    return this.#context.calls.run(
-      async () => {
-        const letters: Located[] = [];
-        let count = 0;
-        const flush = async (): Promise<void> => {
-          const writer = writerOf(this.#context);
-          const steps = letters
-            .splice(0)
-            .map((letter) => writer.commit('send', letter.shard, stepFor(letter)));
-          count += (await Promise.all(steps)).filter((result) => result !== REFUSED).length;
-        };
-        for await (const letter of this.#scan(prefix, {}))
-          if (letters.push(letter) === LETTERS_AT_A_TIME) await flush();
-        await flush();
-        return count;
-      },
-      stepFor === resendStep ? 'deadLetters.retry' : 'deadLetters.delete',
-      this.#context.name,
+  #apply(action: 'retry' | 'delete', prefix: string, options: WaitOptions): Promise<number> {
+    const context = this.#context;
+    const stepFor = action === 'retry' ? resendStep : discardStep;
+    return context.calls.run(
+      () =>
+        runLimited(context, action, options, (limited, limit) =>
+          this.#commitAll(scanLetters(limited, prefix, {}), stepFor, limit),
+        ),
+      `deadLetters.${action}`,
+      context.name,
     );
+  }
+
+  /** Commits a step for each letter, and resolves with the number of those that have taken effect. */
+  async #commitAll(
+    found: AsyncIterable<Located>,
+    stepFor: (letter: Located) => Step,
+    limit: CallLimit | null,
+  ): Promise<number> {
+    const letters: Located[] = [];
+    const errors: unknown[] = [];
+    let count = 0;
+    const commit = async (letter: Located): Promise<void> => {
+      try {
+        if ((await writerOf(this.#context).commit('send', letter.shard, stepFor(letter), limit)) !== REFUSED)
+          count++;
+      } catch (error) {
+        errors.push(error);
+      }
+    };
+    // Every step is awaited, so that none is sent after the call has failed.
+    const flush = async (): Promise<void> => {
+      await Promise.all(letters.splice(0).map(commit));
+      if (errors.length > 0)
+        throw (
+          errors.find((error) => error instanceof RingkeepError && error.outcome !== 'not_applied') ??
+          errors[0]
+        );
+    };
+    try {
+      for await (const letter of found) if (letters.push(letter) === LETTERS_AT_A_TIME) await flush();
+      await flush();
+      return count;
+    } catch (error) {
+      throw count === 0 ? error : asPartlyApplied(error, `dead letters done so far: ${count}`);
+    }
   }
 }

@@ -16,7 +16,7 @@ type Source = Pick<KeyspaceContext, 'logger' | 'name'>;
 interface FailedItem {
   readonly attempt: number;
   readonly id?: string;
-  readonly key?: string;
+  readonly partition?: number;
   readonly version?: number;
 }
 
@@ -58,9 +58,10 @@ function periodOf(keyspace: string): Period {
   return periods.get(keyspace)!;
 }
 
-function describeAttempt({ attempt, id, key, version }: FailedItem): string {
+/** Names a change without its key, which may be a secret. */
+function describeAttempt({ attempt, id, partition, version }: FailedItem): string {
   const subject =
-    id === undefined ? `the change of ${JSON.stringify(key)} (version ${version})` : `message ${id}`;
+    id === undefined ? `the change with version ${version} in partition ${partition}` : `message ${id}`;
   return `attempt ${attempt} of ${subject} failed: `;
 }
 
@@ -81,7 +82,8 @@ export function errorLogger({ logger, name: keyspace }: Source): (error: unknown
   if (logger === undefined) return (error, item) => printLimited(keyspace, error, item);
   return (error, item) => {
     const subject =
-      item && (item.id === undefined ? { key: item.key, version: item.version } : { id: item.id });
+      item &&
+      (item.id === undefined ? { partition: item.partition, version: item.version } : { id: item.id });
     const fields = { keyspace, ...subject, ...(item && { attempt: item.attempt }) };
     logger.warn({ ...fields, reason: errorText(error), details: errorDetails(error) }, 'consumer error');
   };

@@ -26,7 +26,12 @@ function isError(error: unknown): error is Error {
   return typeof name === 'string' && typeof message === 'string';
 }
 
-/** Returns `error`, its causes and the members of aggregates, depth first, each with the label of its relation. */
+/** A `using` block throws this if its cleanup fails with `error` after the block has thrown `suppressed`. */
+function isSuppression(error: unknown): error is { readonly error: unknown; readonly suppressed: unknown } {
+  return isError(error) && 'error' in error && 'suppressed' in error;
+}
+
+/** Returns `error`, its causes, suppressed errors and the members of aggregates, depth first, each with the label of its relation. */
 function unfold(error: unknown): Map<unknown, string> {
   const found = new Map<unknown, string>();
   const visit = (each: unknown, label: string): void => {
@@ -34,6 +39,10 @@ function unfold(error: unknown): Map<unknown, string> {
     found.set(each, label);
     const { cause, errors } = Object(each) as Partial<AggregateError>;
     if (cause !== undefined) visit(cause, 'Caused by: ');
+    if (isSuppression(each)) {
+      visit(each.suppressed, 'Suppressed: ');
+      visit(each.error, 'During cleanup: ');
+    }
     if (!Array.isArray(errors)) return;
     for (const [at, member] of errors.entries()) visit(member, `Error ${at + 1} of ${errors.length}: `);
   };
@@ -41,7 +50,7 @@ function unfold(error: unknown): Map<unknown, string> {
   return found;
 }
 
-/** Returns the errors among `error`, its causes and the members of aggregates, the outermost first. */
+/** Returns the errors among all that `unfold` finds, the outermost first. */
 export function causesOf(error: unknown): Error[] {
   return [...unfold(error).keys()].filter((each): each is Error => orElse(() => isError(each), false));
 }
@@ -60,10 +69,17 @@ function summarize(error: unknown): string {
   return typeof error === 'string' ? error : inspect(error);
 }
 
+/** Returns the error with which a `using` block has failed first. A SuppressedError's own message says nothing. */
+function firstOf(error: unknown): unknown {
+  let first = error;
+  for (let depth = 0; depth < EXAMINED_MAX && isSuppression(first); depth++) first = first.suppressed;
+  return first;
+}
+
 /** Returns the name and message of an error, or the text of another thrown value. */
 export function errorText(error: unknown): string {
   return storable(
-    orElse(() => summarize(error), UNREADABLE),
+    orElse(() => summarize(firstOf(error)), UNREADABLE),
     DEAD_LETTER_ERROR_LENGTH_MAX,
   );
 }

@@ -2,11 +2,12 @@
 
 import { RingkeepError } from '../../common/errors.ts';
 import { GIVE_BACK_MS, HANDLER_WAIT_MS_MAX } from '../../common/limits.ts';
-import { checkNumber, checkOptionNames } from '../calls/index.ts';
-import { type WarningSource, warnOnce } from '../engine/index.ts';
+import { checkNumber, checkOptionNames, isPlain } from '../calls/index.ts';
+import { warnOnce } from '../engine/index.ts';
+import { CallLimit, type KeyspaceContext, WAIT_NAMES, type WaitOptions } from '../features/index.ts';
 
-/** Options for closing a worker or a consumer. */
-export interface CloseOptions {
+/** Options for closing a worker or a consumer. `timeoutMs` and `signal` end only the wait, and the closing continues. */
+export interface CloseOptions extends WaitOptions {
   /**
    * How long the running handlers may continue, in ms. Their signals are then aborted, and their work is given back
    * without counting the attempt. By default, there is no limit.
@@ -14,29 +15,53 @@ export interface CloseOptions {
   readonly graceMs?: number | undefined;
 }
 
-const CLOSE_NAMES: ReadonlySet<string> = new Set(['graceMs']);
+const CLOSE_NAMES: ReadonlySet<string> = new Set(['graceMs', ...WAIT_NAMES]);
+
+/** The validated options of `close`. */
+export interface Closing {
+  /** Infinity by default. */
+  readonly graceMs: number;
+  readonly limit: CallLimit | null;
+}
+
+function isOptions(given: unknown): given is CloseOptions {
+  return (
+    typeof given === 'object' &&
+    given !== null &&
+    ('graceMs' in given || isPlain(Object.getPrototypeOf(given)))
+  );
+}
 
 /**
- * Returns the option `graceMs`, which is Infinity by default. As a listener or a callback, `close` receives other values,
- * which must not keep it from closing. Those that look like a mistaken option cause a warning.
+ * Validates the argument of `close`. As a listener or a callback, `close` receives other values than options, which must
+ * not keep it from closing. Those that look like a mistaken option cause a warning.
  * @throws RingkeepError INVALID_ARGUMENT
  */
-export function checkGraceMs(client: WarningSource, options: CloseOptions): number {
-  if (options?.graceMs === undefined) {
-    const isPlain = options?.constructor === Object;
-    const isMistake = isPlain
-      ? Object.keys(options).some((name) => !CLOSE_NAMES.has(name))
-      : ['number', 'boolean'].includes(typeof options) && Boolean(options);
-    if (isMistake)
+export function checkClosing(context: KeyspaceContext, given: unknown): Closing {
+  const unlimited = Number.POSITIVE_INFINITY;
+  if (!isOptions(given)) {
+    if (['number', 'boolean'].includes(typeof given) && given)
       warnOnce(
-        client,
+        context,
         'close has ignored its argument, and waits for the handlers; to limit that, pass { graceMs }',
       );
-    return Number.POSITIVE_INFINITY;
+    return { graceMs: unlimited, limit: null };
   }
-  checkOptionNames('close', options, CLOSE_NAMES);
-  if (options.graceMs === Number.POSITIVE_INFINITY) return options.graceMs;
-  return checkNumber('graceMs', options.graceMs, Number.POSITIVE_INFINITY, 0, HANDLER_WAIT_MS_MAX);
+  checkOptionNames('close', given, CLOSE_NAMES);
+  const graceMs =
+    given.graceMs === unlimited
+      ? unlimited
+      : checkNumber('graceMs', given.graceMs, unlimited, 0, HANDLER_WAIT_MS_MAX);
+  return { graceMs, limit: CallLimit.of(context, given) };
+}
+
+/** Resolves once `done` has settled either way, or rejects when the `limit` is reached. */
+export function awaitEnd(done: Promise<void>, limit: CallLimit | null): Promise<void> {
+  const ended = done.catch(() => undefined);
+  if (limit === null) return ended;
+  // The closing has begun, and continues.
+  limit.mayHaveWritten = true;
+  return limit.run(() => ended);
 }
 
 /** A period that has no end at first, and can only become shorter. */

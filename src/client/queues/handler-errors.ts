@@ -2,15 +2,23 @@
 
 import { recognizeAcrossCopies } from '../../common/errors.ts';
 import { TTL_MS_MAX } from '../../common/limits.ts';
-import { checkNumber, checkOptionNames } from '../calls/index.ts';
+import { invalid } from '../calls/index.ts';
 import { causesOf } from './error-text.ts';
 
 /** Holds the request of these errors, in every copy and version of this package. */
 const RETRY = Symbol.for('ringkeep.retry');
-const RETRY_LATER_NAMES: ReadonlySet<string> = new Set(['delayMs', 'cause']);
 
 /** What a handler has asked for: no further attempt, or a pause in ms. Null leaves it to the options. */
 export type RetryRequest = 'never' | number | null;
+
+/** Returns whether the options of an error have only these `names`. */
+function hasOnly(options: unknown, ...names: string[]): boolean {
+  return (
+    typeof options === 'object' &&
+    options !== null &&
+    Object.keys(options).every((name) => names.includes(name))
+  );
+}
 
 /**
  * Makes a message or change a dead letter at once, when its handler throws it.
@@ -24,11 +32,16 @@ export type RetryRequest = 'never' | number | null;
  * await worker.close();
  */
 export class PermanentError extends Error {
-  /** Creates the error. The dead letter keeps its `message`, and the `cause` in `options`. */
+  /**
+   * Creates the error. The dead letter keeps its `message`, and the `cause` in `options`.
+   * @throws RingkeepError INVALID_ARGUMENT for another option. Its `cause` is this error, so the failure stays permanent.
+   */
   constructor(message?: string, options?: { readonly cause?: unknown }) {
-    super(message, options);
+    super(message, options instanceof Error ? { cause: options } : options);
     this.name = 'PermanentError';
     Object.defineProperty(this, RETRY, { value: 'never' });
+    if (options !== undefined && !(options instanceof Error) && !hasOnly(options, 'cause'))
+      throw invalid('PermanentError takes a message and the option { cause }', this);
   }
 }
 
@@ -50,22 +63,16 @@ export class RetryLaterError extends Error {
 
   /**
    * Creates the error with a `message`. A negative `delayMs` in `options` counts as 0.
-   * @throws RingkeepError INVALID_ARGUMENT for a missing or bad `delayMs`
+   * @throws RingkeepError INVALID_ARGUMENT for a missing or bad `delayMs`, with this error as its `cause`
    */
   constructor(message: string, options: { readonly delayMs: number; readonly cause?: unknown }) {
     super(message, options);
-    checkOptionNames('RetryLaterError', options ?? {}, RETRY_LATER_NAMES);
-    const given = options?.delayMs;
     this.name = 'RetryLaterError';
-    this.delayMs = Math.ceil(
-      checkNumber(
-        'delayMs of RetryLaterError',
-        typeof given === 'number' ? Math.max(0, given) : Number.NaN,
-        0,
-        0,
-        TTL_MS_MAX,
-      ),
-    );
+    if (typeof options?.delayMs !== 'number' || !(options.delayMs <= TTL_MS_MAX))
+      throw invalid(`delayMs of RetryLaterError must be a number of up to ${TTL_MS_MAX}`, this);
+    if (!hasOnly(options, 'delayMs', 'cause'))
+      throw invalid('RetryLaterError takes a message and the options { delayMs, cause }', this);
+    this.delayMs = Math.ceil(Math.max(0, options.delayMs));
     Object.defineProperty(this, RETRY, { value: this.delayMs });
   }
 }

@@ -15,9 +15,11 @@ export {
 export { type DeadLetter, type DeadLetterListOptions, DeadLetters } from './dead-letters.ts';
 export { errorLogger, reportError } from './error-report.ts';
 export { errorDetails, errorText } from './error-text.ts';
-export { type CloseOptions, checkGraceMs, GracePeriod } from './grace-period.ts';
+export { awaitEnd, type CloseOptions, checkClosing, GracePeriod } from './grace-period.ts';
+export { bindHandler, isInsideHandler } from './handler-context.ts';
 export { PermanentError, RetryLaterError } from './handler-errors.ts';
 export { outagesOf } from './outages.ts';
+export { asPartlyApplied } from './partial-failure.ts';
 export { type Message, Queue, type WorkerOptions } from './queue.ts';
 export type { ReceiveOptions } from './receive.ts';
 export {

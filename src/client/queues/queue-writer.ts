@@ -8,8 +8,15 @@ import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CLIENT_CALL_BYTES, CLIENT_WAITING_BYTES_MAX, QUEUE_SHARDS } from '../../common/limits.ts';
 import { noteSideWrite } from '../engine/index.ts';
-import { type KeyspaceContext, withPriority } from '../features/index.ts';
-import { type Outgoing, type SendReceipt, type Step, sendOrReplaceStep } from '../messages/index.ts';
+import { type CallLimit, type KeyspaceContext, withPriority } from '../features/index.ts';
+import {
+  type Outgoing,
+  receiptOf,
+  type SendReceipt,
+  type SendResult,
+  type Step,
+  sendOrReplaceStep,
+} from '../messages/index.ts';
 import { type Pending, type REFUSED, StepBatcher } from './step-batcher.ts';
 
 /** A sender changes its shard after this many messages. Neighbouring messages can then be claimed together. */
@@ -48,8 +55,13 @@ export class QueueWriter {
   }
 
   /** Commits a step, like `StepBatcher.add`. */
-  commit<R>(lane: Lane, shard: number, step: Step<R>): Promise<R | typeof REFUSED> {
-    return this.#batcher(lane, shard).add(step);
+  commit<R>(
+    lane: Lane,
+    shard: number,
+    step: Step<R>,
+    limit: CallLimit | null = null,
+  ): Promise<R | typeof REFUSED> {
+    return this.#batcher(lane, shard).add(step, limit);
   }
 
   #batcher(lane: Lane, shard: number): StepBatcher {
@@ -88,7 +100,7 @@ export class QueueWriter {
   }
 
   /** Implements `Queue.send`. */
-  async send(message: Outgoing): Promise<SendReceipt> {
+  async send(message: Outgoing, limit: CallLimit | null): Promise<SendReceipt> {
     const refusal = noteSideWrite(this.context.cluster, [{ keyspace: this.context.name, key: NO_BYTES }]);
     if (refusal !== null) throw refusal;
     const bytes = CLIENT_CALL_BYTES + message.body.value.length;
@@ -98,14 +110,17 @@ export class QueueWriter {
     // A replacement may search and conflict, so it shares a lane with other sends only to keep the order of a group.
     const lane = message.replaces !== null && message.group === '' ? 'replace' : 'send';
     this.#unsentBytes += bytes;
+    let result: SendResult;
     try {
-      return (await this.commit(lane, shard, sendOrReplaceStep(this.context, shard, message))) as SendReceipt;
+      const step = sendOrReplaceStep(this.context, shard, message);
+      result = (await this.commit(lane, shard, step, limit)) as SendResult;
     } catch (error) {
-      this.#avoidedUntil[shard] = performance.now() + AVOID_MS;
+      if (!limit?.isOver) this.#avoidedUntil[shard] = performance.now() + AVOID_MS;
       throw error;
     } finally {
       this.#unsentBytes -= bytes;
     }
+    return receiptOf(result);
   }
 
   /** Prefers a shard that has no commit in progress, and no recent failure. */

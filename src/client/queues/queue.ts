@@ -4,7 +4,13 @@ import { NO_BYTES } from '../../common/bytes.ts';
 import { CLAIM_MS, CLAIM_MS_MAX, CLAIM_MS_MIN, QUEUE_SHARDS } from '../../common/limits.ts';
 import { checkNumber, checkOptionNames, decodeOrBytes } from '../calls/index.ts';
 import { bindContext, noteSideWrite } from '../engine/index.ts';
-import type { KeyspaceContext } from '../features/index.ts';
+import {
+  CallLimit,
+  type KeyspaceContext,
+  runLimited,
+  WAIT_NAMES,
+  type WaitOptions,
+} from '../features/index.ts';
 import {
   cancelMessage,
   checkSelector,
@@ -14,6 +20,7 @@ import {
   type QueueOptions,
   queueContext,
   RowEditor,
+  SEND_NAMES,
   type SendOptions,
   type SendReceipt,
   type TransactionQueue,
@@ -21,11 +28,12 @@ import {
 } from '../messages/index.ts';
 import { Schedules } from '../schedules/index.ts';
 import { checkTransaction, runToCommit, type Transaction } from '../transactions/index.ts';
-import { checkHandler, checkNoArguments, checkNoFilter } from './argument-checks.ts';
+import { checkHandler, checkNoFilter, checkNoSelector } from './argument-checks.ts';
 import { Claim, type Delivery } from './claim.ts';
 import type { Completable } from './completion.ts';
 import { DeadLetters } from './dead-letters.ts';
 import { errorLogger } from './error-report.ts';
+import { bindHandler } from './handler-context.ts';
 import { readPaused, setPaused } from './pausing.ts';
 import { type ReceiveOptions, receive } from './receive.ts';
 import { writerOf } from './registry.ts';
@@ -69,6 +77,7 @@ export interface WorkerOptions<T = unknown> extends FailureOptions<Message<T>> {
   readonly handlerTimeoutMs?: number | undefined;
 }
 
+const WAITING_SEND_NAMES: ReadonlySet<string> = new Set([...SEND_NAMES, ...WAIT_NAMES]);
 const WORKER_NAMES: ReadonlySet<string> = new Set([
   ...RETRY_NAMES,
   'concurrency',
@@ -108,15 +117,21 @@ export class Queue<T = unknown> {
    * Sends a message, and resolves once a quorum has stored it. Concurrent calls are committed together. Those of one
    * client and one group take effect in the order of the calls.
    *
-   * Rejects with the same errors as a transaction. After an `unknown` outcome, a repeat is safe if the message has
-   * an `idempotencyKey`.
+   * Rejects with the same errors as a transaction. After an `unknown` outcome, which `timeoutMs` and `signal` can
+   * cause too, a repeat is safe if the message has an `idempotencyKey`.
    *
    * @example
    * await db.queue('reminders').send({ user: 1 }, { delayMs: 60_000, idempotencyKey: 'welcome:1' });
    */
-  send(value: T, options: SendOptions = {}): Promise<SendReceipt> {
-    return this.#context.calls.run(
-      () => writerOf(this.#context).send(prepareMessage(this.#context, value, options)),
+  send(value: T, options: SendOptions & WaitOptions = {}): Promise<SendReceipt> {
+    const context = this.#context;
+    return context.calls.run(
+      () => {
+        const message = prepareMessage(context, value, options, WAITING_SEND_NAMES);
+        const writer = writerOf(context);
+        const limit = CallLimit.of(context, options);
+        return limit === null ? writer.send(message, null) : limit.run(() => writer.send(message, limit));
+      },
       'queue.send',
       this.#context.name,
       options?.key,
@@ -140,23 +155,25 @@ export class Queue<T = unknown> {
    * has returned, or `{ key }`. Resolves with true if this call has deleted the message, and with false if it does not
    * wait: a worker has claimed or finished it, it is a dead letter, or there is none.
    *
-   * Rejects with the same errors as a transaction.
+   * Rejects with the same errors as a transaction. `options` limit the wait.
    *
    * @example
    * await db.queue('reminders').send({ user: 1 }, { delayMs: 60_000, key: 'user:1' });
    * await db.queue('reminders').cancel({ key: 'user:1' });
    */
-  cancel(selector: MessageSelector): Promise<boolean> {
+  cancel(selector: MessageSelector, options: WaitOptions = {}): Promise<boolean> {
     const context = this.#context;
     return context.calls.run(
       () => {
         const target = checkSelector(selector);
         const refusal = noteSideWrite(context.cluster, [{ keyspace: context.name, key: NO_BYTES }]);
         if (refusal !== null) throw refusal;
-        return runToCommit(
-          context,
-          (attempt) => cancelMessage(context, new RowEditor(attempt, context.name), target),
-          {},
+        return runLimited(context, 'cancel', options, (limited) =>
+          runToCommit(
+            limited,
+            (attempt) => cancelMessage(limited, new RowEditor(attempt, context.name), target),
+            {},
+          ),
         );
       },
       'queue.cancel',
@@ -182,7 +199,7 @@ export class Queue<T = unknown> {
       context: this.#context,
       transactionContext: this.#clientContext,
       shards: QUEUE_SHARDS,
-      concurrency: checkConcurrency(options.concurrency ?? 1),
+      concurrency: checkConcurrency(options.concurrency, 1),
       claimMs: Math.ceil(checkNumber('claimMs', options.claimMs, CLAIM_MS, CLAIM_MS_MIN, CLAIM_MS_MAX)),
       handlerTimeoutMs: checkHandlerTimeout(options.handlerTimeoutMs),
       describe: ({ claim: { row }, body }) => ({
@@ -192,7 +209,7 @@ export class Queue<T = unknown> {
         sentAt: timeOfId(row.id),
         ...(row.occurrence && { occurrence: { ...row.occurrence } }),
       }),
-      handler: bindContext(handler),
+      handler: bindHandler(handler),
       onError: bindContext<[unknown, Message<T>?], void>(options.onError ?? errorLogger(this.#context)),
     };
     return new Worker(settings);
@@ -200,16 +217,17 @@ export class Queue<T = unknown> {
 
   /**
    * Counts the messages by their state. The nodes read one key for each message, so do not call this for every send.
+   * `options` limit the wait.
    *
    * @example
    * const { ready, delayed, active, dead } = await db.queue('invoices').stats();
    */
-  stats(): Promise<QueueStatus>;
-  async stats(...given: unknown[]): Promise<QueueStatus> {
-    checkNoFilter(this.#context, given, 'counts the whole queue');
-    const context = this.#context;
-    const [stats, paused] = await context.calls.run(
-      () => Promise.all([readStats(context, QUEUE_SHARDS), readPaused(context)]),
+  async stats(options: WaitOptions = {}): Promise<QueueStatus> {
+    const checked = checkNoFilter(options, 'counts the whole queue');
+    const read = (context: KeyspaceContext) =>
+      Promise.all([readStats(context, QUEUE_SHARDS), readPaused(context)]);
+    const [stats, paused] = await this.#context.calls.run(
+      () => runLimited(this.#context, 'stats', checked, read),
       'queue.stats',
       this.#context.name,
     );
@@ -220,28 +238,34 @@ export class Queue<T = unknown> {
    * Pauses the queue for the workers of all processes, until `resume`. Once it has resolved, no message is claimed.
    * Messages that were claimed before are still handled, and sends continue. Workers of version 0.2.0 ignore a pause.
    *
-   * Rejects with the same errors as a transaction. A repeat is safe.
+   * Rejects with the same errors as a transaction. A repeat is safe. The options in `given` limit the wait.
    *
    * @example
    * await db.queue('invoices').pause();
    * await db.queue('invoices').resume();
    */
-  pause(): Promise<void>;
-  async pause(...given: unknown[]): Promise<void> {
-    checkNoArguments(given, 'pause', 'stops all workers of the queue until resume is called');
-    return this.#context.calls.run(() => setPaused(this.#context, true), 'queue.pause', this.#context.name);
+  async pause(...given: [] | [options: WaitOptions]): Promise<void> {
+    const options = checkNoSelector(given, 'pause', 'stops all workers of the queue until resume is called');
+    return this.#setPaused('pause', options);
   }
 
   /**
-   * Ends a pause, if there is one. Rejects like `pause`.
+   * Ends a pause, if there is one. Rejects like `pause`, and takes the same options in `given`.
    *
    * @example
    * await db.queue('invoices').resume();
    */
-  resume(): Promise<void>;
-  async resume(...given: unknown[]): Promise<void> {
-    checkNoArguments(given, 'resume', 'applies to the whole queue');
-    return this.#context.calls.run(() => setPaused(this.#context, false), 'queue.resume', this.#context.name);
+  async resume(...given: [] | [options: WaitOptions]): Promise<void> {
+    return this.#setPaused('resume', checkNoSelector(given, 'resume', 'applies to the whole queue'));
+  }
+
+  #setPaused(method: 'pause' | 'resume', options: WaitOptions): Promise<void> {
+    const context = this.#context;
+    return context.calls.run(
+      () => runLimited(context, method, options, (limited) => setPaused(limited, method === 'pause')),
+      `queue.${method}`,
+      context.name,
+    );
   }
 
   /** @internal Claims messages without a worker, for the gateway. Their claims are not extended. */

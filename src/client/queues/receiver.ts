@@ -14,6 +14,7 @@ import {
   headStep,
   keysOf,
   type Located,
+  type MessageRow,
   newId,
   type ShardClocks,
   shardClocksOf,
@@ -47,6 +48,8 @@ const SWEEP_WITHIN_MS = 60_000;
 const POLL_PAUSE_SHARE = 1 / 2;
 /** After a pause has refused a claim, its consumer waits this long for the watch to report that pause. */
 const PAUSE_REPORT_MS = 50;
+/** Nothing reports that a consumer would now accept a row, so it looks again after this time. */
+const ACCEPT_RECHECK_MS = 100;
 /** The longest timer. When it ends, the estimate of the cluster's time is renewed. */
 const TIMER_MS_MAX = 5 * 60_000;
 
@@ -66,6 +69,8 @@ export interface ClaimPolicy {
   readonly attemptsMax: number;
   /** One call takes no further message once their body rows have this many bytes. */
   readonly bytesMax?: number;
+  /** Returns false for a message that is left to other consumers at present. By default, all are accepted. */
+  readonly accepts?: (row: MessageRow) => boolean;
 }
 
 /** The receiver of one queue. It runs from its creation until its last subscriber leaves. */
@@ -152,7 +157,7 @@ export class Receiver {
       const rows = this.#choose(Math.min(STEPS_MAX, count - deliveries.length), policy);
       this.#backlogMs = hold && rows.length > 0 ? this.#waitedMs(rows.at(-1)!) : 0;
       if (rows.length === 0) {
-        this.#wakeForNextRow();
+        this.#wakeForNextRow(policy.accepts ? ACCEPT_RECHECK_MS : Number.NEGATIVE_INFINITY);
         if (deliveries.length === 0) void this.#sweep();
         break;
       }
@@ -214,9 +219,8 @@ export class Receiver {
   #available(feed: ShardFeed, count: number, policy: ClaimPolicy): Candidate[] {
     const window = this.#openWindow(feed);
     if (window === null) return [];
-    return window.available(count, this.#clocks.of(feed.shard).earliest(), (claim) =>
-      this.#held.allows(claim, policy),
-    );
+    const now = this.#clocks.of(feed.shard).earliest();
+    return window.available(count, now, (claim) => this.#held.allows(claim, policy), policy.accepts);
   }
 
   get #isContended(): boolean {
@@ -332,13 +336,14 @@ export class Receiver {
     });
   }
 
-  #wakeForNextRow(): void {
+  #wakeForNextRow(waitMsMin: number): void {
     let waitMs = Number.POSITIVE_INFINITY;
     for (const feed of this.#feeds) {
       const time = this.#openWindow(feed)?.nextTime() ?? Number.POSITIVE_INFINITY;
       if (time < Number.POSITIVE_INFINITY) waitMs = Math.min(waitMs, this.#timeUntil(feed.shard, time));
     }
-    if (waitMs < Number.POSITIVE_INFINITY) this.#wakeAfter(Math.min(waitMs, TIMER_MS_MAX));
+    if (waitMs < Number.POSITIVE_INFINITY)
+      this.#wakeAfter(Math.min(Math.max(waitMs, waitMsMin), TIMER_MS_MAX));
   }
 
   /**

@@ -7,7 +7,10 @@ import { RETRY_PAUSE_MS } from './background.ts';
 
 /** The options for failures of the handler, which receives an `Item`: a message or a change. */
 export interface FailureOptions<Item> {
-  /** The number of attempts after which a message or change becomes a dead letter. Defaults to 5. */
+  /**
+   * The number of attempts after which a message or change becomes a dead letter. Defaults to 5 for a queue, and to
+   * `Infinity` for a consumer group.
+   */
   readonly attemptsMax?: number | undefined;
   /**
    * The pause after the first failure, in ms. It doubles with each further one, and is shortened at random by up
@@ -43,8 +46,11 @@ const OUTAGE_PAUSE_MS_MAX = 30_000;
  * Validates the options of retries, and fills in the defaults.
  * @throws RingkeepError INVALID_ARGUMENT
  */
-export function checkRetryPolicy(options: FailureOptions<never>): RetryPolicy {
-  const { attemptsMax = ATTEMPTS_MAX, onError } = options;
+export function checkRetryPolicy(
+  options: FailureOptions<never>,
+  attemptsByDefault = ATTEMPTS_MAX,
+): RetryPolicy {
+  const { attemptsMax = attemptsByDefault, onError } = options;
   if (attemptsMax !== Number.POSITIVE_INFINITY && !isIntegerIn(attemptsMax, 1))
     throw invalid('attemptsMax must be a whole number of at least 1');
   if (onError !== undefined && typeof onError !== 'function') throw invalid('onError must be a function');
@@ -60,8 +66,9 @@ export function checkHandlerTimeout(timeoutMs: number | undefined): number {
   return checkNumber('handlerTimeoutMs', timeoutMs, Number.POSITIVE_INFINITY, 1, HANDLER_WAIT_MS_MAX);
 }
 
-/** Returns the option `concurrency`, or throws INVALID_ARGUMENT. */
-export function checkConcurrency(concurrency: number): number {
+/** Returns the option `concurrency`, or `fallback` without it, or throws INVALID_ARGUMENT. */
+export function checkConcurrency(concurrency: number | undefined, fallback: number): number {
+  if (concurrency === undefined) return fallback;
   if (isIntegerIn(concurrency, 1, CONSUMER_CONCURRENCY_MAX)) return concurrency;
   throw invalid(`concurrency must be a whole number from 1 to ${CONSUMER_CONCURRENCY_MAX}`);
 }

@@ -18,6 +18,8 @@ export interface Candidate extends Located {
   isTaken: boolean;
 }
 
+const acceptsAll = (_row: MessageRow): boolean => true;
+
 /** The window of one shard. */
 export class ShardWindow {
   /** The key from which the due rows are unknown. Null if the window has all of them. */
@@ -83,13 +85,26 @@ export class ShardWindow {
     return low;
   }
 
-  /** Returns up to `count` rows that can be claimed at the time `now`: first the expired claims that `allows` accepts. */
-  available(count: number, now: number, allows: (claim: Candidate) => boolean): Candidate[] {
+  /**
+   * Returns up to `count` rows that can be claimed at the time `now`, beginning with the expired claims for which `allows`
+   * holds. It leaves out the rows for which `accepts` does not hold.
+   */
+  available(
+    count: number,
+    now: number,
+    allows: (claim: Candidate) => boolean,
+    accepts = acceptsAll,
+  ): Candidate[] {
     if (this.isPaused) return [];
-    const found = now < this.#firstExpiry ? [] : this.#expiredClaims(now, allows).slice(0, count);
+    const found =
+      now < this.#firstExpiry
+        ? []
+        : this.#expiredClaims(now, allows)
+            .filter(({ row }) => accepts(row))
+            .slice(0, count);
     for (const candidate of this.#dues) {
       if (found.length === count) break;
-      if (!candidate.isTaken && candidate.row.time <= now) found.push(candidate);
+      if (!candidate.isTaken && candidate.row.time <= now && accepts(candidate.row)) found.push(candidate);
     }
     return found;
   }

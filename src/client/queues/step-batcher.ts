@@ -6,12 +6,12 @@
  */
 
 import { AsyncResource } from 'node:async_hooks';
-import { spliceAll } from '../../common/arrays.ts';
+import { maxOf, spliceAll } from '../../common/arrays.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { BATCH_DEPENDENT_MAX } from '../../common/limits.ts';
 import type { Receipt } from '../../wire/protocol/index.ts';
 import { copyError, runDetached } from '../engine/index.ts';
-import type { KeyspaceContext } from '../features/index.ts';
+import type { CallLimit, KeyspaceContext } from '../features/index.ts';
 import { asNotApplied, keysOf, RowEditor, type Step, shardClocksOf, shardOf } from '../messages/index.ts';
 import { type Attempt, runAttempts, type TransactionOptions } from '../transactions/index.ts';
 
@@ -37,6 +37,8 @@ export interface Pending {
   readonly home?: StepBatcher;
   /** The async context of the step's caller. A commit is traced in that of its first step. */
   readonly caller?: AsyncResource;
+  /** The limit of the step's call, which rejects by itself when that is reached. */
+  readonly limit?: CallLimit | null;
   resolve(result: unknown): void;
   reject(error: unknown): void;
 }
@@ -67,10 +69,11 @@ export class StepBatcher {
   }
 
   /** Resolves with the step's result once it is committed, or with `REFUSED`. Rejects like a transaction. */
-  add<R>(step: Step<R>): Promise<R | typeof REFUSED> {
+  add<R>(step: Step<R>, limit: CallLimit | null): Promise<R | typeof REFUSED> {
     return new Promise((resolve, reject) =>
       this.enqueue({
         step,
+        limit,
         caller: new AsyncResource('RingkeepStep'),
         resolve: resolve as Pending['resolve'],
         reject,
@@ -104,8 +107,15 @@ export class StepBatcher {
     while (this.#waiting.length > 0) {
       const batch = this.#takeBatch();
       this.#commitStartedAt = performance.now();
+      const context = this.#contextFor(batch);
+      // The other steps must not wait as long as one with a longer timeout.
+      const timer =
+        context === this.#context
+          ? undefined
+          : setInterval(() => this.#timeOutOthers(batch), this.#context.requestTimeoutMs);
       try {
-        await (batch[0]!.caller?.runInAsyncScope(this.#commit, this, batch) ?? this.#commit(batch));
+        await (batch[0]!.caller?.runInAsyncScope(this.#commit, this, context, batch) ??
+          this.#commit(context, batch));
       } catch (error) {
         // A full disk refuses a claim, but accepts the deletions of an acknowledgement.
         const isDiskFull =
@@ -114,8 +124,29 @@ export class StepBatcher {
         const unsent = asNotApplied(error);
         for (const { reject } of this.#waiting.splice(0)) reject(ownCopy(unsent));
       }
+      clearInterval(timer);
     }
     this.#state = 'idle';
+  }
+
+  /** Returns a context whose timeout is long enough for every step of a batch. */
+  #contextFor(batch: readonly Pending[]): KeyspaceContext {
+    const context = this.#context;
+    if (!batch.some(hasTimeout)) return context;
+    const endsAt = maxOf(batch.filter(hasTimeout).map(({ limit }) => limit!.endsAt));
+    const requestTimeoutMs = endsAt - performance.now();
+    return requestTimeoutMs > context.requestTimeoutMs ? { ...context, requestTimeoutMs } : context;
+  }
+
+  /** Rejects the steps that have the client's timeout: those of the `batch` in progress, and those that wait. */
+  #timeOutOthers(batch: readonly Pending[]): void {
+    const text = `the commit did not end within ${this.#context.requestTimeoutMs} ms`;
+    for (const pending of batch)
+      if (!hasTimeout(pending)) pending.reject(new RingkeepError('DEADLINE_EXCEEDED', text, 'unknown'));
+    for (const pending of this.#waiting.splice(0)) {
+      if (hasTimeout(pending)) this.#waiting.push(pending);
+      else pending.reject(new RingkeepError('DEADLINE_EXCEEDED', text));
+    }
   }
 
   #takeBatch(): Pending[] {
@@ -135,8 +166,7 @@ export class StepBatcher {
   }
 
   /** Commits a batch. If some of its steps are refused, the others return to the front of the queue. */
-  async #commit(batch: readonly Pending[]): Promise<void> {
-    const context = this.#context;
+  async #commit(context: KeyspaceContext, batch: readonly Pending[]): Promise<void> {
     const shard = this.#shard;
     const clocks = shardClocksOf(context);
     await clocks.refresh(
@@ -145,6 +175,13 @@ export class StepBatcher {
       batch.some(({ step }) => step.isDelayed),
     );
     if (batch.some(({ step }) => step.isDated)) await clocks.refreshLead(context, shard);
+    if (batch.some(isWithdrawn)) {
+      for (const { reject } of batch.filter(isWithdrawn))
+        reject(new RingkeepError('CANCELLED', 'the call has already ended'));
+      const others = batch.filter((pending) => !isWithdrawn(pending));
+      return void spliceAll(this.#waiting, 0, 0, others);
+    }
+    for (const { limit } of batch) if (limit) limit.mayHaveWritten = true;
     const sentAt = context.clock().now();
     const run = async (attempt: Attempt): Promise<{ attempt: Attempt; results: unknown[] }> => {
       const scope = { rows: new RowEditor(attempt, context.name), shard, clocks };
@@ -180,6 +217,15 @@ export class StepBatcher {
     assert(others.length < batch.length, 'a failed requirement belongs to a step');
     spliceAll(this.#waiting, 0, 0, this.#sendHome(others));
   }
+}
+
+function hasTimeout({ limit }: Pending): boolean {
+  return (limit?.endsAt ?? Number.POSITIVE_INFINITY) < Number.POSITIVE_INFINITY;
+}
+
+/** Returns whether the call of a step has ended, so that nobody waits for its result. */
+function isWithdrawn({ limit }: Pending): boolean {
+  return limit?.isOver === true;
 }
 
 /** Gives each step its own error, because each call adds its name and its callers to it. */

@@ -5,6 +5,7 @@
 
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { allowManyListeners } from '../calls/index.ts';
+import { runDetached } from '../engine/index.ts';
 import { closedError, type KeyspaceContext, processLeaseClock } from '../features/index.ts';
 import { acknowledgeStep, RowEditor, shardClocksOf } from '../messages/index.ts';
 import type { Attempt } from '../transactions/index.ts';
@@ -14,14 +15,15 @@ import { CLAIM_LOST, type ClaimKeeper, ClaimKeepers } from './claim-keeper.ts';
 import { type Completable, Completion, commitWith, type Failure } from './completion.ts';
 import { reportError } from './error-report.ts';
 import { errorDetails, errorText } from './error-text.ts';
-import { type CloseOptions, checkGraceMs, GracePeriod } from './grace-period.ts';
-import type { Receiver } from './receiver.ts';
+import { awaitEnd, type CloseOptions, checkClosing, GracePeriod } from './grace-period.ts';
+import { isInsideHandler } from './handler-context.ts';
+import type { ClaimPolicy, Receiver } from './receiver.ts';
 import { receiverOf } from './registry.ts';
 import { OutageBackoff, type RetryPolicy } from './retry-policy.ts';
 import { SLOW_COMMIT_MS } from './step-batcher.ts';
 
 /** Describes a worker whose handler receives an `Item`. */
-export interface WorkerSettings<Item> extends RetryPolicy {
+export interface WorkerSettings<Item> extends RetryPolicy, Pick<ClaimPolicy, 'accepts'> {
   /** The context of the queue's keyspace. */
   readonly context: KeyspaceContext;
   /** The context in which the transaction of `complete` begins. */
@@ -30,11 +32,11 @@ export interface WorkerSettings<Item> extends RetryPolicy {
   readonly concurrency: number;
   readonly claimMs: number;
   readonly handlerTimeoutMs?: number;
-  /** A limit that the worker shares with other handlers. `take` resolves with false if the worker is closing. */
-  readonly sharedSlots?: { take(): Promise<boolean>; free(): void };
+  /** Waits until a handler may run. Resolves with the function to call when that has ended, or with null to give the message back. */
+  admit?(delivery: Delivery): Promise<(() => void) | null>;
   /** Returns the fields of an item besides those of `Completable`. */
   describe(delivery: Delivery): Omit<Item, keyof Completable>;
-  handler(item: Item): unknown;
+  handler(item: Item, delivery: Delivery): unknown;
   onError(error: unknown, item?: Item): void;
 }
 
@@ -72,14 +74,14 @@ export class Worker {
   readonly #receiver: Receiver;
   readonly #unsubscribe: () => void;
   readonly #keepers: ClaimKeepers;
-  /** The deliveries whose handlers are running. */
-  readonly #running = new Set<Completion>();
+  /** The deliveries whose handlers are running, by the handler's argument. */
+  readonly #running = new Map<object, Completion>();
   readonly #outageBackoff = new OutageBackoff();
   /** Aborted when a write that ends a claim may no longer be repeated. */
   readonly #retryController = new AbortController();
   readonly #grace = new GracePeriod(
     (reason) => {
-      for (const completion of this.#running) completion.interrupt(reason);
+      for (const completion of this.#running.values()) completion.interrupt(reason);
     },
     () => this.#abandon(),
   );
@@ -121,15 +123,24 @@ export class Worker {
    * acknowledged. With `graceMs` in `options`, it aborts the handlers that still run after that time, gives their
    * messages back without counting the attempt, and does not wait for them. A later call can shorten the period.
    *
-   * Rejects only with INVALID_ARGUMENT. Do not await it inside a handler, which would then wait for itself.
+   * Inside one of its own handlers, it resolves at once, and the closing continues; `done` tells when that has ended.
+   * Rejects only with INVALID_ARGUMENT, or because of `timeoutMs` or `signal`.
    */
   close(options: CloseOptions | undefined): Promise<void>;
   /** Closes without a time limit. This form can serve as any listener or callback. */
   close(): Promise<void>;
   async close(options: CloseOptions = {}): Promise<void> {
-    this.#grace.limit(checkGraceMs(this.#settings.context, options));
-    this.#stop();
-    await this.done.catch(() => undefined);
+    const { graceMs, limit } = checkClosing(this.#settings.context, options);
+    runDetached(() => {
+      this.#grace.limit(graceMs);
+      this.#stop();
+    });
+    if (!this.isCalledByHandler) await awaitEnd(this.done, limit);
+  }
+
+  /** @internal True if the caller is a part of one of the running handlers. */
+  get isCalledByHandler(): boolean {
+    return isInsideHandler(this.#running);
   }
 
   /** Calls `close`, to support `await using`. */
@@ -245,9 +256,9 @@ export class Worker {
     const { claim } = delivery;
     const keeper = this.#keepers.keep(claim);
     if (!hasSlot) await this.#takeSlot();
-    const isAdmitted = settings.sharedSlots === undefined || (await settings.sharedSlots.take());
-    if (this.#grace.isOver || !isAdmitted) {
-      if (isAdmitted) settings.sharedSlots?.free();
+    const leave = settings.admit && (await settings.admit(delivery));
+    if (this.#grace.isOver || leave === null) {
+      leave?.();
       keeper.stop();
       this.#freeSlot();
       // No handler has seen the message. If this fails, it returns when its claim expires.
@@ -264,10 +275,10 @@ export class Worker {
       (reason) => keeper.abort(reason),
     );
     const item = Object.assign(new HandlerArgument(claim, completion, keeper), settings.describe(delivery));
-    this.#running.add(completion);
-    const failure = await completion.run(() => settings.handler(item), settings.handlerTimeoutMs);
-    this.#running.delete(completion);
-    settings.sharedSlots?.free();
+    this.#running.set(item, completion);
+    const failure = await completion.run(() => settings.handler(item, delivery), settings.handlerTimeoutMs);
+    this.#running.delete(item);
+    leave?.();
     this.#freeSlot();
     if (failure !== null) this.#report(failure.error, item);
     const isOutage = failure !== null && !completion.isCompleted && (await completion.isOutage(failure));

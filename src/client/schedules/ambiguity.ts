@@ -1,13 +1,25 @@
-/** Says how those parts of a schedule's declaration are read that its author may have meant differently. */
+/**
+ * Judges the parts of a schedule's declaration that its author may have meant differently. Those that often run at another
+ * time than meant are refused in a new declaration. For the others, and for stored ones, a warning says how they are read.
+ */
 
+import { invalid } from '../calls/index.ts';
 import { fieldsFromEnd, needsBothDays, toDeclared } from './stored-cron.ts';
 
-function describeDays(stored: string): string | null {
+/** An abbreviation such as BST or IST stands for several zones, and EST ignores daylight saving time. */
+const ABBREVIATION = /^(?!utc|uct|gmt|cet|eet|met|wet|hst|prc|roc|rok)[a-z]{3}$/i;
+/** A zone whose offset has the opposite sign of its name. */
+const INVERTED_OFFSET = /^etc\/gmt[+-][1-9]/i;
+
+function describeQuartzDays(declared: string): string | null {
+  const [weekday = '', _month, day] = fieldsFromEnd(declared);
+  if (day !== '?' || !/(^|[,-])[1-7]/.test(weekday)) return null;
+  return `in the cron expression ${JSON.stringify(declared)}, the weekday 1 is Monday, and not Sunday as in Quartz; write names such as MON instead`;
+}
+
+function describeSteps(stored: string): string | null {
   const declared = toDeclared(stored);
   const subject = `the cron expression ${JSON.stringify(declared)}`;
-  const [weekday = '', _month, day] = fieldsFromEnd(declared);
-  if (day === '?' && /(^|[,-])[1-7]/.test(weekday))
-    return `in ${subject}, the weekday 1 is Monday, and not Sunday as in Quartz; write names such as MON instead`;
   if (!needsBothDays(declared)) return null;
   return stored === declared
     ? `${subject} was stored by version 0.3.0, and keeps running when either matches, the day or the weekday, unlike in Vixie cron. ` +
@@ -16,8 +28,7 @@ function describeDays(stored: string): string | null {
         'To confirm that, write + before the weekday; for either of them, write a range such as 1-31/2';
 }
 
-function describeZone(timeZone: string): string | null {
-  if (!/^(?!utc|uct|gmt)[a-z]{3}$|^etc\/gmt[+-][1-9]/i.test(timeZone)) return null;
+function describeZone(timeZone: string): string {
   const format = new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' });
   const offset = format.formatToParts().find(({ type }) => type === 'timeZoneName')!.value;
   return (
@@ -26,7 +37,15 @@ function describeZone(timeZone: string): string | null {
   );
 }
 
+/** Throws INVALID_ARGUMENT if a new declaration may well run at another time than its author means. */
+export function checkUnambiguous(declared: string, timeZone: string): void {
+  const reason = ABBREVIATION.test(timeZone) ? describeZone(timeZone) : describeQuartzDays(declared);
+  if (reason !== null) throw invalid(`the schedule is ambiguous, and was not set: ${reason}`);
+}
+
 /** Returns the warnings for a stored expression and its time zone. */
 export function describeAmbiguities(stored: string, timeZone: string): string[] {
-  return [describeDays(stored), describeZone(timeZone)].filter((text) => text !== null);
+  const days = describeQuartzDays(toDeclared(stored)) ?? describeSteps(stored);
+  const zone = ABBREVIATION.test(timeZone) || INVERTED_OFFSET.test(timeZone) ? describeZone(timeZone) : null;
+  return [days, zone].filter((text) => text !== null);
 }

@@ -7,10 +7,18 @@
 import { CRON_BYTES_MAX, SCHEDULE_NAME_BYTES_MAX, SCHEDULES_MAX } from '../../common/limits.ts';
 import { checkOptionNames, copyOptions, decodeOrBytes, invalid } from '../calls/index.ts';
 import { warnOnce } from '../engine/index.ts';
-import { countRows, getStored, type KeyspaceContext, scanStored } from '../features/index.ts';
+import {
+  countRows,
+  getStored,
+  type KeyspaceContext,
+  runLimited,
+  scanStored,
+  WAIT_NAMES,
+  type WaitOptions,
+} from '../features/index.ts';
 import { type Body, checkText, prepareMessage, RowEditor, shardClocksOf } from '../messages/index.ts';
 import { type Attempt, runToCommit } from '../transactions/index.ts';
-import { describeAmbiguities } from './ambiguity.ts';
+import { checkUnambiguous, describeAmbiguities } from './ambiguity.ts';
 import { type NextOccurrence, parseCron } from './cron.ts';
 import { sendDue } from './firing.ts';
 import { CATCH_UP_POLICIES, type CatchUp } from './occurrences.ts';
@@ -27,7 +35,7 @@ import {
 import { hasFormerMeaning, toDeclared, toStored } from './stored-cron.ts';
 
 /** Options of `schedules.set`. */
-export interface ScheduleOptions {
+export interface ScheduleOptions extends WaitOptions {
   /** When to send: minute, hour, day, month and weekday, as in `30 6 * * MON-FRI`. Seconds may precede them. */
   readonly cron: string;
   /** The IANA time zone of `cron`, such as `Europe/Berlin`. Defaults to `UTC`. */
@@ -61,8 +69,8 @@ export interface Schedule<T = unknown> {
   readonly value: T;
 }
 
-/** Options of `schedules.list`. */
-export interface ScheduleListOptions {
+/** Options of `schedules.list`. As in a scan, `timeoutMs` applies to each request. */
+export interface ScheduleListOptions extends WaitOptions {
   /** Lists only the schedules whose names follow this one. */
   readonly after?: string | undefined;
   /** The most schedules to list. */
@@ -78,8 +86,8 @@ interface Declaration extends Definition {
   readonly next: NextOccurrence;
 }
 
-const SET_NAMES: ReadonlySet<string> = new Set(['cron', 'timeZone', 'catchUp', 'group']);
-const LIST_NAMES: ReadonlySet<string> = new Set(['after', 'limit']);
+const SET_NAMES: ReadonlySet<string> = new Set(['cron', 'timeZone', 'catchUp', 'group', ...WAIT_NAMES]);
+const LIST_NAMES: ReadonlySet<string> = new Set(['after', 'limit', ...WAIT_NAMES]);
 
 function checkName(name: string): string {
   checkText('the name of a schedule', name, SCHEDULE_NAME_BYTES_MAX);
@@ -118,7 +126,8 @@ export class Schedules<T = unknown> {
    * start, or again after an error: that neither skips nor repeats an occurrence. A new `cron` or `timeZone` applies
    * from now on.
    *
-   * Rejects with INVALID_ARGUMENT for a bad expression, time zone or option, and with the errors of a transaction.
+   * Rejects with INVALID_ARGUMENT for a bad expression, time zone or option, and with the errors of a transaction. It
+   * refuses abbreviations such as `BST`, and weekday numbers beside a `?`, unless the stored schedule has that timing.
    *
    * @example
    * const { nextAt } = await db.queue('chores').schedules.set('sweep', null, { cron: '@hourly', catchUp: 'latest' });
@@ -142,13 +151,12 @@ export class Schedules<T = unknown> {
         const { body } = prepareMessage(context, value, { group: options.group });
         const next = parseCron(toStored(definition.cron), definition.timeZone);
         const wanted = { ...definition, name, body, next };
-        for (;;) {
-          const now = await shardClocksOf(context).readTimeOfDay(context, SCHEDULE_SHARD);
-          const state = await runToCommit(context, (attempt) => this.#store(attempt, wanted, now), {});
-          if (state === null) continue;
-          for (const text of describeAmbiguities(state.cron, state.timeZone)) warn(text);
-          return { name, ...state, cron: definition.cron, value };
-        }
+        const { timeoutMs, signal } = options;
+        const state = await runLimited(context, 'schedules.set', { timeoutMs, signal }, (limited) =>
+          this.#commit(limited, wanted),
+        );
+        for (const text of describeAmbiguities(state.cron, state.timeZone)) warn(text);
+        return { name, ...state, cron: definition.cron, value };
       },
       'schedules.set',
       context.name,
@@ -156,10 +164,23 @@ export class Schedules<T = unknown> {
     );
   }
 
+  async #commit(context: KeyspaceContext, wanted: Declaration): Promise<ScheduleState> {
+    for (;;) {
+      const now = await shardClocksOf(context).readTimeOfDay(context, SCHEDULE_SHARD);
+      const state = await runToCommit(context, (attempt) => this.#store(context, attempt, wanted, now), {});
+      if (state !== null) return state;
+    }
+  }
+
   /** Stores a schedule. Resolves with null if its former timing has more due occurrences, which must be sent first. */
-  async #store(attempt: Attempt, wanted: Declaration, now: number): Promise<ScheduleState | null> {
+  async #store(
+    context: KeyspaceContext,
+    attempt: Attempt,
+    wanted: Declaration,
+    now: number,
+  ): Promise<ScheduleState | null> {
     const { name, body, timeZone, catchUp, group } = wanted;
-    const rows = new RowEditor(attempt, this.#context.name);
+    const rows = new RowEditor(attempt, context.name);
     const write = (state: ScheduleState): ScheduleState => {
       writeState(rows, name, state);
       return state;
@@ -168,9 +189,11 @@ export class Schedules<T = unknown> {
     // A schedule that version 0.3.0 has stored with this expression must not shift.
     const isKept = stored !== null && hasFormerMeaning(stored.cron, wanted.cron);
     const cron = isKept ? wanted.cron : toStored(wanted.cron);
+    // A program that declares its stored schedule at each start keeps working.
+    if (stored?.cron !== cron || stored.timeZone !== timeZone) checkUnambiguous(wanted.cron, timeZone);
     rows.putBody(valueKey(name), body);
     if (stored === null) {
-      await this.#checkRoom();
+      await this.#checkRoom(context);
       return write({ cron, timeZone, catchUp, group, nextAt: wanted.next(now), lastAt: null });
     }
     let state = { ...stored, catchUp, group };
@@ -180,19 +203,22 @@ export class Schedules<T = unknown> {
     const next = isKept ? parseCron(cron, timeZone) : wanted.next;
     // An expression that no date matches must be refused before anything is sent.
     const nextAt = next(Math.max(now, state.lastAt ?? 0));
-    if (state.nextAt <= now) state = write(await sendDue(this.#context, rows, { name, state, body }, now));
+    if (state.nextAt <= now) state = write(await sendDue(context, rows, { name, state, body }, now));
     if (state.nextAt <= now) return null;
     return write({ ...state, cron, timeZone, nextAt });
   }
 
   /** Counts outside the transaction, so that the creations of different schedules do not conflict. */
-  async #checkRoom(): Promise<void> {
-    if ((await countRows(this.#context, stateKey(), {})) >= SCHEDULES_MAX)
+  async #checkRoom(context: KeyspaceContext): Promise<void> {
+    if ((await countRows(context, stateKey(), {})) >= SCHEDULES_MAX)
       throw invalid(`a queue can have ${SCHEDULES_MAX} schedules; let one job send the messages of many`);
   }
 
-  /** Deletes a schedule. The messages that it has sent stay. Resolves with false if there is none with this `name`. */
-  delete(name: string): Promise<boolean> {
+  /**
+   * Deletes a schedule. The messages that it has sent stay. Resolves with false if there is none with this `name`.
+   * `options` limit the wait.
+   */
+  delete(name: string, options: WaitOptions = {}): Promise<boolean> {
     const context = this.#context;
     return context.calls.run(
       () => {
@@ -203,7 +229,9 @@ export class Schedules<T = unknown> {
           deleteRows(rows, name);
           return exists;
         };
-        return runToCommit(context, remove, {});
+        return runLimited(context, 'schedules.delete', options, (limited) =>
+          runToCommit(limited, remove, {}),
+        );
       },
       'schedules.delete',
       context.name,
@@ -228,15 +256,19 @@ export class Schedules<T = unknown> {
 
   async *#read(options: ScheduleListOptions): AsyncGenerator<Schedule<Body>, void, undefined> {
     checkOptionNames('list', options, LIST_NAMES);
-    const { after, limit } = options;
+    const { after, limit, timeoutMs, signal } = options;
     const bounds = {
       ...(after !== undefined && { gt: stateKey(checkName(after)) }),
       ...(limit !== undefined && { limit }),
     };
-    for await (const { key, value: row } of scanStored(this.#context, stateKey(), bounds)) {
+    for await (const { key, value: row } of scanStored(this.#context, stateKey(), {
+      ...bounds,
+      timeoutMs,
+      signal,
+    })) {
       const name = key.slice(stateKey().length);
       const state = unpackState(key, decodeOrBytes(row.codec, row.value));
-      const { found, codec, value } = await getStored(this.#context, valueKey(name), {});
+      const { found, codec, value } = await getStored(this.#context, valueKey(name), { timeoutMs, signal });
       // The schedule may have been deleted since the scan.
       if (found) yield { name, ...state, cron: toDeclared(state.cron), value: { codec, value } };
     }

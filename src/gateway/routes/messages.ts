@@ -166,6 +166,7 @@ async function changeClaim<R>(call: Call, change: (claim: Claim) => Promise<R | 
 const SEND = defineOperation<Pick<SendOptions, keyof typeof SEND_FIELDS> & { codec?: JsonCodec }, Buffer>({
   ...ON_A_QUEUE,
   id: 'sendMessage',
+  problems: [...ON_A_QUEUE.problems, 422],
   path: '/queues/{queue}/messages',
   summary: 'Send a message',
   description:
@@ -173,7 +174,7 @@ const SEND = defineOperation<Pick<SendOptions, keyof typeof SEND_FIELDS> & { cod
   query: { ...SEND_FIELDS, ...CODEC_QUERY, ...NAME_QUERY },
   headers: {
     'Idempotency-Key': text(
-      `Up to ${CLIENT_IDEMPOTENCY_KEY_BYTES_MAX} bytes. For 24 hours, the queue drops further messages with this key.`,
+      `Up to ${CLIENT_IDEMPOTENCY_KEY_BYTES_MAX} bytes. For 24 hours, a repeat has no effect, and a different message with this key is refused.`,
     ),
     ...CODEC_HEADER,
   },
@@ -187,7 +188,7 @@ const SEND = defineOperation<Pick<SendOptions, keyof typeof SEND_FIELDS> & { cod
           {
             id: text('The id of the message. For a repeat, that of the first message.'),
             repeated: flag(
-              'True if an earlier message had the same idempotency key, so that nothing was sent.',
+              'True if the same message was sent with this idempotency key before, so that nothing was sent.',
             ),
           },
           {
