@@ -226,8 +226,7 @@ describe('close', () => {
       const events: string[] = [];
       const pending = call().then(() => events.push('call'));
       const closed = db.close().then(() => events.push('close'));
-      const staysOpen = name.startsWith('admin.') && name !== 'admin.unsalt';
-      await Promise.all([pending, closed, staysOpen ? call() : expect(call()).rejects.toMatchObject(CLOSED)]);
+      await Promise.all([pending, closed, expect(call()).rejects.toMatchObject(CLOSED)]);
       expect(events).toEqual(['call', 'close']);
     },
   );

@@ -486,6 +486,13 @@ describe('the fan-out', () => {
   }
   const valuesOf = (messages: readonly Message[]): unknown[] => messages.map(({ value }) => value);
 
+  it('ends a subscription that waits for a message', async () => {
+    const subscription = await (await start()).subscribe('quiet');
+    const waiting = subscription.next();
+    await subscription.return();
+    expect(await waiting).toMatchObject({ done: true });
+  });
+
   it('gives a fast and a slow subscriber each later message once, in one order, across a failover', async () => {
     const [one, other] = await startTwo();
     await one.publish('news', 'earlier');

@@ -8,10 +8,10 @@ import { RingkeepError } from '../../common/errors.ts';
 import { INDEX_JUMP_FROM_MAX, RECOVERY_TIMEOUT_MS } from '../../common/limits.ts';
 import type { Connector, RecoverCall, RecoverReply } from '../../wire/protocol/index.ts';
 import { checkOptionNames, invalid, isIntegerIn, timeoutOf } from '../calls/index.ts';
+import { WAIT_NAMES, type WaitOptions } from '../features/index.ts';
 import { type AdminEndpoints, isControllerChange } from './admin-endpoints.ts';
 
-const RECOVER_NAMES: ReadonlySet<string> = new Set(['lostNodes', 'allowEmpty', 'timeoutMs']);
-const RAISE_NAMES: ReadonlySet<string> = new Set(['timeoutMs']);
+const RECOVER_NAMES: ReadonlySet<string> = new Set(['lostNodes', 'allowEmpty', ...WAIT_NAMES]);
 const POLL_MS = 100;
 
 /** Options of `admin.planRecovery` and `admin.recover`. */
@@ -23,8 +23,10 @@ export interface RecoverOptions {
   readonly lostNodes?: readonly string[] | undefined;
   /** Permits a partition without a surviving replica to start empty. Defaults to false. */
   readonly allowEmpty?: boolean | undefined;
-  /** How long `recover` waits until the partitions serve, in ms. Defaults to two minutes. */
+  /** How long `recover` waits until the partitions serve, in ms: by default two minutes. For `planRecovery`, the timeout of its request. */
   readonly timeoutMs?: number | undefined;
+  /** Aborting this signal stops waiting and rejects the call with CANCELLED. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** A replica that is left of a partition without a quorum. */
@@ -80,7 +82,7 @@ function toCall(method: string, options: RecoverOptions): RecoverCall {
  * `options`. `goal` completes the sentence "the partitions have not yet…".
  */
 async function repeatUntilDone(
-  options: { readonly timeoutMs?: number | undefined },
+  options: WaitOptions,
   goal: string,
   step: () => Promise<readonly number[]>,
 ): Promise<void> {
@@ -98,6 +100,7 @@ async function repeatUntilDone(
       throw new RingkeepError('DEADLINE_EXCEEDED', text, 'unknown');
     }
     await delay(POLL_MS);
+    options.signal?.throwIfAborted();
   }
 }
 
@@ -111,16 +114,20 @@ export class RecoveryOrders {
     this.#endpoints = endpoints;
   }
 
-  #sendRecover(call: RecoverCall): Promise<RecoverReply> {
-    const { transport, requestTimeoutMs } = this.#context;
+  #sendRecover(call: RecoverCall, timeoutMs = this.#context.requestTimeoutMs): Promise<RecoverReply> {
+    const { transport } = this.#context;
     return this.#endpoints.askRouter('lost quorums', (endpoint, hello) =>
-      transport.recover(endpoint, hello, call, requestTimeoutMs),
+      transport.recover(endpoint, hello, call, timeoutMs),
     );
   }
 
   /** See `ClientAdmin.planRecovery`. */
   async plan(options: RecoverOptions): Promise<RecoveryPlan> {
-    const { partitions, downNodes, refusals } = await this.#sendRecover(toCall('planRecovery', options));
+    const call = toCall('planRecovery', options);
+    const { partitions, downNodes, refusals } = await this.#sendRecover(
+      call,
+      timeoutOf(this.#context, options),
+    );
     return { partitions, downNodes, refusals };
   }
 
@@ -138,6 +145,7 @@ export class RecoveryOrders {
         );
       // Note the partitions before the order too, because its reply may be lost.
       for (const each of reply.partitions) recovered.set(each.partition, each);
+      options.signal?.throwIfAborted();
       if (reply.partitions.length > 0) reply = await this.#sendRecover({ ...call, apply: true });
       for (const each of reply.partitions) recovered.set(each.partition, each);
       return [...reply.partitions.map(({ partition }) => partition), ...reply.starting];
@@ -146,8 +154,8 @@ export class RecoveryOrders {
   }
 
   /** See `ClientAdmin.raiseVersions`. */
-  async raiseVersions(above: number, options: { readonly timeoutMs?: number | undefined }): Promise<void> {
-    checkOptionNames('raiseVersions', options, RAISE_NAMES);
+  async raiseVersions(above: number, options: WaitOptions): Promise<void> {
+    checkOptionNames('raiseVersions', options, WAIT_NAMES);
     if (!isIntegerIn(above, 0, INDEX_JUMP_FROM_MAX))
       throw invalid(`above must be a whole number from 0 to ${INDEX_JUMP_FROM_MAX}`);
     const { transport, requestTimeoutMs } = this.#context;

@@ -11,6 +11,7 @@ import type { ClusterEvent } from '../../common/cluster-event.ts';
 import { CONFLICT_KEYS_MAX, EVENTS_KEPT, HOT_REPORTED_MAX } from '../../common/limits.ts';
 import type { Connector } from '../../wire/protocol/index.ts';
 import { checkOptionNames, invalid, isIntegerIn, timeoutOf } from '../calls/index.ts';
+import { WAIT_NAMES } from '../features/index.ts';
 import type { AdminEndpoints } from './admin-endpoints.ts';
 
 const SAMPLE_NAMES: ReadonlySet<string> = new Set([
@@ -18,10 +19,10 @@ const SAMPLE_NAMES: ReadonlySet<string> = new Set([
   'partitionCounts',
   'partitionLags',
   'eventsAfter',
-  'timeoutMs',
+  ...WAIT_NAMES,
 ]);
-const TRANSACTIONS_NAMES: ReadonlySet<string> = new Set(['limit', 'timeoutMs']);
-const EVENTS_NAMES: ReadonlySet<string> = new Set(['after', 'limit', 'timeoutMs']);
+const TRANSACTIONS_NAMES: ReadonlySet<string> = new Set(['limit', ...WAIT_NAMES]);
+const EVENTS_NAMES: ReadonlySet<string> = new Set(['after', 'limit', ...WAIT_NAMES]);
 
 /** Options of `admin.sample`. */
 export interface SampleOptions {
@@ -35,6 +36,8 @@ export interface SampleOptions {
   readonly eventsAfter?: number | undefined;
   /** The timeout for each endpoint that is queried, in ms. Defaults to the client's `requestTimeoutMs`. */
   readonly timeoutMs?: number | undefined;
+  /** Aborting this signal stops waiting and rejects the call with CANCELLED. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Options of `admin.events`. */
@@ -45,6 +48,8 @@ export interface EventsOptions {
   readonly limit?: number | undefined;
   /** The timeout for each endpoint that is queried, in ms. Defaults to the client's `requestTimeoutMs`. */
   readonly timeoutMs?: number | undefined;
+  /** Aborting this signal stops waiting and rejects the call with CANCELLED. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** The result of `admin.sample`. */
@@ -61,6 +66,8 @@ export interface TransactionFiguresOptions {
   readonly limit?: number | undefined;
   /** The timeout for each endpoint that is queried, in ms. Defaults to the client's `requestTimeoutMs`. */
   readonly timeoutMs?: number | undefined;
+  /** Aborting this signal stops waiting and rejects the call with CANCELLED. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 interface SamplerContext {

@@ -9,10 +9,11 @@ import { RingkeepError } from '../../common/errors.ts';
 import { PARTITIONS_MAX, SPLIT_LOAD, SPLIT_SIZE_BYTES } from '../../common/limits.ts';
 import type { Connector, SplitCall } from '../../wire/protocol/index.ts';
 import { checkOptionNames, invalid, isIntegerIn } from '../calls/index.ts';
+import { checkWaitOptions, limitWait, WAIT_NAMES, type WaitOptions } from '../features/index.ts';
 import { type AdminEndpoints, isControllerChange } from './admin-endpoints.ts';
 
-const PLAN_NAMES: ReadonlySet<string> = new Set(['partitions']);
-const SPLIT_NAMES: ReadonlySet<string> = new Set([...PLAN_NAMES, 'force', 'wait', 'timeoutMs', 'onProgress']);
+const PLAN_NAMES: ReadonlySet<string> = new Set([...WAIT_NAMES, 'partitions']);
+const SPLIT_NAMES: ReadonlySet<string> = new Set([...PLAN_NAMES, 'force', 'wait', 'onProgress']);
 const SETTING_NAMES: ReadonlySet<string> = new Set(['automatic', 'sizeBytes', 'requestsPerSecond']);
 const POLL_MS = 100;
 /** A call that orders or follows a split fails once no controller has answered for this long. */
@@ -24,13 +25,15 @@ export type SplitSettingsChange = {
 };
 
 /** Options of `admin.planSplit`. */
-export interface PlanSplitOptions {
+export interface PlanSplitOptions extends WaitOptions {
   /** The number of partitions to reach. Defaults to that of the split in progress, or else to the next doubling. */
   readonly partitions?: number | undefined;
 }
 
 /** Options of `admin.splitPartitions`. */
 export interface SplitOptions extends PlanSplitOptions {
+  /** The number of partitions to reach. If omitted, that of the split in progress, or else the next doubling. */
+  readonly partitions?: number;
   /** Splits although old clients are connected, or a disk seems too small. Defaults to false. */
   readonly force?: boolean | undefined;
   /** If false, the call resolves as soon as the order is stored. Defaults to true. */
@@ -71,11 +74,15 @@ export class SplitOrders {
     this.#endpoints = endpoints;
   }
 
-  /** Sends a command, and repeats it for up to `retryMs` while no controller answers. */
-  async #send(call: SplitCall, retryMs = this.#context.requestTimeoutMs): Promise<SplitReplyJson> {
+  /** Sends a command, and repeats it for up to `timeoutMs` while no controller answers. */
+  async #send(
+    call: SplitCall,
+    { timeoutMs = this.#context.requestTimeoutMs, signal }: WaitOptions,
+  ): Promise<SplitReplyJson> {
     const { transport, requestTimeoutMs } = this.#context;
-    const deadline = performance.now() + retryMs;
+    const deadline = performance.now() + timeoutMs;
     for (;;) {
+      signal?.throwIfAborted();
       try {
         const { json } = await this.#endpoints.askRouter('splits', (endpoint, hello) =>
           transport.split(endpoint, hello, call, requestTimeoutMs),
@@ -88,31 +95,43 @@ export class SplitOrders {
     }
   }
 
+  /** Works like `#send`, but an explicit `timeoutMs` also cuts short the request in flight. */
+  #sendWithin(call: SplitCall, limits: WaitOptions): Promise<SplitReplyJson> {
+    return limitWait(this.#send(call, limits), { timeoutMs: limits.timeoutMs }, 'unknown');
+  }
+
   /** See `ClientAdmin.planSplit`. */
   async plan(options: PlanSplitOptions): Promise<SplitPlan> {
     checkOptionNames('planSplit', options, PLAN_NAMES);
     checkInteger('partitions', options.partitions, 1, PARTITIONS_MAX);
-    return (await this.#send({ order: 'SPLIT_PLAN', partitions: options.partitions ?? 0 })).plan!;
+    const limits = checkWaitOptions('planSplit', { timeoutMs: options.timeoutMs, signal: options.signal });
+    return (await this.#sendWithin({ order: 'SPLIT_PLAN', partitions: options.partitions ?? 0 }, limits))
+      .plan!;
   }
 
   /** See `ClientAdmin.splitPartitions`. */
   async split(options: SplitOptions): Promise<SplitStatus> {
     checkOptionNames('splitPartitions', options, SPLIT_NAMES);
-    const { partitions, force = false, wait = true, timeoutMs, onProgress = () => {} } = options;
+    const { partitions, force = false, wait = true, timeoutMs, signal, onProgress = () => {} } = options;
+    if ('partitions' in options && partitions === undefined)
+      throw invalid(
+        'partitions is undefined; give it a number, or omit the property to double the partitions',
+      );
     checkBoolean('force', force);
     checkBoolean('wait', wait);
     checkInteger('timeoutMs', timeoutMs, 1, Number.MAX_SAFE_INTEGER);
     if (typeof onProgress !== 'function') throw invalid('onProgress must be a function');
     const deadline = performance.now() + (timeoutMs ?? Number.POSITIVE_INFINITY);
-    const { target, isOrdered } = await this.plan({ partitions });
+    const { target, isOrdered } = await this.plan({ partitions, signal });
     const send = (call: SplitCall): Promise<SplitReplyJson> =>
-      this.#send(call, Math.min(CONTROLLER_TIMEOUT_MS, deadline - performance.now())).catch(
-        (cause: unknown) => {
-          if (!isControllerChange(cause)) throw cause;
-          const text = `no controller answers, but the split to ${target} partitions may continue (${cause.message})`;
-          throw new RingkeepError(cause.code, text, 'unknown', { cause });
-        },
-      );
+      this.#send(call, {
+        timeoutMs: Math.min(CONTROLLER_TIMEOUT_MS, deadline - performance.now()),
+        signal,
+      }).catch((cause: unknown) => {
+        if (!isControllerChange(cause)) throw cause;
+        const text = `no controller answers, but the split to ${target} partitions may continue (${cause.message})`;
+        throw new RingkeepError(cause.code, text, 'unknown', { cause });
+      });
     let reply = await send({ order: isOrdered ? 'SPLIT_STATUS' : 'SPLIT_START', partitions: target, force });
     if (!wait) return reply.status;
     while (reply.status.state !== 'idle' || !reply.isServing) {
@@ -127,18 +146,23 @@ export class SplitOrders {
   }
 
   /** See `ClientAdmin.stopSplit`. */
-  async stop(): Promise<SplitStatus> {
-    return (await this.#send({ order: 'SPLIT_STOP' })).status;
+  async stop(options: WaitOptions): Promise<SplitStatus> {
+    return (await this.#sendWithin({ order: 'SPLIT_STOP' }, checkWaitOptions('stopSplit', options))).status;
   }
 
   /** See `ClientAdmin.configureSplits`. */
-  async configure(settings: SplitSettingsChange): Promise<SplitStatus> {
+  async configure(settings: SplitSettingsChange, options: WaitOptions): Promise<SplitStatus> {
     checkOptionNames('configureSplits', settings, SETTING_NAMES);
     checkBoolean('automatic', settings.automatic);
     checkInteger('sizeBytes', settings.sizeBytes, SPLIT_SIZE_BYTES.min, SPLIT_SIZE_BYTES.max);
     checkInteger('requestsPerSecond', settings.requestsPerSecond, SPLIT_LOAD.min, SPLIT_LOAD.max);
     const given = Object.entries(settings).filter(([, value]) => value !== undefined);
     const order = given.length > 0 ? 'SPLIT_CONFIGURE' : 'SPLIT_STATUS';
-    return (await this.#send({ ...Object.fromEntries(given), order })).status;
+    return (
+      await this.#sendWithin(
+        { ...Object.fromEntries(given), order },
+        checkWaitOptions('configureSplits', options),
+      )
+    ).status;
   }
 }

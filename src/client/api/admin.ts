@@ -43,7 +43,7 @@ import {
   checkDelta,
   checkKeyspaceName,
   checkOptionNames,
-  checkOptionsObject,
+  checkSignal,
   createSpec,
   encodeKey,
   invalid,
@@ -53,7 +53,7 @@ import {
   timeoutOf,
 } from '../calls/index.ts';
 import type { OperationRunner } from '../engine/index.ts';
-import type { PendingCalls } from '../features/index.ts';
+import { cancelled, limitWait, type PendingCalls, WAIT_NAMES, type WaitOptions } from '../features/index.ts';
 import {
   type BackupReport,
   type BackupStartReport,
@@ -86,9 +86,9 @@ import {
  * This lookup opens its own connection, so it gets the usual connect timeout.
  */
 const LEADER_LOOKUP_TIMEOUT_MS = CONNECT_TIMEOUT_MS;
-const SLOW_NAMES: ReadonlySet<string> = new Set(['limit', 'timeoutMs']);
-const HEALTH_NAMES: ReadonlySet<string> = new Set(['timeoutMs']);
-const UNSALT_NAMES: ReadonlySet<string> = new Set(['keyspace', 'timeoutMs']);
+const SLOW_NAMES: ReadonlySet<string> = new Set([...WAIT_NAMES, 'limit']);
+const HOT_NAMES: ReadonlySet<string> = new Set([...SLOW_NAMES, 'partition']);
+const UNSALT_NAMES: ReadonlySet<string> = new Set([...WAIT_NAMES, 'keyspace']);
 const SALT_NAMES: ReadonlySet<string> = new Set([...UNSALT_NAMES, 'copies']);
 const SALT_COUNTER_NAMES: ReadonlySet<string> = new Set([...SALT_NAMES, 'delta']);
 
@@ -113,6 +113,8 @@ export interface AdminContext {
 export interface HealthOptions {
   /** The timeout for each process that is queried, in ms. Defaults to the client's `requestTimeoutMs`. */
   readonly timeoutMs?: number | undefined;
+  /** Aborting this signal stops waiting and rejects the call with CANCELLED. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Options of `admin.hot`. */
@@ -123,6 +125,8 @@ export interface HotOptions {
   readonly partition?: number | undefined;
   /** The timeout for each endpoint that is queried, in ms. Defaults to the client's `requestTimeoutMs`. */
   readonly timeoutMs?: number | undefined;
+  /** Aborting this signal stops waiting and rejects the call with CANCELLED. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Options of `admin.slow`. */
@@ -131,14 +135,18 @@ export interface SlowOptions {
   readonly limit?: number | undefined;
   /** The timeout for each endpoint that is queried, in ms. Defaults to the client's `requestTimeoutMs`. */
   readonly timeoutMs?: number | undefined;
+  /** Aborting this signal stops waiting and rejects the call with CANCELLED. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Options of `admin.unsalt`. */
 export interface UnsaltOptions {
   /** The keyspace that contains the key. If omitted, the default keyspace is used. */
-  readonly keyspace?: string | undefined;
+  readonly keyspace?: string;
   /** The timeout of this call, including all retries, in ms. Defaults to the client's `requestTimeoutMs`. */
   readonly timeoutMs?: number | undefined;
+  /** Aborting this signal stops waiting and rejects the call with CANCELLED. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Options of `admin.salt`. */
@@ -202,8 +210,8 @@ export class ClientAdmin {
    * for (const { severity, message, action } of problems) console.log(health, severity, message, action);
    */
   health(options: HealthOptions = {}): Promise<HealthReport> {
-    return this.#run(async () => {
-      checkOptionNames('health', options, HEALTH_NAMES);
+    return this.#run(options, async () => {
+      checkOptionNames('health', options, WAIT_NAMES);
       return this.#endpoints
         .survey(timeoutOf(this.#context, options))
         .then(({ model: { health, problems } }) => ({ health, problems }), judgeFailedSurvey);
@@ -220,8 +228,8 @@ export class ClientAdmin {
    * console.log(moves?.done, moves?.total);
    */
   status(options: HealthOptions = {}): Promise<ClusterStatus> {
-    return this.#run(async () => {
-      checkOptionNames('status', options, HEALTH_NAMES);
+    return this.#run(options, async () => {
+      checkOptionNames('status', options, WAIT_NAMES);
       const timeoutMs = timeoutOf(this.#context, options);
       const survey = await this.#endpoints.survey(timeoutMs).catch(judgeFailedSurvey);
       if (!('model' in survey)) return unansweredStatus(survey);
@@ -248,8 +256,8 @@ export class ClientAdmin {
    *   console.log(partition, leader, problem, lag?.ms);
    */
   partitions(options: HealthOptions = {}): Promise<PartitionStatus[]> {
-    return this.#run(async () => {
-      checkOptionNames('partitions', options, HEALTH_NAMES);
+    return this.#run(options, async () => {
+      checkOptionNames('partitions', options, WAIT_NAMES);
       const timeoutMs = timeoutOf(this.#context, options);
       const { model } = await this.#endpoints.survey(timeoutMs);
       const { facts } = model;
@@ -277,7 +285,7 @@ export class ClientAdmin {
    * console.log(await db.admin.events({ after: events.at(-1)?.id ?? 0 }));
    */
   events(options: EventsOptions = {}): Promise<ClusterEvent[]> {
-    return this.#run(() => this.#sampler.events(options));
+    return this.#run(options, () => this.#sampler.events(options));
   }
 
   /**
@@ -294,9 +302,10 @@ export class ClientAdmin {
    * for (const { key, reads, writes, share } of keys) console.log(Buffer.from(key).toString(), reads, writes, share);
    */
   hot(options: HotOptions = {}): Promise<HotFigures> {
-    return this.#run(async () => {
-      checkOptionsObject('hot', options);
-      const { limit = 0, partition, timeoutMs = this.#context.requestTimeoutMs } = options;
+    return this.#run(options, async () => {
+      checkOptionNames('hot', options, HOT_NAMES);
+      const { limit = 0, partition } = options;
+      const timeoutMs = timeoutOf(this.#context, options);
       if (
         options.limit !== undefined &&
         !(Number.isInteger(limit) && limit >= 1 && limit <= HOT_REPORTED_MAX)
@@ -338,7 +347,7 @@ export class ClientAdmin {
    * for (const { operation, durationMs, stage, causes } of requests) console.log(operation, durationMs, stage, causes);
    */
   slow(options: SlowOptions = {}): Promise<SlowRequests> {
-    return this.#run(async () => {
+    return this.#run(options, async () => {
       checkOptionNames('slow', options, SLOW_NAMES);
       const { limit = 0 } = options;
       if (options.limit !== undefined && !isIntegerIn(limit, 1, SLOW_REQUESTS_KEPT))
@@ -369,7 +378,7 @@ export class ClientAdmin {
    * for (const { id, state, leaders, disk } of nodes) console.log(id, state, leaders, disk?.freeBytes);
    */
   sample(options: SampleOptions = {}): Promise<SampleResult> {
-    return this.#run(() => this.#sampler.sample(options));
+    return this.#run(options, () => this.#sampler.sample(options));
   }
 
   /**
@@ -385,7 +394,7 @@ export class ClientAdmin {
    * for (const { id, ageMs, waitsFor } of waiting) console.log(id, ageMs, waitsFor);
    */
   transactions(options: TransactionFiguresOptions = {}): Promise<TransactionFigures> {
-    return this.#run(() => this.#sampler.transactions(options));
+    return this.#run(options, () => this.#sampler.transactions(options));
   }
 
   /**
@@ -399,7 +408,7 @@ export class ClientAdmin {
    * for (const { partition, survivors } of partitions) console.log(partition, survivors[0]?.node, downNodes);
    */
   planRecovery(options: RecoverOptions = {}): Promise<RecoveryPlan> {
-    return this.#run(() => this.#recovery.plan(options));
+    return this.#run(options, () => this.#recovery.plan(options));
   }
 
   /**
@@ -416,7 +425,7 @@ export class ClientAdmin {
    * for (const { partition, isComplete } of await db.admin.recover()) console.log(partition, isComplete);
    */
   recover(options: RecoverOptions = {}): Promise<PartitionRecovery[]> {
-    return this.#run(() => this.#recovery.recover(options));
+    return this.#run(options, () => this.#recovery.recover(options));
   }
 
   /**
@@ -425,8 +434,8 @@ export class ClientAdmin {
    * with TOO_OLD, but no write is lost. Resolves when all partitions serve with all their voters. `timeoutMs` defaults
    * to two minutes. Rejects with the same errors as `recover`.
    */
-  raiseVersions(above: number, options: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
-    return this.#run(() => this.#recovery.raiseVersions(above, options));
+  raiseVersions(above: number, options: WaitOptions = {}): Promise<void> {
+    return this.#run(options, () => this.#recovery.raiseVersions(above, options));
   }
 
   /**
@@ -440,7 +449,7 @@ export class ClientAdmin {
    * console.log(target, copyBytes, obstacles.map(({ message }) => message));
    */
   planSplit(options: PlanSplitOptions = {}): Promise<SplitPlan> {
-    return this.#run(() => this.#splits.plan(options));
+    return this.#run(options, () => this.#splits.plan(options));
   }
 
   /**
@@ -457,7 +466,7 @@ export class ClientAdmin {
    * await db.admin.splitPartitions({ partitions: partitionCount + 1 });
    */
   splitPartitions(options: SplitOptions = {}): Promise<SplitStatus> {
-    return this.#run(() => this.#splits.split(options));
+    return this.#run(options, () => this.#splits.split(options));
   }
 
   /**
@@ -468,8 +477,8 @@ export class ClientAdmin {
    * const { target } = await db.admin.stopSplit();
    * console.log(`the cluster will have ${target} partitions`);
    */
-  stopSplit(): Promise<SplitStatus> {
-    return this.#run(() => this.#splits.stop());
+  stopSplit(options: WaitOptions = {}): Promise<SplitStatus> {
+    return this.#run(options, () => this.#splits.stop(options));
   }
 
   /**
@@ -480,8 +489,8 @@ export class ClientAdmin {
    * const { settings } = await db.admin.configureSplits({ automatic: true, sizeBytes: 8 * 1024 ** 3 });
    * console.log(settings.requestsPerSecond);
    */
-  configureSplits(settings: SplitSettingsChange): Promise<SplitStatus> {
-    return this.#run(() => this.#splits.configure(settings));
+  configureSplits(settings: SplitSettingsChange, options: WaitOptions = {}): Promise<SplitStatus> {
+    return this.#run(options, () => this.#splits.configure(settings, options));
   }
 
   /**
@@ -576,36 +585,40 @@ export class ClientAdmin {
     options: HealthOptions = {},
   ): Promise<T> {
     const timeoutMs = timeoutOf(this.#context, options);
-    return this.#run(() =>
+    return this.#run(options, () =>
       this.#endpoints.askRouter(subject, (at, hello) => call(this.#context.transport, at, hello, timeoutMs)),
     );
   }
 
   /**
-   * Runs the `steps` of a call. Most of them bypass the runner, so `destroy` has to reject the call here. They need no
-   * open client either, and programs for 0.2.0 may rely on that.
+   * Runs the `steps` of a call. Most of them bypass the runner, so `destroy` and the caller's signal have to reject the call
+   * here.
    */
-  #run<R>(steps: () => Promise<R>): Promise<R> {
+  #run<R>(options: WaitOptions, steps: () => Promise<R>): Promise<R> {
     const { calls, destroySignal } = this.#context;
-    if (!calls.admitsCall) return steps();
-    return calls.run(
-      () =>
-        new Promise<R>((resolve, reject) => {
-          const fail = (): void => reject(new RingkeepError('CLOSED', 'the client was closed', 'unknown'));
-          steps()
-            .then(resolve, reject)
-            .finally(() => destroySignal.removeEventListener('abort', fail));
-          destroySignal.addEventListener('abort', fail);
-        }),
-    );
+    return calls.run(() => {
+      const signal = checkSignal(options?.signal) ?? undefined;
+      if (signal?.aborted) throw cancelled(signal);
+      const result = new Promise<R>((resolve, reject) => {
+        const fail = (): void => reject(new RingkeepError('CLOSED', 'the client was closed', 'unknown'));
+        steps()
+          .then(resolve, reject)
+          .finally(() => destroySignal.removeEventListener('abort', fail));
+        destroySignal.addEventListener('abort', fail);
+      });
+      return limitWait(result, { signal }, 'unknown');
+    });
   }
 
   #setCopies(key: Key, salt: SaltOperation, options: UnsaltOptions): Promise<SaltedKey> {
     return this.#context.calls.run(async () => {
       const { keyspace } = options;
+      if ('keyspace' in options && !keyspace)
+        throw invalid('keyspace has no value; give it a name, or omit the property for the default keyspace');
       if (keyspace !== undefined) checkKeyspaceName(keyspace);
       const timeoutMs = timeoutOf(this.#context, options);
       const spec = createSpec('salt', asSalts, keyspace ?? '', encodeKey(key), performance.now() + timeoutMs);
+      spec.signal = checkSignal(options.signal);
       spec.salt = { counter: false, delta: 0, ...salt };
       const { home, partitions } = await this.#context.runner.submit(spec);
       const leaders =

@@ -15,7 +15,6 @@ import {
   checkAck,
   checkKeyspaceName,
   checkOptionNames,
-  checkOptionsObject,
   copyOptions,
   invalid,
   type ScanPage,
@@ -41,11 +40,14 @@ import {
   type Transport,
 } from '../engine/index.ts';
 import {
+  checkClosingOptions,
+  checkWaitOptions,
   forBulkCommand,
   getStored,
   HistoryRecorder,
   type KeyspacesOptions,
   leaseClockFor,
+  limitWait,
   listKeyspaces,
   listVisibleKeyspaces,
   NearCache,
@@ -59,6 +61,7 @@ import {
   WatchSlots,
   WatchSubscriptions,
   waitForSession,
+  whenConnected,
 } from '../features/index.ts';
 import { ConsumerGroup } from '../groups/index.ts';
 import type { QueueOptions } from '../messages/index.ts';
@@ -74,6 +77,19 @@ import { SharedKeyspace } from './shared-keyspace.ts';
 
 /** The option names that `keyspace()` accepts. */
 const KEYSPACE_NAMES: ReadonlySet<string> = new Set(['codec', 'ack', 'cache']);
+
+const EVENT_NAMES: readonly (keyof ClientEvents)[] = [
+  'connect',
+  'disconnect',
+  'topology',
+  'circuit',
+  'error',
+];
+
+function checkListener(callName: string, event: keyof ClientEvents, listener: unknown): void {
+  if (!EVENT_NAMES.includes(event) || typeof listener !== 'function')
+    throw invalid(`${callName} takes an event (${EVENT_NAMES.join(', ')}) and a function`);
+}
 
 /**
  * A client of one cluster. It offers all methods of a {@link Keyspace} for the default keyspace. One client
@@ -431,9 +447,10 @@ export class RingkeepClient extends DefaultKeyspace {
    * @example
    * await db.ready({ timeoutMs: 2_000 });
    */
-  async ready(options: { readonly timeoutMs?: number | undefined } = {}): Promise<void> {
-    checkOptionsObject('ready', options);
-    await this.context.calls.run(() => this.#runner.ready(timeoutOf(this.context, options)), 'ready');
+  async ready(options: WaitOptions = {}): Promise<void> {
+    const { signal } = checkWaitOptions('ready', options);
+    const timeoutMs = timeoutOf(this.context, options);
+    await this.context.calls.run(() => whenConnected(this.context, timeoutMs, signal), 'ready');
   }
 
   /**
@@ -444,7 +461,7 @@ export class RingkeepClient extends DefaultKeyspace {
    */
   on<E extends keyof ClientEvents>(event: E, listener: (...values: ClientEvents[E]) => void): this {
     const { emitter } = this.#reporter;
-    if (typeof listener !== 'function') throw invalid('on takes an event and a function');
+    checkListener('on', event, listener);
     const bound = bindContext(listener as (...values: ClientEvents[keyof ClientEvents]) => void);
     // `off` finds the wrapper by this property, as it finds those of `once`.
     emitter.on<keyof ClientEvents>(event, Object.assign(bound, { listener }));
@@ -454,6 +471,7 @@ export class RingkeepClient extends DefaultKeyspace {
   /** Removes a `listener` that `on` registered for an `event`. */
   off<E extends keyof ClientEvents>(event: E, listener: (...values: ClientEvents[E]) => void): this {
     const { emitter } = this.#reporter;
+    checkListener('off', event, listener);
     emitter.off<keyof ClientEvents>(event, listener as (...values: ClientEvents[keyof ClientEvents]) => void);
     return this;
   }
@@ -463,13 +481,21 @@ export class RingkeepClient extends DefaultKeyspace {
    * closes all connections. It ends watches, workers, consumers and waits for a lock, and does not wait for handlers:
    * it aborts them, and gives their messages back without counting the attempt.
    * It waits for the function of a transaction or an update only until that call's timeout. Inside such a function,
-   * which would wait for itself, it resolves at once, and the client closes afterwards. Never rejects.
+   * which would wait for itself, it resolves at once, and the client closes afterwards.
+   *
+   * After `timeoutMs` in `options`, or when their `signal` is aborted, it stops waiting and calls `destroy`. Rejects only
+   * with INVALID_ARGUMENT.
    */
-  close(): Promise<void> {
+  close(options: WaitOptions | undefined): Promise<void>;
+  /** Closes without a time limit. This form can serve as any listener or callback. */
+  close(): Promise<void>;
+  async close(options?: WaitOptions): Promise<void> {
+    const limits = checkClosingOptions('close', options);
     this.context.calls.drain(() => this.#runner.close());
     this.#closeController.abort();
     const isNested = isInsideFunction(this.#runner.cluster) || this.context.readThrough.isInsideLoader;
-    return isNested ? Promise.resolve() : this.#runner.whenClosed();
+    const closed = limitWait(this.#runner.whenClosed(), limits).catch(() => this.destroy());
+    if (!isNested) await closed;
   }
 
   /**

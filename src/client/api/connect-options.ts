@@ -146,6 +146,7 @@ const CONNECT_NAMES: ReadonlySet<string> = new Set([
   'tls',
 ]);
 
+const LOGGER_METHODS = ['debug', 'info', 'warn'] as const;
 const RETRY_NAMES: ReadonlySet<string> = new Set(Object.keys(RETRY_DEFAULTS));
 const CIRCUIT_BREAKER_NAMES: ReadonlySet<string> = new Set(Object.keys(CIRCUIT_BREAKER_DEFAULTS));
 
@@ -234,7 +235,9 @@ export function resolveOptions(
     throw invalid('connect takes a URL or an object with endpoints');
   checkOptionNames('connect', overrides, CONNECT_NAMES);
   if (!isUrl) checkOptionNames('connect', target, CONNECT_NAMES);
-  const merged: Partial<ConnectOptions> = isUrl ? overrides : { ...target, ...overrides };
+  // An undefined override must not remove a setting of the target, such as `tls`.
+  const given = Object.entries(overrides).filter(([, value]) => value !== undefined);
+  const merged: Partial<ConnectOptions> = isUrl ? overrides : { ...target, ...Object.fromEntries(given) };
   if (isUrl && merged.endpoints !== undefined)
     throw invalid('the endpoints option cannot be combined with a URL');
   const { mode = 'routed', zone = '', discover = true, priority = 'normal' } = merged;
@@ -245,6 +248,9 @@ export function resolveOptions(
   if (merged.recorder !== undefined && typeof merged.recorder !== 'function') {
     throw invalid('recorder must be a function');
   }
+  const { logger } = merged;
+  if (logger !== undefined && !LOGGER_METHODS.every((level) => typeof logger?.[level] === 'function'))
+    throw invalid('logger must have the methods debug, info and warn, as console does');
   const checkLimit = (
     name: keyof ConnectOptions & `${string}${'Ms' | 'Max'}`,
     fallback: number,
@@ -266,7 +272,7 @@ export function resolveOptions(
     waitingBytesMax: resolveWaitingBytesMax(merged),
     operationsMax: checkLimit('operationsMax', CLIENT_OPERATIONS_MAX, 1e7),
     operationBytesMax: checkLimit('operationBytesMax', CLIENT_OPERATION_BYTES_MAX, 2 ** 40),
-    logger: merged.logger,
+    logger,
     recorder: merged.recorder,
   };
 }

@@ -9,8 +9,8 @@ import { maxOf } from '../../common/arrays.ts';
 import { type ClusterRole, isReadOnly, NO_ROLE } from '../../common/cluster-role.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { isReplacedBy } from '../../common/link-history.ts';
-import { invalid } from '../calls/index.ts';
-import { readTopology } from '../features/index.ts';
+import { checkOptionsObject, invalid } from '../calls/index.ts';
+import { cancelled, checkWaitOptions, limitWait, readTopology, type WaitOptions } from '../features/index.ts';
 import { connectorOf, RingkeepClient } from './client.ts';
 import { type ConnectOptions, type ResolvedOptions, resolveOptions } from './connect-options.ts';
 
@@ -58,8 +58,8 @@ function describe(result: Answer | RingkeepError): string {
 
 /**
  * Connects to the primary among a cluster and its standbys: the one that takes writes and has the highest term
- * (docs/operate/standby.md). It waits up to `connectTimeoutMs` for a cluster that does not answer, and up to `requestTimeoutMs`
- * for a change of roles to end. The client stays with that cluster, so call this again after READ_ONLY or a lasting UNAVAILABLE.
+ * (docs/operate/standby.md). It waits up to `connectTimeoutMs` for a cluster that does not answer, and up to `timeoutMs` (by default
+ * `requestTimeoutMs`) for a change of roles to end, unless `signal` is aborted. The client stays with that cluster, so call this again after READ_ONLY or a lasting UNAVAILABLE.
  *
  * Rejects with RingkeepError INVALID_ARGUMENT or, if it finds no primary, with READ_ONLY, UNAVAILABLE or UNAUTHENTICATED.
  *
@@ -73,13 +73,21 @@ function describe(result: Answer | RingkeepError): string {
  */
 export async function connectPrimary(
   targets: readonly (string | ConnectOptions)[],
-  options?: Partial<ConnectOptions>,
+  options: Partial<ConnectOptions> & WaitOptions = {},
 ): Promise<RingkeepClient> {
   if (!Array.isArray(targets) || targets.length === 0)
     throw invalid('connectPrimary takes an array with the URL of each cluster');
-  const clusters = targets.map((target) => resolveOptions(target, options));
-  for (const deadline = performance.now() + clusters[0]!.requestTimeoutMs; ; await delay(RETRY_MS)) {
-    const results = await Promise.all(clusters.map(ask));
+  checkOptionsObject('connectPrimary', options);
+  const { timeoutMs, signal, ...settings } = options;
+  checkWaitOptions('connectPrimary', { timeoutMs, signal });
+  const clusters = targets.map((target) => resolveOptions(target, settings));
+  for (
+    const deadline = performance.now() + (timeoutMs ?? clusters[0]!.requestTimeoutMs);
+    ;
+    await delay(RETRY_MS)
+  ) {
+    if (signal?.aborted) throw cancelled(signal);
+    const results = await limitWait(Promise.all(clusters.map(ask)), { timeoutMs, signal });
     const errors = results.filter((result) => result instanceof RingkeepError);
     const chosen = choose(results.filter((result): result is Answer => !(result instanceof RingkeepError)));
     if (chosen !== undefined && (chosen.role.term > 0 || errors.length === 0)) {
@@ -90,6 +98,8 @@ export async function connectPrimary(
     if (refusal === undefined && performance.now() < deadline) continue;
     const states = results.map((result, at) => `${clusters[at]!.endpoints}: ${describe(result)}`);
     const code = refusal?.code ?? (errors.length > 0 ? 'UNAVAILABLE' : 'READ_ONLY');
-    throw new RingkeepError(code, `no primary was found (${states.join('; ')})`);
+    throw new RingkeepError(code, `no primary was found (${states.join('; ')})`, 'not_applied', {
+      cause: refusal ?? errors[0],
+    });
   }
 }

@@ -66,9 +66,10 @@ export function followingSources(options: TlsOptions, sources: TlsSources): TlsO
 }
 
 type LoginOptions = {
-  readonly [Name in 'token' | 'username' | 'password']?: AccessOptions[Name] | undefined;
+  readonly [Name in (typeof LOGIN_NAMES)[number]]?: AccessOptions[Name] | undefined;
 };
 
+const LOGIN_NAMES = ['token', 'username', 'password'] as const;
 const TLS_NAMES: ReadonlySet<string> = new Set(['ca', 'cert', 'key', 'servername', 'minVersion']);
 
 const fromEnvironment = (name: string): string | undefined => process.env[`RINGKEEP_${name}`] || undefined;
@@ -169,6 +170,9 @@ function createContextProvider(tls: FollowedTlsOptions, hasOtherLogin: boolean):
 export function credentialsOf(url: string | undefined, options: AccessOptions): Credentials | null {
   const { isSecure, ...urlLogin } = url === undefined ? { isSecure: false } : parseUrlAccess(url);
   const { tls = isSecure } = options;
+  // The call would otherwise log in as whoever the environment names.
+  for (const name of LOGIN_NAMES)
+    if (options[name] === null) throw invalid(`${name} is null; give it a value, or omit it`);
   if (tls === false) {
     if (isSecure) throw invalid('ringkeeps:// requires TLS: remove `tls: false`');
     if (hasLogin(options)) throw invalid('credentials require TLS: use ringkeeps://, or set `tls: true`');

@@ -32,6 +32,7 @@ import type {
   ScannedKey,
   ScanOptions,
   UpdateResult,
+  WaitOptions,
   Watch,
   WatchOptions,
 } from '../features/index.ts';
@@ -183,8 +184,8 @@ export class DefaultKeyspace {
   }
 
   /** Opens a read view of the default keyspace; see {@link Keyspace.view}. */
-  view<T = unknown>(key: Key): Promise<ReadView<T>> {
-    return (this.#default as Keyspace<T>).view(key);
+  view<T = unknown>(key: Key, options?: WaitOptions): Promise<ReadView<T>> {
+    return (this.#default as Keyspace<T>).view(key, options);
   }
 
   /** Watches the default keyspace; see {@link Keyspace.watch}. */

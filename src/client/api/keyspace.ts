@@ -69,7 +69,6 @@ import {
   type PutResult,
   putMany,
   ReadView,
-  rangeOf,
   runUpdate,
   type ScannedEntry,
   type ScannedKey,
@@ -82,6 +81,8 @@ import {
   toScannedKey,
   tryLock,
   type UpdateResult,
+  visibleRangeOf,
+  type WaitOptions,
   Watch,
   type WatchOptions,
 } from '../features/index.ts';
@@ -572,7 +573,8 @@ export class Keyspace<T = unknown> {
    * Each page is a linearizable read of one partition, but the scan as a whole is not a snapshot. A key that
    * exists throughout the scan is returned exactly once, with a value that it had at some point during the
    * scan. A key that is created or deleted during the scan may or may not be returned. Use `view` for a
-   * snapshot. The scan continues across failovers and moves. Keys with the same hash tag are in one
+   * snapshot. The scan continues across failovers and moves. It leaves out the keys of locks, loads and idempotent
+   * transactions, unless `prefix` names them. Keys with the same hash tag are in one
    * partition, so a prefix that contains a complete `{tag}` reads only that partition.
    *
    * Throws the same RingkeepError codes as `get`.
@@ -581,7 +583,7 @@ export class Keyspace<T = unknown> {
    * for await (const { key, value } of db.scan('user:', { limit: 100 })) console.log(key, value);
    */
   scan(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedEntry<T>, void, undefined> {
-    const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_ROWS', options);
+    const query = scanQuery(this.#context, visibleRangeOf(prefix, options), 'SCAN_ROWS', options);
     return this.#context.calls.iterate(
       scanMapped(this.#context, query, toScannedEntry<T>),
       'scan',
@@ -597,7 +599,7 @@ export class Keyspace<T = unknown> {
    * for await (const { key, version } of db.keys('user:')) console.log(key, version);
    */
   keys(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedKey, void, undefined> {
-    const query = scanQuery(this.#context, rangeOf(prefix, options), 'SCAN_KEYS', options);
+    const query = scanQuery(this.#context, visibleRangeOf(prefix, options), 'SCAN_KEYS', options);
     return this.#context.calls.iterate(
       scanMapped(this.#context, query, toScannedKey),
       'scan',
@@ -636,8 +638,13 @@ export class Keyspace<T = unknown> {
    *   await view.close();
    * }
    */
-  view(key: Key): Promise<ReadView<T>> {
-    return this.#context.calls.run(() => ReadView.open<T>(this.#context, key), 'view', this.name, key);
+  view(key: Key, options: WaitOptions = {}): Promise<ReadView<T>> {
+    return this.#context.calls.run(
+      () => ReadView.open<T>(this.#context, key, options),
+      'view',
+      this.name,
+      key,
+    );
   }
 
   /**

@@ -8,10 +8,7 @@ import { RingkeepError } from '../../common/errors.ts';
 import { isWriteOperation } from '../../wire/protocol/index.ts';
 import { checkOptionNames, checkSignal, type OperationSpec, timeoutOf } from '../calls/index.ts';
 import type { KeyspaceContext } from './context.ts';
-import type { WaitOptions } from './standby-wait.ts';
-
-/** The names of the options in `WaitOptions`. */
-export const WAIT_NAMES: ReadonlySet<string> = new Set(['timeoutMs', 'signal']);
+import { WAIT_NAMES, type WaitOptions } from './wait-limit.ts';
 
 /** A request that is pending at the deadline gets this long to fail, because its own error names the cause. */
 const REQUEST_GRACE_MS = 250;

@@ -5,15 +5,15 @@
 export { acquire, type LeaseTarget } from './acquire.ts';
 export * from './bulk.ts';
 export { BulkLoader } from './bulk-loader.ts';
-export { CallDeadline } from './call-deadline.ts';
-export { CallLimit, runLimited, WAIT_NAMES } from './call-limit.ts';
+export { CallDeadline, cancelled } from './call-deadline.ts';
+export { CallLimit, runLimited } from './call-limit.ts';
 export { type TurnKeys, WHOLE_RUN } from './call-turns.ts';
 export { mapBounded } from './concurrency.ts';
 export type { KeyspaceContext } from './context.ts';
 export { type PageOptions, scanPages } from './export-scan.ts';
 export { type PutEntry, takeEntries } from './given-entries.ts';
 export { HistoryRecorder } from './history.ts';
-export { prepareIterator } from './iterators.ts';
+export { interruptible, prepareIterator } from './iterators.ts';
 export { nameOf } from './key-name.ts';
 export { type KeyspacesOptions, listKeyspaces, listVisibleKeyspaces } from './keyspace-list.ts';
 export { ignoreRingkeepError, Lease } from './lease.ts';
@@ -57,7 +57,7 @@ export { type Queueing, ScheduledCall } from './scheduled-call.ts';
 export { Scheduler } from './scheduler.ts';
 export { openCursor, sealCursor } from './sealed-cursor.ts';
 export { askOwner, baseSlicesIn, halvesIn, isSplit, overlaps, slicesIn, unlessSplit } from './slices.ts';
-export { type WaitOptions, waitForSession } from './standby-wait.ts';
+export { waitForSession } from './standby-wait.ts';
 export * from './stored-values.ts';
 export {
   type Compute,
@@ -67,6 +67,14 @@ export {
   storedValue,
   type UpdateResult,
 } from './update.ts';
+export {
+  checkClosingOptions,
+  checkWaitOptions,
+  limitWait,
+  WAIT_NAMES,
+  type WaitOptions,
+  whenConnected,
+} from './wait-limit.ts';
 export {
   type Change,
   type ChangeValue,

@@ -13,6 +13,7 @@ import type { KeyspaceContext } from './context.ts';
 import { rangeOf, visibleRangeOf } from './range.ts';
 import { asPage, scanQuery, scanRows } from './scan.ts';
 import { visitPages } from './slices.ts';
+import { WAIT_NAMES, whenConnected } from './wait-limit.ts';
 
 /** Options of `keyspaces`. */
 export interface KeyspacesOptions {
@@ -22,7 +23,6 @@ export interface KeyspacesOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-const OPTION_NAMES: ReadonlySet<string> = new Set(['timeoutMs', 'signal']);
 /**
  * The page size for nodes before protocol 6, which reply with ordinary rows. It is small because the rows
  * after the first of each keyspace are discarded.
@@ -63,11 +63,11 @@ async function findKeyspaces(
   context: KeyspaceContext,
   options: KeyspacesOptions,
 ): Promise<Map<string, Slice[]>> {
-  checkOptionNames('keyspaces', options, OPTION_NAMES);
+  checkOptionNames('keyspaces', options, WAIT_NAMES);
   const { runner, cluster } = context;
   const timeoutMs = timeoutOf(context, options);
   const signal = checkSignal(options.signal);
-  if (cluster.partitions === 0) await runner.ready(timeoutMs);
+  if (cluster.partitions === 0) await whenConnected(context, timeoutMs, signal);
   const found = new Map<string, Slice[]>();
   const listPage = async (slice: Slice, cursor: Uint8Array): Promise<Uint8Array> => {
     const { partition, modulus } = slice;

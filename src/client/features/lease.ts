@@ -12,6 +12,7 @@ import type { Fence, Receipt } from '../calls/index.ts';
 import { BoundAbortController } from '../engine/index.ts';
 import type { LeaseClock } from './lease-clock.ts';
 import type { PendingCalls } from './pending-calls.ts';
+import { checkClosingOptions, limitWait, type WaitOptions } from './wait-limit.ts';
 
 /** The stored row of a lease or lock, which exists only as long as it is renewed. */
 export interface HeldRow<F extends Fence | null> {
@@ -26,7 +27,7 @@ export interface HeldRow<F extends Fence | null> {
    * Removes the row and, for a lock, the row with its fencing token. The receipt has `applied: false` if the
    * row is gone or belongs to another holder.
    */
-  remove(version: number): Promise<Pick<Receipt, 'applied'>>;
+  remove(version: number, timeoutMs?: number): Promise<Pick<Receipt, 'applied'>>;
 }
 
 /**
@@ -116,19 +117,28 @@ export class Lease<F extends Fence | null = null> {
   /**
    * Releases the lease and resolves with whether it was still held. If it had been lost, resolves with false
    * and leaves any new holder unaffected. Rejects with the same errors as `delete`; the lease then expires by
-   * itself. It is safe to call this again.
+   * itself. It is safe to call this again. `timeoutMs` and `signal` in `options` end the wait, but the release goes on.
    */
-  async release(): Promise<boolean> {
+  release(options: WaitOptions | undefined): Promise<boolean>;
+  /** Releases with the client's timeout. This form can serve as any listener or callback. */
+  release(): Promise<boolean>;
+  async release(options?: WaitOptions): Promise<boolean> {
+    const limits = checkClosingOptions('release', options);
     this.#isReleased = true;
     this.#cancelTimers();
-    return !this.#isRowGone && this.#calls.run(() => this.#remove());
+    if (this.#isRowGone) return false;
+    return limitWait(
+      this.#calls.run(() => this.#remove(limits.timeoutMs)),
+      limits,
+      'unknown',
+    );
   }
 
-  async #remove(): Promise<boolean> {
+  async #remove(timeoutMs: number | undefined): Promise<boolean> {
     // Wait for a renewal in flight, because it may change the row's version.
     await this.#renewing;
     if (this.#isRowGone) return false;
-    const { applied } = await this.#row.remove(this.#version);
+    const { applied } = await this.#row.remove(this.#version, timeoutMs);
     this.#isRowGone = true;
     return applied;
   }

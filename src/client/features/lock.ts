@@ -113,7 +113,7 @@ export function leaseTarget(
     heldRow: () => ({
       fence: null,
       renew: (ifVersion, timeoutMs) => rows.expire(row, ttlMs, { ifVersion, timeoutMs }),
-      remove: (ifVersion) => rows.delete(row, { ifVersion }),
+      remove: (ifVersion, timeoutMs) => rows.delete(row, { ifVersion, timeoutMs }),
     }),
     // After an acquisition with an unknown outcome, the stored value cannot be told apart from an equal value
     // of another holder, so it is not removed but left to expire.
@@ -133,11 +133,14 @@ function lockTarget(context: KeyspaceContext, lock: Key, ttlMs: number): LeaseTa
   const heldRow = (token: number): HeldRow<Fence> => ({
     fence: Object.freeze({ keyspace: context.name, lock: name, token }),
     renew: (ifVersion, timeoutMs) => rows.expire(lease, ttlMs, { ifVersion, timeoutMs }),
-    remove: async () => {
-      const receipt = await rows.batch([
-        { type: 'delete', key: lease, ifExists: true },
-        { type: 'delete', key: fence, ifVersion: token },
-      ]);
+    remove: async (_version, timeoutMs) => {
+      const receipt = await rows.batch(
+        [
+          { type: 'delete', key: lease, ifExists: true },
+          { type: 'delete', key: fence, ifVersion: token },
+        ],
+        { timeoutMs },
+      );
       // The lock's lease row has expired, but the row with the fencing token is still this holder's, so
       // nobody has acquired the lock since. Delete that leftover row.
       if (!receipt.applied && !receipt.results[1]!.failed) await rows.delete(fence, { ifVersion: token });

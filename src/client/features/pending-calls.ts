@@ -9,6 +9,7 @@ import { isUint8Array } from 'node:util/types';
 import { RingkeepError } from '../../common/errors.ts';
 import type { Key } from '../calls/index.ts';
 import { appendCallers, nameCall, noteCall } from '../engine/index.ts';
+import { interruptible } from './iterators.ts';
 
 /** Returns the error of a call that a closed client refuses. */
 export function closedError(): RingkeepError {
@@ -78,7 +79,7 @@ export class PendingCalls {
   ): G {
     const givenKey = isUint8Array(key) ? Buffer.from(key) : key;
     const name = (error: unknown): unknown => nameCall(error, operation, keyspace, givenKey);
-    const next = items.next.bind(items);
+    const next = interruptible(items).next.bind(items);
     let isCounted: boolean | undefined;
     items.next = () => {
       if (isCounted === undefined && !this.admitsCall) return items.throw(name(closedError()));

@@ -10,16 +10,19 @@ import { hashTag } from '../../common/hash.ts';
 import { INTERNAL_PREFIXES, isInternalKey } from '../../common/internal-keys.ts';
 import { checkOptionsObject, encodeKey, invalid, type Key } from '../calls/index.ts';
 
-/** Bounds of a range, besides its prefix. */
+/**
+ * Bounds of a range, besides its prefix. A bound that is present must have a value. The exception is the bound after
+ * which the next page begins, which is undefined for the first page: `gt`, or `lt` in a reverse scan.
+ */
 export interface RangeOptions {
   /** Includes only keys greater than this key. */
   readonly gt?: Key | undefined;
   /** Includes only keys greater than or equal to this key. */
-  readonly gte?: Key | undefined;
+  readonly gte?: Key;
   /** Includes only keys less than this key. */
   readonly lt?: Key | undefined;
   /** Includes only keys less than or equal to this key. */
-  readonly lte?: Key | undefined;
+  readonly lte?: Key;
 }
 
 /** The names of the options in `RangeOptions`. */
@@ -71,6 +74,12 @@ function minEnd(one: Uint8Array, other: Uint8Array): Uint8Array {
 export function rangeOf(prefix: Key, options: RangeOptions): Range {
   checkOptionsObject('key range', options);
   const { gt, gte, lt, lte } = options;
+  const cursorName = (options as { reverse?: boolean }).reverse === true ? 'lt' : 'gt';
+  for (const name of RANGE_NAMES)
+    if (name in options && options[name] === undefined && name !== cursorName)
+      throw invalid(
+        `${name} is undefined, which would leave the range open; give it a key, or omit the property`,
+      );
   if ((gt !== undefined && gte !== undefined) || (lt !== undefined && lte !== undefined))
     throw invalid('gt and gte are mutually exclusive, as are lt and lte');
   const begin = isEmptyPrefix(prefix) ? NO_BYTES : encodeKey(prefix);

@@ -21,6 +21,13 @@ import {
   toScannedEntry,
 } from './scan.ts';
 import { askOwner } from './slices.ts';
+import {
+  checkClosingOptions,
+  checkWaitOptions,
+  limitWait,
+  type WaitOptions,
+  whenConnected,
+} from './wait-limit.ts';
 
 /** A range without keys. */
 const EMPTY_RANGE: Range = { from: Uint8Array.of(0), to: Uint8Array.of(0), prefix: NO_BYTES };
@@ -60,19 +67,19 @@ export class ReadView<T = unknown> {
    *
    * @internal Use `keyspace.view(key)`.
    */
-  static async open<T>(context: KeyspaceContext, key: Key): Promise<ReadView<T>> {
+  static async open<T>(context: KeyspaceContext, key: Key, options: WaitOptions = {}): Promise<ReadView<T>> {
     const bytes = encodeKey(key);
-    const { runner, cluster, requestTimeoutMs } = context;
-    if (cluster.partitions === 0) await runner.ready(requestTimeoutMs);
-    const query = scanQuery(context, EMPTY_RANGE, 'SCAN_KEYS', {});
+    const { cluster } = context;
+    const query = scanQuery(context, EMPTY_RANGE, 'SCAN_KEYS', checkWaitOptions('view', options));
+    if (cluster.partitions === 0) await whenConnected(context, query.timeoutMs, query.signal);
     return askOwner(cluster, bytes, async (slice) => {
       const firstPage = await readPage(context, slice, query, NO_BYTES, 1, 'VIEW_OPEN');
       return new ReadView<T>(context, slice, hashTag(bytes), firstPage);
     });
   }
 
-  #read(range: Range): Promise<ScanPage> {
-    const query = { ...scanQuery(this.#context, range, 'SCAN_ROWS', {}), view: this.#id };
+  #read(range: Range, options: WaitOptions = {}): Promise<ScanPage> {
+    const query = { ...scanQuery(this.#context, range, 'SCAN_ROWS', options), view: this.#id };
     return readPage(this.#context, this.#slice, query, NO_BYTES, 1);
   }
 
@@ -82,12 +89,12 @@ export class ReadView<T = unknown> {
    * Rejects with CROSS_PARTITION for a key with another hash tag, with VIEW_GONE, or with the same errors as
    * `get`.
    */
-  async getEntry(key: Key): Promise<ScannedEntry<T> | undefined> {
+  async getEntry(key: Key, options: WaitOptions = {}): Promise<ScannedEntry<T> | undefined> {
     const bytes = encodeKey(key);
     if (Buffer.compare(hashTag(bytes), this.#tag) !== 0)
       throw new RingkeepError('CROSS_PARTITION', 'the key and the read view have different hash tags');
     const { rows } = await this.#context.calls.run(
-      () => this.#read(rangeOfKey(bytes)),
+      () => this.#read(rangeOfKey(bytes), checkWaitOptions('get', options)),
       'view.get',
       this.#context.name,
       key,
@@ -96,8 +103,8 @@ export class ReadView<T = unknown> {
   }
 
   /** Reads only the value of a key from the snapshot. Otherwise behaves like `getEntry`. */
-  async get(key: Key): Promise<T | undefined> {
-    return (await this.getEntry(key))?.value;
+  async get(key: Key, options: WaitOptions = {}): Promise<T | undefined> {
+    return (await this.getEntry(key, options))?.value;
   }
 
   /**
@@ -115,12 +122,20 @@ export class ReadView<T = unknown> {
     );
   }
 
-  /** Releases the view. Never rejects: if the node cannot be reached, it discards the view after a minute. */
-  async close(): Promise<void> {
+  /**
+   * Releases the view. Rejects only with INVALID_ARGUMENT: if the node does not answer within the limits in `options`,
+   * it discards the view after a minute.
+   */
+  close(options: WaitOptions | undefined): Promise<void>;
+  /** Closes with the client's timeout. This form can serve as any listener or callback. */
+  close(): Promise<void>;
+  async close(options?: WaitOptions): Promise<void> {
+    const limits = checkClosingOptions('close', options);
     this.#stopKeepAlive();
     this.#context.closeSignal.removeEventListener('abort', this.#stopKeepAlive);
     const query = { ...scanQuery(this.#context, EMPTY_RANGE, 'SCAN_KEYS', {}), view: this.#id };
-    await readPage(this.#context, this.#slice, query, NO_BYTES, 1, 'VIEW_CLOSE').catch(() => undefined);
+    const closed = readPage(this.#context, this.#slice, query, NO_BYTES, 1, 'VIEW_CLOSE');
+    await limitWait(closed, limits).catch(() => undefined);
   }
 
   /** Calls `close`, to support `await using`. */

@@ -45,6 +45,7 @@ import {
   visibleRangeOf,
 } from './range.ts';
 import { halvesIn, slicesIn, unlessSplit, visitPages } from './slices.ts';
+import { whenConnected } from './wait-limit.ts';
 
 /** Options of a count. */
 export interface CountOptions extends RangeOptions {
@@ -58,8 +59,8 @@ export interface CountOptions extends RangeOptions {
 export interface ScanOptions extends CountOptions {
   /** Scans in descending key order. */
   readonly reverse?: boolean | undefined;
-  /** The maximum number of keys to return. */
-  readonly limit?: number | undefined;
+  /** The maximum number of keys to return. `Infinity`, the default, means no limit. */
+  readonly limit?: number;
   /**
    * The approximate size of one partition's page, from 1 byte to 1 MiB. Defaults to 1 MiB divided by the
    * number of partitions, but at least 16 KiB.
@@ -122,10 +123,11 @@ export function scanQuery(
   options: ScanOptions,
 ): PageQuery {
   checkOptionNames('scan', options, SCAN_NAMES);
-  const { reverse = false, limit = Number.POSITIVE_INFINITY, pageBytes } = options;
+  const { reverse = false, pageBytes } = options;
+  const limit = 'limit' in options ? options.limit : Number.POSITIVE_INFINITY;
   if (typeof reverse !== 'boolean') throw invalid('reverse must be true or false');
   if (limit !== Number.POSITIVE_INFINITY && !isIntegerIn(limit, 0))
-    throw invalid('limit must be a whole number of at least 0');
+    throw invalid('limit must be a whole number of at least 0; for no limit, omit it or pass Infinity');
   if (pageBytes !== undefined && !isIntegerIn(pageBytes, 1, SCAN_BYTES_MAX))
     throw invalid(`pageBytes must be from 1 to ${SCAN_BYTES_MAX}`);
   const timeoutMs = timeoutOf(context, options);
@@ -261,8 +263,8 @@ export async function* scanRows(
 ): AsyncGenerator<ScanRow, void, undefined> {
   const { range, limit, reverse, timeoutMs } = query;
   if (isEmpty(range) || limit === 0) return;
-  const { runner, cluster } = context;
-  if (cluster.partitions === 0) await runner.ready(timeoutMs);
+  const { cluster } = context;
+  if (cluster.partitions === 0) await whenConnected(context, timeoutMs, query.signal);
   const sources: MergeSource[] = [];
   const load = async (pages: SlicePages): Promise<void> => {
     const { done, value } = await pages.next();
@@ -329,9 +331,9 @@ export async function countRows(
 ): Promise<number> {
   const range = toRange(prefix, options);
   const query = countQuery(context, range, options);
-  const { runner, cluster } = context;
+  const { cluster } = context;
   if (isEmpty(range)) return 0;
-  if (cluster.partitions === 0) await runner.ready(query.timeoutMs);
+  if (cluster.partitions === 0) await whenConnected(context, query.timeoutMs, query.signal);
   const slices = slicesIn(range, cluster);
   const completed = { partitions: 0, keys: 0 };
   let count = 0;

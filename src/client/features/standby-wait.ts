@@ -2,6 +2,7 @@
  * Waits until a standby has the writes of a session of its primary, by polling the standby's position row.
  * A token does not name its cluster. But the log indexes of different terms lie far apart, so one of another term is recognized.
  */
+
 import { RingkeepError } from '../../common/errors.ts';
 import { TERM_VERSION_GAP } from '../../common/limits.ts';
 import { copiedPosition, type History, judgeCopy } from '../../common/link-history.ts';
@@ -13,24 +14,14 @@ import {
   STANDBY_KEYSPACE,
 } from '../../common/link-position.ts';
 import type { Topology } from '../../common/topology.ts';
-import {
-  type CallOptions,
-  checkOptionNames,
-  checkSignal,
-  invalid,
-  Session,
-  timeoutOf,
-} from '../calls/index.ts';
+import { invalid, Session, timeoutOf } from '../calls/index.ts';
 import { CallDeadline } from './call-deadline.ts';
 import type { KeyspaceContext } from './context.ts';
 import { getStored } from './stored-values.ts';
+import { checkWaitOptions, type WaitOptions } from './wait-limit.ts';
 
 const POLL_MS = 25;
 const NOT_YET = 'the writes of the session have not reached the standby yet';
-const WAIT_NAMES: ReadonlySet<string> = new Set(['timeoutMs', 'signal']);
-
-/** Options of `waitFor`. */
-export type WaitOptions = Pick<CallOptions, 'timeoutMs' | 'signal'>;
 
 /** Returns whether a position includes a session's log indexes. Throws if they cannot be compared. */
 function includes(position: LinkPosition, wanted: ReadonlyMap<number, number>): boolean {
@@ -80,8 +71,7 @@ export async function waitForSession(
   options: WaitOptions,
   recentTopology: () => Promise<Topology | null>,
 ): Promise<void> {
-  checkOptionNames('waitFor', options, WAIT_NAMES);
-  checkSignal(options.signal);
+  checkWaitOptions('waitFor', options);
   if (typeof token !== 'string')
     throw invalid('waitFor takes the token of a session, as in waitFor(session.token)');
   const wanted = Session.from(token).committedIndexes();

@@ -68,6 +68,8 @@ export class WatchBuffer {
    * error after the changes that arrived before it.
    */
   async *read(feeds: readonly WatchFeed[]): AsyncGenerator<[partition: number, item: FeedItem]> {
+    // A feed that waits for a slot does not notice the signal.
+    this.#signal.addEventListener('abort', () => this.#wake?.(), { once: true });
     for (const feed of feeds) void this.#poll(sourceOf(feed, false));
     while (!this.#signal.aborted && feeds.length > 0) {
       for (const change of this.#changes.splice(0)) {

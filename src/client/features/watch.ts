@@ -9,6 +9,7 @@ import { asBuffer, NO_BYTES } from '../../common/bytes.ts';
 import { impliedCount, parentOf, type Slice, sliceOf } from '../../common/partition-map.ts';
 import {
   allowManyListeners,
+  checkFlag,
   checkOptionNames,
   checkSignal,
   decodeOrBytes,
@@ -21,6 +22,7 @@ import type { KeyspaceContext } from './context.ts';
 import { isEmpty, RANGE_NAMES, type Range, type RangeOptions, visibleRangeOf } from './range.ts';
 import { defaultPageBytes } from './scan.ts';
 import { slicesIn, unlessSplit } from './slices.ts';
+import { checkWaitOptions, limitWait, type WaitOptions, whenConnected } from './wait-limit.ts';
 import { WatchBuffer } from './watch-buffer.ts';
 import { type FeedItem, type FeedOptions, WatchFeed } from './watch-feed.ts';
 import { coverOf, fingerprintOf, type Position, positionsOf, tokenOf } from './watch-position.ts';
@@ -121,7 +123,8 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
   readonly #positions = new Map<Slice, Position>();
   #fingerprint = '';
   readonly #started: Promise<WatchFeed[]>;
-  #iterating = false;
+  /** The iterator that has begun to read the changes. */
+  #reader: object | null = null;
   /** True if the watch failed to start for a reason other than being closed or aborted while starting. */
   #hasFailed = false;
   readonly #decode: Decode;
@@ -135,10 +138,12 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
     toRange = visibleRangeOf,
   ) {
     checkOptionNames('watch', options, WATCH_NAMES);
+    checkFlag('snapshot', options.snapshot);
+    checkFlag('keysOnly', options.keysOnly);
     if (options.from !== undefined && options.snapshot === true)
       throw invalid('from and snapshot are mutually exclusive');
-    if (options.from !== undefined && typeof options.from !== 'string')
-      throw invalid('from must be the token of a watch');
+    if (options.from !== undefined && (typeof options.from !== 'string' || options.from === ''))
+      throw invalid('from must be the token of a watch that was ready; to start now, omit it');
     this.#context = context;
     this.#options = { from: options.from, snapshot: options.snapshot, keysOnly: options.keysOnly };
     this.#decode = decode;
@@ -163,8 +168,9 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
   }
 
   async #start(): Promise<WatchFeed[]> {
-    const { runner, cluster, requestTimeoutMs, name } = this.#context;
-    if (cluster.partitions === 0) await runner.ready(requestTimeoutMs);
+    const { cluster, requestTimeoutMs, name } = this.#context;
+    if (cluster.partitions === 0)
+      await whenConnected(this.#context, requestTimeoutMs, this.#abortController.signal);
     const fingerprint = fingerprintOf(cluster.clusterId, name, this.#range);
     const { from, snapshot = false, keysOnly = false } = this.#options;
     const context = this.#context;
@@ -196,9 +202,10 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
   /**
    * Resolves once the watch's starting position is fixed, so that every write acknowledged afterwards will be
    * delivered. Calling it before iterating is optional. Rejects with the error that iteration would throw.
+   * `timeoutMs` and `signal` end only this wait, not the watch.
    */
-  async ready(): Promise<void> {
-    await this.#started;
+  async ready(options: WaitOptions = {}): Promise<void> {
+    await limitWait(this.#started, checkWaitOptions('ready', options));
   }
 
   /**
@@ -219,10 +226,29 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
     for (const signal of this.#signals) signal.removeEventListener('abort', this.#abort);
   }
 
-  /** Yields the changes. A watch can be iterated only once. */
-  async *[Symbol.asyncIterator](): AsyncGenerator<WatchItem<Item>, void, undefined> {
-    if (this.#iterating) throw invalid('a watch can be iterated only once; create another watch');
-    this.#iterating = true;
+  /** Calls `close`, to support `using` and `await using`. */
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
+  /** Yields the changes. A watch can be iterated only once. The iterator's `return` and `throw` close it at once. */
+  [Symbol.asyncIterator](): AsyncGenerator<WatchItem<Item>, void, undefined> {
+    const reader = {};
+    const changes = this.#read(reader);
+    // A generator would run these only after a pending `next`, and would skip its `finally` before the first one.
+    for (const name of ['return', 'throw'] as const) {
+      const end = changes[name].bind(changes);
+      changes[name] = (value: undefined) => {
+        if ((this.#reader ?? reader) === reader) this.close();
+        return end(value);
+      };
+    }
+    return changes;
+  }
+
+  async *#read(reader: object): AsyncGenerator<WatchItem<Item>, void, undefined> {
+    if (this.#reader !== null) throw invalid('a watch can be iterated only once; create another watch');
+    this.#reader = reader;
     try {
       yield* this.#changes(await this.#started);
     } catch (error) {

@@ -29,15 +29,18 @@ const SCAN = defineOperation<Omit<ScanQuery, 'values'>>({
     const { reverse } = call.query;
     const { prefix, bounds } = rangeIn(call.query);
     const [shared, range] = [sharedIn(call), rangeOf(prefix, bounds)];
-    const boundsAfter = (last: Uint8Array): object =>
-      reverse ? { lt: last, lte: undefined } : { gt: last, gte: undefined };
+    const boundsAfter = (last: Uint8Array): object => {
+      const { gte, lte, ...others } = bounds;
+      return reverse
+        ? { ...others, ...(gte && { gte }), lt: last }
+        : { ...others, ...(lte && { lte }), gt: last };
+    };
     return sendPage(call, {
       field: 'entries',
       identity: ['shared', shared.name, toLatin1(range.from), toLatin1(range.to), reverse],
       read: ({ after, limit }) =>
         shared.scan(prefix, {
-          ...bounds,
-          ...(after && boundsAfter(fromLatin1(after))),
+          ...(after ? boundsAfter(fromLatin1(after)) : bounds),
           ...untilDone(call),
           reverse,
           limit,
