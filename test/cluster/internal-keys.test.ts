@@ -3,6 +3,7 @@ import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import type { Keyspace, RingkeepClient } from '../../src/client/index.ts';
 import { INTERNAL_PREFIXES } from '../../src/common/internal-keys.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
+import { keysOf } from '../support/collections.ts';
 
 /** The application's keys, in key order. They lie before, between and after the internal ones. */
 const KEYS = ['1', '@', '@fence', '@fence;', '@home', '@load', '@lock', '@me', '@transaction;', '@z', 'ada'];
@@ -11,8 +12,6 @@ const MARKERS = 60;
 let cluster: OperatedCluster;
 let db: RingkeepClient;
 let accounts: Keyspace;
-
-const keysOf = (items: AsyncIterable<{ key: string }>) => Array.fromAsync(items, ({ key }) => key);
 
 async function writeInternalKeys(keyspace: Keyspace, name: string): Promise<void> {
   await keyspace.lock(name, { ttlMs: 300_000 });
@@ -37,7 +36,7 @@ it.each([false, true])(
   async (reverse) => {
     const expected = reverse ? KEYS.toReversed() : KEYS;
     for (const pageBytes of [1, undefined])
-      for (const limit of [1, 3, 7, undefined])
+      for (const limit of [1, 3, 7, Number.POSITIVE_INFINITY])
         expect(await keysOf(accounts.keys('', { reverse, limit, pageBytes }))).toEqual(
           expected.slice(0, limit),
         );

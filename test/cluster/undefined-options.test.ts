@@ -13,7 +13,6 @@ const unset = (names: string): object =>
 const CALL = 'timeoutMs signal session';
 const WRITE = `${CALL} ack idempotencyKey ifFence`;
 const CONDITIONS = 'ifAbsent ifExists ifVersion';
-const BOUNDS = 'gt gte lt lte';
 
 let cluster: OperatedCluster;
 let db: RingkeepClient;
@@ -36,7 +35,7 @@ it('in calls on keys', async () => {
     ...unset('codec ack'),
     cache: unset('entriesMax bytesMax maxStalenessMs'),
   });
-  const watch = keys.watch('', unset(`${BOUNDS} from snapshot keysOnly signal`));
+  const watch = keys.watch('', unset('gt from snapshot keysOnly signal'));
   await watch.ready();
   expect(await keys.put('a', 1, unset(`${WRITE} ${CONDITIONS} ttlMs`))).not.toHaveProperty('fenced');
   expect((await watch[Symbol.asyncIterator]().next()).value).toMatchObject({ value: 1, expiresAt: null });
@@ -46,9 +45,7 @@ it('in calls on keys', async () => {
   await keys.batch([{ type: 'increment', key: 'c', ...unset('delta ttlMs') }], unset(WRITE));
   expect(await keys.getMany(['a', 'b', 'c'], unset(`${CALL} read maxStalenessMs`))).toEqual([1, 2, 2]);
   await keys.delete('a', unset(`${WRITE} ${CONDITIONS}`));
-  expect(
-    await collect(keys.scan('', unset(`${BOUNDS} timeoutMs signal reverse limit pageBytes`))),
-  ).toHaveLength(2);
+  expect(await collect(keys.scan('', unset('gt timeoutMs signal reverse pageBytes')))).toHaveLength(2);
   expect(await (await keys.lock('lock', unset(`${CALL} ttlMs`))).release()).toBe(true);
 });
 

@@ -18,9 +18,12 @@ import {
 import type { OperationPriority } from '../engine/index.ts';
 import { ClusterInfo } from '../engine/index.ts';
 import {
+  checkClosingOptions,
+  checkWaitOptions,
   forBulkCommand,
   getMany,
   type KeyspaceContext,
+  limitWait,
   type PageOptions,
   rangeOfKey,
   readPage,
@@ -31,6 +34,7 @@ import {
   scanQuery,
   toScannedEntry,
   visibleRangeOf,
+  type WaitOptions,
   withPageReader,
 } from '../features/index.ts';
 import { patchPage, spanOfPage } from './patches.ts';
@@ -54,21 +58,30 @@ export class SnapshotKeyspace<T = unknown> {
    * console.log(await snapshot.get('account:ada'));
    * await snapshot.close();
    */
-  get<V extends T = T>(key: Key): Promise<V | undefined> {
-    return this.#context.calls.run(() => this.#read<V>(key), 'snapshot.get', this.#context.name, key);
+  get<V extends T = T>(key: Key, options: WaitOptions = {}): Promise<V | undefined> {
+    return this.#context.calls.run(
+      () => this.#read<V>(key, checkWaitOptions('get', options)),
+      'snapshot.get',
+      this.#context.name,
+      key,
+    );
   }
 
-  async #read<V>(key: Key): Promise<V | undefined> {
+  async #read<V>(key: Key, options: WaitOptions): Promise<V | undefined> {
     const bytes = encodeKey(key);
-    const query = scanQuery(this.#context, rangeOfKey(bytes), 'SCAN_ROWS', {});
+    const query = scanQuery(this.#context, rangeOfKey(bytes), 'SCAN_ROWS', options);
     const { cluster } = this.#context;
     const { rows } = await readPage(this.#context, sliceOfKey(bytes, cluster), query, NO_BYTES, 1);
     return rows[0] && toScannedEntry<V>(rows[0]).value;
   }
 
   /** Reads many keys like `get`, and resolves with their values in the order of the keys. */
-  getMany<V extends T = T>(keys: Iterable<Key>): Promise<(V | undefined)[]> {
-    return this.#context.calls.run(() => getMany(this.#context, keys, {}, (key) => this.#read<V>(key)));
+  getMany<V extends T = T>(keys: Iterable<Key>, options: WaitOptions = {}): Promise<(V | undefined)[]> {
+    return this.#context.calls.run(() =>
+      getMany(this.#context, keys, checkWaitOptions('getMany', options), (key, limits) =>
+        this.#read<V>(key, limits),
+      ),
+    );
   }
 
   /**
@@ -186,9 +199,16 @@ export class Snapshot extends SnapshotKeyspace {
     return scanPages(forBulkCommand(this.#context), copyOptions(options));
   }
 
-  /** Ends the snapshot. Never rejects: a node that cannot be reached discards its view after a minute. */
-  close(): Promise<void> {
-    return this.#views.close('it was closed');
+  /**
+   * Ends the snapshot. Rejects only with INVALID_ARGUMENT: a node that does not answer within the limits in `options`
+   * discards its view after a minute.
+   */
+  close(options: WaitOptions | undefined): Promise<void>;
+  /** Closes with the client's timeout. This form can serve as any listener or callback. */
+  close(): Promise<void>;
+  async close(options?: WaitOptions): Promise<void> {
+    const limits = checkClosingOptions('close', options);
+    await limitWait(this.#views.close('it was closed'), limits).catch(() => undefined);
   }
 
   /** Calls `close`, to support `await using`. */
