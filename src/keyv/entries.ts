@@ -6,7 +6,8 @@
  * reads. Writes and deletes remove it.
  */
 
-import { CODEC_TAGS } from '../client/calls/index.ts';
+import { CODEC_TAGS, decodeValue } from '../client/calls/index.ts';
+import { type RangeOptions, scanStored } from '../client/features/index.ts';
 import type { Entry, Keyspace, PutOptions } from '../client/index.ts';
 
 export class NamespaceEntries {
@@ -57,6 +58,12 @@ export class NamespaceEntries {
     return (await Promise.all(deletes)).some(({ applied }) => applied);
   }
 
+  /** Unlike `Keyspace.scan`, includes the keys that look like Ringkeep's own. */
+  async *#scan(prefix: string, range: RangeOptions): AsyncGenerator<{ key: string; value: unknown }, void> {
+    for await (const { key, value } of scanStored(this.#keyspace.context, prefix, range))
+      yield { key, value: decodeValue(value.codec, value.value) };
+  }
+
   /** Yields each key once, with its value. */
   async *list(): AsyncGenerator<[string, unknown], void> {
     const prefix = this.#prefix;
@@ -64,12 +71,12 @@ export class NamespaceEntries {
     // Scan the unprefixed keys first. The prefix ends in `:` and the next ASCII character is `;`, so these
     // two ranges cover all keys outside the prefix.
     for (const range of prefix === '' ? [] : [{ lt: prefix }, { gte: `${prefix.slice(0, -1)};` }]) {
-      for await (const { key, value } of this.#keyspace.scan('', range)) {
+      for await (const { key, value } of this.#scan('', range)) {
         unprefixed.add(prefix + key);
         yield [key, value];
       }
     }
-    for await (const { key, value } of this.#keyspace.scan(prefix))
+    for await (const { key, value } of this.#scan(prefix, {}))
       if (!unprefixed.has(key)) yield [key.slice(prefix.length), value];
   }
 }

@@ -60,6 +60,30 @@ describe('a store', () => {
   it('refuses invalid options and namespaces', () => {
     expect(() => unreachableStore({ ttl: 1 } as KeyvRingkeepOptions)).toThrow('there is no option "ttl"');
     expect(() => new Keyv({ store: unreachableStore(), namespace: 'n'.repeat(60) })).toThrow('has 65 bytes');
+    expect(() => new Keyv({ store: unreachableStore(), namespace: {} as string })).toThrow(
+      'must be a string',
+    );
+    expect(() => new KeyvRingkeep(undefined as never)).toThrow('takes a client or the URL');
+    for (const options of [{ keyspace: undefined }, { keyspace: '' }, { throwOnErrors: 'true' }])
+      expect(() => unreachableStore(options as never)).toThrow('INVALID_ARGUMENT');
+  });
+
+  it('refuses arguments that would reach other entries than were meant', async () => {
+    const store = Object.assign(unreachableStore(), { namespace: 'pages' });
+    for (const call of [
+      () => store.deleteMany('ab' as never),
+      () => store.clear(...(['other'] as unknown as [])),
+      () => store.iterator('').next(),
+    ])
+      await expect(call()).rejects.toThrow('INVALID_ARGUMENT');
+  });
+
+  it('is disconnected by await using', async () => {
+    const store = new KeyvRingkeep('ringkeep://127.0.0.1:1', { throwOnErrors: true });
+    {
+      await using _ = store;
+    }
+    await expect(store.get('a')).rejects.toMatchObject({ code: 'CLOSED' });
   });
 
   it('does not close a client that it was given, and closes one that it created', async () => {

@@ -9,11 +9,12 @@
 import { EventEmitter } from 'node:events';
 import { type Ack, checkAck, checkOptionNames, copyOptions, invalid } from '../client/calls/index.ts';
 import { retryClass } from '../client/engine/index.ts';
-import { mapBounded, takeEntries } from '../client/features/index.ts';
+import { mapBounded, scanStoredKeys, takeEntries } from '../client/features/index.ts';
 import { connect, type Keyspace, type PutOptions, type RingkeepClient } from '../client/index.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { TTL_MS_MAX } from '../common/limits.ts';
 import { NamespaceEntries } from './entries.ts';
+import { Namespaces, sharedStoreError } from './namespaces.ts';
 
 /** Options of a `KeyvRingkeep` store. */
 export interface KeyvRingkeepOptions {
@@ -21,7 +22,7 @@ export interface KeyvRingkeepOptions {
    * The keyspace for entries without a namespace. Defaults to `keyv`. A namespace uses the keyspace
    * `KEYSPACE:NAMESPACE`.
    */
-  readonly keyspace?: string | undefined;
+  readonly keyspace?: string;
   /**
    * The acknowledgement level of writes. Defaults to the level of the client or the cluster. Deleting a key
    * always waits for at least a quorum, because it reports whether the key existed.
@@ -50,7 +51,7 @@ export interface KeyvRingkeepEntry {
   readonly key: string;
   /** The caller's value as serialized by Keyv: a string, unless serialization is turned off. */
   readonly value: unknown;
-  /** Time to live, ms. */
+  /** Time to live, ms. As in Keyv, 0 means none. */
   readonly ttl?: number | undefined;
 }
 
@@ -67,10 +68,34 @@ const CLEAR_CONCURRENCY = 256;
 /**
  * Converts a Keyv time to live, which may be any number, into put options. A time above the cluster's maximum
  * is stored without an expiry. Keyv keeps the expiry inside the value, so it still detects when such an entry
- * has expired.
+ * has expired. Keyv passes `undefined` for an entry that never expires.
  */
 function ttlOptions(ttl: number | undefined): PutOptions {
-  return !ttl || ttl > TTL_MS_MAX ? {} : { ttlMs: Math.max(1, Math.ceil(ttl)) };
+  if (ttl === undefined || ttl === null || ttl === 0 || ttl > TTL_MS_MAX) return {};
+  if (!ttl || Number.isNaN(Number(ttl)))
+    throw invalid('ttl must be a number of ms; pass 0 for an entry that never expires');
+  return { ttlMs: Math.max(1, Math.ceil(ttl)) };
+}
+
+function checkArguments(target: RingkeepClient | string, options: KeyvRingkeepOptions): void {
+  if (typeof target !== 'string' && typeof target?.ready !== 'function')
+    throw invalid('KeyvRingkeep takes a client or the URL of a cluster');
+  checkOptionNames('KeyvRingkeep', options, OPTION_NAMES);
+  checkAck(options.ack, null);
+  if ('keyspace' in options && !options.keyspace)
+    throw invalid('keyspace is missing or empty; omit it to use the keyspace keyv');
+  for (const name of ['throwOnErrors', 'bareKeys', 'acceptNewCluster'] as const) {
+    if (options[name] !== undefined && typeof options[name] !== 'boolean')
+      throw invalid(`${name} must be true or false`);
+  }
+  if (options.acceptNewCluster === true && typeof target !== 'string')
+    throw invalid(
+      'acceptNewCluster requires a URL, because the store cannot replace a client that it was given',
+    );
+}
+
+function checkList(items: unknown): void {
+  if (!Array.isArray(items)) throw invalid('a call on many keys takes an array');
 }
 
 /**
@@ -108,8 +133,12 @@ export class KeyvRingkeep extends EventEmitter {
   readonly #url: string | null;
   #isDisconnected = false;
   readonly #options: KeyvRingkeepOptions;
-  #servesKeyv6 = false;
-  #namespace: string | undefined;
+  /** How many instances of Keyv 6 have been given this store. */
+  #keyv6Count = 0;
+  /** The number of `error` listeners when a Keyv first set the namespace. Each Keyv 5 adds one before it does so. */
+  #firstListenerCount = 0;
+  readonly #namespaces = new Namespaces();
+  /** The keyspace of the latest namespace. */
   #keyspace: Keyspace;
 
   /**
@@ -120,14 +149,9 @@ export class KeyvRingkeep extends EventEmitter {
    */
   constructor(target: RingkeepClient | string, options: KeyvRingkeepOptions = {}) {
     super();
-    checkOptionNames('KeyvRingkeep', options, OPTION_NAMES);
-    checkAck(options.ack, null);
+    checkArguments(target, options);
     this.#options = copyOptions(options);
     this.#url = typeof target === 'string' ? target : null;
-    if (options.acceptNewCluster === true && this.#url === null)
-      throw invalid(
-        'acceptNewCluster requires a URL, because the store cannot replace a client that it was given',
-      );
     this.#db = typeof target === 'string' ? this.#connect(target) : target;
     this.#keyspace = this.#keyspaceOf(undefined);
   }
@@ -139,7 +163,7 @@ export class KeyvRingkeep extends EventEmitter {
       if (code !== 'WRONG_CLUSTER' || this.#db !== db || this.#isDisconnected) return;
       // Calls in progress stay with the old client, so no call combines the data of two clusters.
       this.#db = this.#connect(url);
-      this.#keyspace = this.#keyspaceOf(this.#namespace);
+      this.#keyspace = this.#keyspaceOf(this.namespace);
       void db.close();
     });
   }
@@ -151,25 +175,38 @@ export class KeyvRingkeep extends EventEmitter {
    * @internal
    */
   get capabilities(): never {
-    this.#servesKeyv6 = true;
+    this.#keyv6Count++;
     return undefined as never;
+  }
+
+  get #servesKeyv6(): boolean {
+    return this.#keyv6Count > 0;
   }
 
   /** The namespace that separates this store's entries from others. Keyv sets it. */
   get namespace(): string | undefined {
-    return this.#namespace;
+    return this.#namespaces.latest;
   }
 
   /**
-   * Switches the store to another `namespace`.
-   * @throws RingkeepError INVALID_ARGUMENT if the resulting keyspace name is longer than 64 bytes
+   * Switches the store to another `namespace`, or adds that of a further Keyv instance.
+   * @throws RingkeepError INVALID_ARGUMENT if the resulting keyspace name is longer than 64 bytes, or if the store could
+   * not tell the keys of the instances apart
    */
   set namespace(namespace: string | undefined) {
-    this.#keyspace = this.#keyspaceOf(namespace);
-    this.#namespace = namespace;
+    const keyspace = this.#keyspaceOf(namespace);
+    const listeners = this.listenerCount('error');
+    const isShared = this.#servesKeyv6
+      ? this.#keyv6Count > 1 || this.#namespaces.areSeveral
+      : listeners > (this.#firstListenerCount || listeners);
+    if (isShared) this.#namespaces.add(namespace, !this.#servesKeyv6);
+    else this.#namespaces.replace(namespace);
+    this.#firstListenerCount ||= listeners;
+    this.#keyspace = keyspace;
   }
 
   #keyspaceOf(namespace: string | undefined): Keyspace {
+    if (typeof namespace === 'object' && namespace !== null) throw invalid('a namespace must be a string');
     const { keyspace = 'keyv', ack } = this.#options;
     // Always use msgpack, regardless of the client's codec: Keyv passes strings, or objects if serialization
     // is off.
@@ -191,7 +228,7 @@ export class KeyvRingkeep extends EventEmitter {
 
   /** Resolves with values in the order of `keys`. */
   getMany<Value>(keys: readonly string[]): Promise<(Value | undefined)[]> {
-    return this.#mapItems(
+    return this.#mapKeys(
       keys,
       async (entries, key) => (await entries.get(key))?.value as Value | undefined,
       undefined,
@@ -221,6 +258,7 @@ export class KeyvRingkeep extends EventEmitter {
   }
 
   #put(writes: readonly KeyvRingkeepEntry[]): Promise<boolean[]> {
+    checkList(writes);
     // Most puts of a long list start later, when the caller may have changed it.
     const values = takeEntries(
       this.#keyspace.context,
@@ -228,6 +266,7 @@ export class KeyvRingkeep extends EventEmitter {
     );
     return this.#mapItems(
       writes.map(({ key, ttl }, at) => ({ key, ttl, encode: values[at]!.encode })),
+      ({ key }) => key,
       (entries, { key, ttl, encode }) => entries.put(key, encode(), ttlOptions(ttl)).then(() => true),
       false,
     );
@@ -250,7 +289,7 @@ export class KeyvRingkeep extends EventEmitter {
   }
 
   #remove(keys: readonly string[]): Promise<boolean[]> {
-    return this.#mapItems(keys, (entries, key) => entries.delete(key), false);
+    return this.#mapKeys(keys, (entries, key) => entries.delete(key), false);
   }
 
   /** Resolves with whether `key` has a value. */
@@ -262,24 +301,26 @@ export class KeyvRingkeep extends EventEmitter {
   hasMany(keys: readonly string[]): Promise<boolean[]> {
     const exists = async (entries: NamespaceEntries, key: string): Promise<boolean> => {
       const entry = await entries.get(key);
-      // The cluster removes a value slightly after it expires. Keyv checks the expiry of values that it
-      // reads, but `has` returns no value, so check it here. Use the global Date as Keyv does, since a test
-      // may have replaced it.
+      // Keyv checks the expiry of values that it reads against its own clock, and `has` must agree with that.
+      // Use the global Date as Keyv does, since a test may have replaced it.
       return entry !== undefined && (entry.expiresAt === null || entry.expiresAt > globalThis.Date.now());
     };
-    return this.#mapItems(keys, exists, false);
+    return this.#mapKeys(keys, exists, false);
   }
 
   /**
    * Deletes all entries of the namespace and nothing else. Entries written during the call may or may not be
    * deleted.
    */
-  clear(): Promise<void> {
+  async clear(...extra: []): Promise<void> {
+    if (extra.length > 0)
+      throw invalid("clear takes no arguments; it deletes all entries of the store's namespace");
+    if (this.#namespaces.areSeveral) return this.#reportError(sharedStoreError('clear is refused'));
     return this.#keyspace.asOneCall((entries) => this.#clear(entries));
   }
 
   async #clear(entries: Keyspace): Promise<void> {
-    const keys = entries.keys();
+    const keys = scanStoredKeys(entries.context, '', {});
     // All workers consume one shared scan, so the first failure ends the scan for all of them.
     const worker = async (): Promise<void> => {
       for await (const { keyBytes } of keys) await entries.delete(keyBytes);
@@ -295,13 +336,25 @@ export class KeyvRingkeep extends EventEmitter {
    * Yields the keys and values of `namespace`, which defaults to the store's namespace. Errors are always
    * thrown, never emitted, because a partial result would look complete.
    */
-  async *iterator<Value>(
-    namespace: string | undefined = this.#namespace,
+  get iterator(): <Value>(namespace?: string) => AsyncGenerator<[string, Value], void> {
+    // Keyv 5 takes this function right after it has set its namespace, but calls it with the latest one.
+    const takenFor = this.namespace;
+    return <Value>(namespace = this.namespace) =>
+      this.#keyspace.context.calls.iterate(this.#list<Value>(namespace, takenFor));
+  }
+
+  async *#list<Value>(
+    namespace: string | undefined,
+    takenFor: string | undefined,
   ): AsyncGenerator<[string, Value], void> {
-    const keyspace = namespace === this.#namespace ? this.#keyspace : this.#keyspaceOf(namespace);
-    const entries = this.#entriesIn(keyspace.admitted, namespace);
-    for await (const [key, value] of keyspace.context.calls.iterate(entries.list()))
-      yield [key, value as Value];
+    if (this.#namespaces.areSeveral && takenFor !== this.namespace)
+      throw sharedStoreError('iterator is refused');
+    if (!namespace && this.namespace)
+      throw invalid("iterator: the namespace is empty; omit it to list the store's namespace");
+    yield* this.#entriesIn(this.#keyspaceOf(namespace).admitted, namespace).list() as AsyncGenerator<
+      [string, Value],
+      void
+    >;
   }
 
   /** Closes the client if this store created it. */
@@ -310,23 +363,41 @@ export class KeyvRingkeep extends EventEmitter {
     if (this.#url !== null) await this.#db.close();
   }
 
+  /** Disconnects the store at the end of an `await using` block. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.disconnect();
+  }
+
+  async #mapKeys<Result>(
+    keys: readonly string[],
+    action: (entries: NamespaceEntries, key: string) => Promise<Result>,
+    fallback: Result,
+  ): Promise<Result[]> {
+    checkList(keys);
+    return this.#mapItems(keys, (key) => key, action, fallback);
+  }
+
   /**
    * Runs `action` on all items concurrently and resolves with their results. A failed item yields `fallback`,
    * and the first error is reported.
    */
   async #mapItems<Item, Result>(
     items: readonly Item[],
+    keyOf: (item: Item) => string,
     action: (entries: NamespaceEntries, item: Item) => Promise<Result>,
     fallback: Result,
   ): Promise<Result[]> {
     const failures: unknown[] = [];
     let isUnavailable = false;
+    const { latest, areSeveral } = this.#namespaces;
     const runOne = async (entries: NamespaceEntries, item: Item): Promise<Result> => {
       // Once the cluster is unavailable, skip the remaining items, because each would wait for its full
       // timeout.
       if (isUnavailable) return fallback;
       try {
-        return await action(entries, item);
+        const namespace = areSeveral ? this.#namespaces.of(keyOf(item)) : latest;
+        if (namespace === latest) return await action(entries, item);
+        return await action(this.#entriesIn(this.#keyspaceOf(namespace).admitted, namespace), item);
       } catch (error) {
         failures.push(error);
         isUnavailable ||= error instanceof RingkeepError && retryClass(error.code) !== 'never';
@@ -334,7 +405,7 @@ export class KeyvRingkeep extends EventEmitter {
       }
     };
     const results = await this.#keyspace.asOneCall((keyspace) => {
-      const entries = this.#entriesIn(keyspace, this.#namespace);
+      const entries = this.#entriesIn(keyspace, latest);
       return mapBounded(Array.from(items), (item) => runOne(entries, item));
     });
     if (failures.length > 0) this.#reportError(failures[0]);

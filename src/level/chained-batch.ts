@@ -1,6 +1,7 @@
 /** Collects the operations of `db.batch()`. Unlike abstract-level's default, it copies buffers, which the caller may reuse. */
 
 import { AbstractChainedBatch } from 'abstract-level';
+import { hasPrewriteHook, refuseSdkOptions } from './options.ts';
 
 /** An operation of a batch, as abstract-level has encoded it. */
 export interface EncodedOperation {
@@ -10,7 +11,10 @@ export interface EncodedOperation {
 }
 
 // The library's types lack the option `add`.
-const Base = AbstractChainedBatch as unknown as new (database: object, options: { add: true }) => object;
+const Base = AbstractChainedBatch as unknown as new (
+  database: object,
+  options: { add: true },
+) => { readonly db: object };
 
 /** A chained batch. abstract-level calls its methods. */
 export class ChainedBatch extends Base {
@@ -22,7 +26,9 @@ export class ChainedBatch extends Base {
     this.#write = write;
   }
 
-  _add({ type, key, value }: EncodedOperation): void {
+  _add(operation: EncodedOperation): void {
+    if (!hasPrewriteHook(this.db)) refuseSdkOptions(operation);
+    const { type, key, value } = operation;
     this.#operations.push({
       type,
       key: Buffer.from(key),
@@ -34,7 +40,8 @@ export class ChainedBatch extends Base {
     this.#operations = [];
   }
 
-  _write(): Promise<void> {
+  async _write(options: object): Promise<void> {
+    refuseSdkOptions(options);
     return this.#write(this.#operations);
   }
 }

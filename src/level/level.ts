@@ -7,6 +7,7 @@
  */
 import { isUint8Array } from 'node:util/types';
 import {
+  type AbstractClearOptions,
   type AbstractDatabaseOptions,
   type AbstractIteratorOptions,
   AbstractLevel,
@@ -30,6 +31,13 @@ import { clearCurrent, clearSnapshot, clearSpread } from './clear.ts';
 import { LevelError, levelError } from './errors.ts';
 import { type IteratorPlan, RingkeepIterator } from './iterator.ts';
 import { type Bounds, emptyRangeOf, type Layout, layoutOf, storedKey, storedRange } from './layout.ts';
+import {
+  CheckedSublevel,
+  checkClear,
+  checkOpenOptions,
+  hasPrewriteHook,
+  refuseSdkOptions,
+} from './options.ts';
 import { checkCodec, liveRows, PointInTimeView, readRow } from './row-source.ts';
 import { RingkeepSnapshot } from './snapshot.ts';
 import { WriteGate } from './write-gate.ts';
@@ -70,6 +78,12 @@ interface RangeReadOptions extends ReadOptions, Bounds {
 type Write =
   | { readonly type: 'put'; readonly key: Buffer; readonly value: Buffer }
   | { readonly type: 'delete'; readonly key: Buffer };
+
+/** Checks the options of a read of keys, and returns its snapshot. */
+function snapshotOf(options: ReadOptions): ReadOptions['snapshot'] {
+  refuseSdkOptions(options);
+  return options.snapshot;
+}
 
 function copyWrite(write: Write): Write {
   return write.type === 'put' ? { ...write, value: Buffer.from(write.value) } : write;
@@ -130,6 +144,7 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
       throw invalid('a level database takes a client or the URL of a cluster');
     if (typeof spread !== 'boolean') throw invalid('spread must be true or false');
     const layout = layoutOf(name, spread);
+    checkOpenOptions(rest);
     super(
       {
         encodings: { buffer: true },
@@ -159,7 +174,8 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
   }
 
   /** @internal */
-  async _open(): Promise<void> {
+  async _open(options: object): Promise<void> {
+    checkOpenOptions(options);
     const client = typeof this.#target === 'string' ? connect(this.#target) : this.#target;
     try {
       await client.ready();
@@ -210,15 +226,17 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
   }
 
   /** @internal */
-  async _get(key: Buffer, { snapshot }: ReadOptions): Promise<Buffer | undefined> {
+  async _get(key: Buffer, options: ReadOptions): Promise<Buffer | undefined> {
+    const snapshot = snapshotOf(options);
     if (snapshot !== undefined)
       return (await this.#run(() => this.#readRows([key], true, snapshot)))[0]?.value as Buffer;
     return this.#run(() => this.#getCurrent(key));
   }
 
   /** @internal */
-  async _getMany(keys: Buffer[], { snapshot }: ReadOptions): Promise<(Buffer | undefined)[]> {
-    if (this.#layout.isSpread)
+  async _getMany(keys: Buffer[], options: ReadOptions): Promise<(Buffer | undefined)[]> {
+    const snapshot = snapshotOf(options);
+    if (this.#layout.isSpread && !snapshot)
       return this.#run(() =>
         mapBounded(
           keys.map((key) => Buffer.from(key)),
@@ -230,13 +248,15 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
   }
 
   /** @internal */
-  async _has(key: Buffer, { snapshot }: ReadOptions): Promise<boolean> {
+  async _has(key: Buffer, options: ReadOptions): Promise<boolean> {
+    const snapshot = snapshotOf(options);
     const [row] = await this.#run(() => this.#readRows([key], false, snapshot));
     return row !== undefined;
   }
 
   /** @internal */
-  async _hasMany(keys: Buffer[], { snapshot }: ReadOptions): Promise<boolean[]> {
+  async _hasMany(keys: Buffer[], options: ReadOptions): Promise<boolean[]> {
+    const snapshot = snapshotOf(options);
     const rows = await this.#run(() => this.#readRows(keys, false, snapshot));
     return rows.map((row) => row !== undefined);
   }
@@ -285,17 +305,21 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
   }
 
   /** @internal */
-  async _put(key: Buffer, value: Buffer): Promise<void> {
+  async _put(key: Buffer, value: Buffer, options: object): Promise<void> {
+    refuseSdkOptions(options);
     await this.#run(() => this.#write([{ type: 'put', key, value }]));
   }
 
   /** @internal */
-  async _del(key: Buffer): Promise<void> {
+  async _del(key: Buffer, options: object): Promise<void> {
+    refuseSdkOptions(options);
     await this.#run(() => this.#write([{ type: 'del', key }]));
   }
 
   /** @internal */
   async _batch(operations: EncodedOperation[]): Promise<void> {
+    // Each operation also has the options of its batch. A prewrite hook may have given them a meaning.
+    if (!hasPrewriteHook(this)) for (const operation of operations) refuseSdkOptions(operation);
     await this.#run(() => this.#write(operations));
   }
 
@@ -325,8 +349,24 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
     else if (write !== undefined) await this.#keyspace.delete(write.key);
   }
 
+  /**
+   * Deletes all entries, or those of a range.
+   * @throws RingkeepError INVALID_ARGUMENT if a bound or the limit is present but missing, or an unknown option stands
+   * in the place of a range
+   */
+  override async clear<Key = K>(...given: [] | [options: AbstractClearOptions<Key>]): Promise<void> {
+    checkClear(this, given);
+    await super.clear(given[0]!);
+  }
+
+  /** @internal */
+  _sublevel(name: string, options: object): object {
+    return new CheckedSublevel(this, name, options);
+  }
+
   /** @internal */
   async _clear(options: RangeReadOptions): Promise<void> {
+    refuseSdkOptions(options, 'signal');
     const query = this.#query(options, false);
     if (isEmpty(query.range)) return;
     const snapshotView = this.#viewOf(options.snapshot);
@@ -337,6 +377,7 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
 
   /** @internal */
   _iterator(options: AbstractIteratorOptions<K, V> & RangeReadOptions & { keys: boolean; values: boolean }) {
+    refuseSdkOptions(options, 'signal');
     const { keys, values } = options;
     const { context } = this.#keyspace;
     const snapshotView = this.#viewOf(options.snapshot);

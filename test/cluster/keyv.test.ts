@@ -63,6 +63,66 @@ describe('a Keyv', () => {
   });
 });
 
+describe('a store', () => {
+  it('keeps apart the namespaces of two instances of Keyv 5, and refuses calls that name neither', async () => {
+    const store = new KeyvRingkeep(db, { throwOnErrors: true });
+    const sessions = new Keyv({ store, namespace: 'sessions', throwOnErrors: true });
+    await sessions.set('a', 1);
+    const views = new Keyv({ store, namespace: 'views', throwOnErrors: true });
+    await Promise.all([views.set('a', 2), sessions.setMany([{ key: 'b', value: 3 }])]);
+    const refusal = 'give each its own new KeyvRingkeep(db)';
+    for (const call of [
+      () => views.clear(),
+      () => sessions.clear(),
+      () => listOf(sessions),
+      () => store.get('a'),
+    ])
+      await expect(call()).rejects.toThrow(refusal);
+    expect(await listOf(views)).toEqual([['a', 2]]);
+    expect(await sessions.getMany(['a', 'b'])).toEqual([1, 3]);
+    expect(await listOf(openKeyv('sessions'))).toEqual(Object.entries({ a: 1, b: 3 }));
+    for (const namespace of ['views:old', '']) expect(() => new Keyv({ store, namespace })).toThrow(refusal);
+  });
+
+  it('refuses the namespace of a second instance of Keyv 6', () => {
+    const store = storeOfKeyv6('first');
+    store.namespace = 'renamed';
+    void store.capabilities;
+    store.namespace = 'renamed';
+    expect(() => Object.assign(store, { namespace: 'second' })).toThrow('the namespace cannot be set');
+    expect(store.namespace).toBe('renamed');
+  });
+
+  it('follows its only Keyv to another namespace', async () => {
+    const keyv = openKeyv('before');
+    await keyv.set('a', 1);
+    keyv.namespace = 'after';
+    await keyv.set('b', 2);
+    expect(await listOf(keyv)).toEqual([['b', 2]]);
+    await keyv.clear();
+    expect([await listOf(keyv), await listOf(openKeyv('before'))]).toEqual([[], [['a', 1]]]);
+  });
+
+  it("lists and clears keys that look like Ringkeep's own", async () => {
+    const bare = new Keyv({ store: new KeyvRingkeep(db), namespace: 'reserved', useKeyPrefix: false });
+    for (const keyv of [openKeyv('@lock'), bare]) {
+      await keyv.set('@load:a', 1);
+      expect(await listOf(keyv)).toEqual([['@load:a', 1]]);
+      await keyv.clear();
+      expect(await keyv.has('@load:a')).toBe(false);
+    }
+  });
+
+  it('does not take a time to live that is no number for none', async () => {
+    const store = new KeyvRingkeep(db, { keyspace: 'ttls', throwOnErrors: true });
+    for (const ttl of [Number.NaN, '', '1h'])
+      await expect(store.set('a', 1, ttl as number)).rejects.toThrow('ttl must be a number');
+    expect(await store.has('a')).toBe(false);
+    for (const ttl of [undefined, 0, Number.POSITIVE_INFINITY])
+      expect(await store.set('a', 1, ttl)).toBe(true);
+  });
+});
+
 async function listOf(keyv: Keyv): Promise<unknown[]> {
   const listed = [];
   for await (const entry of keyv.iterator!({})) listed.push(entry);

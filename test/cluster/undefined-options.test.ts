@@ -76,7 +76,7 @@ it('in transactions, collections and consumer groups', async () => {
 });
 
 it('in the adapters and in administration', async () => {
-  const store = new KeyvRingkeep(db, unset('keyspace ack throwOnErrors bareKeys acceptNewCluster'));
+  const store = new KeyvRingkeep(db, unset('ack throwOnErrors bareKeys acceptNewCluster'));
   expect(await store.set('a', 'b')).toBe(true);
   const level = new RingkeepLevel(db, { name: 'level', spread: undefined });
   await level.put('a', 'b');
