@@ -5,7 +5,7 @@ import { compileFunction } from 'node:vm';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { OperationSpec } from '../../src/client/calls/index.ts';
 import { getStored } from '../../src/client/features/index.ts';
-import { CODEC_TAGS, type RingkeepClient } from '../../src/client/index.ts';
+import { CODEC_TAGS, type RingkeepClient, RingkeepError } from '../../src/client/index.ts';
 import {
   decodeRow,
   MEMBERSHIP_CACHE_MS,
@@ -115,7 +115,8 @@ describe('values', () => {
     const { expiresAt } = (await shared.getEntry('k'))!;
     await cluster.advance(1_000);
     await shared.put('k', 2, options);
-    await shared.update('k', (n) => n! + 1, { keepTtl: true });
+    await shared.update('k', (n) => n! + 1);
+    await db.transaction((tx) => tx.shared<number>('keep').update('k', (n) => n! + 1));
     await db.transaction(async (tx) => {
       tx.shared('keep').put('k', 4, options);
       await tx.shared<number>('keep').update('k', (n) => n! + 1, options);
@@ -125,7 +126,31 @@ describe('values', () => {
     expect(await shared.get('k')).toBeUndefined();
   });
 
-  it('records the losers of a put and a delete for 7 days, but not those of an update', async () => {
+  it('loses its expiry in an update with keepTtl: false', async () => {
+    const shared = db.shared<number>('drop');
+    await shared.put('k', 1, { ttlMs: 600_000 });
+    await shared.update('k', (n) => n! + 1, { keepTtl: false });
+    expect(await shared.getEntry('k')).toMatchObject({ value: 2, expiresAt: null });
+  });
+
+  it('records the conflicts that the function of an update has not taken', async () => {
+    const shared = db.shared<string>('offered');
+    const functions: Record<string, (value: string | undefined, conflicts: string[]) => string> = {
+      ignored: (value) => `${value}!`,
+      counted: (value = '', conflicts) => `${value} ${conflicts.length}`,
+      merged: (value = '', conflicts) => [value, ...structuredClone(conflicts)].join(),
+      declined: (_value, _conflicts) => 'new',
+    };
+    for (const [key, compute] of Object.entries(functions)) {
+      await shared.put(key, 'eu');
+      await deliverRow(db, 'us', `offered:${key}`, 'us');
+      await shared.update(key, compute);
+    }
+    expect(await shared.get('merged')).toBe('eu,us');
+    expect(await keysOf(shared.conflicts())).toEqual(['counted', 'ignored']);
+  });
+
+  it('records the losers of a put and a delete for 7 days, but not those of a merge', async () => {
     const shared = db.shared<string>('lost');
     for (const key of ['put', 'delete', 'update', 'chosen']) {
       await shared.put(key, 'eu');
@@ -228,6 +253,21 @@ describe('transactions', () => {
       for (const key of range(BATCH_OPERATIONS_MAX - 1)) tx.put(key, 1);
     });
     expect(await collect(db.shared('full').conflicts())).toMatchObject([{ value: 'us' }]);
+  });
+
+  it('overwrites no conflict that it cannot record', async () => {
+    await db.shared('unrecorded').put('k', 'eu');
+    await deliverRow(db, 'us', 'unrecorded:k', 'us');
+    await using failing = cluster.connect({ requestTimeoutMs: 60_000 });
+    intercept(failing, (spec, send) =>
+      spec.kind === 'put' ? Promise.reject(new RingkeepError('UNAVAILABLE', 'no leader', 'unknown')) : send(),
+    );
+    const call = failing.transaction((tx) => {
+      tx.shared('unrecorded').put('k', 'new');
+      for (const key of range(BATCH_OPERATIONS_MAX - 1)) tx.put(key, 1);
+    });
+    await refused(call, 'UNAVAILABLE', 'could not be recorded');
+    expect(await db.shared('unrecorded').getEntry('k')).toMatchObject({ value: 'eu', conflicts: ['us'] });
   });
 });
 

@@ -1,7 +1,8 @@
-/** A transaction's function that forgets an `await` or writes through the client, and the correct ones that look alike. */
+/** A transaction's function that forgets an `await` or uses the client, and the correct ones that look alike. */
 import { AsyncResource } from 'node:async_hooks';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { inspect } from 'node:util';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Collection, Keyspace, RingkeepClient, Transaction } from '../../src/client/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { keysOf } from '../support/collections.ts';
@@ -75,6 +76,25 @@ describe('a forgotten await', () => {
         return nextTurn();
       },
     ],
+    ['a promise that is used as the value', 'get', (tx) => tx.put('b', tx.get('a') === undefined ? 0 : 1)],
+    ['a read of a key that was read before', 'get', (tx) => tx.get('a').then(() => void tx.get('a'))],
+    ['a read that begins later in the turn', 'get', (tx) => void (async () => tx.get(await 'a'))()],
+    ['Promise.all', 'get', (tx) => void Promise.all([tx.get('a'), tx.get('b')])],
+    ['a read that was started before a pause', 'get', (tx) => nextTurn(void tx.get('a'))],
+    [
+      'a read with a catch that leads to a write',
+      'get',
+      (tx) =>
+        void tx
+          .get('a')
+          .then(() => tx.delete('a'))
+          .catch(() => {}),
+    ],
+    ['a document', 'get', (tx) => void users.within(tx).get('ada')],
+    ['documents', 'getMany', (tx) => void users.within(tx).getMany(['ada'])],
+    ['findOne', 'findOne', (tx) => void users.within(tx).findOne('credit', 100)],
+    ['find', 'find', (tx) => void keysOf(users.within(tx).find('credit', 100))],
+    ['a scan of documents', 'scan', (tx) => void keysOf(users.within(tx).scan())],
     [
       'an update that fails without I/O',
       'update',
@@ -97,33 +117,18 @@ describe('a forgotten await', () => {
   });
 
   it.each<[string, () => Promise<unknown>]>([
-    ['a get', () => space.get('a')],
-    ['two gets', () => space.get('a').then(() => other.get('a'))],
-    ['an increment', () => space.increment('ids')],
-    ['a scan', () => keysOf(space.scan())],
-    ['a lookup', () => users.findOne('credit', 100)],
-    ['a send', () => db.queue(space.name).send(1)],
-    ['another transaction', () => space.transaction((inner) => inner.get('a'))],
-  ])('is refused if its write follows %s through a client', async (_, call) => {
+    ['a get', () => other.get('a')],
+    ['two gets', () => other.get('a').then(() => other.get('a'))],
+    ['an increment', () => other.increment('ids')],
+    ['a scan', () => keysOf(other.scan())],
+    ['a send', () => other.queue(space.name).send(1)],
+    ['another transaction', () => other.transaction((inner) => inner.get('a'))],
+  ])('is refused if its write follows %s through another client', async (_, call) => {
     await expect(ordering((tx) => void call().then(() => tx.put('b', 0)))).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
       message: expect.stringContaining('other work of it was pending'),
     });
     expect(await state()).toEqual(UNCHANGED);
-  });
-
-  it.each<[string, string, Body]>([
-    ['a promise that is used as the value', 'get', (tx) => tx.put('b', tx.get('a') === undefined ? 0 : 1)],
-    ['a document', 'get', (tx) => void users.within(tx).get('ada')],
-    ['documents', 'getMany', (tx) => void users.within(tx).getMany(['ada'])],
-    ['findOne', 'findOne', (tx) => void users.within(tx).findOne('credit', 100)],
-    ['find', 'find', (tx) => void keysOf(users.within(tx).find('credit', {}))],
-    ['a scan of documents', 'scan', (tx) => void keysOf(users.within(tx).scan())],
-  ])('is warned of once if it leads to no write: %s', async (_, method, body) => {
-    await ordering(body);
-    await ordering(body);
-    expect(await space.get('order')).toBe(1);
-    expect(warn.mock.calls).toEqual([[{}, expect.stringContaining(`its call of ${method} was pending`)]]);
   });
 
   it('is refused inside complete', async () => {
@@ -149,171 +154,232 @@ describe('a forgotten await', () => {
     expect(await space.getMany(['order', 'a'])).toEqual([1, 1]);
   });
 
-  const readBoth = async (tx: Transaction<number>): Promise<unknown> => [
-    await tx.get('b'),
-    await tx.get('c'),
-  ];
   it.each<[string, Body]>([
     [
       'a race of reads',
       (tx) => Promise.race([tx.get('a'), tx.get('b'), users.within(tx).findOne('credit', 100)]),
     ],
-    ['a race of functions', (tx) => Promise.any([tx.get('a'), readBoth(tx), keysOf(tx.scan())])],
-    ['a race against a timer', (tx) => Promise.race([readBoth(tx), nextTurn()])],
-    ['a write through the client that nothing awaits', () => void space.increment('runs')],
-    ['a call of the client that fails later', () => void space.increment('a').catch(() => {})],
-    ['an abandoned iterator', (tx) => tx.scan('', { pageBytes: 1 }).next()],
-    ['an unused iterator', (tx) => void users.within(tx).find('credit', {})],
+    ['a race against a timer', (tx) => Promise.race([tx.get('a'), nextTurn()])],
+    ['a write through another client that nothing awaits', () => void other.increment('runs')],
     [
-      'a read that turned out to be needless',
-      (tx) => [tx.get('a'), users.within(tx).findOne('credit', 1)][0],
+      'a call of another client that fails later',
+      () =>
+        void other
+          .keyspace(space.name)
+          .increment('a')
+          .catch(() => {}),
     ],
+    ['an abandoned iterator', (tx) => tx.scan('', { pageBytes: 1 }).next()],
+    ['an unused iterator', (tx) => void users.within(tx).find('credit', 100)],
+    ['an unused read with a catch', (tx) => void tx.get('a').catch(() => {})],
+    [
+      'an unused lookup with a catch',
+      (tx) =>
+        void users
+          .within(tx)
+          .findOne('credit', 1)
+          .then(String)
+          .catch(() => {}),
+    ],
+    ['an unused read that fails into its catch', (tx) => void tx.get('').catch(() => {})],
   ])('is not suspected after %s', async (_, body) => {
     await ordering(body);
     expect(await space.get('order')).toBe(1);
   });
 });
 
-it('lets an update decline after it has changed its argument, with one warning', async () => {
-  const plain = db.keyspace<User>(space.name);
-  const decline = (user: User | undefined): undefined => void user!.credit--;
-  await plain.put('ada', { credit: 100 });
-  expect(await plain.update('ada', decline)).toMatchObject({ value: { credit: 100 }, receipt: null });
-  expect(await users.update('ada', async (user) => decline(user))).toEqual({ credit: 100 });
-  await space.transaction((tx) => users.within(tx).update('ada', decline));
-  expect([await plain.get('ada'), await state()]).toEqual([{ credit: 100 }, UNCHANGED]);
-  expect(warn.mock.calls).toEqual([
-    [{}, expect.stringContaining('changed its argument but returned nothing')],
-  ]);
+describe('an update that changes its argument', () => {
+  type Cart = { count: number; items: { name: string }[]; owner: { name?: string }; note?: string };
+  type Change = (cart: Cart) => unknown;
+  const CART: Cart = {
+    count: 2,
+    items: [{ name: 'tea' }, { name: 'jam' }],
+    owner: { name: 'Ada' },
+    note: 'x',
+  };
+  const carts = (): Collection => db.collection(`carts-${tests}`);
+  const updates = (change: Change): (() => Promise<unknown>)[] => {
+    const compute = (cart: unknown): unknown => change(cart as Cart);
+    return [
+      () => db.keyspace(space.name).update('cart', compute),
+      () => carts().update('cart', compute),
+      () => db.transaction((tx) => carts().within(tx).update('cart', compute)),
+    ];
+  };
+  const stored = (): Promise<unknown[]> => Promise.all([space.get('cart'), carts().get('cart')]);
+  beforeEach(async () => {
+    await Promise.all([db.keyspace(space.name).put('cart', CART), carts().put('cart', CART)]);
+  });
+
+  it.each<[string, Change]>([
+    ['nothing', (cart) => void cart.count++],
+    ['nothing after a deep change', async ({ items }) => void Object.assign(items[0]!, { name: 'oil' })],
+    ['the result of ++', (cart) => cart.count++],
+    ['the result of push', ({ items }) => items.push({ name: 'oil' })],
+    ['the result of pop', ({ items }) => items.pop()],
+    ['the result of an assignment', (cart) => (cart.items = [])],
+    ['a text', (cart) => ++cart.count && 'ok'],
+    ['null', (cart) => ++cart.count && null],
+    ['a status', (cart) => ++cart.count && { ok: true }],
+    ['a status after a deletion', (cart) => delete cart.note && { ok: true }],
+    ['the changed part', ({ owner }) => Object.assign(owner, { name: 'Eve' })],
+    ['a copy from before the change', (cart) => [{ ...cart }, cart.count++][0]],
+    ['a copy with what splice has removed', (cart) => ({ ...cart, items: cart.items.splice(0, 1) })],
+  ])('is refused if it returns %s', async (_, change) => {
+    for (const update of updates(change))
+      await expect(update()).rejects.toMatchObject({
+        code: 'INVALID_ARGUMENT',
+        message: expect.stringContaining('changed its argument'),
+      });
+    expect(await stored()).toEqual([CART, CART]);
+  });
+
+  it.each<[string, Change, Partial<Cart>]>([
+    ['the argument', (cart) => Object.assign(cart, { count: 3 }), { count: 3 }],
+    [
+      'a copy with more changes',
+      (cart) => ({ ...Object.assign(cart, { count: 3 }), note: 'y' }),
+      { count: 3, note: 'y' },
+    ],
+    [
+      'a shallow copy',
+      (cart) => ({ ...cart, owner: Object.assign(cart.owner, { name: 'Eve' }) }),
+      { owner: { name: 'Eve' } },
+    ],
+    [
+      'a copy with a trimmed list',
+      (cart) => cart.items.push({ name: 'oil' }) && { ...cart, items: cart.items.slice(-1) },
+      { items: [{ name: 'oil' }] },
+    ],
+  ])('is stored if it returns %s', async (_, change, fields) => {
+    for (const update of updates(change)) await update();
+    expect(await stored()).toEqual([0, 1].map(() => ({ ...CART, ...fields })));
+  });
 });
 
-it('lets an update replace the argument that it has changed, unless it returns the result of the change', async () => {
-  const plain = db.keyspace(space.name);
-  type Cart = { items: string[]; owner: { name?: string } };
-  const update = (change: (cart: Cart) => unknown): Promise<unknown> =>
-    plain.update('cart', (cart) => change(cart as Cart));
-  await plain.put('cart', { items: ['tea', 'jam'], owner: { name: 'Ada' } });
-  const mistakes: ((cart: Cart) => unknown)[] = [
-    ({ items }) => items.push('oil'),
-    ({ items }) => items.shift(),
-    ({ owner }) => (owner.name = 'Eve'),
-    ({ owner }) => delete owner.name,
-  ];
-  for (const mistake of mistakes) await expect(update(mistake)).rejects.toThrow('so nothing was written');
-  expect(await update(({ items }) => items.sort()[0])).toMatchObject({ value: 'jam' });
-  expect(warn.mock.calls).toEqual([[{}, expect.stringContaining('a string, which is stored instead')]]);
-});
-
-describe('a write through the client', () => {
-  const expectRefusal = (call: Promise<unknown>, key: string): Promise<void> =>
-    expect(call).rejects.toMatchObject({
-      code: 'INVALID_ARGUMENT',
-      key: Buffer.from(key),
-      message: expect.stringContaining('conflicts with itself'),
-    });
+describe('a call through the same client', () => {
+  type Call = [string, () => unknown];
+  const REFUSED = {
+    code: 'INVALID_ARGUMENT',
+    outcome: 'not_applied',
+    message: expect.stringContaining('through its own client'),
+  };
   const debitA = (): Promise<unknown> => space.update('a', (value) => value! - 10);
-
-  it.each<[string, Body, () => Promise<unknown>]>([
-    ['a put', (tx) => tx.get('a'), async () => space.put('a', (await space.get('a'))! - 10)],
-    ['an update', (tx) => tx.getMany(['a', 'b']), debitA],
-    ['a nested transaction', (tx) => tx.get('a'), () => space.transaction((inner) => take(inner, 'a'))],
-    ['a write inside a nested transaction', (tx) => tx.get('a'), () => space.transaction(debitA)],
-    ['a write into a scanned range', (tx) => keysOf(tx.scan('', { lt: 'b' })), debitA],
-    ['a write whose error is caught', (tx) => tx.get('a'), () => debitA().catch(() => {})],
-  ])('happens only once if it makes the transaction conflict: %s', async (_, read, write) => {
-    const call = ordering(async (tx) => {
-      await read(tx);
-      await db.queue(space.name).send('receipt');
-      await space.increment('fees');
-      await write();
-    });
-    await expectRefusal(call, 'a');
-    expect(await space.getMany(['order', 'a', 'fees'])).toEqual([undefined, 90, 1]);
-    expect(await db.queue(space.name).stats()).toMatchObject({ ready: 1 });
-  });
-
-  it('happens only once through a collection without within', async () => {
-    const call = ordering((tx) =>
-      users
-        .within(tx)
-        .get('ada')
-        .then(() => users.update('ada', debit)),
-    );
-    await expectRefusal(call, 'doc:ada');
-    expect(await users.get('ada')).toEqual({ credit: 90 });
-  });
-
-  it('happens only once inside the function of an update', async () => {
-    await expectRefusal(
-      space.update('a', () => debitA().then(() => 0)),
-      'a',
-    );
-    await expectRefusal(
-      users.update('ada', () => users.update('ada', debit)),
-      'doc:ada',
-    );
-    expect(await state()).toEqual([undefined, 90, 100, { credit: 90 }]);
-  });
-
-  it('happens only once if it creates the key that it then changes', async () => {
-    await expectRefusal(
-      ordering((tx) => tx.get('new').then(() => space.increment('new'))),
-      'new',
-    );
-    expect(await space.get('new')).toBe(1);
-  });
-
-  it.each<[string, Body]>([
+  const READS: Call[] = [
+    ['get', () => space.get('a')],
+    ['a stale getEntry', () => space.getEntry('a', { read: 'stale' })],
+    ['getMany', () => space.getMany(['a'])],
+    ['scan', () => keysOf(space.scan())],
+    ['count', () => space.count()],
+    ['getOrLoad', () => space.getOrLoad('loaded', () => 1)],
+    ['view', async () => (await space.view('a')).close()],
+    ['snapshot', async () => (await db.snapshot()).close()],
+    ['keyspaces', () => db.keyspaces()],
+    ['watch', () => space.watch().close()],
+    ['a document', () => users.get('ada')],
+    ['findOne', () => users.findOne('credit', 100)],
+    ['find', () => keysOf(users.find('credit', 100))],
+    ['the statistics of a queue', () => db.queue(space.name).stats()],
+  ];
+  const WRITES: Call[] = [
+    ['put', () => space.put('a', 1)],
+    ['delete', () => space.delete('a')],
+    ['increment', () => space.increment('order')],
+    ['expire', () => space.expire('a', 1)],
+    ['update', debitA],
+    ['putMany', () => space.putMany([['a', 1]])],
+    ['deleteMany', () => space.deleteMany(['a'])],
+    ['clear', () => space.clear('')],
+    ['batch', () => space.batch([{ type: 'delete', key: 'a' }])],
+    ['transact', () => space.transact([{ type: 'delete', key: 'a' }])],
+    ['a transaction', () => space.transaction((inner) => take(inner, 'a'))],
+    ['a write inside a transaction of another client', () => other.transaction(debitA)],
+    ['lock', () => space.lock('a')],
+    ['lease', () => space.lease('order', 1)],
+    ['send', () => db.queue(space.name).send(1)],
+    ['cancel', () => db.queue(space.name).cancel({ key: 'a' })],
+    ['a worker', () => db.queue(space.name).consume(() => {})],
+    ['a consumer', () => space.consume('', () => {}, { group: space.name })],
+    ['a put of a document', () => users.put('ada', { credit: 1 })],
     [
-      'creates missing keys',
-      async (tx) => {
-        await space.increment('runs');
-        if ((await tx.get('x')) === undefined) await space.put('x', 1);
-        else if ((await tx.get('y')) === undefined) await space.put('y', 1);
-      },
+      'a stream of documents',
+      () =>
+        users.putMany(
+          (async function* () {
+            yield ['ada', { credit: 1 }] as const;
+          })(),
+        ),
     ],
-    [
-      'repairs a key once',
-      async (tx) => {
-        if ((await tx.get('a')) === 100) await space.put('a', 1);
-        await space.increment('runs');
-      },
-    ],
-    ['precedes the read', (tx) => space.put('a', 1).then(() => tx.get('a'))],
-  ])('only causes a warning if it %s', async (_, body) => {
-    await ordering(async (tx) => {
-      if ((await tx.get('b')) === 100) await other.keyspace(space.name).put('b', 0);
-      await body(tx);
-    });
-    expect(await space.get('order')).toBe(1);
-    expect(warn.mock.calls).toEqual([[{}, expect.stringContaining('has written through a client')]]);
-  });
+    ['an update of a document', () => users.update('ada', debit)],
+    ['a shared write', () => db.shared('carts').put('a', 1)],
+  ];
+  const caught = (call: () => unknown): Promise<unknown> => Promise.try(call).catch(() => {});
 
-  it('ends after a few runs if each creates a new key', async () => {
-    let runs = 0;
-    await expectRefusal(
-      ordering((tx) => tx.get(`new:${++runs}`).then(() => space.put(`new:${runs}`, 1))),
-      'new:4',
+  it.each([...READS, ...WRITES])(
+    'fails a transaction, even if its function catches the error: %s',
+    async (_, call) => {
+      await expect(ordering(() => caught(call))).rejects.toMatchObject(REFUSED);
+      expect(await state()).toEqual(UNCHANGED);
+      expect(await db.queue(space.name).stats()).toMatchObject({ ready: 0 });
+    },
+  );
+
+  it.each(WRITES)('fails an update: %s', async (_, call) => {
+    await expect(space.update('b', () => caught(call).then(() => 0))).rejects.toMatchObject(REFUSED);
+    await expect(users.update('ada', (user) => caught(call).then(() => debit(user)))).rejects.toMatchObject(
+      REFUSED,
     );
+    expect(await state()).toEqual(UNCHANGED);
   });
 
-  it('may provoke conflicts with RINGKEEP_ALLOW_SELF_CONFLICTS', async () => {
-    vi.stubEnv('RINGKEEP_ALLOW_SELF_CONFLICTS', '1');
-    onTestFinished(() => void vi.unstubAllEnvs());
-    await ordering(async (tx) => (await tx.get('a'))! > 80 && debitA());
-    expect(await space.getMany(['order', 'a'])).toEqual([1, 80]);
-    expect(warn).toHaveBeenCalledOnce();
+  it.each(READS)('is allowed in an update: %s', async (_, call) => {
+    await space.update('b', () => Promise.try(call).then(() => 0));
+    await users.update('ada', (user) => Promise.try(call).then(() => debit(user)));
+    expect(await state()).toEqual([undefined, 100, 0, { credit: 90 }]);
   });
 
-  it('of other keys succeeds, with a warning if the function is repeated', async () => {
-    await ordering(() => space.increment('runs'));
-    expect(warn).not.toHaveBeenCalled();
-    await ordering(async (tx) => {
-      await tx.get('a');
-      if ((await space.increment('runs')).value === 2) await other.keyspace(space.name).put('a', 1);
+  it('is refused if the near cache has the value', async () => {
+    const cached = db.keyspace(space.name, { cache: {} });
+    await expect.poll(() => cached.get('a').then(() => cached.cacheFigures!.hits)).toBeGreaterThan(0);
+    await expect(ordering(() => cached.get('a'))).rejects.toMatchObject(REFUSED);
+  });
+
+  it('is refused if it continues a scan that began earlier', async () => {
+    const entries = space.scan();
+    await entries.next();
+    await expect(ordering(() => entries.next())).rejects.toMatchObject(REFUSED);
+  });
+
+  it('is refused inside complete', async () => {
+    const queue = db.queue(space.name);
+    await queue.send(1);
+    const outcome = await new Promise((resolve) => {
+      const worker = queue.consume(async ({ complete }) => {
+        await complete(() => caught(debitA)).then(resolve, resolve);
+        await complete();
+        void worker.close();
+      });
     });
-    expect(await space.get('runs')).toBe(3);
-    expect(warn.mock.calls).toEqual([[{}, expect.stringContaining('has written through a client')]]);
+    expect(outcome).toMatchObject(REFUSED);
+    expect(await state()).toEqual(UNCHANGED);
+  });
+
+  it('is refused while the function continues after the transaction has ended', async () => {
+    const [stop, late] = [new AbortController(), Promise.withResolvers()];
+    const body = async (): Promise<void> => {
+      stop.abort();
+      await call.catch(() => {});
+      late.resolve(debitA());
+    };
+    const call: Promise<void> = space.transaction(() => nextTurn().then(body), { signal: stop.signal });
+    await expect(late.promise).rejects.toMatchObject(REFUSED);
+  });
+
+  it('is allowed if it touches no keys, or if another client makes it', async () => {
+    await ordering(() =>
+      Promise.all([db.ready(), db.admin.health(), other.keyspace(space.name).put('a', 1)]),
+    );
+    expect(await space.getMany(['order', 'a'])).toEqual([1, 1]);
   });
 
   it('is not blamed on the function if other code makes it meanwhile', async () => {
@@ -401,12 +467,118 @@ it('warns that a Date finds nothing that the codec json has stored', async () =>
   expect(warn.mock.calls).toEqual([[{}, expect.stringContaining('has a Date or bytes')]]);
 });
 
-it.each<[string, (body: () => User) => Promise<unknown>]>([
+describe.each<[string, (body: () => User) => Promise<unknown>]>([
   ['a transaction', (body) => space.transaction(body, { idempotencyKey: 'request' })],
   ['an update', (body) => users.update('ada', body, { idempotencyKey: 'request' })],
-])('warns if %s is mistaken for a repeat of another function', async (_, run) => {
-  for (let call = 0; call < 2; call++) await run(() => ({ credit: 1 }));
-  expect(warn).not.toHaveBeenCalled();
-  expect(await run(() => ({ credit: 2 }))).toEqual({ credit: 1 });
-  expect(warn.mock.calls).toEqual([[{}, expect.stringContaining('its function did not run')]]);
+])('the idempotency key of %s', (_, run) => {
+  const functionOf = (text: string): (() => User) => new Function(`return ${text}`)();
+
+  it('makes a repeat resolve with the first result, also if its function was reformatted', async () => {
+    const first = await run(functionOf('() => ({ credit: Math.random(), by: "ada" })'));
+    expect(await run(functionOf("() => ({\n  credit: Math.random(), // Any.\n  by: 'ada',\n})"))).toEqual(
+      first,
+    );
+  });
+
+  it('refuses another function', async () => {
+    await run(() => ({ credit: 1 }));
+    await expect(run(() => ({ credit: 2 }))).rejects.toMatchObject({
+      code: 'IDEMPOTENCY_CONFLICT',
+      outcome: 'not_applied',
+    });
+  });
+});
+
+it('takes any function for a repeat if the marker has only the hash of an exact text', async () => {
+  await db.keyspace(space.name).put('@transaction:request', ['first', '', 'function', '0123abcd']);
+  expect(await space.transaction(() => 'second', { idempotencyKey: 'request' })).toBe('first');
+});
+
+describe('the expiry of an updated key', () => {
+  const next = (value = 0): number => value + 1;
+  const expiryOf = async (key: string): Promise<number | null> => (await space.getEntry(key))!.expiresAt;
+
+  it('stays by default, also in a burst', async () => {
+    const keys = Array.from({ length: 40 }, (_, at) => `code:${at}`);
+    await Promise.all(
+      keys.map((key, at) => space.put(key, 0, { ttlMs: at % 2 === 0 ? 600_000 + at : Infinity })),
+    );
+    const before = await Promise.all(keys.map(expiryOf));
+    await Promise.all([...keys, ...keys].map((key) => space.update(key, next)));
+    expect(await Promise.all(keys.map(expiryOf))).toEqual(before);
+    expect(await space.getMany(keys)).toEqual(keys.map(() => 2));
+  });
+
+  it.each([{ keepTtl: false }, { ttlMs: Infinity }])('ends with %o', async (options) => {
+    await space.put('code', 0, { ttlMs: 600_000 });
+    await space.update('code', next, options);
+    expect(await expiryOf('code')).toBeNull();
+  });
+
+  it('is replaced by ttlMs, which with keepTtl applies only to a new key', async () => {
+    await space.update('a', next, { ttlMs: 600_000 });
+    for (const key of ['b', 'new']) await space.update(key, next, { ttlMs: 600_000, keepTtl: true });
+    expect(await Promise.all(['a', 'b', 'new'].map(expiryOf))).toEqual([
+      expect.any(Number),
+      null,
+      expect.any(Number),
+    ]);
+  });
+});
+
+describe('an argument that a call would ignore', () => {
+  const INVALID = { code: 'INVALID_ARGUMENT', outcome: 'not_applied' };
+  const call = (target: object, method: string, ...given: unknown[]): unknown =>
+    Reflect.apply(Reflect.get(target, method), target, given);
+
+  it.each([{ read: 'stale' }, { timeoutMs: 1 }, { ifVersion: undefined }, { ifExists: true }, 0, null, 'b'])(
+    'is refused in a transaction: %o',
+    async (extra) => {
+      for (const method of ['get', 'getEntry', 'getMany', 'delete'])
+        await expect(
+          ordering((tx) => call(tx, method, method === 'getMany' ? ['a'] : 'a', extra)),
+        ).rejects.toMatchObject(INVALID);
+      for (const method of ['get', 'getEntry', 'total', 'delete'])
+        await expect(ordering((tx) => call(tx.shared('carts'), method, 'a', extra))).rejects.toThrow(
+          /in a transaction|one key/,
+        );
+      expect(await state()).toEqual(UNCHANGED);
+    },
+  );
+
+  it('passes if map or forEach adds it, or if it asks for nothing', async () => {
+    const values = await space.transaction(async (tx) => {
+      const read = await Promise.all([...['a'].map(tx.get, tx), call(tx, 'get', 'b', { signal: undefined })]);
+      new Set(['a', 'b']).forEach(tx.delete, tx);
+      return read;
+    });
+    expect([values, await space.count()]).toEqual([[100, 100], 0]);
+  });
+
+  it.each(['', undefined, null] as never[])('is refused as the name of a keyspace: %o', async (name) => {
+    await using snapshot = await db.snapshot();
+    expect(() => snapshot.keyspace(name)).toThrow('keyspace');
+    await expect(ordering((tx) => tx.keyspace(name))).rejects.toMatchObject(INVALID);
+    await expect(space.transact([{ type: 'delete', keyspace: name, key: 'a' }])).rejects.toMatchObject(
+      INVALID,
+    );
+  });
+
+  it('takes effect or is refused in a snapshot', async () => {
+    await using snapshot = await db.snapshot();
+    const signal = AbortSignal.abort();
+    await expect(snapshot.get('a', { signal })).rejects.toMatchObject({ code: 'CANCELLED' });
+    await expect(snapshot.getMany(['a'], { signal })).rejects.toMatchObject({ code: 'CANCELLED' });
+    await expect(call(snapshot, 'get', 'a', { read: 'stale' })).rejects.toMatchObject(INVALID);
+  });
+});
+
+it('keeps the key out of the message and the enumerable fields of an error', async () => {
+  const body = (tx: Transaction<number>): void => {
+    tx.put('secret', 1);
+    tx.increment('secret');
+  };
+  const error = await space.transaction(body).catch((thrown) => thrown);
+  expect(error).toMatchObject({ code: 'NOT_A_COUNTER', keyText: 'secret' });
+  expect(inspect(error)).not.toMatch(/secret|73 65 63/);
 });

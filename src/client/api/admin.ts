@@ -596,7 +596,7 @@ export class ClientAdmin {
    */
   #run<R>(options: WaitOptions, steps: () => Promise<R>): Promise<R> {
     const { calls, destroySignal } = this.#context;
-    return calls.run(() => {
+    return calls.runAs('none', () => {
       const signal = checkSignal(options?.signal) ?? undefined;
       if (signal?.aborted) throw cancelled(signal);
       const result = new Promise<R>((resolve, reject) => {

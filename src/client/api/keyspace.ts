@@ -49,6 +49,7 @@ import {
 } from '../calls/index.ts';
 import { nameCall, noteCall } from '../engine/index.ts';
 import {
+  type Access,
   admitted,
   type CacheFigures,
   type CacheOptions,
@@ -143,6 +144,7 @@ function read<R>(context: CachedContext, resultOf: ResultOf<R>, key: Key, option
   const { runner, cache, calls } = context;
   try {
     if (calls.isDraining && !calls.admitsCall) throw closedError();
+    calls.checkCaller(true);
     if (cache === null || options?.read !== undefined)
       return noteCall(runner.submit(specOfGet(context, resultOf, key, options)));
     return noteCall(cache.read(getSpec(context, resultOf, key, options)));
@@ -166,6 +168,7 @@ function write<R extends Receipt, A, B, C>(
   const { runner, cache, calls } = context;
   try {
     if (calls.isDraining && !calls.admitsCall) throw closedError();
+    calls.checkCaller(false);
     const spec = buildSpec(context, first as A, second as B, third as C);
     return noteCall(cache === null ? runner.submit(spec) : cache.write(spec, runner));
   } catch (error) {
@@ -218,9 +221,9 @@ export class Keyspace<T = unknown> {
    * @internal Runs `steps` as one call, for which `close` waits as in `PendingCalls.run`. The keyspace that they
    * receive stays usable until then. If the client is closed already, that keyspace refuses every step.
    */
-  asOneCall<R>(steps: (keyspace: Keyspace<T>) => Promise<R>): Promise<R> {
+  asOneCall<R>(steps: (keyspace: Keyspace<T>) => Promise<R>, access: Access = 'write'): Promise<R> {
     const { calls } = this.#context;
-    return calls.admitsCall ? calls.run(() => steps(this.admitted)) : steps(this);
+    return calls.admitsCall ? calls.runAs(access, () => steps(this.admitted)) : steps(this);
   }
 
   /**
@@ -339,14 +342,14 @@ export class Keyspace<T = unknown> {
 
   /**
    * Performs an atomic read-modify-write. Calls `compute` with the `current` value (`undefined` if the key is
-   * absent) and writes the result. As with `put`, the key loses its expiry unless you pass `keepTtl` or `ttlMs`.
-   * If the key was changed or has expired in between,
-   * `compute` is called again with the newer value, so it must be free of side effects. If `compute` returns
-   * `undefined`, nothing is written.
+   * absent) and writes the result. The key keeps its expiry, unless you pass `ttlMs` or `keepTtl: false`.
+   * If the key was changed or has expired in between, `compute` is called again with the newer value, so it must be
+   * free of side effects. If `compute` returns `undefined`, nothing is written.
    *
-   * Rejects with the error that `compute` throws, or with RingkeepError: the same errors as `put`, and
-   * DEADLINE_EXCEEDED (`not_applied`) if every attempt conflicted with another write. A write with an
-   * `unknown` outcome is not retried.
+   * Rejects with the error that `compute` throws, or with RingkeepError: the same errors as `put`;
+   * INVALID_ARGUMENT if `compute` writes through this client, or changes its argument and returns something without
+   * that change; and DEADLINE_EXCEEDED (`not_applied`) if every attempt conflicted with another write. A write with
+   * an `unknown` outcome is not retried.
    *
    * @example
    * const { value } = await db.update<{ visits: number }>('user:1', (user) => ({ ...user, visits: (user?.visits ?? 0) + 1 }));
@@ -372,7 +375,10 @@ export class Keyspace<T = unknown> {
    * const [ada, alan] = await db.getMany(['user:1', 'user:2']);
    */
   getMany(keys: Iterable<Key>, options: ReadOptions = NO_OPTIONS): Promise<(T | undefined)[]> {
-    return this.asOneCall((keyspace) => getMany(this.#context, keys, options, keyspace.get.bind(keyspace)));
+    return this.asOneCall(
+      (keyspace) => getMany(this.#context, keys, options, keyspace.get.bind(keyspace)),
+      'read',
+    );
   }
 
   /**
@@ -513,9 +519,10 @@ export class Keyspace<T = unknown> {
    * Transactions are strictly serializable (docs/develop/transactions.md).
    *
    * After a conflict, `body` is called again, so it must be free of side effects. At most one of these calls
-   * takes effect. If `body` throws, nothing is written, and the call rejects with that error.
+   * takes effect. If `body` throws, nothing is written, and the call rejects with that error. `body` must
+   * read and write through `tx`: a call through this client fails the transaction with INVALID_ARGUMENT.
    *
-   * Rejects with RingkeepError: CONFLICT (`not_applied`), which names the key, if every attempt conflicted until
+   * Rejects with RingkeepError: CONFLICT (`not_applied`), with `error.key`, if every attempt conflicted until
    * the timeout; FENCED if the lock of `ifFence` is no longer held; or the same errors as `batch`. After an
    * `unknown` outcome, repeat the call only if it has an `idempotencyKey`.
    *
@@ -544,7 +551,7 @@ export class Keyspace<T = unknown> {
    */
   within<V>(tx: Transaction<V>): Transaction<T> {
     const { name, codec } = this.#context;
-    return checkTransaction(this.#context, tx).keyspace<T>(name, { codec });
+    return checkTransaction(this.#context, tx).in<T>(name, codec);
   }
 
   /**
@@ -668,6 +675,7 @@ export class Keyspace<T = unknown> {
   /** Watches with options that may include `keysOnly`, so that even a put may have no value. */
   watch(prefix?: Key, options?: WatchOptions): Watch<T>;
   watch(prefix: Key = '', options: WatchOptions = {}): Watch<T> {
+    this.#context.calls.checkCaller(true);
     return new Watch<T>(this.#context, prefix, options);
   }
 
@@ -694,6 +702,7 @@ export class Keyspace<T = unknown> {
   /** Comes last, because `Parameters` and mocking libraries see only the last overload. */
   consume(prefix: Key, options: ConsumeOptions<T>, handler: (change: GroupChange<T>) => unknown): Consumer;
   consume(prefix: Key, ...given: ConsumeArguments<T>): Consumer {
+    this.#context.calls.checkCaller(false);
     return Consumer.start(this.#context, prefix, given);
   }
 

@@ -133,9 +133,12 @@ export class SharedKeyspace<T = unknown> {
 
   /**
    * Calls `compute` with the value of a key (`undefined` if there is none) and its conflicts, and replaces them all with the result,
-   * unless that is `undefined`. Resolves with the new value as it reads back, or else with the current one. It is atomic within this
-   * region only. `compute` may be called again, so it must be free of side effects. Rejects with INVALID_ARGUMENT if `compute` changes
-   * the value and returns only a part of it, or with the errors of `put`.
+   * unless that is `undefined`. A conflict that `compute` has not taken stays in `conflicts()`. The key keeps its expiry, unless you
+   * pass `ttlMs` or `keepTtl: false`. Resolves with the new value as it reads back, or else with the current one.
+   *
+   * It is atomic within this region only. `compute` may be called again, so it must be free of side effects. Rejects with
+   * INVALID_ARGUMENT if `compute` writes through this client, or changes the value and returns something without that change, or with
+   * the errors of `put`.
    */
   async update(
     key: Key,
@@ -150,6 +153,7 @@ export class SharedKeyspace<T = unknown> {
       attempt.runFunction(
         (shared) => shared.update(bytes, compute, expiry),
         new SharedTransaction<T>(this.#context, attempt),
+        'update',
       );
     return this.#commit('update', bytes, 0, body, others, () => ({ fingerprint: 'update', body: compute }));
   }

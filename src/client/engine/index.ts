@@ -16,22 +16,21 @@ export { ClusterInfo } from './cluster-view.ts';
 export type { Transport } from './dialer.ts';
 export { appendCallers, keepOrigin, nameCall, nameTransaction } from './error-origin.ts';
 export { type CircuitEvent, type ClientEvents, type ClientLogger, ClientReporter } from './events.ts';
+export {
+  checkOutsideFunction,
+  enclosingQueuedCall,
+  type FunctionKind,
+  FunctionRun,
+  isInsideFunction,
+  noteCall,
+  type QueuedCall,
+} from './function-scope.ts';
 export { type Linked, LinkedList } from './linked-list.ts';
 export { Operation } from './operation.ts';
 export type { OperationPriority, Priority } from './priority.ts';
 export { copyError } from './retry-decision.ts';
 export { isPermanentDataLoss, RETRY_DEFAULTS, type RetryOptions, retryClass } from './retry-policy.ts';
 export { OperationRunner, type Recorder } from './runner.ts';
-export {
-  enclosingQueuedCall,
-  isInsideFunction,
-  noteCall,
-  noteSideWrite,
-  type QueuedCall,
-  type Reading,
-  SideWrites,
-  type WrittenKey,
-} from './side-writes.ts';
 export {
   type AttemptTrace,
   type Instrumentation,

@@ -41,7 +41,6 @@ import { cancelledError, decideRetry, operationError, type RetryDecision } from 
 import { RetryBudget, type RetryOptions, retryClass } from './retry-policy.ts';
 import { RoutedRoutes } from './routed.ts';
 import type { Routes, RoutesHost, RoutesOptions } from './routes.ts';
-import { noteOperation } from './side-writes.ts';
 import { Timeouts } from './timeouts.ts';
 import { startOperation } from './tracing.ts';
 
@@ -239,8 +238,6 @@ export class OperationRunner {
     traceParent = '',
     priority: OperationPriority = this.#options.priority ?? 'normal',
   ): Promise<T> {
-    const refusal = noteOperation(this.cluster, spec);
-    if (refusal !== null) return Promise.reject(refusal);
     const operation = new Operation(spec);
     operation.traceParent = traceParent;
     operation.timer = timer;

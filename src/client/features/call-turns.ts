@@ -5,7 +5,7 @@
  * INVARIANT: all calls take their levels in one order, so waiting for a turn while holding another cannot deadlock.
  */
 
-import type { WrittenKey } from '../engine/index.ts';
+import type { WrittenKey } from './key-name.ts';
 import type { KeyTurns, Turn } from './key-turns.ts';
 import type { SlotUser } from './run-slots.ts';
 

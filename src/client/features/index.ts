@@ -11,16 +11,17 @@ export { type TurnKeys, WHOLE_RUN } from './call-turns.ts';
 export { mapBounded } from './concurrency.ts';
 export type { KeyspaceContext } from './context.ts';
 export { type PageOptions, scanPages } from './export-scan.ts';
+export { checkOneKey, refuseOptions } from './extra-arguments.ts';
 export { type PutEntry, takeEntries } from './given-entries.ts';
 export { HistoryRecorder } from './history.ts';
 export { interruptible, prepareIterator } from './iterators.ts';
-export { nameOf } from './key-name.ts';
+export { nameOf, type WrittenKey } from './key-name.ts';
 export { type KeyspacesOptions, listKeyspaces, listVisibleKeyspaces } from './keyspace-list.ts';
 export { ignoreRingkeepError, Lease } from './lease.ts';
 export { type LeaseClock, leaseClockFor, processLeaseClock, testClocks } from './lease-clock.ts';
 export { holderName, type Lock, leaseTarget, takeLease, takeLock, tryLock } from './lock.ts';
 export { type CacheFigures, type CacheOptions, NearCache, resolveCacheOptions } from './near-cache.ts';
-export { admitted, closedError, PendingCalls } from './pending-calls.ts';
+export { type Access, admitted, closedError, PendingCalls } from './pending-calls.ts';
 export { forBulkCall, forBulkCommand, repeatWhileShed, withPriority } from './priority.ts';
 export {
   hasOneTag,
@@ -63,6 +64,7 @@ export {
   type Compute,
   computeFrom,
   computeValue,
+  expiryOfUpdate,
   runUpdate,
   storedValue,
   type UpdateResult,

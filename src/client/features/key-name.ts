@@ -3,6 +3,12 @@
 import { toLatin1 } from '../../common/bytes.ts';
 import { keyspaceStart } from '../../wire/protocol/index.ts';
 
+/** A key in a keyspace. */
+export interface WrittenKey {
+  readonly keyspace: string;
+  readonly key: Uint8Array;
+}
+
 /** Returns the name of a key. */
 export function nameOf(keyspace: string, key: Uint8Array): string {
   // The characters of an ASCII name are its bytes, which saves two buffers for every read and write.

@@ -1,6 +1,7 @@
 /**
  * Counts the calls of one client that take several steps, so that `close` can wait for them. Every public method
  * passes through this gate once. Its steps then go to the runner directly, which stays open until the last call ends.
+ * The gate also refuses the calls that the function of a transaction or an update must not make (engine/function-scope.ts).
  * INVARIANT: a call that was made before `close` finds the runner open.
  * INVARIANT: draining ends, because no further call is counted meanwhile, and none waits for other code without a limit.
  */
@@ -8,8 +9,50 @@
 import { isUint8Array } from 'node:util/types';
 import { RingkeepError } from '../../common/errors.ts';
 import type { Key } from '../calls/index.ts';
-import { appendCallers, nameCall, noteCall } from '../engine/index.ts';
+import {
+  appendCallers,
+  type ClusterInfo,
+  checkOutsideFunction,
+  nameCall,
+  noteCall,
+} from '../engine/index.ts';
+
+/** The operations that neither read nor write keys. The function of a transaction may call them. */
+const WITHOUT_DATA: ReadonlySet<string> = new Set(['ready', 'waitFor']);
+
+/**
+ * The operations that the function of an update may call, by the last part of their names. Any other counts as a write.
+ * `getOrLoad` is among them, because a repeat of it changes nothing.
+ */
+const READS: ReadonlySet<string> = new Set([
+  'conflicts',
+  'count',
+  'find',
+  'findOne',
+  'findRange',
+  'get',
+  'getEntry',
+  'getMany',
+  'getOrLoad',
+  'indexes',
+  'keyspaces',
+  'list',
+  'scan',
+  'snapshot',
+  'stats',
+  'total',
+  'view',
+]);
+
 import { interruptible } from './iterators.ts';
+
+/** What a call does with the stored keys. */
+export type Access = 'none' | 'read' | 'write';
+
+function accessOf(operation = ''): Access {
+  if (WITHOUT_DATA.has(operation)) return 'none';
+  return READS.has(operation.slice(operation.lastIndexOf('.') + 1)) ? 'read' : 'write';
+}
 
 /** Returns the error of a call that a closed client refuses. */
 export function closedError(): RingkeepError {
@@ -21,11 +64,21 @@ export class PendingCalls {
   #state: 'open' | 'draining' | 'drained' = 'open';
   readonly #holds = new Set<object>();
   readonly #isNested: () => boolean;
+  readonly #cluster: ClusterInfo | null;
   #onDrained = (): void => {};
 
-  /** `isNested` tells whether its caller is the function of a pending call, whose own calls are steps of that one. */
-  constructor(isNested = (): boolean => false) {
+  /**
+   * `cluster` identifies the client. `isNested` tells whether its caller is the function of a pending call, whose own
+   * calls are steps of that one.
+   */
+  constructor(isNested = (): boolean => false, cluster: ClusterInfo | null = null) {
+    this.#cluster = cluster;
     this.#isNested = isNested;
+  }
+
+  /** Throws INVALID_ARGUMENT if the caller is the function of a transaction, or unless `isRead`, that of an update. */
+  checkCaller(isRead: boolean): void {
+    if (this.#cluster !== null) checkOutsideFunction(this.#cluster, isRead);
   }
 
   /** True once `close` or `destroy` has been called. */
@@ -44,15 +97,32 @@ export class PendingCalls {
   }
 
   /**
-   * Runs the `steps` of a new call, or rejects with CLOSED. A call that runs a function of the application must end
-   * even if that function does not. With an `operation`, its error names the call instead of the failed request.
+   * Runs the `steps` of a new call, or rejects with CLOSED or like `checkCaller`. A call that runs a function of the
+   * application must end even if that function does not. With an `operation`, its error names the call instead of the
+   * failed request.
    */
-  async run<R>(steps: () => R | Promise<R>, operation?: string, keyspace?: string, key?: Key): Promise<R> {
+  run<R>(steps: () => R | Promise<R>, operation?: string, keyspace?: string, key?: Key): Promise<R> {
+    return this.#run(accessOf(operation), steps, operation, keyspace, key);
+  }
+
+  /** Runs a call like `run`, with an `access` that no operation name implies. Its errors name the failed request. */
+  runAs<R>(access: Access, steps: () => R | Promise<R>): Promise<R> {
+    return this.#run(access, steps);
+  }
+
+  async #run<R>(
+    access: Access,
+    steps: () => R | Promise<R>,
+    operation?: string,
+    keyspace?: string,
+    key?: Key,
+  ): Promise<R> {
     const givenKey = isUint8Array(key) ? Buffer.from(key) : key;
     // A nested call must not prolong the wait for its function.
     const release = this.isClosed ? null : this.hold();
     try {
       if (!this.admitsCall) throw closedError();
+      if (access !== 'none') this.checkCaller(access === 'read');
       return await noteCall(Promise.resolve(steps()));
     } catch (error) {
       appendCallers(error);
@@ -83,6 +153,11 @@ export class PendingCalls {
     let isCounted: boolean | undefined;
     items.next = () => {
       if (isCounted === undefined && !this.admitsCall) return items.throw(name(closedError()));
+      try {
+        this.checkCaller(true);
+      } catch (error) {
+        return items.throw(name(error));
+      }
       isCounted ??= !this.isClosed;
       const release = isCounted ? this.hold() : null;
       return noteCall(

@@ -10,16 +10,11 @@
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { CLIENT_HELD_BYTES_MAX, RESERVATION_MS_MAX } from '../../common/limits.ts';
 import { type CallOptions, checkSignal, timeoutOf } from '../calls/index.ts';
-import {
-  enclosingQueuedCall,
-  isInsideFunction,
-  type QueuedCall,
-  retryClass,
-  type WrittenKey,
-} from '../engine/index.ts';
+import { enclosingQueuedCall, isInsideFunction, type QueuedCall, retryClass } from '../engine/index.ts';
 import { CallDeadline, cancelled } from './call-deadline.ts';
 import { CallTurns, type TurnKeys } from './call-turns.ts';
 import type { KeyspaceContext } from './context.ts';
+import type { WrittenKey } from './key-name.ts';
 import type { Slot, SlotOutcome, SlotUser } from './run-slots.ts';
 import type { Scheduler } from './scheduler.ts';
 

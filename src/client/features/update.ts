@@ -5,7 +5,6 @@
  * not computed again, because the second value could be built on top of the first.
  */
 
-import { isDeepStrictEqual } from 'node:util';
 import { backoff } from '../../common/backoff.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import {
@@ -20,26 +19,18 @@ import {
   encodeValue,
   getSpec,
   invalid,
-  isRecord,
   type Key,
   type LivingOptions,
   OPTION_NAMES,
   type PutOptions,
-  pickExpiry,
   type Receipt,
   refuseLeaderAck,
   type StoredEntry,
   ttlOf,
 } from '../calls/index.ts';
-import {
-  keepOrigin,
-  type Reading,
-  SideWrites,
-  type WarningSource,
-  type WrittenKey,
-  warnOnce,
-} from '../engine/index.ts';
+import { FunctionRun, keepOrigin } from '../engine/index.ts';
 import { type TurnKeys, WHOLE_RUN } from './call-turns.ts';
+import { hasChanges } from './changed-argument.ts';
 import type { KeyspaceContext } from './context.ts';
 import { nameOf } from './key-name.ts';
 import { ScheduledCall } from './scheduled-call.ts';
@@ -89,80 +80,51 @@ export function storedValue<T>({ found, codec, value }: StoredEntry): T | undefi
 
 /**
  * Calls `compute` with a stored value, and resolves with its result. Rejects with INVALID_ARGUMENT if it changes that
- * value in place but returns only the result of that change, like `(user) => user.visits++` or
- * `(user) => (user.tags = [])`. Warns if it returns another primitive or `undefined`, which may be intended.
+ * value in place and returns something without the change, like `(user) => user.visits++`.
  */
 export function computeValue<T>(
-  client: WarningSource,
+  _context: KeyspaceContext,
   stored: StoredEntry,
   compute: Compute<T>,
 ): Promise<T | undefined> {
-  return computeFrom(client, () => storedValue<T>(stored), compute);
+  return computeFrom(() => storedValue<T>(stored), compute);
 }
 
 /** Calls `compute` like `computeValue`. `decode` returns a new copy of the current value each time. */
 export async function computeFrom<T>(
-  client: WarningSource,
   decode: () => T | undefined,
   compute: Compute<T>,
 ): Promise<T | undefined> {
   const current = decode();
-  const fieldsBefore = isRecord(current) ? ({ ...current } as Record<string, unknown>) : null;
   let value: T | undefined;
   try {
     value = await compute(current);
   } catch (error) {
     throw keepOrigin(error);
   }
-  if (value === current || typeof current !== 'object') return value;
-  const isAssigned = ([name, field]: [string, unknown]): boolean =>
-    value !== undefined && field === value && fieldsBefore![name] !== value;
-  if (fieldsBefore !== null && Object.entries(current!).some(isAssigned)) throw lostChange('only that field');
-  if (typeof value === 'object') return value;
-  const original = decode();
-  // A value that holds an invalid date differs from every copy of itself.
-  if (isDeepStrictEqual(current, original) || !isDeepStrictEqual(original, decode())) return value;
-  if (value !== undefined && isResultOfChange(value, original, current))
-    throw lostChange(`a ${typeof value}`);
-  warnOnce(
-    client,
-    value !== undefined
-      ? `the function of update changed its argument but returned a ${typeof value}, which is stored instead of it`
-      : 'the function of update changed its argument but returned nothing, so nothing was written; to store the change, return the value',
-  );
-  return value;
-}
-
-/** Returns whether `result` is what an assignment, `++`, `delete`, `push` or `pop` yields when it turns `before` into `after`. */
-function isResultOfChange(
-  result: unknown,
-  before: unknown,
-  after: unknown,
-  seen = new Set<unknown>(),
-): boolean {
-  if (isDeepStrictEqual(before, after)) return false;
-  if (Object.is(result, before) || Object.is(result, after) || (result === true && after === undefined))
-    return true;
-  if (typeof after !== 'object' || after === null || seen.has(after)) return false;
-  // The methods of dates, maps and buffers return various numbers and booleans.
-  if (!Array.isArray(after) && !isRecord(after)) return typeof result !== 'string';
-  if (Array.isArray(before) && Array.isArray(after) && before.includes(result)) {
-    // An element that was removed, replaced or added is such a result, unlike one that was only moved.
-    const countIn = (list: unknown[]): number => list.filter((each) => each === result).length;
-    return before.length !== after.length || countIn(before) !== countIn(after);
-  }
-  const earlier: object = Object(before);
-  seen.add(after);
-  return [...new Set([...Reflect.ownKeys(earlier), ...Reflect.ownKeys(after)])].some((name) =>
-    isResultOfChange(result, Reflect.get(earlier, name), Reflect.get(after, name), seen),
+  if (value === current || typeof current !== 'object' || hasChanges(value, decode(), current)) return value;
+  throw invalid(
+    `the function of update changed its argument but returned ${value === undefined ? 'nothing' : 'something else'}, ` +
+      'so nothing was written; return the changed argument, or change a copy of it',
   );
 }
 
-function lostChange(returned: string): RingkeepError {
-  return invalid(
-    `the function of update changed its argument but returned ${returned}, so nothing was written; ` +
-      'return the new value, or leave the argument unchanged',
-  );
+/**
+ * Validates the expiry options of an update, and returns them with its default: without `ttlMs`, the key keeps its expiry.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function expiryOfUpdate(options: ExpiryOptions): ExpiryOptions {
+  const { keepTtl = !('ttlMs' in options) } = options;
+  return { ttlMs: ttlOf(options) || Infinity, keepTtl: checkFlag('keepTtl', keepTtl) };
+}
+
+/**
+ * Returns the expiry options of the write that replaces `stored`. Its condition ensures that the key still has the expiry
+ * that was read, so only a value that has one needs `keepTtl`.
+ */
+function expiryAfter(stored: StoredEntry, expiry: ExpiryOptions): ExpiryOptions {
+  if (!stored.found || !expiry.keepTtl) return expiry.ttlMs === Infinity ? {} : { ...expiry, keepTtl: false };
+  return stored.expiresAt ? { keepTtl: true } : {};
 }
 
 /** Runs the update loop until a write is applied, `compute` returns `undefined`, or the call times out. */
@@ -174,9 +136,8 @@ export async function runUpdate<T>(
   options: LivingOptions & ExpiryOptions,
 ): Promise<UpdateResult<T>> {
   checkOptionNames('update', options, OPTION_NAMES.writeWithTtl);
-  const { ack, keepTtl } = options;
-  ttlOf(options);
-  checkFlag('keepTtl', keepTtl);
+  const { ack } = options;
+  const expiry = expiryOfUpdate(options);
   if (typeof compute !== 'function') throw invalid('update takes a function that computes the value');
   refuseLeaderAck(checkAck(ack, context.ack));
   let isComputing = false;
@@ -184,8 +145,6 @@ export async function runUpdate<T>(
   const { deadline } = call;
   const key = encodeKey(given);
   const codec = CODEC_TAGS[context.codec];
-  const writeOptions = { ack, ...pickExpiry(options) };
-  const sideWrites = new SideWrites(context, 'update');
   const turnKeys = (): TurnKeys => ({
     level: WHOLE_RUN,
     keys: new Map([[nameOf(context.name, key), { keyspace: context.name, key }]]),
@@ -193,16 +152,10 @@ export async function runUpdate<T>(
   /** Resolves with null if the update must be repeated. */
   const attempt = async (calls: number): Promise<UpdateResult<T> | null> => {
     const stored = await context.runner.submit(getSpec(context, asStored, key, deadline.nextOptions));
-    const readingOf = (written: WrittenKey): Reading => {
-      if (written.keyspace !== context.name || Buffer.compare(written.key, key) !== 0) return 'unread';
-      return stored.found ? 'found' : 'absent';
-    };
-    sideWrites.beforeRepeat();
+    const run = new FunctionRun({ kind: 'update', cluster: context.cluster });
     isComputing = true;
-    const value = await sideWrites.run(
-      () => call.race(computeValue(context, stored, compute), 'the function of update'),
-      { readingOf },
-    );
+    const computing = run.run(() => computeValue(context, stored, compute));
+    const value = await call.race(computing, 'the function of update');
     isComputing = false;
     if (value === undefined) return { value: storedValue<T>(stored), receipt: null, calls };
     if (call.mustTakeTurn(() => [turnKeys()])) return null;
@@ -211,7 +164,8 @@ export async function runUpdate<T>(
     const receipt = await call.send(() =>
       target.putEncoded(key, bytes, codec, {
         ...deadline.nextOptions,
-        ...writeOptions,
+        ack,
+        ...expiryAfter(stored, expiry),
         ...condition,
       }),
     );

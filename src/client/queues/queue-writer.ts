@@ -4,10 +4,8 @@
  * messages, acknowledgements join the claim that follows them, which saves a transaction and its round of replication.
  */
 
-import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CLIENT_CALL_BYTES, CLIENT_WAITING_BYTES_MAX, QUEUE_SHARDS } from '../../common/limits.ts';
-import { noteSideWrite } from '../engine/index.ts';
 import { type CallLimit, type KeyspaceContext, withPriority } from '../features/index.ts';
 import {
   type Outgoing,
@@ -101,8 +99,6 @@ export class QueueWriter {
 
   /** Implements `Queue.send`. */
   async send(message: Outgoing, limit: CallLimit | null): Promise<SendReceipt> {
-    const refusal = noteSideWrite(this.context.cluster, [{ keyspace: this.context.name, key: NO_BYTES }]);
-    if (refusal !== null) throw refusal;
     const bytes = CLIENT_CALL_BYTES + message.body.value.length;
     if (this.#unsentBytes + bytes > CLIENT_WAITING_BYTES_MAX)
       throw new RingkeepError('OVERLOADED', 'too many messages are waiting to be sent; await some of them');

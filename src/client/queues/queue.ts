@@ -1,9 +1,8 @@
 /** Defines the methods of a queue and documents their guarantees. */
 
-import { NO_BYTES } from '../../common/bytes.ts';
 import { CLAIM_MS, CLAIM_MS_MAX, CLAIM_MS_MIN, QUEUE_SHARDS } from '../../common/limits.ts';
 import { checkNumber, checkOptionNames, decodeOrBytes } from '../calls/index.ts';
-import { bindContext, noteSideWrite } from '../engine/index.ts';
+import { bindContext } from '../engine/index.ts';
 import {
   CallLimit,
   type KeyspaceContext,
@@ -166,8 +165,6 @@ export class Queue<T = unknown> {
     return context.calls.run(
       () => {
         const target = checkSelector(selector);
-        const refusal = noteSideWrite(context.cluster, [{ keyspace: context.name, key: NO_BYTES }]);
-        if (refusal !== null) throw refusal;
         return runLimited(context, 'cancel', options, (limited) =>
           runToCommit(
             limited,
@@ -194,6 +191,7 @@ export class Queue<T = unknown> {
   consume(handler: (message: Message<T>) => unknown, options: WorkerOptions<T> = {}): Worker {
     checkHandler(handler, 'a function, and then the options');
     checkOptionNames('consume', options, WORKER_NAMES);
+    this.#context.calls.checkCaller(false);
     const settings: WorkerSettings<Message<T>> = {
       ...checkRetryPolicy(options),
       context: this.#context,

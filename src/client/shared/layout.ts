@@ -53,7 +53,7 @@ export interface SharedWrite {
   readonly ttlMs: number;
   /** If true, the value gets the expiry of the key's winning value, and `ttlMs` applies only if there is none. */
   readonly keepTtl: boolean;
-  /** True if the writer has been given the conflicts, so that they need no record. */
+  /** True if the writer has taken the conflicts, so that they need no record. */
   readonly resolves: boolean;
 }
 
@@ -75,15 +75,20 @@ export function sharedContext(context: KeyspaceContext, name: string, options: S
   return { ...context, codec, ack, sharedName: name, decode: decodeValue };
 }
 
-/** Throws CONDITION_UNSUPPORTED for a condition, a fence or `ack: 'leader'`, and INVALID_ARGUMENT for another unknown option. */
-export function checkSharedOptions(callName: string, options: unknown, names: ReadonlySet<string>): void {
-  checkOptionsObject(callName, options);
+/** Throws CONDITION_UNSUPPORTED if the options have a condition or a fence. */
+export function refuseConditions(callName: string, options: object): void {
   const condition = CONDITIONS.find((name) => name in options);
   if (condition !== undefined)
     throw new RingkeepError(
       'CONDITION_UNSUPPORTED',
       `${callName}: a shared keyspace has no ${condition}, because conditions and locks would hold in one region only; use update, or an ordinary keyspace`,
     );
+}
+
+/** Throws CONDITION_UNSUPPORTED for a condition, a fence or `ack: 'leader'`, and INVALID_ARGUMENT for another unknown option. */
+export function checkSharedOptions(callName: string, options: unknown, names: ReadonlySet<string>): void {
+  checkOptionsObject(callName, options);
+  refuseConditions(callName, options);
   checkOptionNames(callName, options, names);
   if ('ack' in options && options.ack === 'leader')
     throw new RingkeepError('CONDITION_UNSUPPORTED', 'a shared keyspace requires ack: quorum or ack: all');

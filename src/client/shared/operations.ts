@@ -42,7 +42,7 @@ export function sharedStep(
   checkSharedOptions(label, operation, FIELD_NAMES[operation.type]);
   const key = encodeSharedKey(operation.key);
   if (operation.type === 'increment') {
-    const delta = checkDelta(operation.delta ?? 1);
+    const delta = checkDelta(operation.delta === undefined ? 1 : operation.delta);
     return {
       bytes: key.length,
       identify: () => [name, [...key], `add ${delta}`],

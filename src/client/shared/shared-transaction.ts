@@ -2,25 +2,32 @@
 import { BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
 import {
   checkDelta,
-  checkFlag,
   checkOptionNames,
   type ExpiryOptions,
   invalid,
   isRecord,
   type Key,
   OPTION_NAMES,
-  pickExpiry,
-  ttlOf,
 } from '../calls/index.ts';
-import { computeFrom, prepareIterator, type ScanOptions, TRANSACTION_SCAN_NAMES } from '../features/index.ts';
+import {
+  checkOneKey,
+  computeFrom,
+  expiryOfUpdate,
+  prepareIterator,
+  refuseOptions,
+  type ScanOptions,
+  TRANSACTION_SCAN_NAMES,
+} from '../features/index.ts';
 import { type ScannedSharedEntry, type SharedEntry, toEntry, valueIn } from './entries.ts';
 import {
   checkSharedOptions,
   encodeDelete,
   encodePut,
   encodeSharedKey,
+  refuseConditions,
   type SharedContext,
 } from './layout.ts';
+import { OfferedConflicts } from './offered-conflicts.ts';
 import { scanEntries } from './scan.ts';
 import { SharedSet } from './set.ts';
 import { type PageSource, type SharedAttempt, SharedStore } from './store.ts';
@@ -31,9 +38,10 @@ export type SharedCompute<T> = (
   conflicts: T[],
 ) => T | undefined | Promise<T | undefined>;
 
-/** Arguments that are not options pass, because `forEach` adds them. */
-function refuseOptions(callName: string, options: unknown): void {
-  if (isRecord(options)) checkSharedOptions(`${callName} in a transaction`, options, new Set());
+/** Checks the further arguments of a call that takes no options. A condition gets the error of a shared keyspace. */
+function checkExtra(callName: string, extra: readonly unknown[]): void {
+  if (isRecord(extra[0])) refuseConditions(`${callName} in a transaction`, extra[0]);
+  refuseOptions(callName, extra);
 }
 
 /**
@@ -64,18 +72,22 @@ export class SharedTransaction<T = unknown> {
   }
 
   /** Reads the winning value of a key. Resolves with `undefined` if there is none. */
-  get(key: Key): Promise<T | undefined> {
+  get(key: Key): Promise<T | undefined>;
+  get(key: Key, ...extra: unknown[]): Promise<T | undefined> {
     return this.#call('get', async () => {
+      checkExtra('get', extra);
       const [winner] = await this.#store.read(this.#context, encodeSharedKey(key));
       return winner && valueIn<T>(this.#context, winner);
     });
   }
 
   /** Reads a value with its conflicts. Resolves with `undefined` if there is none. */
-  getEntry(key: Key): Promise<SharedEntry<T> | undefined> {
-    return this.#call('getEntry', async () =>
-      toEntry<T>(this.#context, await this.#store.read(this.#context, encodeSharedKey(key))),
-    );
+  getEntry(key: Key): Promise<SharedEntry<T> | undefined>;
+  getEntry(key: Key, ...extra: unknown[]): Promise<SharedEntry<T> | undefined> {
+    return this.#call('getEntry', async () => {
+      checkExtra('getEntry', extra);
+      return toEntry<T>(this.#context, await this.#store.read(this.#context, encodeSharedKey(key)));
+    });
   }
 
   /**
@@ -90,11 +102,9 @@ export class SharedTransaction<T = unknown> {
 
   /** Buffers a deletion like `SharedKeyspace.delete`. */
   delete(key: Key): void;
-  delete(key: Key, second?: unknown): void {
-    if (second !== key) {
-      if (typeof second === 'string') throw invalid('delete takes one key; call it once for each');
-      refuseOptions('delete', second);
-    }
+  delete(key: Key, ...extra: unknown[]): void {
+    if (isRecord(extra[0])) refuseConditions('delete in a transaction', extra[0]);
+    checkOneKey(extra);
     this.#store.write(this.#context, encodeDelete(key));
   }
 
@@ -107,20 +117,21 @@ export class SharedTransaction<T = unknown> {
     return this.#call('update', async () => {
       if (typeof compute !== 'function') throw invalid('update takes a function that computes the value');
       checkSharedOptions('update in a transaction', options, OPTION_NAMES.expiry);
-      const expiry = pickExpiry(options);
-      ttlOf(expiry);
-      checkFlag('keepTtl', expiry.keepTtl);
+      const expiry = expiryOfUpdate(options);
       const bytes = encodeSharedKey(key);
       for (let runs = 0; runs < BATCH_OPERATIONS_MAX; runs++) {
         const lastWrite = store.lastWriteOf(context, bytes);
         const [winner, ...losers] = await store.read(context, bytes);
         const current = (): T | undefined => winner && valueIn<T>(context, winner);
-        const conflicts = losers.map((row) => valueIn<T>(context, row));
-        const value = await computeFrom(context, current, (given) => compute(given, conflicts));
+        const conflicts = new OfferedConflicts(
+          losers.map((row) => valueIn<T>(context, row)),
+          compute,
+        );
+        const value = await computeFrom(current, (given) => compute(given, conflicts.values));
         if (store.lastWriteOf(context, bytes) !== lastWrite) continue;
         if (value === undefined) return current();
         const write = encodePut(context, bytes, value, expiry);
-        store.write(context, { ...write, resolves: true });
+        store.write(context, { ...write, resolves: conflicts.areTaken });
         return context.decode(write.value!.codec, Buffer.from(write.value!.value)) as T;
       }
       throw invalid('the key was written during every run of its update; return the new value instead');
@@ -146,14 +157,18 @@ export class SharedTransaction<T = unknown> {
 
   /** Buffers the addition of `delta` to a counter, without reading it. */
   add(key: Key, delta?: number | bigint): void;
-  add(key: Key, delta: number | bigint = 1, options?: unknown): void {
-    refuseOptions('add', options);
+  add(key: Key, delta: number | bigint = 1, ...extra: unknown[]): void {
+    checkExtra('add', extra);
     this.#store.add(this.#context, encodeSharedKey(key), checkDelta(delta));
   }
 
   /** Reads a counter like `SharedKeyspace.total`. The transaction commits only if no addition has arrived since. */
-  total(key: Key): Promise<number | bigint> {
-    return this.#call('total', async () => this.#store.total(this.#context, encodeSharedKey(key)));
+  total(key: Key): Promise<number | bigint>;
+  total(key: Key, ...extra: unknown[]): Promise<number | bigint> {
+    return this.#call('total', async () => {
+      checkExtra('total', extra);
+      return this.#store.total(this.#context, encodeSharedKey(key));
+    });
   }
 
   /** Returns the set whose members are the keys after `prefix`. */

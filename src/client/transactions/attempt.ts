@@ -27,12 +27,13 @@ import {
   type StoredEntry,
   type TransactionalFields,
 } from '../calls/index.ts';
-import type { Reading, SideWrites, WrittenKey } from '../engine/index.ts';
+import { type FunctionKind, FunctionRun } from '../engine/index.ts';
 import {
   isWithin,
   type KeyspaceContext,
   nameOf,
   type ScheduledCall,
+  type WrittenKey,
   withPageReader,
 } from '../features/index.ts';
 import { OpenCalls } from './open-calls.ts';
@@ -80,19 +81,18 @@ export class Attempt {
   /** The writes by key name, in the order of each key's first write. */
   readonly writes = new Map<string, TransactionItem>();
   /**
-   * Puts of the SDK's own keys that must not make the transaction fail. They join its commit if its limits allow that,
-   * and otherwise follow it.
+   * Puts of the SDK's own keys that do not count towards the transaction's limits. They join its commit if it has room,
+   * and otherwise precede it.
    */
   readonly extraPuts: TransactionItem[] = [];
-  /** The errors of the attempt's own reads. Unlike other errors, they cannot result from inconsistent reads. */
-  readonly readErrors = new Set<unknown>();
+  /** The errors of the attempt's own reads, and of a refused call of its client. They end the transaction without a validation. */
+  readonly finalErrors = new Set<unknown>();
   /** The pending calls of the application's function. */
   readonly calls = new OpenCalls();
   /** True if the attempt runs a function of the application, which may be slow. */
   hasFunction = false;
   /** The size of the values that were given to deferred steps. */
   deferredBytes = 0;
-  readonly #sideWrites: SideWrites;
   readonly #context: KeyspaceContext;
   readonly #call: ScheduledCall;
   /** The result of every key that was requested, so that it is read only once. */
@@ -120,13 +120,7 @@ export class Attempt {
   #deferredRun: Promise<void> | null = null;
 
   /** Creates an attempt. The client must know the cluster's number of partitions. */
-  constructor(
-    context: KeyspaceContext,
-    call: ScheduledCall,
-    sideWrites: SideWrites,
-    expected: ExpectedPhase[],
-  ) {
-    this.#sideWrites = sideWrites;
+  constructor(context: KeyspaceContext, call: ScheduledCall, expected: ExpectedPhase[]) {
     this.#context = context;
     this.#call = call;
     this.#expected = expected;
@@ -139,30 +133,52 @@ export class Attempt {
 
   /**
    * Calls a function of the application, and resolves with its result. Rejects with INVALID_ARGUMENT if it forgets an
-   * `await`, or repeats a write through the client that made it conflict. Does not wait for the function beyond the
-   * end of the call.
+   * `await`, or makes a call through the client that its `kind` forbids. Does not wait for the function beyond the end
+   * of the call.
    */
-  runFunction<A, R>(body: (argument: A) => R | Promise<R>, argument: A): Promise<R> {
-    const run = async (): Promise<R> => {
-      if (isGeneratorFunction(body))
-        throw invalid(
-          'the function of a transaction is a generator, which would never run; use an async function',
-        );
-      this.hasFunction = true;
-      this.#isInFunction = true;
-      this.#idleTurn = this.calls.currentTurn();
-      const value = await body(argument);
-      this.#notePause();
-      // Programs of version 0.2.0 can rely on writing while the deferred steps run.
-      await this.calls.finish(this.#context, this.#call.deadline.remainingMs, this.#deferred.length > 0);
-      this.#isInFunction = false;
-      return value;
-    };
-    return this.#sideWrites.run(() => this.#call.race(run(), 'the function of the transaction'), {
-      readingOf: (written) => this.#onSideWrite(written),
+  runFunction<A, R>(
+    body: (argument: A) => R | Promise<R>,
+    argument: A,
+    kind: FunctionKind = 'transaction',
+  ): Promise<R> {
+    return this.#call.race(this.#runFunction(body, argument, kind), 'the function of the transaction');
+  }
+
+  async #runFunction<A, R>(
+    body: (argument: A) => R | Promise<R>,
+    argument: A,
+    kind: FunctionKind,
+  ): Promise<R> {
+    if (isGeneratorFunction(body))
+      throw invalid(
+        'the function of a transaction is a generator, which would never run; use an async function',
+      );
+    const run = new FunctionRun({
+      kind,
+      cluster: this.#context.cluster,
       onCall: (call) => this.calls.trackClientCall(call),
       queuedCall: this.#call.pendingSlot && this.#call,
     });
+    this.hasFunction = true;
+    this.#isInFunction = true;
+    this.#idleTurn = this.calls.currentTurn();
+    try {
+      const value = await run.run(async () => {
+        const result = await body(argument);
+        this.#notePause();
+        await this.calls.endTurn();
+        return result;
+      });
+      await this.calls.finish(this.#call.deadline.remainingMs);
+      this.#isInFunction = false;
+      return value;
+    } catch (error) {
+      if (run.refusal !== null) {
+        this.calls.isRefused = true;
+        this.finalErrors.add(error);
+      }
+      throw error;
+    }
   }
 
   /** True while the application's function waits for something other than the transaction's own reads. */
@@ -194,12 +210,9 @@ export class Attempt {
     return found === undefined ? this.hasRead(written) : found === version;
   }
 
-  /** Forgets what was prefetched of a key that the function writes through the client, and returns what it knew of it. */
-  #onSideWrite(written: WrittenKey): Reading {
-    const name = nameOf(written.keyspace, written.key);
-    this.#prefetched.delete(name);
-    if (this.#versions.get(name) === 0) return 'absent';
-    return this.hasRead(written) ? 'found' : 'unread';
+  /** Returns whether the attempt has read the single key with this name, and found it absent. */
+  hasFoundAbsent(name: string): boolean {
+    return this.#versions.get(name) === 0;
   }
 
   /** Refuses all further reads and writes, and ignores the reads that are still pending. */
@@ -326,13 +339,13 @@ export class Attempt {
 
   readonly #onReadError = (error: unknown): never => {
     this.#endRead();
-    this.readErrors.add(error);
+    this.finalErrors.add(error);
     throw error;
   };
 
   /**
    * Reads a key as the transaction sees it at the time of the call, including its own writes. It is not an async
-   * function, because every promise is costly while a transaction's function runs (engine/side-writes.ts).
+   * function, because every promise is costly while a transaction's function runs (engine/function-scope.ts).
    * @throws RingkeepError BATCH_TOO_LARGE, or INVALID_ARGUMENT after the end
    */
   get(keyspace: string, key: Uint8Array): Promise<StoredEntry> {

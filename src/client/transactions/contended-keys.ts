@@ -5,7 +5,7 @@
 
 import { ownerOf, type PartitionMap } from '../../common/partition-map.ts';
 import type { TransactionRead } from '../../wire/protocol/index.ts';
-import type { WrittenKey } from '../engine/index.ts';
+import type { WrittenKey } from '../features/index.ts';
 import { nameOf, type TurnKeys, WHOLE_RUN } from '../features/index.ts';
 import { type Attempt, covers } from './attempt.ts';
 

@@ -14,7 +14,8 @@ import {
   type TransactionItem,
   type TransactionRead,
 } from '../../wire/protocol/index.ts';
-import type { ClusterInfo, WrittenKey } from '../engine/index.ts';
+import type { ClusterInfo } from '../engine/index.ts';
+import type { WrittenKey } from '../features/index.ts';
 import { nameOf, type ScheduledCall, type TurnKeys } from '../features/index.ts';
 import { type Attempt, covers, type ExpectedPhase } from './attempt.ts';
 import { asOnePhase, lockedKeys, type Phase, phasesOf } from './contended-keys.ts';

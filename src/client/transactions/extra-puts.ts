@@ -1,7 +1,7 @@
 /** Writes the `extraPuts` of an attempt, which are the records of conflicts in shared keyspaces. */
+import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { checkTransactionSize, type TransactionItem } from '../../wire/protocol/index.ts';
 import { putSpec } from '../calls/index.ts';
-import { warnOnce } from '../engine/index.ts';
 import { type CallDeadline, type KeyspaceContext, mapBounded } from '../features/index.ts';
 import type { Attempt } from './attempt.ts';
 
@@ -18,7 +18,10 @@ export function includeExtraPuts(
   for (const item of extraPuts.splice(0)) attempt.write(item);
 }
 
-/** Writes the extra puts that a commit had no room for. It warns and does not reject, because the transaction has taken effect. */
+/**
+ * Writes the extra puts that a commit has no room for. They precede the commit, so that no value is overwritten without its
+ * record. Rejects with the outcome `not_applied`, which is that of the transaction.
+ */
 export async function sendExtraPuts(
   context: KeyspaceContext,
   { extraPuts }: Attempt,
@@ -30,11 +33,12 @@ export async function sendExtraPuts(
       await context.runner.submit(
         putSpec({ ...context, name, ack: 'quorum' }, key, value, codec, { ...deadline.nextOptions, ttlMs }),
       );
-    } catch {
-      warnOnce(
-        context,
-        'a large transaction has overwritten conflicting values of shared keys, and could not record all of them',
-      );
+    } catch (cause) {
+      if (!(cause instanceof RingkeepError)) throw cause;
+      const text =
+        'a conflicting value of a shared key could not be recorded, so nothing was written; try again, or resolve the ' +
+        `conflict with update: ${messageWithoutCode(cause)}`;
+      throw new RingkeepError(cause.code, text, 'not_applied', { cause, retryAfterMs: cause.retryAfterMs });
     }
   });
 }

@@ -1,6 +1,6 @@
 /**
  * Records the idempotency key of a transaction in a *marker*: a key that the transaction reads first and writes last.
- * A marker holds a `msgpack` list of the result, and since version 0.3.0 the parts of the call's identity.
+ * A marker holds a `msgpack` list: the result, and the parts of the call's identity. Older markers end earlier.
  *
  *   @transaction:KEY         the first call with this idempotency key
  *   @transaction:KEY:SCOPE   a later call with another scope; SCOPE has 64 bytes, so no KEY can produce this name
@@ -14,9 +14,9 @@ import { assert, RingkeepError } from '../../common/errors.ts';
 import { TRANSACTION_MARKER_PREFIX } from '../../common/internal-keys.ts';
 import { IDEMPOTENCY_MS } from '../../common/limits.ts';
 import { CODEC_TAGS, checkIdempotencyKey, decodeValue, encodeItem } from '../calls/index.ts';
-import { warnOnce } from '../engine/index.ts';
-import type { KeyspaceContext } from '../features/index.ts';
+import { type KeyspaceContext, nameOf } from '../features/index.ts';
 import type { Attempt } from './attempt.ts';
+import { normalizedText } from './function-text.ts';
 
 /** Tells apart calls with the same idempotency key. */
 export interface CallIdentity {
@@ -26,21 +26,28 @@ export interface CallIdentity {
   readonly markerPrefix?: string;
   /** Describes what the call does. Within a scope, a call with another fingerprint is refused. */
   readonly fingerprint: string;
-  /** The call's function. A deployment may change its text, so a repeat with another only causes a warning. */
+  /** The call's function. Within a scope, a call whose function differs in more than its formatting is refused. */
   readonly body?: unknown;
-  /** True if a different call within the scope counts as a repeat, with a warning, instead of being refused. */
   readonly skipsIfReused?: boolean;
   /** Returns whether this call has written a marker of version 0.2.0, which holds only its `result`. */
   hasWritten(result: unknown, attempt: Attempt): boolean | Promise<boolean>;
 }
 
-type Content = readonly [result?: unknown, scope?: string, fingerprint?: string, bodyHash?: string];
+/** `textHash` covers the exact text of the function, and only earlier releases read it. `codeHash` ignores its formatting. */
+type Content = readonly [
+  result?: unknown,
+  scope?: string,
+  fingerprint?: string,
+  textHash?: string,
+  codeHash?: string,
+];
 
 const USED = 'a different call has used this idempotency key; give each its own';
 
 const OTHER_FUNCTION =
-  'a call was taken for a repeat and its function did not run, although another function had used its ' +
-  'idempotency key; give each transaction, and each update of one document, its own key';
+  'a call with another function has committed with this idempotency key, so this one did not run; give each ' +
+  'transaction, and each update of one key, its own idempotency key. If this is a retry whose code has changed since, ' +
+  'it has taken effect';
 
 function hashOf(content: string | Uint8Array): string {
   return createHash('sha256').update(content).digest('hex');
@@ -50,7 +57,7 @@ function idempotencyConflict(text: string): RingkeepError {
   return new RingkeepError('IDEMPOTENCY_CONFLICT', text);
 }
 
-/** Returns the identity of a transaction that consists of a function. Any such transaction can repeat another. */
+/** Returns the identity of a transaction that consists of a function. */
 export function identifyFunction(body: unknown): CallIdentity {
   return { fingerprint: 'function', body, hasWritten: () => true };
 }
@@ -61,7 +68,7 @@ export class Marker {
   readonly #identity: CallIdentity;
   /** The hash of the call's scope, or the empty string. */
   readonly #scope: string;
-  readonly #bodyHash: string;
+  readonly #codeHash: string;
   /** The keys that may hold the call's marker. */
   readonly #keys: Uint8Array[];
   /** The first of those keys that the current attempt has found absent. */
@@ -75,7 +82,8 @@ export class Marker {
     this.#context = context;
     this.#identity = identity;
     this.#scope = identity.scope ? hashOf(identity.scope) : '';
-    this.#bodyHash = hashOf(String(identity.body)).slice(0, 8);
+    this.#codeHash =
+      typeof identity.body === 'function' ? hashOf(normalizedText(identity.body)).slice(0, 16) : '';
     this.#keys = this.#scope ? [shared, Buffer.concat([shared, Buffer.from(`:${this.#scope}`)])] : [shared];
   }
 
@@ -88,29 +96,23 @@ export class Marker {
     const own = contents.find((content) => content?.[1] === this.#scope);
     const [shared] = contents;
     if (own !== undefined) {
-      const [result, , fingerprint, bodyHash] = own;
-      if (fingerprint !== this.#identity.fingerprint) return this.#skipOrRefuse(USED, result);
-      if (bodyHash !== this.#bodyHash) warnOnce(this.#context, OTHER_FUNCTION);
+      // A marker without a `codeHash` cannot tell another function from a reformatted one, and stands for any.
+      const [result, , fingerprint, , codeHash = this.#codeHash] = own;
+      if (fingerprint !== this.#identity.fingerprint) throw idempotencyConflict(USED);
+      if (codeHash !== this.#codeHash) throw idempotencyConflict(OTHER_FUNCTION);
       return { result };
     }
     if (shared !== undefined && shared.length <= 1) {
       if (await this.#identity.hasWritten(shared[0], attempt)) return { result: shared[0] };
       if (this.#scope === '') throw idempotencyConflict(USED);
-      return this.#skipOrRefuse(
+      throw idempotencyConflict(
         'version 0.2.0 has used this idempotency key, either for another document or for this one before it ' +
           'changed again; check the document, and use a new key if the write is still needed',
-        shared[0],
       );
     }
     this.#freeKey = this.#keys[contents.indexOf(undefined)];
     if (this.#freeKey !== undefined) return null;
     throw idempotencyConflict(USED);
-  }
-
-  #skipOrRefuse(reason: string, result: unknown): { readonly result: unknown } {
-    if (!this.#identity.skipsIfReused) throw idempotencyConflict(reason);
-    warnOnce(this.#context, `a write was skipped, because ${reason}`);
-    return { result };
   }
 
   async #readContent(attempt: Attempt, key: Uint8Array): Promise<Content | undefined> {
@@ -127,10 +129,17 @@ export class Marker {
   write(attempt: Attempt, result: unknown): void {
     const key = this.#freeKey;
     assert(
-      key !== undefined && attempt.mayHaveRead({ keyspace: this.#context.name, key }, 0),
+      key !== undefined && attempt.hasFoundAbsent(nameOf(this.#context.name, key)),
       'an attempt writes only a marker that it has found absent',
     );
-    const value: Content = [result, this.#scope, this.#identity.fingerprint, this.#bodyHash];
+    const { fingerprint, body } = this.#identity;
+    const value: Content = [
+      result,
+      this.#scope,
+      fingerprint,
+      hashOf(String(body)).slice(0, 8),
+      this.#codeHash,
+    ];
     const put = { type: 'put', key, value, ttlMs: IDEMPOTENCY_MS } as const;
     const item = encodeItem({ ...this.#context, codec: 'msgpack' }, put, 'the result of the transaction');
     attempt.write({ ...item, keyspace: this.#context.name });

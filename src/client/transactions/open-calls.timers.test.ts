@@ -1,5 +1,4 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import type { WarningSource } from '../engine/index.ts';
 import { OpenCalls } from './open-calls.ts';
 
 it('sets no negative timer for a pending call once the transaction has run out of time', async () => {
@@ -7,6 +6,6 @@ it('sets no negative timer for a pending call once the transaction has run out o
   onTestFinished(() => timers.mockRestore());
   const calls = new OpenCalls();
   void calls.trackClientCall(new Promise(() => {}));
-  await calls.finish({} as WarningSource, -40, false);
+  await calls.finish(-40);
   expect(timers.mock.calls.map(([, delayMs]) => delayMs)).toEqual([0]);
 });

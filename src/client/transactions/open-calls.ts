@@ -1,15 +1,12 @@
 /**
  * Finds a forgotten `await` in a transaction's function, by the calls that are pending when the function returns.
- * A correct function can leave reads pending too, such as the losers of `Promise.race`. So a read counts as forgotten
- * only if it leads to a write, or fails. One that the function cannot have raced against anything causes a warning.
- * A pending call of a client counts only if it leads to a write, because it need not belong to the transaction.
+ * A correct function leaves two kinds of reads pending: those with a `catch`, and the losers of `Promise.race` and its
+ * relatives. These, and the calls of other clients, count as forgotten only if they lead to a write.
  * A *turn* is a stretch of promise callbacks, within which no I/O or timer can complete.
  */
 
-import { setImmediate as nextIteration } from 'node:timers/promises';
 import type { RingkeepError } from '../../common/errors.ts';
 import { invalid } from '../calls/index.ts';
-import { type WarningSource, warnOnce } from '../engine/index.ts';
 
 /** The longest wait for pending calls. A read that takes longer has probably lost a race against a timer. */
 const WAIT_MS_MAX = 2_000;
@@ -22,7 +19,41 @@ interface OpenCall {
   readonly name: string;
   /** The turn in which the call was made. */
   readonly turn: number;
-  readonly result: Promise<unknown>;
+  /** True if `catch` was called on its result, or on a promise that `then` has derived from that. */
+  hasCatch: boolean;
+  /** True if `then` has given it a rejection handler, as `Promise.race` and `Promise.all` do. */
+  hasHandler: boolean;
+}
+
+/** The result of a call, which records in that call how its rejection is handled. */
+class CallResult<R> extends Promise<R> {
+  readonly #call: OpenCall;
+
+  static {
+    // `await` then treats it as a native promise, so it calls no `then` and takes no further step.
+    CallResult.prototype.constructor = Promise;
+  }
+
+  constructor(call: OpenCall, executor: ConstructorParameters<typeof Promise<R>>[0]) {
+    super(executor);
+    this.#call = call;
+  }
+
+  // biome-ignore lint/suspicious/noThenProperty: This is a promise.
+  override then<A = R, B = never>(
+    onValue?: ((value: R) => A | PromiseLike<A>) | null,
+    onError?: ((error: unknown) => B | PromiseLike<B>) | null,
+  ): Promise<A | B> {
+    const next = super.then(onValue, onError);
+    if (!onError) return new CallResult(this.#call, (resolve) => resolve(next));
+    this.#call.hasHandler = true;
+    return next;
+  }
+
+  override catch<B = never>(onError?: ((error: unknown) => B | PromiseLike<B>) | null): Promise<R | B> {
+    this.#call.hasCatch = true;
+    return super.catch(onError);
+  }
 }
 
 function afterTurn(callback: () => void): void {
@@ -34,14 +65,13 @@ export class OpenCalls {
   /** True if the run was refused or interrupted. What remains of it may then continue without effect. */
   isRefused = false;
   readonly #calls = new Set<OpenCall>();
+  /** The calls that were pending when the function returned, and those made later in that turn. Null outside that turn. */
+  #leftOver: OpenCall[] | null = null;
+  #forgotten: OpenCall | undefined;
   #turn = 0;
   #isTurnEnding = false;
-  /** The last turn in which a call settled while another was pending. The loser of a race may read on in that turn. */
-  #racedTurn = -1;
-  /** The number of pending calls that the function has made through a client. */
+  /** The number of pending calls that the function has made through other clients. */
   #clientCalls = 0;
-  /** True if a call has failed since the function returned. */
-  #hasFailed = false;
   /** True if something was written since the end of the turn in which the function returned. */
   #hasWritten = false;
   #onSettled = (): void => {};
@@ -58,19 +88,16 @@ export class OpenCalls {
   }
 
   /** Counts a call of the method `name` as pending until its `result` settles, and settles like that. */
-  async track<R>(name: string, result: Promise<R>): Promise<R> {
-    const call = { name, turn: this.currentTurn(), result };
-    this.#calls.add(call);
-    try {
-      return await result;
-    } catch (error) {
-      this.#hasFailed = true;
-      throw error;
-    } finally {
+  track<R>(name: string, result: Promise<R>): Promise<R> {
+    const call = { name, turn: this.currentTurn(), hasCatch: false, hasHandler: false };
+    const end = (): void => {
       this.#calls.delete(call);
-      if (this.#calls.size > 0) this.#racedTurn = this.currentTurn();
       this.#onSettled();
-    }
+    };
+    this.#calls.add(call);
+    this.#leftOver?.push(call);
+    result.then(end, end);
+    return new CallResult(call, (resolve, reject) => void result.then(resolve, reject));
   }
 
   /** Counts a `call` of a client as pending until it settles, and settles like it. */
@@ -94,44 +121,31 @@ export class OpenCalls {
     this.#hasWritten = true;
   }
 
-  /**
-   * Resolves once the function, which has just returned, is known to be complete. `remainingMs` is the time that the
-   * transaction has left. Rejects with INVALID_ARGUMENT if the function has forgotten an `await`. With `acceptsLateWrites`,
-   * forgotten work that has ended without an error only causes a warning.
-   */
-  async finish(client: WarningSource, remainingMs: number, acceptsLateWrites: boolean): Promise<void> {
+  /** Resolves at the end of the turn in which the function has returned. Work that waits for no I/O ends by then, and belongs to it. */
+  async endTurn(): Promise<void> {
     const lastTurn = this.#turn;
-    const [unfinished] = this.#calls;
-    this.#hasFailed = false;
-    // Work that waits for no I/O still ends in this turn, and belongs to the transaction.
+    const leftOver = [...this.#calls];
+    this.#leftOver = leftOver;
     await new Promise<void>(afterTurn);
+    this.#leftOver = null;
     this.#hasWritten = false;
-    const calls = [...this.#calls];
-    const unused = calls.filter(({ turn }) => turn >= lastTurn && this.#racedTurn < lastTurn);
-    const forgotten =
-      calls.find(({ name }) => name === 'update') ?? unused.find(({ name }) => WRITING_CALLS.has(name));
-    if (forgotten === undefined && unused.length > 0) {
-      // However slow these reads are, only their ends show whether they lead to a write. The code after them may yield first.
-      await Promise.allSettled(unused.map(({ result }) => result));
-      await nextIteration().then(() => nextIteration());
-    }
+    // A function that has not waited since a read began has not raced it against anything.
+    this.#forgotten = leftOver.find(
+      ({ name, turn, hasCatch, hasHandler }) =>
+        WRITING_CALLS.has(name) || !(hasCatch || (hasHandler && turn < lastTurn)),
+    );
+  }
+
+  /**
+   * Resolves, after `endTurn`, once the function is known to be complete. `remainingMs` is the time that the
+   * transaction has left. Rejects with INVALID_ARGUMENT if the function has forgotten an `await`.
+   */
+  async finish(remainingMs: number): Promise<void> {
+    const [pending] = this.#calls;
     // Forgotten calls get this time too. If the client closed before they ended, nobody would handle their errors.
     if (this.#isPending) await this.#waitForCalls(Math.min(WAIT_MS_MAX, remainingMs / 2));
-    const isUpdating = [...this.#calls].some(({ name }) => name === 'update');
-    const isTooLate = this.#hasWritten && (!acceptsLateWrites || this.#isPending);
-    if (forgotten !== undefined || isUpdating || this.#hasFailed || isTooLate)
-      throw this.#refuse(forgotten ?? unused[0] ?? calls[0] ?? unfinished);
-    if (this.#hasWritten)
-      warnOnce(
-        client,
-        'the function of a transaction wrote after it had returned. The commit includes those writes, but would miss later ones; await all its work',
-      );
-    else if (unused.length > 0)
-      warnOnce(
-        client,
-        `the function of a transaction returned while its call of ${unused[0]!.name} was pending, and commits without it; ` +
-          'if it needs the result, await it',
-      );
+    const forgotten = this.#forgotten ?? [...this.#calls].find(({ name }) => WRITING_CALLS.has(name));
+    if (forgotten !== undefined || this.#hasWritten) throw this.#refuse(forgotten ?? pending);
   }
 
   get #isPending(): boolean {
@@ -155,7 +169,8 @@ export class OpenCalls {
     const subject = call === undefined ? 'other work of it' : `its call of ${call.name}`;
     return invalid(
       `the function of the transaction returned while ${subject} was pending, so nothing was written; ` +
-        'await every read and update, and use `for…of` or `Promise.all` instead of `forEach(async …)`',
+        'await every read and update, and use `for…of` or `Promise.all` instead of `forEach(async …)`. ' +
+        'Give a read whose result may stay unused a `catch`',
     );
   }
 }

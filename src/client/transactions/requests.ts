@@ -25,7 +25,8 @@ import {
   type TransactionalFields,
   throwUnexpectedReply,
 } from '../calls/index.ts';
-import type { ClusterInfo, OperationPriority, WrittenKey } from '../engine/index.ts';
+import type { ClusterInfo, OperationPriority } from '../engine/index.ts';
+import type { WrittenKey } from '../features/index.ts';
 import { type CallDeadline, isSplit, type KeyspaceContext } from '../features/index.ts';
 import { CommitCoalescer } from './commit-coalescer.ts';
 

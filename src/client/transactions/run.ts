@@ -20,7 +20,7 @@ import {
   lockChecks,
   OPTION_NAMES,
 } from '../calls/index.ts';
-import { isInsideFunction, nameTransaction, SideWrites } from '../engine/index.ts';
+import { nameTransaction } from '../engine/index.ts';
 import { type CallDeadline, type KeyspaceContext, type Queueing, ScheduledCall } from '../features/index.ts';
 import { Attempt, type ExpectedPhase } from './attempt.ts';
 import { Contention, type Repeat } from './contention.ts';
@@ -37,8 +37,8 @@ export interface TransactionOptions extends CallOptions {
   readonly ack?: Ack | undefined;
   /**
    * A key of 1 to 1,024 bytes that identifies the transaction within its keyspace. For 24 hours after it has
-   * committed, a repeat does not run the function, and resolves with the first result. The result is stored with
-   * the `msgpack` codec, under the key `@transaction:` followed by this key.
+   * committed, a repeat does not run the function, and resolves with the first result, which is stored with the
+   * `msgpack` codec. A call whose function has another text, apart from its formatting, rejects with IDEMPOTENCY_CONFLICT.
    */
   readonly idempotencyKey?: string | Uint8Array | undefined;
   /**
@@ -107,8 +107,7 @@ class Run<R> {
     this.#call = new ScheduledCall(context, options, () => this.#progress, queueing);
     this.#context = context;
     this.#body = body;
-    // The writes of a nested transaction must be attributed to the function that makes them (side-writes.ts).
-    this.#mayCoalesce = coalesce && !isInsideFunction();
+    this.#mayCoalesce = coalesce;
     this.#ack = ackName(checkAck(ack, context.ack === 'leader' ? 'quorum' : context.ack));
     this.#marker =
       idempotencyKey === undefined
@@ -140,16 +139,14 @@ class Run<R> {
     const { cluster, runner } = this.#context;
     if (cluster.partitions === 0)
       await this.#call.race(runner.ready(this.#deadline.remainingMs), 'connecting to the cluster');
-    const sideWrites = new SideWrites(this.#context, 'transaction');
     let phases: ExpectedPhase[] = [];
     try {
       for (;;) {
         this.#deadline.throwIfAborted();
         const startedAt = this.#activeMs;
-        this.#attempt = new Attempt(this.#context, this.#call, sideWrites, phases);
+        this.#attempt = new Attempt(this.#context, this.#call, phases);
         const result = await this.#runAttempt(this.#attempt);
         if (!('conflict' in result)) return result;
-        sideWrites.beforeRepeat();
         const prepared = this.#contention.prepareRun(
           this.#attempt,
           result.conflict,
@@ -204,6 +201,7 @@ class Run<R> {
     this.#contention.checkTime();
     const repeat = this.#contention.beforeCommit(attempt);
     if (repeat !== null) return repeat;
+    if (attempt.extraPuts.length > 0) await sendExtraPuts(this.#context, attempt, this.#deadline);
     let receipt: Receipt | null = null;
     // A transaction that has conflicted is likely to conflict again, which would refuse its whole group.
     if (this.#mayCoalesce && this.#contention.conflicts === 0) {
@@ -213,8 +211,6 @@ class Run<R> {
     receipt ??= await this.#requests.commit(items, attempt.reads, this.#ack);
     const { conflict } = receipt.transaction!;
     const isFenced = receipt.items.slice(attempt.writes.size).some(({ conditionFailed }) => conditionFailed);
-    if (attempt.extraPuts.length > 0 && !conflict && !receipt.conditionFailed)
-      await sendExtraPuts(this.#context, attempt, this.#deadline);
     if (!conflict) return { value, isRepeat: false, receipt, isFenced };
     return this.#contention.afterRefusal(attempt, conflict);
   }
@@ -226,7 +222,7 @@ class Run<R> {
     attempt.calls.isRefused ||= isInterrupted;
     // Earlier conflicts are not to blame if this run of the function has taken most of the time.
     if (isInterrupted && attemptMs > this.#call.timeoutMs / 2) throw error;
-    if (isInterrupted || attempt.readErrors.has(error)) throw this.#contention.explainTimeout(error);
+    if (isInterrupted || attempt.finalErrors.has(error)) throw this.#contention.explainTimeout(error);
     const conflict = await attempt.send(() => this.#validate(attempt));
     if (conflict === null) throw error;
     return conflict;

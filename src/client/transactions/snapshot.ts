@@ -9,8 +9,10 @@ import { READ_VIEW_IDLE_MS } from '../../common/limits.ts';
 import { sliceOfKey } from '../../common/partition-map.ts';
 import {
   checkKeyspaceName,
+  checkOptionNames,
   copyOptions,
   encodeKey,
+  invalid,
   type Key,
   type OperationSpec,
   type ScanPage,
@@ -77,7 +79,7 @@ export class SnapshotKeyspace<T = unknown> {
 
   /** Reads many keys like `get`, and resolves with their values in the order of the keys. */
   getMany<V extends T = T>(keys: Iterable<Key>, options: WaitOptions = {}): Promise<(V | undefined)[]> {
-    return this.#context.calls.run(() =>
+    return this.#context.calls.runAs('read', () =>
       getMany(this.#context, keys, checkWaitOptions('getMany', options), (key, limits) =>
         this.#read<V>(key, limits),
       ),
@@ -184,9 +186,14 @@ export class Snapshot extends SnapshotKeyspace {
     );
   }
 
-  /** Returns a keyspace of the snapshot. The empty name stands for the default keyspace. */
-  keyspace<T = unknown>(name: string): SnapshotKeyspace<T> {
-    if (name !== '') checkKeyspaceName(name);
+  /** Returns a named keyspace of the snapshot. The snapshot itself reads the default keyspace. */
+  keyspace<T = unknown>(name: string): SnapshotKeyspace<T>;
+  keyspace<T = unknown>(name: string, options: unknown = {}): SnapshotKeyspace<T> {
+    if (name === '')
+      throw invalid('the name of a keyspace is empty; the snapshot itself reads the default keyspace');
+    checkKeyspaceName(name);
+    // `map` adds the index of each name.
+    if (typeof options !== 'number') checkOptionNames('keyspace in a snapshot', options, new Set());
     return new SnapshotKeyspace<T>({ ...this.#context, name });
   }
 

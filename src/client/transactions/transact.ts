@@ -20,8 +20,8 @@ import { runAttempts, type TransactionOptions } from './run.ts';
 
 /** One operation of `transact`: that of a batch, with any hash tag and in any keyspace. */
 export type TransactOperation<T = unknown> = BatchOperation<T> & {
-  /** Defaults to the keyspace of the call. The empty name stands for the default keyspace. */
-  readonly keyspace?: string | undefined;
+  /** Omit it for the keyspace of the call. `undefined` and the empty name are refused. */
+  readonly keyspace?: string;
 };
 
 /** The result of one operation of `transact`. Its `version` is 0 unless the operation's condition has failed. */
@@ -69,6 +69,15 @@ type SharedSteps = ReadonlyMap<number, SharedStep>;
 
 const NO_RESULT: TransactResult = { failed: false, version: 0, value: null, exact: null };
 
+function checkKeyspace(label: string, name: string): void {
+  if (!name)
+    throw invalid(
+      `${label}: its keyspace has no name; omit the field for the keyspace of the call, and call transact on the ` +
+        'client for keys of the default keyspace',
+    );
+  checkKeyspaceName(name);
+}
+
 function encodeItems(
   context: KeyspaceContext,
   operations: Iterable<TransactOperation>,
@@ -80,12 +89,10 @@ function encodeItems(
   let index = -1;
   for (const given of operations) {
     if (shared.has(++index)) continue;
-    const { keyspace = context.name, ...operation } = given ?? {};
-    if (keyspace !== '') checkKeyspaceName(keyspace);
-    items.push({
-      ...encodeItem(context, operation, `operation ${index} of the transaction`),
-      keyspace,
-    });
+    const label = `operation ${index} of the transaction`;
+    const { keyspace, ...operation } = { keyspace: context.name, ...given };
+    if (Object.hasOwn(given ?? {}, 'keyspace')) checkKeyspace(label, keyspace);
+    items.push({ ...encodeItem(context, operation, label), keyspace });
     // Stop early, because the list may be endless.
     if (items.length > BATCH_OPERATIONS_MAX) break;
   }

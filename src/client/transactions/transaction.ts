@@ -21,8 +21,10 @@ import {
 } from '../calls/index.ts';
 import { warnOnce } from '../engine/index.ts';
 import {
+  checkOneKey,
   getMany,
   type KeyspaceContext,
+  refuseOptions,
   type ScannedEntry,
   type ScanOptions,
   scanMapped,
@@ -34,7 +36,6 @@ import {
 import { type QueueOptions, queueContext, TransactionQueue } from '../messages/index.ts';
 import { type SharedOptions, SharedTransaction, sharedContext } from '../shared/index.ts';
 import type { Attempt } from './attempt.ts';
-import { checkOneKey } from './extra-arguments.ts';
 import { identifyFunction } from './marker.ts';
 import { runToCommit, type TransactionOptions } from './run.ts';
 
@@ -90,11 +91,13 @@ export class Transaction<T = unknown> {
    * @example
    * await db.transaction(async (tx) => console.log(await tx.get('user:1')));
    */
-  get<V extends T = T>(key: Key): Promise<V | undefined> {
-    return this.#attempt.calls.track('get', this.#readValue<V>(key));
+  get<V extends T = T>(key: Key): Promise<V | undefined>;
+  get<V extends T = T>(key: Key, ...extra: unknown[]): Promise<V | undefined> {
+    return this.#attempt.calls.track('get', this.#readValue<V>(key, extra));
   }
 
-  async #readValue<V>(key: Key): Promise<V | undefined> {
+  async #readValue<V>(key: Key, extra: readonly unknown[]): Promise<V | undefined> {
+    refuseOptions('get', extra);
     return decodeEntry<V>(await this.#attempt.get(this.#context.name, encodeKey(key)), 'READ_LINEARIZABLE')
       ?.value;
   }
@@ -105,11 +108,13 @@ export class Transaction<T = unknown> {
    * @example
    * const expiresAt = await db.transaction(async (tx) => (await tx.getEntry('session:1'))?.expiresAt);
    */
-  getEntry<V extends T = T>(key: Key): Promise<Entry<V> | undefined> {
-    return this.#attempt.calls.track('getEntry', this.#readEntry<V>(key));
+  getEntry<V extends T = T>(key: Key): Promise<Entry<V> | undefined>;
+  getEntry<V extends T = T>(key: Key, ...extra: unknown[]): Promise<Entry<V> | undefined> {
+    return this.#attempt.calls.track('getEntry', this.#readEntry<V>(key, extra));
   }
 
-  async #readEntry<V>(key: Key): Promise<Entry<V> | undefined> {
+  async #readEntry<V>(key: Key, extra: readonly unknown[]): Promise<Entry<V> | undefined> {
+    refuseOptions('getEntry', extra);
     return decodeEntry<V>(await this.#attempt.get(this.#context.name, encodeKey(key)), 'READ_LINEARIZABLE');
   }
 
@@ -119,9 +124,14 @@ export class Transaction<T = unknown> {
    * @example
    * const [ada, alan] = await db.transaction((tx) => tx.getMany(['user:1', 'user:2']));
    */
-  getMany<V extends T = T>(keys: Iterable<Key>): Promise<(V | undefined)[]> {
-    const values = getMany(this.#context, keys, {}, (key) => this.#readValue<V>(key));
-    return this.#attempt.calls.track('getMany', values);
+  getMany<V extends T = T>(keys: Iterable<Key>): Promise<(V | undefined)[]>;
+  getMany<V extends T = T>(keys: Iterable<Key>, ...extra: unknown[]): Promise<(V | undefined)[]> {
+    return this.#attempt.calls.track('getMany', this.#readValues<V>(keys, extra));
+  }
+
+  async #readValues<V>(keys: Iterable<Key>, extra: readonly unknown[]): Promise<(V | undefined)[]> {
+    refuseOptions('getMany', extra);
+    return getMany(this.#context, keys, {}, (key) => this.#readValue<V>(key, []));
   }
 
   /**
@@ -166,9 +176,7 @@ export class Transaction<T = unknown> {
    */
   delete(key: Key): void;
   delete(key: Key, ...extra: unknown[]): void {
-    checkOneKey(this.#context, key, extra, (version) =>
-      this.#attempt.mayHaveRead({ keyspace: this.#context.name, key: encodeKey(key) }, version),
-    );
+    checkOneKey(extra);
     this.#write({ type: 'delete', key });
   }
 
@@ -194,16 +202,23 @@ export class Transaction<T = unknown> {
   }
 
   /**
-   * Returns the same transaction in another keyspace. The empty name stands for the default keyspace.
+   * Returns the same transaction in a named keyspace. For the default keyspace, use `db.within(tx)`.
    *
    * @example
    * await db.transaction((tx) => tx.keyspace('audit', { codec: 'json' }).put('1', { paid: 10 }));
    */
   keyspace<V = unknown>(name: string, options: TransactionKeyspaceOptions = {}): Transaction<V> {
-    if (name !== '') checkKeyspaceName(name);
+    if (name === '')
+      throw invalid('the name of a keyspace is empty; for the default keyspace, use db.within(tx)');
+    checkKeyspaceName(name);
     checkOptionNames('keyspace in a transaction', options, KEYSPACE_NAMES);
     const { codec = this.#context.codec } = options;
     if (!isCodecName(codec)) throw invalid('codec must be msgpack, json, string or bytes');
+    return this.in<V>(name, codec);
+  }
+
+  /** @internal Returns the same transaction in any keyspace, for `within`. */
+  in<V>(name: string, codec: CodecName): Transaction<V> {
     return new Transaction<V>({ ...this.#context, name, codec }, this.#attempt);
   }
 
