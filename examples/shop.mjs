@@ -132,7 +132,7 @@ async function placeOrders(count) {
 async function report() {
   for (const customer of CUSTOMERS) {
     console.log(`\nThe latest orders of ${customer}:`);
-    for await (const { value } of orders.find('byCustomer', {
+    for await (const { value } of orders.findRange('byCustomer', {
       prefix: [customer],
       reverse: true,
       limit: 4,

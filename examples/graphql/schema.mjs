@@ -71,7 +71,7 @@ async function directory(_, { first, after }, { people }) {
   const found = [];
   try {
     // One more entry than requested shows whether there is a next page.
-    for await (const entry of people.find('name', { after, limit: first + 1 })) found.push(entry);
+    for await (const entry of people.findRange('name', { after, limit: first + 1 })) found.push(entry);
   } catch (error) {
     explain(error);
   }

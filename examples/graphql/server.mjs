@@ -17,8 +17,11 @@ const SAMPLE = {
 
 const db = connect(process.env.RINGKEEP_URL ?? 'ringkeep://127.0.0.1:7400');
 const people = db.collection('people', { indexes });
-for (const result of await people.putMany(Object.entries(SAMPLE), { ifAbsent: true }))
-  if (!result.ok) console.warn(result.error.message);
+await people.putMany(Object.entries(SAMPLE), { ifAbsent: true }).catch((error) => {
+  // Somebody may have replaced a sample person, and taken the email address.
+  if (!error.results?.every((result) => result.ok || result.error.code === 'UNIQUE_VIOLATION')) throw error;
+  console.warn(error.message);
+});
 
 const yoga = createYoga({
   schema,

@@ -180,10 +180,12 @@ export {
   type CollectionCallOptions,
   type CollectionOptions,
   CollectionTransaction,
+  type DocumentEntry,
   type DocumentPutOptions,
   type DocumentReceipt,
   type DocumentResult,
   type FoundEntry,
+  type IndexBuildError,
   type IndexDefinition,
   type Indexes,
   type IndexProblem,
@@ -191,7 +193,6 @@ export {
   type IndexRange,
   type IndexStatus,
   type IndexValue,
-  type KeyReuseOptions,
   type LiteralIndexes,
   type Lookups,
   type LookupsOf,
@@ -200,6 +201,7 @@ export {
   type PutManyOptions,
   type VerifyOptions,
   type VerifyReport,
+  type WrittenDocument,
 } from './collections/index.ts';
 export type {
   AttemptTrace,

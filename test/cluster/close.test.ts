@@ -132,7 +132,7 @@ const CALLS: [string, Prepare][] = [
       delete: (people) => people.delete('ada'),
       update: (people) => people.update('ada', () => ({ age: 37 })),
       scan: (people) => collect(people.scan()),
-      find: (people) => collect(people.find('age', { gte: 18 })),
+      find: (people) => collect(people.findRange('age', { gte: 18 })),
       findOne: (people) => people.findOne('age', 36),
       buildIndexes: (people) => people.buildIndexes(),
       dropIndex: (people) => people.dropIndex('age'),

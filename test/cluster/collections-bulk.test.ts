@@ -1,7 +1,13 @@
 /** Tests `putMany` and `ifAbsent` of collections. */
 import { PassThrough } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Collection, DocumentResult, PutManyError, RingkeepClient } from '../../src/client/index.ts';
+import {
+  BulkError,
+  type Collection,
+  type DocumentResult,
+  type PutManyError,
+  type RingkeepClient,
+} from '../../src/client/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { keysOf } from '../support/collections.ts';
 import { collect, numbers } from '../support/consumers.ts';
@@ -22,13 +28,15 @@ afterAll(() => cluster.close());
 
 const create = (client = db): Collection => client.collection(`c${collections++}`, { indexes });
 const entriesOf = (count: number): Entry[] => numbers(count).map((at) => [`${at}`, { email: at }]);
-const outcomesOf = (results: DocumentResult[]) =>
+const outcomesOf = (results: readonly DocumentResult[]) =>
   results.map((result) => (result.ok ? result.receipt.applied : result.error.code));
 const failureOf = (call: Promise<unknown>): Promise<PutManyError> =>
   call.then(
     () => expect.unreachable(),
     (error) => error,
   );
+const resultsOf = (call: Promise<DocumentResult[]>): Promise<DocumentResult[]> =>
+  call.catch((error) => error.results);
 
 describe('ifAbsent', () => {
   it('lets one of several clients create the document', async () => {
@@ -60,17 +68,22 @@ describe('ifAbsent', () => {
 });
 
 describe('putMany', () => {
-  it('reports each refused document, and stores the others', async () => {
+  it('rejects with the result of each refused document, and stores the others', async () => {
     const users = create(cluster.connect());
-    const results = await users.putMany([
-      ['a', { email: 1 }],
-      ['b', { email: 1, tags: [1] }],
-      ['', {}],
-      ['c', { email: {} }],
-      ['d', undefined],
-      ['e', { email: 2, text: 'x'.repeat(2 ** 20) }],
-      ['f', { email: 2 }],
-    ]);
+    const error = await failureOf(
+      users.putMany([
+        ['a', { email: 1 }],
+        ['b', { email: 1, tags: [1] }],
+        ['', {}],
+        ['c', { email: {} }],
+        ['d', undefined],
+        ['e', { email: 2, text: 'x'.repeat(2 ** 20) }],
+        ['f', { email: 2 }],
+      ]),
+    );
+    expect(error).toBeInstanceOf(BulkError);
+    const { results } = error;
+    expect(error).toMatchObject({ code: 'UNIQUE_VIOLATION', outcome: 'unknown', cause: { index: 'email' } });
     const bad = 'INVALID_ARGUMENT';
     expect(outcomesOf(results)).toEqual([
       true,
@@ -102,11 +115,40 @@ describe('putMany', () => {
         return true;
       });
       expect(expected).toContain('UNIQUE_VIOLATION');
-      expect(outcomesOf(await users.putMany(entries, { ifAbsent }))).toEqual(expected);
+      expect(outcomesOf(await resultsOf(users.putMany(entries, { ifAbsent })))).toEqual(expected);
       expect(new Map((await collect(users.scan())).map(({ key, value }) => [key, value]))).toEqual(model);
       expect(await users.verify()).toMatchObject({ ok: true });
     },
   );
+
+  it('has a result for every entry of a list after a transaction has failed', async () => {
+    const users = create();
+    await users.put('a', {});
+    const error = await failureOf(db.collection(users.name).putMany(entriesOf(300)));
+    expect(error).toBeInstanceOf(BulkError);
+    expect(error).toMatchObject({ code: 'INDEX_MISMATCH', outcome: 'not_applied' });
+    expect(error.results.map(({ key, ok }) => [key, ok])).toEqual(
+      entriesOf(300).map(([key]) => [key, false]),
+    );
+    const aborted = await failureOf(users.putMany(entriesOf(2), { signal: AbortSignal.abort() }));
+    expect(outcomesOf(aborted.results)).toEqual(['CANCELLED', 'CANCELLED']);
+  });
+
+  it('applies the ifAbsent of an entry, or else that of the call', async () => {
+    const users = create();
+    await users.put('a', { email: 0 });
+    const put = async (ifAbsent: boolean) =>
+      outcomesOf(
+        await users.putMany(
+          [true, false, undefined].map((own) => ['a', {}, { ifAbsent: own }]),
+          { ifAbsent },
+        ),
+      );
+    expect([await put(false), await put(true)]).toEqual([
+      [false, true, true],
+      [false, true, false],
+    ]);
+  });
 
   it('shares commits, and splits a batch that is too large', async () => {
     const users = create();
@@ -118,14 +160,16 @@ describe('putMany', () => {
   it('gives each unique value to one of two concurrent calls', async () => {
     const users = create();
     const other = cluster.connect().collection(users.name, { indexes });
-    const results = await Promise.all([
-      users.putMany(entriesOf(150)),
-      other.putMany(
-        entriesOf(150)
-          .reverse()
-          .map(([key, value]) => [`other-${key}`, value]),
-      ),
-    ]);
+    const results = await Promise.all(
+      [
+        users.putMany(entriesOf(150)),
+        other.putMany(
+          entriesOf(150)
+            .reverse()
+            .map(([key, value]) => [`other-${key}`, value]),
+        ),
+      ].map(resultsOf),
+    );
     expect(
       results
         .flat()
@@ -170,6 +214,7 @@ describe('putMany', () => {
       outcome: 'unknown',
       message: expect.stringMatching(/bad line.*130/),
     });
+    expect(error).not.toBeInstanceOf(BulkError);
     expect(outcomesOf(error.results)).toEqual(Array(130).fill(true));
     expect(await keysOf(users.scan())).toHaveLength(130);
   });
@@ -187,6 +232,7 @@ describe('putMany', () => {
     await soon(async () => expect(await users.get('a')).toEqual({}));
     controller.abort();
     expect(await calls[0]).toMatchObject({ code: 'CANCELLED', outcome: 'not_applied' });
+    expect([idle!.destroyed, aborted!.destroyed]).toEqual([true, true]);
     await client.close();
     closed!.write(['b', {}]);
     const { code, results } = await calls[1]!;
@@ -221,6 +267,13 @@ describe('putMany', () => {
       { idempotencyKey: 'a' },
     ])
       await expect(users.putMany(entriesOf(1), options as never)).rejects.toThrow('INVALID_ARGUMENT');
+    for (const more of [[{ ttlMs: 1 }], [{ ifVersion: 1 }], [{ ifAbsent: null }], [null], ['x'], [{}, {}]])
+      await expect(
+        users.putMany([
+          ['a', {}],
+          ['b', {}, ...more],
+        ] as never),
+      ).rejects.toThrow('INVALID_ARGUMENT');
     expect(await keysOf(users.scan())).toEqual([]);
   });
 });

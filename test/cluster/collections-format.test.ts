@@ -64,7 +64,7 @@ it('writes exactly the keys of the sample with ignoreCase, and accepts its curso
   await folded.put('A', { team: 'Red', name: 'RENÉ', words: ['MAẞ', 'Maß', 'Ως', 'İı', '\ua7cb', true] });
   await folded.put('B', { team: 'Red', name: 'Zoe' });
   expect(await rowsOf(db, 'folded')).toEqual(readSample(2));
-  expect(await keysOf(folded.find('name', { after: 'BNaACxc-c1JlZAB9c3JlbmXMgQA' }))).toEqual(['B']);
+  expect(await keysOf(folded.findRange('name', { after: 'BNaACxc-c1JlZAB9c3JlbmXMgQA' }))).toEqual(['B']);
 });
 
 it('reads and maintains the sample under another name', async () => {

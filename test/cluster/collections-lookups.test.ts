@@ -1,4 +1,4 @@
-/** Tests the cursors of `find`, and indexes that ignore case. */
+/** Tests the cursors of `findRange`, and indexes that ignore case. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Collection, Indexes, IndexRange, RingkeepClient } from '../../src/client/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
@@ -17,8 +17,7 @@ afterAll(() => cluster.close());
 
 async function create(indexes: Indexes, documents: readonly object[]): Promise<Collection> {
   const collection = db.collection(`c${collections++}`, { indexes });
-  const results = await collection.putMany(documents.map((document, at) => [`${at}`, document]));
-  expect(results.filter(({ ok }) => !ok)).toEqual([]);
+  await collection.putMany(documents.map((document, at) => [`${at}`, document]));
   return collection;
 }
 
@@ -36,13 +35,13 @@ describe('a cursor', () => {
   }));
 
   async function readPages(
-    from: Pick<Collection, 'find'>,
+    from: Pick<Collection, 'findRange'>,
     index: string,
     range: IndexRange,
   ): Promise<string[]> {
     const keys: string[] = [];
     for (let after: string | null | undefined = null; after !== undefined && keys.length < 20;) {
-      const page = from.find(index, { ...range, limit: 2, after });
+      const page = from.findRange(index, { ...range, limit: 2, after });
       after = undefined;
       for await (const { key, cursor } of page) {
         expect(cursor).toMatch(/^[\w-]+$/);
@@ -58,7 +57,7 @@ describe('a cursor', () => {
     for (const bounds of [{}, { prefix: [1] }, { gt: 0, lte: 3 }])
       for (const reverse of [false, true]) {
         const range = { ...bounds, reverse };
-        const all = await keysOf(users.find(index, range));
+        const all = await keysOf(users.findRange(index, range));
         expect(all.length).toBeGreaterThan(2);
         expect(await readPages(users, index, range)).toEqual(all);
         expect(await db.transaction((tx) => readPages(users.within(tx), index, range))).toEqual(all);
@@ -74,17 +73,17 @@ describe('a cursor', () => {
       () => users.dropIndex('team').then(() => users.buildIndexes()),
     ]) {
       await change();
-      expect(await keysOf(users.find('team', { prefix: [1], after }))).toEqual(['7']);
-      expect(await keysOf(users.find('team', { prefix: [1], after, reverse: true }))).toEqual(['1']);
+      expect(await keysOf(users.findRange('team', { prefix: [1], after }))).toEqual(['7']);
+      expect(await keysOf(users.findRange('team', { prefix: [1], after, reverse: true }))).toEqual(['1']);
     }
   });
 
   it('never widens the range', async () => {
     const users = await create(indexes, documents);
-    const all = await collect(users.find('team', {}));
+    const all = await collect(users.findRange('team', {}));
     for (const range of [{ prefix: [1] }, { gt: 0, lt: 2 }]) {
       const from = (at: number, reverse: boolean) =>
-        keysOf(users.find('team', { ...range, reverse, after: all[at]!.cursor }));
+        keysOf(users.findRange('team', { ...range, reverse, after: all[at]!.cursor }));
       expect([await from(0, false), await from(0, true)]).toEqual([['1', '4', '7'], []]);
       expect([await from(8, false), await from(8, true)]).toEqual([[], ['7', '4', '1']]);
     }
@@ -99,14 +98,17 @@ describe('a cursor', () => {
 
   it('is refused if it is damaged or foreign', async () => {
     const users = await create(indexes, documents);
-    const { cursor } = (await collect(users.find('team', {})))[0]!;
+    const { cursor } = (await collect(users.findRange('team', {})))[0]!;
     const changed = [...cursor].map((each, at, all) => all.with(at, each === 'A' ? 'B' : 'A').join(''));
     for (const after of [...changed, cursor.slice(0, -1), `${cursor} `, '', 'undefined', 5, [cursor]])
-      await expect(keysOf(users.find('team', { after: after as string }))).rejects.toThrow(
+      await expect(keysOf(users.findRange('team', { after: after as string }))).rejects.toThrow(
         'INVALID_ARGUMENT: after',
       );
     const other = await create(indexes, []);
-    for (const found of [users.find('twin', { after: cursor }), other.find('team', { after: cursor })])
+    for (const found of [
+      users.findRange('twin', { after: cursor }),
+      other.findRange('team', { after: cursor }),
+    ])
       await expect(keysOf(found)).rejects.toThrow('another index or collection');
   });
 });
@@ -125,8 +127,8 @@ describe('ignoreCase', () => {
       await expect(users.put('new', { name: taken })).rejects.toThrow('UNIQUE_VIOLATION');
     await users.put('1', { name: 'aDa' });
     expect((await users.findOne('name', 'Ada'))?.value).toEqual({ name: 'aDa' });
-    expect(await keysOf(users.find('name', {}))).toEqual(['3', '1', '2', '0']);
-    expect(await keysOf(users.find('name', { gt: 'ADA', lte: 'STRAUSS' }))).toEqual(['2']);
+    expect(await keysOf(users.findRange('name', {}))).toEqual(['3', '1', '2', '0']);
+    expect(await keysOf(users.findRange('name', { gt: 'ADA', lte: 'STRAUSS' }))).toEqual(['2']);
     await users.delete('0');
     expect(await users.verify()).toMatchObject({ ok: true, entries: 3 });
   });
@@ -141,14 +143,14 @@ describe('ignoreCase', () => {
       ],
     );
     expect(await keysOf(users.find('all', ['A', 'ADA']))).toEqual(['0', '1']);
-    expect(await keysOf(users.find('some', { prefix: ['A'], lte: 'ADA' }))).toEqual(['1']);
+    expect(await keysOf(users.findRange('some', { prefix: ['A'], lte: 'ADA' }))).toEqual(['1']);
     expect((await users.indexes()).map(({ ignoreCase }) => ignoreCase)).toEqual([on, ['name']]);
   });
 
   it('is built, and repaired without its definition', async () => {
     const plain = await create({}, [{ name: 'Ada' }, { name: 'ADA' }]);
     const users = db.collection(plain.name, { indexes: { name } });
-    await expect(users.buildIndexes()).rejects.toThrow('"1" has the same value as "0"');
+    await expect(users.buildIndexes()).rejects.toMatchObject({ problems: [{ key: '1', otherKey: '0' }] });
     await users.delete('1');
     await users.buildIndexes();
     await storageOf(db, users).put('doc:0', { name: 'ÉVE' });

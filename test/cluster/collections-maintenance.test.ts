@@ -10,6 +10,7 @@ import { eventually } from '../support/wait.ts';
 type Fields = Record<string, unknown>;
 
 const email = { on: 'email', unique: true };
+const pending = { on: 'email', unique: 'pending' } as const;
 const age = { on: 'age' };
 const tags = { on: 'tags', each: true };
 let cluster: OperatedCluster;
@@ -61,7 +62,7 @@ describe('definitions', () => {
     }
     await expect(open({ age: { on: 'years' } }).findOne('age', 1)).rejects.toMatchObject(mismatch);
     await open({ age: { on: ['age'], unique: false }, email }).put('c', { age: 0 });
-    expect(await keysOf(open({ age }).find('age', {}))).toEqual(['c', 'u000', 'b']);
+    expect(await keysOf(open({ age }).findRange('age', {}))).toEqual(['c', 'u000', 'b']);
     expect(await open().indexes()).toEqual([
       { name: 'age', on: ['age'], unique: false, each: false, state: 'ready' },
     ]);
@@ -72,7 +73,7 @@ describe('definitions', () => {
     const writing = db.transaction(async (tx) => {
       open().within(tx).put('late', { age: 1 });
       await open().within(tx).get('late');
-      await open({ age }).buildIndexes();
+      await cluster.connect().collection(open().name, { indexes: { age } }).buildIndexes();
     });
     await expect(writing).rejects.toThrow('INDEX_MISMATCH');
   });
@@ -88,18 +89,67 @@ describe('definitions', () => {
   });
 });
 
+describe('a unique index that is not ready', () => {
+  const NOT_READY = {
+    code: 'INDEX_NOT_READY',
+    outcome: 'not_applied',
+    message: expect.stringContaining("'pending'"),
+  };
+
+  it.each(['missing', 'building', 'dropped'])('refuses only new values while it is %s', async (state) => {
+    const open = await create(3, (number) => ({ email: state === 'building' ? 0 : number }));
+    const users = open({ email });
+    if (state === 'building') await expect(users.buildIndexes()).rejects.toThrow('UNIQUE_VIOLATION');
+    if (state === 'dropped') await users.buildIndexes().then(() => users.dropIndex('email'));
+    const fresh = { email: 9 };
+    for (const write of [
+      () => users.put('new', fresh),
+      () => users.put('new', fresh, { ifAbsent: true }),
+      () => users.putMany([['new', fresh]]),
+      () => users.update('u000', () => fresh),
+      () =>
+        db.transaction((tx) => {
+          open({ email: pending }).within(tx).put('other', {});
+          users.within(tx).put('new', fresh);
+        }),
+    ])
+      await expect(write()).rejects.toMatchObject(NOT_READY);
+    await users.update('u000', (user) => ({ ...user, age: 1 }));
+    await users.put('u001', {});
+    await users.delete('u002');
+    expect(await users.verify()).toMatchObject({ documents: 2, problems: [{ kind: 'unbuilt' }] });
+    await users.buildIndexes();
+    await users.put('new', fresh);
+  });
+
+  it("takes new values if it is 'pending', and is stored as any unique index", async () => {
+    const open = await create(1, () => ({}));
+    const users = open({ email: pending });
+    await users.putMany(['a', 'b'].map((key) => [key, { email: 1 }]));
+    await expect(users.buildIndexes()).rejects.toThrow('UNIQUE_VIOLATION');
+    await users.put('b', { email: 2 });
+    await users.buildIndexes();
+    for (const each of [users, open({ email })])
+      await expect(each.put('c', { email: 1 })).rejects.toThrow('UNIQUE_VIOLATION');
+    expect(await users.indexes()).toEqual([
+      { name: 'email', on: ['email'], unique: true, each: false, state: 'ready' },
+    ]);
+  });
+});
+
 describe('buildIndexes', () => {
   it('reports duplicates, completes the other indexes, and resumes once they are fixed', async () => {
     const open = await create(200, (number) => ({
       email: number === 70 || number === 150 ? 0 : number,
       age: 1,
     }));
-    const users = open({ email, age });
+    const users = open({ email: pending, age });
     await expect(users.buildIndexes()).rejects.toMatchObject({
       code: 'UNIQUE_VIOLATION',
       index: 'email',
       key: Buffer.from('u000'),
-      message: expect.stringMatching(/"u070" has the same value as "u000".*"u150" has/),
+      message: expect.stringContaining('problems: 2'),
+      problems: ['u070', 'u150'].map((key) => ({ kind: 'duplicate', key, otherKey: 'u000' })),
     });
     expect((await users.indexes()).map(({ state }) => state)).toEqual(['building', 'ready']);
     expect(String(await storageOf(db, users).get('build:1'))).toBe(keyOf(INDEX_BATCH_KEYS - 1));
@@ -114,12 +164,17 @@ describe('buildIndexes', () => {
   });
 
   it('finds a duplicate that a writer adds before the build has reached the older document', async () => {
-    const users = (await create(1, () => ({ email: {} })))({ email });
-    await expect(users.buildIndexes()).rejects.toThrow(/INVALID_ARGUMENT.*cannot hold the document "u000"/);
+    const users = (await create(1, () => ({ email: {} })))({ email: pending });
+    await expect(users.buildIndexes()).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+      problems: [{ kind: 'unindexable', key: 'u000' }],
+    });
     // The index is now building, and this document stands for an older one that has no entry yet.
     await storageOf(db, users).put('doc:u000', { email: 'x' });
     await users.put('new', { email: 'x' });
-    await expect(users.buildIndexes()).rejects.toThrow('"u000" has the same value as "new"');
+    await expect(users.buildIndexes()).rejects.toMatchObject({
+      problems: [{ key: 'u000', otherKey: 'new' }],
+    });
     expect(await users.indexes()).toMatchObject([{ state: 'building' }]);
   });
 
@@ -133,7 +188,7 @@ describe('buildIndexes', () => {
     const own = await openCluster({ partitions: 4 });
     const client = own.connect();
     const documentOf = (id: number): Fields => ({ email: id, age: random(9), tags: [random(5), random(5)] });
-    const users = (await create(400, documentOf, client))({ email, age, tags });
+    const users = (await create(400, documentOf, client))({ email: pending, age, tags });
     let isWriting = true;
     let writes = 0;
     // Writers race for new values, which no document that still awaits the build can have.
@@ -185,11 +240,11 @@ describe('dropIndex', () => {
     await open({ age }).put('u001', { age: 3 });
     expect(await storageOf(db, open()).count('index:')).toBe(0);
     await open({ age }).buildIndexes();
-    expect(await keysOf(open({ age }).find('age', {}))).toEqual(['u002', 'u000', 'u001']);
+    expect(await keysOf(open({ age }).findRange('age', {}))).toEqual(['u002', 'u000', 'u001']);
   });
 
   it('is finished by a later build, whose index does not see the old entries', async () => {
-    const users = (await create(3, (number) => ({ email: number })))({ email });
+    const users = (await create(3, (number) => ({ email: number })))({ email: pending });
     await users.buildIndexes();
     // This is the catalog that a drop leaves if its process dies before it has removed the entries.
     await storageOf(db, users).put('indexes', { format: 1, nextGeneration: 2, indexes: [], dropped: [1] });
@@ -197,7 +252,7 @@ describe('dropIndex', () => {
     await users.put('u001', { email: 0 });
     expect(await users.verify()).toMatchObject({ found: 1, problems: [{ kind: 'unbuilt' }], entries: 3 });
     await users.buildIndexes();
-    expect(await keysOf(users.find('email', {}))).toEqual(['u001', 'u002', 'u000']);
+    expect(await keysOf(users.findRange('email', {}))).toEqual(['u001', 'u002', 'u000']);
     expect(await storageOf(db, users).count('index:1:')).toBe(0);
   });
 

@@ -5,7 +5,7 @@
 import { format } from 'node:util';
 import { compileFunction } from 'node:vm';
 import { expect, it } from 'vitest';
-import { RingkeepError } from '../../src/client/index.ts';
+import { BulkError, RingkeepError } from '../../src/client/index.ts';
 import { openCluster } from '../support/cluster.ts';
 import { runnableExamples } from '../support/manual.ts';
 
@@ -18,10 +18,11 @@ it('the examples print the output that the manual shows', async () => {
     .replace(/^import .*$/gm, '');
   const printed: string[] = [];
   const console = { log: (...values: unknown[]): void => void printed.push(format(...values)) };
-  await compileFunction(`return (async () => {${code}})()`, ['db', 'console', 'RingkeepError'])(
+  await compileFunction(`return (async () => {${code}})()`, ['db', 'console', 'RingkeepError', 'BulkError'])(
     db,
     console,
     RingkeepError,
+    BulkError,
   );
   const promised = [...code.matchAll(/console\.log\(.*\); \/\/ (.*)$/gm)].map(([, text]) => text);
   expect(promised).toHaveLength(12);

@@ -1,6 +1,13 @@
 /** Collections through the SDK, against a real cluster in this process: writes, lookups and transactions. */
+import { inspect } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Collection, CollectionOptions, IndexQuery, RingkeepClient } from '../../src/client/index.ts';
+import type {
+  Collection,
+  CollectionOptions,
+  IndexQuery,
+  IndexRange,
+  RingkeepClient,
+} from '../../src/client/index.ts';
 import { DOCUMENT_ENTRIES_MAX } from '../../src/common/limits.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { keysOf, storageOf } from '../support/collections.ts';
@@ -41,13 +48,13 @@ describe('documents', () => {
     expect(await keysOf(users.scan())).toEqual(['a', '{t}:1', '{t}:2', '}{']);
     expect(await keysOf(users.scan('{t}', { reverse: true }))).toEqual(['{t}:2', '{t}:1']);
     expect(await keysOf(users.scan('', { gt: 'a', lte: '{t}:1' }))).toEqual(['{t}:1']);
-    expect(await keysOf(users.find('age', {}))).toEqual(['{t}:1', '{t}:2', '}{', 'a']);
+    expect(await keysOf(users.findRange('age', {}))).toEqual(['{t}:1', '{t}:2', '}{', 'a']);
     for await (const { key } of users.scan()) await users.delete(key);
     expect(await keysOf(storageOf(db, users).keys())).toEqual(['indexes']);
   });
 
   it('are indexed as they read back from the codec', async () => {
-    const users = await create({ a: { age: new Date(0), email: Number.NaN } }, { codec: 'json' });
+    const users = await create({ a: { age: new Date(0), email: undefined } }, { codec: 'json' });
     expect(await keysOf(users.find('age', '1970-01-01T00:00:00.000Z'))).toEqual(['a']);
     expect(await users.verify()).toMatchObject({ ok: true, entries: 1 });
   });
@@ -82,6 +89,24 @@ describe('documents', () => {
     expect(await storageOf(db, users).count()).toBe(0);
   });
 
+  it('are refused if they are text or bytes, unless the collection has no indexes', async () => {
+    const text = JSON.stringify({ email: 'x' });
+    for (const [codec, value] of [
+      ['msgpack', text],
+      ['msgpack', Buffer.from(text)],
+      ['string', text],
+      ['json', { toJSON: () => text }],
+    ] as const) {
+      const users: Collection = await create({}, { codec });
+      await expect(users.put('a', value)).rejects.toThrow('without JSON.stringify');
+      await expect(users.update('a', () => value)).rejects.toThrow('without JSON.stringify');
+      await expect(users.putMany([['a', value]])).rejects.toThrow('without JSON.stringify');
+      await expect(db.transaction((tx) => users.within(tx).put('a', value))).rejects.toThrow('no fields');
+      expect(await storageOf(db, users).count()).toBe(0);
+      await db.collection(users.name, { codec }).put('a', value);
+    }
+  });
+
   it('cannot expire', async () => {
     const users = await create();
     const ttl = { ttlMs: 1_000 } as never;
@@ -97,6 +122,8 @@ it.each([
   { a: { on: 'a..b' } },
   { a: { on: 'a', uniq: true } },
   { a: { on: ['a', 'b'], each: true } },
+  { a: { on: 'a', unique: 'yes' } },
+  { a: { on: 'a', unique: null } },
   { 'a b': { on: 'a' } },
   null,
 ])('refuses the definitions %j', (indexes) =>
@@ -116,7 +143,7 @@ describe('lookups', () => {
     });
   });
 
-  it.each<[string, IndexQuery, string]>([
+  it.each<[string, IndexQuery | IndexRange, string]>([
     ['age', 7, 'bc'],
     ['age', '7', 'f'],
     ['age', 8, ''],
@@ -137,27 +164,80 @@ describe('lookups', () => {
     ['tags', { gte: 'w', limit: 3 }, 'cab'],
     ['tags', { gte: 'x', reverse: true }, 'cba'],
   ])('in %s for %j find "%s"', async (index, query, keys) => {
-    expect(await keysOf(users.find(index, query))).toEqual([...keys]);
-    expect(await db.transaction((tx) => keysOf(users.within(tx).find(index, query)))).toEqual([...keys]);
+    const isRange = typeof query === 'object' && !Array.isArray(query);
+    const find = (from: Pick<Collection, 'find' | 'findRange'>): Promise<string[]> =>
+      keysOf(isRange ? from.findRange(index, query as IndexRange) : from.find(index, query as IndexQuery));
+    expect(await find(users)).toEqual([...keys]);
+    expect(await db.transaction((tx) => find(users.within(tx)))).toEqual([...keys]);
   });
 
-  it('refuse queries that could match more than the caller meant', async () => {
-    for (const query of [
-      undefined,
-      null,
-      [],
-      [1, 2],
-      { gt: 1, lt: 'a' },
-      { gt: 1, gte: 1 },
-      { prefix: [1], gt: 1 },
-      { from: 1 },
-      { limit: -1 },
-    ])
-      await expect(keysOf(users.find('age', query as never))).rejects.toThrow('INVALID_ARGUMENT');
-    for (const value of [{ gt: '' }, {}, [], undefined])
-      await expect(users.findOne('email', value as never)).rejects.toThrow('INVALID_ARGUMENT');
-    await expect(users.findOne('byCity', 'Rome')).rejects.toThrow('every field');
-    await expect(users.findOne('other', 1)).rejects.toThrow('define no index "other"');
+  /** Expects that a lookup is refused, both alone and in a transaction. */
+  async function expectRefusal(
+    lookup: (from: Pick<Collection, 'find' | 'findOne' | 'findRange'>) => Promise<unknown>,
+    text: string,
+  ): Promise<void> {
+    const refusal = { code: 'INVALID_ARGUMENT', message: expect.stringContaining(text) };
+    await expect(lookup(users)).rejects.toMatchObject(refusal);
+    await expect(db.transaction((tx) => lookup(users.within(tx)))).rejects.toMatchObject(refusal);
+  }
+
+  it.each<[unknown, string]>([
+    [{}, 'call findRange'],
+    [{ gte: '' }, 'call findRange'],
+    [{ prefix: ['Rome'] }, 'call findRange'],
+    [Object.create(null), 'call findRange'],
+    [new (class Id {})(), 'call findRange'],
+    [[], 'every field'],
+    [['Rome'], 'every field'],
+    [['Rome', 7, 8], 'more fields'],
+    [['Rome', undefined], 'must be'],
+    [['Rome', null], 'must be'],
+    [['Rome', {}], 'must be'],
+    [['Rome', []], 'must be'],
+    [Object.assign(Array(2), ['Rome']), 'must be'],
+    [undefined, 'must be'],
+    [null, 'must be'],
+  ])('refuse %j in the place of a value', async (value, text) => {
+    await expectRefusal((from) => keysOf(from.find('byCity', value as never)), text);
+    await expectRefusal((from) => from.findOne('byCity', value as never), text);
+  });
+
+  it.each<[unknown, string]>([
+    ...['prefix', 'gt', 'gte', 'lt', 'lte', 'limit'].flatMap((name): [unknown, string][] => [
+      [{ [name]: undefined }, `${name} is undefined; omit`],
+      [{ [name]: null }, 'must be'],
+    ]),
+    ...[undefined, null, '', 7, [], new (class Id {})(), { [Symbol('gt')]: 1 }].map(
+      (range): [unknown, string] => [range, 'takes a range'],
+    ),
+    [{ prefix: [] }, 'one or more'],
+    [{ gt: 1, lt: 'a' }, 'same type'],
+    [{ gt: 1, gte: 1 }, 'mutually exclusive'],
+    [{ prefix: [1], gt: 1 }, 'more fields'],
+    [{ from: 1 }, 'no option "from"'],
+    [{ limit: -1 }, 'limit must be'],
+  ])('refuse the range %o', (range, text) =>
+    expectRefusal((from) => keysOf(from.findRange('age', range as never)), text),
+  );
+
+  it('refuse a part of the fields for findOne, an unknown index, and a limit beside the value', async () => {
+    await expectRefusal((from) => from.findOne('byCity', 'Rome'), 'every field');
+    await expectRefusal((from) => from.findOne('other', 1), 'define no index "other"');
+    await expectRefusal((from) => keysOf(from.find('age', 7, { limit: 1 } as never)), 'no option "limit"');
+  });
+
+  it('refuse a Date or bytes, which the codec json does not store', async () => {
+    const events = await create({ a: { age: new Date(0) } }, { codec: 'json' });
+    await expect(keysOf(events.findRange('age', { gte: new Date(0) }))).rejects.toThrow('date.toJSON()');
+    await expect(events.findOne('age', Buffer.of(1))).rejects.toThrow('Date or bytes');
+  });
+
+  it('yield nothing more once their signal is aborted', async () => {
+    const controller = new AbortController();
+    const found = users.findRange('age', {}, { signal: controller.signal });
+    await found.next();
+    controller.abort('enough');
+    await expect(found.next()).rejects.toMatchObject({ code: 'CANCELLED', cause: 'enough' });
   });
 
   it('find nothing in a new collection, and write nothing', async () => {
@@ -171,7 +251,7 @@ describe('lookups', () => {
     await storageOf(db, damaged).put('doc:a', { age: 2 });
     await storageOf(db, damaged).delete('doc:d');
     expect((await damaged.findOne('age', 1))?.key).toBe('b');
-    expect(await keysOf(damaged.find('age', { reverse: true, limit: 2 }))).toEqual(['c', 'b']);
+    expect(await keysOf(damaged.findRange('age', { reverse: true, limit: 2 }))).toEqual(['c', 'b']);
   });
 });
 
@@ -183,13 +263,36 @@ describe('a unique index', () => {
       outcome: 'not_applied',
       index: 'email',
       key: Buffer.from('a'),
-      message: expect.stringContaining('"b" has the same value as "a"'),
+      keyText: 'a',
     });
     expect(await users.get('b')).toEqual({});
     await users.put('a', { email: 'x', age: 2 });
     await users.put('a', { email: 'y' });
     await users.put('b', { email: 'x' });
     expect(await users.findOne('email', 'x')).toMatchObject({ key: 'b', value: { email: 'x' } });
+  });
+
+  it('prints no key and no value with its errors', async () => {
+    const { name } = await create({
+      'secret-1': { email: 'secret' },
+      'secret-2': { age: 1, twin: 'secret' },
+    });
+    const users = db.collection(name, { indexes: { ...INDEXES, twin: { on: 'twin', unique: 'pending' } } });
+    await users.put('secret-3', { twin: 'secret' });
+    for (const call of [
+      () => users.put('secret-4', { email: 'secret' }),
+      () => users.put('secret-4', { email: ['secret'] }),
+      () => users.putMany([['secret-4', { email: 'secret' }]]),
+      () => db.transaction((tx) => users.within(tx).put('secret-4', { email: ['secret'] })),
+      () => users.buildIndexes(),
+    ]) {
+      const error = await call().then(
+        () => expect.unreachable(),
+        (thrown) => thrown,
+      );
+      expect((error.cause ?? error).keyText).toMatch(/^secret-/);
+      expect(inspect(error, { depth: 9 }) + JSON.stringify(error)).not.toMatch(/secret|Buffer/);
+    }
   });
 
   it('exempts documents that lack one of its fields', async () => {
@@ -250,7 +353,7 @@ describe('within a transaction', () => {
       users.within(tx).put('a', { email: 'y' });
       db.collection(users.name, { indexes: INDEXES }).within(tx).put('b', { email: 'x' });
     });
-    expect(await keysOf(users.find('email', {}))).toEqual(['b', 'a']);
+    expect(await keysOf(users.findRange('email', {}))).toEqual(['b', 'a']);
   });
 
   it('fails on two equal unique values, even if the function catches the error', async () => {
@@ -269,9 +372,11 @@ describe('within a transaction', () => {
 
   it('runs again if another writer adds a match of its lookup', async () => {
     const users = await create({ a: { age: 1 } });
+    const elsewhere = cluster.connect().collection(users.name, { indexes: INDEXES });
     const seen: string[][] = [];
     await db.transaction(async (tx) => {
-      if (seen.push(await keysOf(users.within(tx).find('age', 1))) === 1) await users.put('b', { age: 1 });
+      if (seen.push(await keysOf(users.within(tx).find('age', 1))) === 1)
+        await elsewhere.put('b', { age: 1 });
       tx.put(users.name, 1);
     });
     expect(seen).toEqual([['a'], ['a', 'b']]);

@@ -46,12 +46,6 @@ it.each<[string, () => unknown, unknown]>([
     expect.objectContaining({ applied: false }),
   ],
   ['each character', () => db.transaction((tx) => tx.getMany('az')), [1, undefined]],
-  ['without any bound', () => keysOf(people().find('age', new (class {})())), ['ada']],
-  [
-    'find in a transaction',
-    () => db.transaction((tx) => keysOf(call(people().within(tx), 'find', 'age', 36, { read: 'quorum' }))),
-    ['ada'],
-  ],
   [
     'update in a transaction',
     () => db.transaction((tx) => call(people().within(tx), 'update', 'ada', () => ({ age: 1 }), { signal })),
@@ -102,17 +96,4 @@ it('refuses a condition that does not hold for what the transaction has read, an
   await expect(call(db, 'put', 'a', 2, lock)).rejects.toThrow('the options must be an object');
   await lock.release();
   expect(await db.get('a')).toBe(1);
-});
-
-it('skipReusedKeys takes a different write of the same document for a repeat', async () => {
-  const [orders, options] = [
-    db.collection('orders', { skipReusedKeys: true }),
-    { idempotencyKey: 'request' },
-  ];
-  for (const [at, key] of ['a', 'a', 'b'].entries()) await orders.put(key, { at }, options);
-  expect(await orders.getMany(['a', 'b'])).toEqual([{ at: 0 }, { at: 2 }]);
-  expect(warnings).toEqual([expect.stringContaining('a write was skipped')]);
-  await expect(db.collection('orders').put('a', { at: 3 }, options)).rejects.toMatchObject({
-    code: 'IDEMPOTENCY_CONFLICT',
-  });
 });

@@ -95,7 +95,7 @@ describe('an export shows one moment', () => {
     const selection = ['--keyspace', '@collection:items'];
     const { stdout, ...end } = await exportAround(cluster, [...selection, '--with-keys'], () => putAll(100));
     expect(end).toEqual({ status: 0, stderr: '' });
-    const found = await collect(itemsOf(await importInto(selection, stdout)).find('id', {}));
+    const found = await collect(itemsOf(await importInto(selection, stdout)).findRange('id', {}));
     expect(found.map(({ value }) => value.id)).toEqual(IDS);
   });
 });

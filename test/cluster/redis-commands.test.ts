@@ -276,7 +276,7 @@ const CHECKS: Readonly<Record<string, (call: Call) => Promise<void>>> = {
   'ZREM z m': async (call) => {
     const z = await sortedSet({ m: 1, n: 2 });
     await call();
-    expect(await keysOf(z.find('score', {}))).toEqual(['n']);
+    expect(await keysOf(z.findRange('score', {}))).toEqual(['n']);
   },
   'ZRANGE z 0 9 REV': async (call) => {
     await sortedSet({ a: 9, b: 9, c: 10, d: 5, e: 4, f: 3, g: 0, h: -1, i: -2, j: -10, k: -11 });

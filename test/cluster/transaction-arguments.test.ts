@@ -176,8 +176,8 @@ const SLIPS: Record<string, [RegExp, Record<string, unknown>, Record<string, Cal
     NOT_INDEXABLE,
     {
       find: (value) => keysOf(users.find('age', value)),
-      'find from': (gte) => keysOf(users.find('age', { gte })),
-      'find by prefix': (value) => keysOf(users.find('age', { prefix: [value] })),
+      'find from': (gte) => keysOf(users.findRange('age', { gte })),
+      'find by prefix': (value) => keysOf(users.findRange('age', { prefix: [value] })),
       findOne: (value) => users.findOne('age', value),
       'within.find': (value) => within((documents) => keysOf(documents.find('age', value))),
       'within.findOne': (value) => within((documents) => documents.findOne('age', value)),
@@ -203,7 +203,7 @@ const SLIPS: Record<string, [RegExp, Record<string, unknown>, Record<string, Cal
       'users.delete': (options) => users.delete('ada', options),
       'users.update': (options) => users.update('ada', () => ({ age: 1 }), options),
       'users.scan': (options) => keysOf(users.scan('', options)),
-      'users.find': (options) => keysOf(users.find('age', {}, options)),
+      'users.find': (options) => keysOf(users.findRange('age', {}, options)),
       'users.findOne': (options) => users.findOne('age', 36, options),
       'users.buildIndexes': (options) => users.buildIndexes(options),
       'users.dropIndex': (options) => users.dropIndex('age', options),
@@ -232,7 +232,7 @@ const SLIPS: Record<string, [RegExp, Record<string, unknown>, Record<string, Cal
       'tx.keyspace': (name) => inTx((tx) => tx.keyspace(name)),
       'snapshot.keyspace': (name) => snapshot.keyspace(name),
       collection: (name) => db.collection(name),
-      'users.find': (name) => keysOf(users.find(name, {})),
+      'users.find': (name) => keysOf(users.findRange(name, {})),
       'users.dropIndex': (name) => users.dropIndex(name),
     },
   ],
@@ -280,17 +280,18 @@ it.each<[string, RegExp, () => unknown]>([
   ['a missing value', /undefined cannot be stored/, () => users.put('ada', undefined as never)],
   ['a missing query', /a value in a lookup/, () => keysOf(users.find('age', undefined as never))],
   ['a missing field of a query', /a value in a lookup/, () => users.findOne('age', [undefined as never])],
-  ['a query by field name', /no option "age"/, () => keysOf(users.find('age', { age: 36 } as never))],
+  ['a query by field name', /no option "age"/, () => keysOf(users.findRange('age', { age: 36 } as never))],
   [
     'a function as an indexed field',
     /on must be/,
     () => db.collection('c', { indexes: { a: { on: (() => 1) as never } } }),
   ],
-  ['a symbol as an operator', /a value in a lookup/, () => keysOf(users.find('age', { [Symbol('gt')]: 40 }))],
+  ['a symbol as an operator', /takes a range/, () => keysOf(users.findRange('age', { [Symbol('gt')]: 40 }))],
   [
     'a limit beside the query',
     /no option "limit"/,
-    () => within((documents) => keysOf(Reflect.apply(documents.find, documents, ['age', {}, { limit: 1 }]))),
+    () =>
+      within((documents) => keysOf(Reflect.apply(documents.findRange, documents, ['age', {}, { limit: 1 }]))),
   ],
   [
     'an expiry of an update',
@@ -349,18 +350,17 @@ it.each<[string, RegExp, () => unknown]>([
 ])('refuses %s', (_, text, call) => expectRefusal(call, text));
 
 describe('the intended result', () => {
-  it('follows from an unset bound, and from a range of the application’s own class', async () => {
+  it('follows from a range of the application’s own class', async () => {
     class Adults {
       readonly gte = 40;
     }
-    expect(await keysOf(users.find('age', new Adults()))).toEqual(['alan']);
-    expect(await keysOf(users.find('age', { gt: undefined as never, limit: 1 }))).toEqual(['ada']);
+    expect(await keysOf(users.findRange('age', new Adults()))).toEqual(['alan']);
   });
 
   it('follows from a query that is changed after the call', async () => {
-    const loops = (documents: Pick<Collection<User>, 'find' | 'scan'>): Promise<string[][]> => {
+    const loops = (documents: Pick<Collection<User>, 'findRange' | 'scan'>): Promise<string[][]> => {
       const [query, range] = [{ gte: 40 }, { gte: 'al' }];
-      const iterators = [documents.find('age', query), documents.scan('', range)];
+      const iterators = [documents.findRange('age', query), documents.scan('', range)];
       [query.gte, range.gte] = [0, 'a'];
       return Promise.all(iterators.map(keysOf));
     };

@@ -408,26 +408,17 @@ describe('a unique index that is not built', () => {
   const indexes = { credit: { on: 'credit' }, email: { on: 'email', unique: true } };
   const UNBUILT = { ok: false, problems: [{ kind: 'unbuilt', index: 'email' }] };
 
-  it('lets writes continue, warns once, and fails the verification until it is ready', async () => {
-    const next = db.collection(users.name, { indexes });
+  it("lets writes continue if it is 'pending', and fails the verification until it is ready", async () => {
+    const next = db.collection(users.name, {
+      indexes: { ...indexes, email: { on: 'email', unique: 'pending' } },
+    });
     for (const key of ['ada', 'eve']) await next.put(key, { email: 'ada@example.com' });
-    expect(warn.mock.calls).toEqual([[{}, expect.stringMatching(/"email" is not built.*buildIndexes/)]]);
     expect(await next.verify({ repair: true })).toMatchObject(UNBUILT);
     await expect(next.buildIndexes()).rejects.toThrow('UNIQUE_VIOLATION');
     expect(await db.collection(users.name).verify()).toMatchObject(UNBUILT);
     await next.delete('eve');
     await next.buildIndexes();
     expect(await next.verify()).toMatchObject({ ok: true });
-  });
-
-  it('causes a process warning if the client has no logger', async () => {
-    const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-    await other.collection(users.name, { indexes }).put('eve', { email: 'ada@example.com' });
-    expect(emitWarning).toHaveBeenCalledWith(
-      expect.stringContaining('"email" is not built'),
-      'RingkeepWarning',
-    );
-    emitWarning.mockRestore();
   });
 
   it('does not result from a delete in an empty collection', async () => {
@@ -446,25 +437,6 @@ describe('a unique index that is not built', () => {
       problems: [{ kind: 'unbuilt', index: 'credit' }],
     });
   });
-});
-
-it('warns that a codec without fields leaves the indexes empty', async () => {
-  await db.collection('texts', { codec: 'string', indexes: { id: { on: 'id' } } }).put('a', '{"id":1}');
-  expect(warn.mock.calls).toEqual([[{}, expect.stringContaining('have no fields')]]);
-});
-
-it('warns that a document which is JSON text is in no index', async () => {
-  await users.put('eve', JSON.stringify({ credit: 1 }) as never);
-  expect(warn.mock.calls).toEqual([[{}, expect.stringContaining('have no fields')]]);
-});
-
-it('warns that a Date finds nothing that the codec json has stored', async () => {
-  const events = db.collection('events', { codec: 'json', indexes: { at: { on: 'at' } } });
-  await events.put('a', { at: new Date(0) });
-  expect(await events.findOne('at', new Date(0).toJSON())).toMatchObject({ key: 'a' });
-  expect(warn).not.toHaveBeenCalled();
-  expect(await keysOf(events.find('at', { gte: new Date(0) }))).toEqual([]);
-  expect(warn.mock.calls).toEqual([[{}, expect.stringContaining('has a Date or bytes')]]);
 });
 
 describe.each<[string, (body: () => User) => Promise<unknown>]>([

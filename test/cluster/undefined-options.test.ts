@@ -71,7 +71,7 @@ it('in transactions, collections and consumer groups', async () => {
     indexes: { age: { on: 'age', ...unset('unique each') } },
   });
   await users.put('ada', { age: 36 }, unset(WRITE));
-  expect(await collect(users.find('age', { ...unset('gt lt lte reverse limit'), gte: 1 }))).toHaveLength(1);
+  expect(await collect(users.findRange('age', { ...unset('reverse after'), gte: 1 }))).toHaveLength(1);
   expect(await users.verify(unset('repair timeoutMs signal'))).toMatchObject({ ok: true });
 });
 

@@ -57,13 +57,13 @@ export async function typedLookups(): Promise<void> {
   await users.findOne('byCity', ['London', 36]);
   await users.within(tx).findOne('email', [text]);
   users.find('byCity', 'London');
-  users.find('byCity', ['London']);
-  users.find('byCity', {});
-  users.find('byCity', { prefix: ['London'], gte: maybe, limit: maybe, after: undefined });
-  users.find('byCity', { prefix: ['London', 36], reverse: true, after: null });
-  users.find('role', { gt: 'b' });
+  users.find('byCity', ['London', 36]);
+  users.findRange('byCity', {});
+  users.findRange('byCity', { prefix: ['London'], gte: 1, limit: 1, after: undefined });
+  users.findRange('byCity', { prefix: ['London', 36], reverse: true, after: null });
+  users.findRange('role', { gt: 'b' });
   users.find('active', user.active);
-  users.find('joined', { lt: new Date() });
+  users.findRange('joined', { lt: new Date() });
   users.find('hash', new Uint8Array());
   users.find('tags', 'chess');
   users.find('cell', 1n);
@@ -71,8 +71,22 @@ export async function typedLookups(): Promise<void> {
   users.find('chess', 1);
   users.find('extra', true);
   users.find('2024', 1);
-  for await (const { cursor } of users.within(tx).find('age', { gt: maybe })) accept<string>(cursor);
+  for await (const { cursor } of users.within(tx).findRange('age', { gt: 1 })) accept<string>(cursor);
 
+  // @ts-expect-error: a range needs findRange
+  users.find('age', { gt: 1 });
+  // @ts-expect-error: a range needs findRange
+  users.within(tx).find('age', {});
+  // @ts-expect-error: a list needs all values
+  users.find('byCity', ['London']);
+  // @ts-expect-error: a value needs find
+  users.findRange('age', 1);
+  // @ts-expect-error: a missing bound would widen the range
+  users.findRange('age', { gt: maybe });
+  // @ts-expect-error: a missing limit would widen the range
+  users.findRange('age', { limit: maybe });
+  // @ts-expect-error: an empty prefix would widen the range
+  users.findRange('age', { prefix: [] });
   // @ts-expect-error: no such index
   await users.findOne('emial', text);
   // @ts-expect-error: the field is a string
@@ -88,15 +102,15 @@ export async function typedLookups(): Promise<void> {
   // @ts-expect-error: missing fields are not indexed
   await users.findOne('age', maybe);
   // @ts-expect-error: the bound applies to the city
-  users.find('byCity', { gte: 40 });
+  users.findRange('byCity', { gte: 40 });
   // @ts-expect-error: the bound applies to the age
-  users.find('byCity', { prefix: ['London'], gte: '40' });
+  users.findRange('byCity', { prefix: ['London'], gte: '40' });
   // @ts-expect-error: no field is left for a bound
-  users.find('byCity', { prefix: ['London', 36], gte: 1 });
+  users.findRange('byCity', { prefix: ['London', 36], gte: 1 });
   // @ts-expect-error: no such role
   users.find('role', 'amdin');
   // @ts-expect-error: the field is a date
-  users.find('joined', { lt: Date.now() });
+  users.findRange('joined', { lt: Date.now() });
   // @ts-expect-error: the field is a number
   users.find('age', new Date());
   // @ts-expect-error: a list does not mean "any of"
@@ -114,11 +128,11 @@ export async function loops(plain: Collection<User>): Promise<void> {
   }
   let after: string | undefined;
   do {
-    const page = users.find('age', { limit: 10, after }, { timeoutMs: 1 });
+    const page = users.findRange('age', { limit: 10, after }, { timeoutMs: 1 });
     after = undefined;
     for await (const { cursor } of page) after = cursor;
   } while (after !== undefined);
-  for await (const { cursor } of users.find('age', { after })) after = cursor;
+  for await (const { cursor } of users.findRange('age', { after })) after = cursor;
 }
 
 export function typedPaths(): void {
@@ -129,6 +143,7 @@ export function typedPaths(): void {
   accept<Indexes<User>>({ order: { on: 'orders.id' } });
   // @ts-expect-error: no such option
   db.collection<User>('users', { indexes: { email: { on: 'email', uniqe: true } } });
+  accept<Indexes<User>>({ email: { on: 'email', unique: 'pending' } });
   const widened = { email: { on: 'email' } };
   // @ts-expect-error: without `as const`, nothing would be checked
   db.collection<User, typeof widened>('users', { indexes: widened });
@@ -154,7 +169,10 @@ export async function writes(entries: AsyncIterable<[string, User]>): Promise<vo
   accept<boolean>((await users.put('ada', user, { ifAbsent: true })).applied);
   await users.put('ada', user, { ifAbsent: undefined });
   await users.putMany([user].map((each) => [each.email, each]));
-  for (const result of await users.putMany(entries)) if (result.ok) accept<boolean>(result.receipt.applied);
+  for (const result of await users.putMany(entries)) accept<boolean>(result.receipt.applied);
+  await users.putMany([['ada', user, { ifAbsent: true }]]);
+  // @ts-expect-error: documents do not expire
+  await users.putMany([['ada', user, { ttlMs: 1 }]]);
   // @ts-expect-error: not a user
   await users.putMany([['ada', { emial: text }]]);
 }
@@ -174,13 +192,11 @@ export function typedWrapper<T, I extends Indexes<T>>(own: I): Collection<T, I> 
   return db.collection<T, I>('any', { indexes: own });
 }
 
-// The remaining programs also compile with version 0.2.0.
-
 export function uncheckedLookups(query: IndexQuery, range: IndexRange, value: IndexValue): void {
   const named = db.collection<User>('users', { indexes: { email: { on: 'age' } } });
   named.find('email', 5);
   named.find(text, query, undefined);
-  named.within(tx).find(text, range);
+  named.within(tx).findRange(text, range);
   db.collection('any', { indexes: { a: { on: 'b.c' } } }).find(text, [value, value]);
   accept<Promise<void>>(db.collection('any', { indexes: { a: { on: 'b' } } }).put('a', 1));
   accept<Collection>(named);

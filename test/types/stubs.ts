@@ -12,7 +12,6 @@ expectTypeOf<Parameters<Keyspace<User>['consume']>[2]>().toEqualTypeOf<
 >();
 expectTypeOf<Parameters<RingkeepClient['consume']>[2]>().toEqualTypeOf<(change: GroupChange) => unknown>();
 
-// A stub need not implement the overloads for `ifAbsent` and for misspelt paths.
+// A stub need not implement the overload for misspelt paths.
 declare function fakeCollection<T>(): Collection<T>;
-void ({ put: async () => {} } satisfies Partial<Collection<User>>);
 void ({ collection: fakeCollection } satisfies Partial<RingkeepClient>);

@@ -26,7 +26,6 @@ import {
   Collection,
   type CollectionOptions,
   type Indexes,
-  type KeyReuseOptions,
   type LiteralIndexes,
   type NotInferred,
 } from '../collections/index.ts';
@@ -217,7 +216,7 @@ export class RingkeepClient extends DefaultKeyspace {
    */
   collection<T = unknown, I extends Indexes<T> = Indexes<T>>(
     name: string,
-    options: Pick<CollectionOptions, 'codec'> & KeyReuseOptions & Record<'indexes', NotInferred<I>>,
+    options: Pick<CollectionOptions, 'codec'> & Record<'indexes', NotInferred<I>>,
   ): Collection<T, I>;
   /**
    * Makes editors and linters mark a call in which the path of an index is not a field of `T`.
@@ -225,12 +224,10 @@ export class RingkeepClient extends DefaultKeyspace {
    */
   collection<T = unknown>(
     name: string,
-    options: Pick<CollectionOptions, 'codec'> &
-      KeyReuseOptions &
-      Record<'indexes', LiteralIndexes<NotInferred<T>>>,
+    options: Pick<CollectionOptions, 'codec'> & Record<'indexes', LiteralIndexes<NotInferred<T>>>,
   ): Collection<T>;
   /** Returns a collection without indexes, or with paths that the compiler knows only as strings. */
-  collection<T = unknown>(name: string, options?: CollectionOptions & KeyReuseOptions): Collection<T>;
+  collection<T = unknown>(name: string, options?: CollectionOptions): Collection<T>;
   collection(name: string, options: object = {}): unknown {
     return new Collection(this.context, name, options);
   }

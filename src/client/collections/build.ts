@@ -7,6 +7,7 @@
 
 import { pushAll } from '../../common/arrays.ts';
 import type { RingkeepError } from '../../common/errors.ts';
+import { INDEX_PROBLEMS_LISTED_MAX } from '../../common/limits.ts';
 import { invalid } from '../calls/index.ts';
 import { batchesOf, splitOnFailure } from './batches.ts';
 import {
@@ -22,12 +23,15 @@ import {
 import type { Definition } from './definitions.ts';
 import { removeDroppedEntries } from './drop.ts';
 import { uniqueViolation } from './entries.ts';
-import { type Finding, inspectDocuments, repairEntries } from './inspect.ts';
+import { type Finding, type IndexProblem, inspectDocuments, repairEntries } from './inspect.ts';
 import { documentRange, idOf, progressKey } from './layout.ts';
 import type { DirectStore, TransactionStore } from './store.ts';
 
-/** The number of problems that the error of a failed build describes. */
-const PROBLEMS_DESCRIBED = 10;
+/** The error of `buildIndexes` if an index cannot hold the existing documents. */
+export interface IndexBuildError extends RingkeepError {
+  /** The first 100 documents that prevent the build. It is not enumerable, because it contains keys. */
+  readonly problems: readonly IndexProblem[];
+}
 
 /** Returns whether the index still has to be built. It does not if another process has finished it. */
 function isBuilding(catalog: Catalog, { name, generation }: StoredIndex): boolean {
@@ -71,18 +75,18 @@ function buildError(
   obstacles: readonly Finding[],
   count: number,
 ): RingkeepError {
-  const more = count > obstacles.length ? [`and ${count - obstacles.length} more`] : [];
+  const { owner, problem } = obstacles[0]!;
   const text =
-    `the index "${name}" cannot be completed: ${[...obstacles.map(({ problem }) => problem.message), ...more].join('; ')}. ` +
-    'Change or delete these documents and call buildIndexes() again, or remove the index with dropIndex';
-  const { owner } = obstacles[0]!;
-  return owner === undefined ? invalid(text) : uniqueViolation(text, keyspace, name, owner);
+    `the index "${name}" cannot be completed; problems: ${count}, and the first is that ${problem.message}. ` +
+    'Change or delete the documents in error.problems and call buildIndexes() again, or remove the index with dropIndex';
+  const error = owner === undefined ? invalid(text) : uniqueViolation(text, keyspace, name, owner);
+  return Object.defineProperty(error, 'problems', { value: obstacles.map((each) => each.problem) });
 }
 
 /** Builds one index. Resolves with an error if documents prevent that. */
 async function buildIndex(store: DirectStore, index: StoredIndex): Promise<RingkeepError | null> {
   const progress = await store.get(progressKey(index.generation));
-  const described: Finding[] = [];
+  const listed: Finding[] = [];
   let count = 0;
   let isReady = false;
   for await (const batch of batchesOf(
@@ -93,11 +97,11 @@ async function buildIndex(store: DirectStore, index: StoredIndex): Promise<Ringk
       const obstacles = await store.transaction((tx) => backfill(tx, index, keys, count === 0));
       isReady ||= obstacles === null;
       count += obstacles?.length ?? 0;
-      pushAll(described, (obstacles ?? []).slice(0, PROBLEMS_DESCRIBED - described.length));
+      pushAll(listed, (obstacles ?? []).slice(0, INDEX_PROBLEMS_LISTED_MAX - listed.length));
     });
     if (isReady) return null;
   }
-  if (count > 0) return buildError(store.context.name, index.name, described, count);
+  if (count > 0) return buildError(store.context.name, index.name, listed, count);
   await store.transaction((tx) => markReady(tx, index));
   return null;
 }

@@ -82,7 +82,7 @@ export async function readOrProposeCatalog(
   const first = await reader.direct.scan(documentRange(), { limit: 1 }).next();
   if (first.done) return { catalog: addIndexes(EMPTY, definitions, 'ready'), isStored: false };
   // The document may come from a first write that has committed since the catalog was read. A transaction would
-  // see its earlier read again. It is going to conflict, but must not warn of missing indexes before that.
+  // see its earlier read again. It is going to conflict, but must not take its indexes for missing before that.
   stored = await readStored(reader.direct);
   return { catalog: stored ?? EMPTY, isStored: stored !== null };
 }
@@ -104,7 +104,7 @@ export function addIndexes(
     indexes.every(({ generation }) => generation < nextGeneration),
     'a generation is given to one index only',
   );
-  const added = definitions.map((definition, at) => ({
+  const added = definitions.map(({ isPending: _, ...definition }, at) => ({
     ...definition,
     state,
     generation: nextGeneration + at,
@@ -147,7 +147,7 @@ export function findUnenforced({ indexes }: Catalog, definitions: readonly Defin
   const unenforced = indexes
     .filter(({ unique, state }) => unique && state !== 'ready')
     .map(({ name }) =>
-      describe(name, 'is not completely built, so duplicates can be stored; call buildIndexes()'),
+      describe(name, 'is not completely built, so duplicates may exist; call buildIndexes()'),
     );
   for (const definition of definitions.filter(({ unique }) => unique)) {
     const { name } = definition;
@@ -156,7 +156,7 @@ export function findUnenforced({ indexes }: Catalog, definitions: readonly Defin
       unenforced.push(
         describe(
           name,
-          'is not built, so duplicates can be stored; call buildIndexes(), or remove its definition if it was dropped',
+          'is not built, so duplicates may exist; call buildIndexes(), or remove its definition if it was dropped',
         ),
       );
     else if (describeDefinition(stored) !== describeDefinition(definition))
@@ -165,6 +165,14 @@ export function findUnenforced({ indexes }: Catalog, definitions: readonly Defin
       );
   }
   return unenforced;
+}
+
+/** Returns the indexes that this process requires to be unique, although they are not ready and so cannot check a value. */
+export function findUnchecked({ indexes }: Catalog, definitions: readonly Definition[]): StoredIndex[] {
+  return definitions
+    .filter(({ unique, isPending }) => unique && !isPending)
+    .filter(({ name }) => !indexes.some((index) => index.name === name && index.state === 'ready'))
+    .map((definition, at) => ({ ...definition, state: 'building', generation: at }));
 }
 
 /** Returns the error for an index that cannot be used. `reason` continues a sentence about the index. */

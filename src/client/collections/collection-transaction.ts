@@ -17,9 +17,9 @@ import {
 import { checkOneKey, ignoreOptions, ignoreWriteOptions } from '../transactions/index.ts';
 import type { Definition } from './definitions.ts';
 import type { Indexes, Lookups, LookupsOf } from './index-types.ts';
-import { documentKey, documentRange, encodeId, quoteId, toDocument } from './layout.ts';
+import { documentKey, documentRange, encodeId, toDocument } from './layout.ts';
 import { type FoundEntry, findDocument, findDocuments } from './lookup.ts';
-import { exactLookupOf, lookupOf, RANGE_NAMES } from './query.ts';
+import { type Lookup, rangeLookupOf, singleLookupOf, valueLookupOf } from './query.ts';
 import type { TransactionStore } from './store.ts';
 import { deferWrite, encodePut, flushWrites, lastWriteOf, refuseTtl } from './writes.ts';
 
@@ -91,7 +91,11 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups =
         'put in a transaction: there is no option "ifAbsent"; get the document first, which is just as atomic',
       );
     checkOptionNames('put in a transaction', options, new Set());
-    deferWrite(this.#store, this.#definitions, encodePut(this.#store.context, encodeId(key), value));
+    deferWrite(
+      this.#store,
+      this.#definitions,
+      encodePut(this.#store.context, this.#definitions, encodeId(key), value),
+    );
   }
 
   /** Buffers the deletion of a document. */
@@ -124,12 +128,12 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups =
         const value = await computeValue(this.#store.context, stored, compute);
         if (lastWriteOf(this.#store, id) !== lastWrite) continue;
         if (value === undefined) return storedValue<T>(stored);
-        const write = encodePut(this.#store.context, id, value);
+        const write = encodePut(this.#store.context, this.#definitions, id, value);
         deferWrite(this.#store, this.#definitions, write);
         return decodeValue(write.content!.codec, write.content!.bytes) as T;
       }
       throw invalid(
-        `the document ${quoteId(id)} was written during every run of its update; return the new document instead`,
+        `the document was written during every run of its update; return the new document instead`,
       );
     });
   }
@@ -164,7 +168,7 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups =
   findOne(...lookup: L['findOneWithin']): Promise<ScannedEntry<T> | undefined>;
   findOne(index: string, value: unknown): Promise<ScannedEntry<T> | undefined> {
     return this.#call('findOne', async () => {
-      const lookup = exactLookupOf(this.#definitions, index, value);
+      const lookup = singleLookupOf(this.#definitions, index, value);
       await flushWrites(this.#store);
       return findDocument<T>(this.#store, lookup);
     });
@@ -175,11 +179,28 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups =
    * document counts as one of its 4,096 reads.
    */
   find(...lookup: L['findWithin']): AsyncGenerator<FoundEntry<T>, void, undefined>;
-  find(index: string, query: unknown, options?: unknown): AsyncGenerator<FoundEntry<T>, void, undefined> {
-    return this.#iterate('find', () => {
-      // A limit or a bound in this place would be ignored. The options of `Collection.find` do not change the result.
-      ignoreOptions(this.#store.context, 'find', options, (name) => RANGE_NAMES.has(name));
-      const lookup = lookupOf(this.#definitions, index, query);
+  find(index: string, value: unknown, options?: unknown): AsyncGenerator<FoundEntry<T>, void, undefined> {
+    return this.#find('find', () => valueLookupOf(this.#definitions, index, value), options);
+  }
+
+  /** Finds documents like `Collection.findRange`, with the guarantees and the limit of `find`. */
+  findRange(...lookup: L['findRangeWithin']): AsyncGenerator<FoundEntry<T>, void, undefined>;
+  findRange(
+    index: string,
+    range: unknown,
+    options?: unknown,
+  ): AsyncGenerator<FoundEntry<T>, void, undefined> {
+    return this.#find('findRange', () => rangeLookupOf(this.#definitions, index, range), options);
+  }
+
+  #find(
+    name: string,
+    lookupOf: () => Lookup,
+    options: unknown,
+  ): AsyncGenerator<FoundEntry<T>, void, undefined> {
+    return this.#iterate(name, () => {
+      ignoreOptions(this.#store.context, name, options, () => true);
+      const lookup = lookupOf();
       return () => findDocuments<T>(this.#store, lookup);
     });
   }

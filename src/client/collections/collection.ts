@@ -3,6 +3,7 @@
 import { RingkeepError } from '../../common/errors.ts';
 import {
   asValue,
+  OPTION_NAMES as CALL_OPTION_NAMES,
   type CodecName,
   checkFlag,
   checkOptionNames,
@@ -25,9 +26,10 @@ import {
 } from '../features/index.ts';
 import {
   type Attempt,
+  checkTransaction,
   type RunSettings,
   runToCommit,
-  Transaction,
+  type Transaction,
   type TransactionOptions,
 } from '../transactions/index.ts';
 import { buildIndexes } from './build.ts';
@@ -36,11 +38,11 @@ import { CollectionTransaction } from './collection-transaction.ts';
 import { checkDefinitions, checkIndexName, type Definition, type IndexDefinition } from './definitions.ts';
 import { dropIndex } from './drop.ts';
 import { identifyPutIfAbsent, identifyUpdate, identifyWrite } from './identity.ts';
-import type { Indexes, Lookups, LookupsOf, NotInferred } from './index-types.ts';
+import type { Indexes, Lookups, LookupsOf } from './index-types.ts';
 import { documentKey, documentRange, encodeId, keyspaceOf, toDocument } from './layout.ts';
 import { type FoundEntry, findDocument, findDocuments } from './lookup.ts';
-import { type DocumentResult, type PutManyOptions, putDocuments } from './put-many.ts';
-import { exactLookupOf, lookupOf } from './query.ts';
+import { type DocumentEntry, type PutManyOptions, putDocuments, type WrittenDocument } from './put-many.ts';
+import { type Lookup, rangeLookupOf, singleLookupOf, valueLookupOf } from './query.ts';
 import { CALL_NAMES, type CollectionCallOptions, DirectStore, TransactionStore } from './store.ts';
 import { type VerifyOptions, type VerifyReport, verifyIndexes } from './verify.ts';
 import {
@@ -60,22 +62,14 @@ export interface CollectionOptions {
   readonly codec?: CodecName | undefined;
 }
 
-/** The option of a collection that says what a reused idempotency key does. */
-export interface KeyReuseOptions {
-  /**
-   * Skips a write whose idempotency key a different write of the document has used, as version 0.2.0 does, and warns.
-   * By default, and always with `ifAbsent`, such a write rejects with IDEMPOTENCY_CONFLICT.
-   */
-  readonly skipReusedKeys?: boolean | undefined;
-}
-
 /** Options of a collection's `put`. */
 export interface DocumentPutOptions extends TransactionOptions {
   /** Writes the document only if its key has none. With this option, the call resolves with a receipt. */
   readonly ifAbsent?: boolean | undefined;
 }
 
-const OPTION_NAMES: ReadonlySet<string> = new Set(['indexes', 'codec', 'skipReusedKeys']);
+const OPTION_NAMES: ReadonlySet<string> = new Set(['indexes', 'codec']);
+const PUT_NAMES: ReadonlySet<string> = new Set([...CALL_OPTION_NAMES.transaction, 'ifAbsent']);
 const VERIFY_NAMES: ReadonlySet<string> = new Set([...CALL_NAMES, 'repair']);
 
 /**
@@ -95,10 +89,9 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
   readonly name: string;
   readonly #context: KeyspaceContext;
   readonly #definitions: readonly Definition[];
-  readonly #skipsIfReused: boolean;
 
   /** @internal Use `db.collection(name)`. */
-  constructor(context: KeyspaceContext, name: string, options: CollectionOptions & KeyReuseOptions) {
+  constructor(context: KeyspaceContext, name: string, options: CollectionOptions) {
     refuseTtl(options);
     checkOptionNames('collection', options, OPTION_NAMES);
     const { indexes = {}, codec = context.codec } = options;
@@ -106,7 +99,6 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
     this.name = name;
     this.#context = { ...context, name: keyspaceOf(name), codec };
     this.#definitions = checkDefinitions(indexes);
-    this.#skipsIfReused = checkFlag('skipReusedKeys', options.skipReusedKeys);
   }
 
   /** Reads a document, with the options and errors of `db.get`. Resolves with `undefined` if there is none. */
@@ -133,29 +125,29 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
    * Creates a document, unless `ifAbsent` is true and its key has one. Then `applied` is false, which is no error.
    * Otherwise it is like a put without this option.
    *
-   * @typeParam R Omit it. It lets a stub of `put` resolve with nothing.
    * @example
    * const { applied } = await db.collection('members').put('ada', { name: 'Ada' }, { ifAbsent: true });
    */
-  put<R extends DocumentReceipt = DocumentReceipt>(
+  put(
     key: Key,
     value: T,
     options: DocumentPutOptions & Record<'ifAbsent', boolean>,
-  ): Promise<NotInferred<R>>;
+  ): Promise<DocumentReceipt>;
   /**
    * Creates or replaces a document, and updates its index entries. An `idempotencyKey` is scoped to the document:
    * a repeat has no effect, and a different write of the same document rejects with IDEMPOTENCY_CONFLICT.
    *
    * Rejects with RingkeepError: UNIQUE_VIOLATION, whose `index` and `key` name the index and the other document;
-   * INDEX_MISMATCH if this process lacks a stored index or defines it differently; INVALID_ARGUMENT if an indexed
-   * field cannot be indexed (all `not_applied`); or the same errors as `db.transaction`.
+   * INDEX_NOT_READY for a new value in a unique index that is not built; INDEX_MISMATCH if this process lacks a stored
+   * index or defines it differently; INVALID_ARGUMENT if an index cannot hold the document (all `not_applied`); or
+   * the same errors as `db.transaction`.
    */
   put(key: Key, value: T, options?: DocumentPutOptions): Promise<void>;
   async put(key: Key, value: T, options: DocumentPutOptions = {}): Promise<unknown> {
-    const write = encodePut(this.#context, encodeId(key), value);
+    const write = encodePut(this.#context, this.#definitions, encodeId(key), value);
     checkOptionsObject('put', options);
     if (!('ifAbsent' in options)) return this.#write(write, options);
-    const { ifAbsent, ...others } = options;
+    const { ifAbsent, ...others } = pickOptions(options, PUT_NAMES);
     if (checkFlag('ifAbsent', ifAbsent)) return { applied: await this.#putIfAbsent(write, others) };
     await this.#write(write, others);
     return { applied: true };
@@ -167,7 +159,9 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
       'put',
       write.id,
       async (attempt) => {
-        const [outcome] = await putEach(this.#storeIn(attempt), this.#definitions, [write], true);
+        const [outcome] = await putEach(this.#storeIn(attempt), this.#definitions, [
+          { ...write, ifAbsent: true },
+        ]);
         if (outcome instanceof RingkeepError) throw outcome;
         return outcome!.applied;
       },
@@ -182,18 +176,18 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
   /**
    * Writes any number of documents, many in each transaction, and resolves with one result per entry, in input
    * order. The effect is that of one `put` after another, so the call is not atomic. A document that is refused,
-   * for example with UNIQUE_VIOLATION, is reported in its result, and the others are stored.
+   * for example with UNIQUE_VIOLATION, does not stop the others.
    *
-   * Rejects with a {@link PutManyError}, which has the results so far, if a transaction fails or `entries` throws.
+   * Rejects with a BulkError, whose `results` have a {@link DocumentResult} for every entry, if one has failed. If the
+   * call stops before the end of a generator or a stream, it rejects with a {@link PutManyError} instead.
    *
    * @example
-   * const results = await db.collection('members').putMany([['ada', { age: 36 }], ['alan', { age: 41 }]]);
-   * const failed = results.filter((result) => !result.ok);
+   * await db.collection('members').putMany([['ada', { age: 36 }], ['alan', { age: 41 }, { ifAbsent: true }]]);
    */
   putMany(
-    entries: Iterable<readonly [Key, T]> | AsyncIterable<readonly [Key, T]>,
+    entries: Iterable<DocumentEntry<T>> | AsyncIterable<DocumentEntry<T>>,
     options: PutManyOptions = {},
-  ): Promise<DocumentResult[]> {
+  ): Promise<WrittenDocument[]> {
     return putDocuments(this.#context, this.#definitions, entries, options);
   }
 
@@ -204,10 +198,7 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
 
   #write(write: DocumentWrite, options: TransactionOptions): Promise<void> {
     refuseTtl(options);
-    const identity =
-      options?.idempotencyKey === undefined
-        ? null
-        : { ...identifyWrite(this.#context, write), skipsIfReused: this.#skipsIfReused };
+    const identity = options?.idempotencyKey === undefined ? null : identifyWrite(this.#context, write);
     return this.#commit(
       write.content === null ? 'delete' : 'put',
       write.id,
@@ -241,7 +232,7 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
       id,
       (attempt) => attempt.runFunction((documents) => documents.update(id, compute), this.#within(attempt)),
       options,
-      { identity: { ...identifyUpdate(this.#context, id, compute), skipsIfReused: this.#skipsIfReused } },
+      { identity: identifyUpdate(this.#context, id, compute) },
     );
   }
 
@@ -270,44 +261,67 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
   ): Promise<ScannedEntry<T> | undefined> {
     const store = this.#store('findOne', options);
     return this.#context.calls.run(
-      () => findDocument<T>(store, exactLookupOf(this.#definitions, index, value)),
+      () => findDocument<T>(store, singleLookupOf(this.#definitions, index, value)),
       'collection.findOne',
       this.#context.name,
     );
   }
 
   /**
-   * Yields the documents that match `query`, ordered by their indexed values and then by their keys. Every yielded
-   * document matches. A document whose indexed fields change during the lookup may be missed or yielded twice; use
-   * `within` to exclude that. For the next page, pass the `cursor` of the last document as `after`.
+   * Yields the documents that have `value` in an index, ordered by their indexed values and then by their keys. A compound
+   * index takes the value of its first field, or a list with a value for each field. Every yielded document matches. A
+   * document whose indexed fields change during the lookup may be missed or yielded twice; use `within` to exclude that.
    *
-   * Throws RingkeepError: INDEX_NOT_READY until `buildIndexes` has built the index, INDEX_MISMATCH if it is stored
-   * with another definition, or the same errors as a scan.
+   * Throws RingkeepError: INVALID_ARGUMENT if `value` is missing or an object; INDEX_NOT_READY until `buildIndexes` has
+   * built the index; INDEX_MISMATCH if it is stored with another definition; or the same errors as a scan.
    *
    * @example
    * const people = db.collection('people', { indexes: { age: { on: 'age' } } });
-   * for await (const { key, value } of people.find('age', { gte: 18, limit: 10 })) console.log(key, value);
+   * for await (const { key, value } of people.find('age', 36)) console.log(key, value);
    */
   find(...lookup: L['find']): AsyncGenerator<FoundEntry<T>, void, undefined>;
   find(
     index: string,
-    query: unknown,
+    value: unknown,
     options: CollectionCallOptions = {},
   ): AsyncGenerator<FoundEntry<T>, void, undefined> {
-    return prepareIterator(() => {
-      const store = this.#store('find', options);
-      return this.#context.calls.iterate(
-        findDocuments<T>(store, lookupOf(this.#definitions, index, query)),
-        'collection.find',
+    return this.#find('find', () => valueLookupOf(this.#definitions, index, value), options);
+  }
+
+  /**
+   * Yields the documents in a `range` of an index, with the order, guarantees and errors of `find`. For the next page,
+   * pass the `cursor` of the last document as `after`.
+   *
+   * @example
+   * const people = db.collection('people', { indexes: { age: { on: 'age' } } });
+   * for await (const { key, value } of people.findRange('age', { gte: 18, limit: 10 })) console.log(key, value);
+   */
+  findRange(...lookup: L['findRange']): AsyncGenerator<FoundEntry<T>, void, undefined>;
+  findRange(
+    index: string,
+    range: unknown,
+    options: CollectionCallOptions = {},
+  ): AsyncGenerator<FoundEntry<T>, void, undefined> {
+    return this.#find('findRange', () => rangeLookupOf(this.#definitions, index, range), options);
+  }
+
+  #find(
+    callName: string,
+    lookupOf: () => Lookup,
+    options: CollectionCallOptions,
+  ): AsyncGenerator<FoundEntry<T>, void, undefined> {
+    return prepareIterator(() =>
+      this.#context.calls.iterate(
+        findDocuments<T>(this.#store(callName, options), lookupOf()),
+        `collection.${callName}`,
         this.#context.name,
-      );
-    });
+      ),
+    );
   }
 
   /** Returns the collection's reads and writes as a part of the transaction `tx`. */
   within<V>(tx: Transaction<V>): CollectionTransaction<T, I, L> {
-    if (!(tx instanceof Transaction)) throw invalid('within takes the `tx` of a transaction');
-    return this.#within(tx.attempt);
+    return this.#within(checkTransaction(this.#context, tx).attempt);
   }
 
   #within(attempt: Attempt): CollectionTransaction<T, I, L> {
@@ -319,9 +333,9 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
    * can continue, but from now on only those that define the new indexes. An interrupted build resumes with the
    * next call, and several processes may call this at the same time. Its requests have a low priority.
    *
-   * Rejects with UNIQUE_VIOLATION or INVALID_ARGUMENT, which list the documents, if an index cannot hold the
-   * existing data. That index then stays `building` until the documents are fixed and this is called again, or
-   * until it is dropped. Other errors are those of `put`.
+   * Rejects with UNIQUE_VIOLATION or INVALID_ARGUMENT, as an {@link IndexBuildError} that lists the documents, if an
+   * index cannot hold the existing data. That index then stays `building` until the documents are fixed and this is
+   * called again, or until it is dropped. Other errors are those of `put`.
    */
   async buildIndexes(options: CollectionCallOptions = {}): Promise<void> {
     await this.#context.calls.run(
@@ -333,7 +347,8 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
 
   /**
    * Removes an index and its entries. Resolves with false if the collection has no such index. Processes that
-   * still define the index can continue to write. After an error, call this again to remove the remaining entries.
+   * still define the index can continue to write, a unique one with `unique: 'pending'`. After an error, call this
+   * again to remove the remaining entries.
    */
   async dropIndex(name: string, options: CollectionCallOptions = {}): Promise<boolean> {
     checkIndexName(name);
@@ -364,7 +379,7 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
    */
   async verify(options: VerifyOptions = {}): Promise<VerifyReport> {
     checkOptionNames('verify', options, VERIFY_NAMES);
-    const { repair = false, ...callOptions } = options;
+    const { repair = false, ...callOptions } = pickOptions(options, VERIFY_NAMES);
     if (typeof repair !== 'boolean') throw invalid('repair must be true or false');
     return this.#context.calls.run(
       () => verifyIndexes(this.#store('verify', callOptions), this.#definitions, repair),

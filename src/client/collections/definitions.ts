@@ -8,13 +8,17 @@ import { foldCase } from './case-folding.ts';
 export interface IndexDefinition<Path = string> {
   /** The path of the indexed field, such as `'address.city'`, or up to 8 paths for a compound index. */
   readonly on: Path | readonly Path[];
-  /** Refuses a write that would give two documents the same value. Defaults to false. */
-  readonly unique?: boolean | undefined;
+  /**
+   * Refuses a write that would give two documents the same value. While the index is not built, `true` refuses every new
+   * value with INDEX_NOT_READY. `'pending'` lets those through, for the time in which you add or drop the index, and is
+   * the same as `true` while the index is ready. Defaults to false.
+   */
+  readonly unique?: boolean | 'pending' | undefined;
   /** Indexes each element of an array field. It requires a single path. Defaults to false. */
   readonly each?: boolean | undefined;
   /**
    * Compares strings without regard to their case and Unicode normal form: in all fields, or in those with the
-   * listed paths. Version 0.2.0 can then neither write the collection nor use its indexes. Defaults to false.
+   * listed paths. Defaults to false.
    */
   readonly ignoreCase?: boolean | readonly Path[] | undefined;
 }
@@ -31,6 +35,8 @@ export interface Definition {
   readonly each: boolean;
   /** The paths whose strings are folded, in the order of `on`. Absent if there are none. */
   readonly ignoreCase?: readonly string[];
+  /** True for `unique: 'pending'`. It concerns only this process, and is never stored. */
+  readonly isPending?: boolean;
 }
 
 const OPTION_NAMES: ReadonlySet<string> = new Set(['on', 'unique', 'each', 'ignoreCase']);
@@ -49,14 +55,16 @@ export function checkIndexName(name: unknown): asserts name is string {
 function checkDefinition(name: string, definition: IndexDefinition): Definition {
   checkIndexName(name);
   checkOptionNames(`index "${name}"`, definition, OPTION_NAMES);
-  const { unique = false, each = false, ignoreCase = false } = definition;
+  const { each = false, ignoreCase = false } = definition;
+  const isPending = definition.unique === 'pending';
+  const unique = isPending || (definition.unique === undefined ? false : definition.unique);
   const on: unknown[] = [definition.on].flat();
   if (on.length === 0 || on.length > INDEX_FIELDS_MAX || !on.every(isPath))
     throw invalid(
       `index "${name}": on must be a field path such as "address.city", or a list of 1 to ${INDEX_FIELDS_MAX} paths`,
     );
-  if (typeof unique !== 'boolean' || typeof each !== 'boolean')
-    throw invalid(`index "${name}": unique and each must be true or false`);
+  if (typeof unique !== 'boolean') throw invalid(`index "${name}": unique must be true, false or 'pending'`);
+  if (typeof each !== 'boolean') throw invalid(`index "${name}": each must be true or false`);
   if (each && on.length > 1) throw invalid(`index "${name}": each requires a single field path`);
   if (
     typeof ignoreCase !== 'boolean' &&
@@ -66,7 +74,8 @@ function checkDefinition(name: string, definition: IndexDefinition): Definition 
   const folded = on.filter((path) =>
     typeof ignoreCase === 'boolean' ? ignoreCase : ignoreCase.includes(path),
   );
-  return folded.length === 0 ? { name, on, unique, each } : { name, on, unique, each, ignoreCase: folded };
+  const checked = { name, on, unique, each, isPending };
+  return folded.length === 0 ? checked : { ...checked, ignoreCase: folded };
 }
 
 /**

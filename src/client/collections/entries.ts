@@ -1,17 +1,21 @@
 /**
  * Computes the index entries of a document. Writes, lookups, builds and verification all use this one function.
  * INVARIANT: the entries depend only on the stored bytes of the document, its id and the stored indexes.
+ * INVARIANT: every number of a JSON document is indexed as a float, as in all releases (large-integers.ts).
  * INVARIANT: a document has few enough entries that one transaction can replace all of them.
  */
 
 import { toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { DOCUMENT_ENTRIES_MAX, DOCUMENT_ENTRY_BYTES_MAX, KEY_BYTES_MAX } from '../../common/limits.ts';
-import { decodeOrBytes, type StoredEntry } from '../calls/index.ts';
+import { CODEC_TAGS, decodeRounded, type StoredEntry } from '../calls/index.ts';
 import type { StoredIndex } from './catalog.ts';
 import { comparedValue } from './definitions.ts';
-import { encodeField, INDEXABLE, MISSING_FIELD } from './field-encoding.ts';
-import { entryPrefix, quoteId } from './layout.ts';
+import { encodeField, INDEXABLE, isLargeNumber, MISSING_FIELD } from './field-encoding.ts';
+import { entryPrefix } from './layout.ts';
+
+/** A document as it is stored, or its absence. */
+export type StoredDocument = Pick<StoredEntry, 'found' | 'codec' | 'value'>;
 
 /** One stored key of an index. Its value is the id of its document. */
 export interface IndexEntry {
@@ -19,6 +23,8 @@ export interface IndexEntry {
   readonly key: Uint8Array;
   /** True if the key does not contain the id, so that documents with equal values compete for it. */
   readonly isExclusive: boolean;
+  /** True if the key has a float that may differ from the integer in its JSON document. */
+  readonly isRounded: boolean;
 }
 
 /** Says why an index cannot hold a document. */
@@ -55,23 +61,49 @@ function explainUnindexable(path: string, value: unknown): string {
   return `the field "${path}" is not ${INDEXABLE}${hint}`;
 }
 
+/** Returns the values of each entry that a document has in an index. A missing field is null. */
+export function valuesIn({ on, each }: StoredIndex, document: unknown): unknown[][] {
+  const [first, ...rest] = on.map((path) => fieldAt(document, path));
+  return (each && Array.isArray(first) ? first : [first])
+    .filter((leading) => leading !== null && leading !== undefined)
+    .map((leading) => [leading, ...rest]);
+}
+
+/** Encodes the values of an entry. A value that cannot be indexed becomes null. */
+export function encodeValues(index: StoredIndex, values: readonly unknown[]): (Buffer | null)[] {
+  return values.map((value, at) =>
+    value === null ? MISSING_FIELD : encodeField(comparedValue(index, at, value)),
+  );
+}
+
+function isExclusive({ unique }: StoredIndex, fields: readonly Buffer[]): boolean {
+  return unique && !fields.includes(MISSING_FIELD);
+}
+
+/** Returns the key of the entry that has these encoded fields and belongs to the document `id`. */
+export function entryKey(index: StoredIndex, fields: readonly Buffer[], id: Uint8Array): Uint8Array {
+  return entryPrefix(index.generation, isExclusive(index, fields) ? fields : [...fields, id]);
+}
+
 /** Returns the entries of a document in one index, or the reason why the index cannot hold it. */
-function entriesIn(index: StoredIndex, id: Uint8Array, document: unknown): Map<string, IndexEntry> | string {
-  const [first, ...rest] = index.on.map((path) => fieldAt(document, path));
+function entriesIn(
+  index: StoredIndex,
+  id: Uint8Array,
+  document: unknown,
+  isJson: boolean,
+): Map<string, IndexEntry> | string {
   const entries = new Map<string, IndexEntry>();
-  for (const leading of index.each && Array.isArray(first) ? first : [first]) {
-    if (leading === null || leading === undefined) continue;
-    const fields: Uint8Array[] = [];
-    for (const [at, value] of [leading, ...rest].entries()) {
-      const field = value === null ? MISSING_FIELD : encodeField(comparedValue(index, at, value));
-      if (field === null) return explainUnindexable(index.on[at]!, value);
-      fields.push(field);
-    }
-    const isExclusive = index.unique && !rest.includes(null);
-    const key = entryPrefix(index.generation, isExclusive ? fields : [...fields, id]);
+  for (const values of valuesIn(index, document)) {
+    const fields = encodeValues(index, values);
+    const refused = fields.indexOf(null);
+    if (!fields.every((field) => field !== null))
+      return explainUnindexable(index.on[refused]!, values[refused]);
+    const key = entryKey(index, fields, id);
     if (key.length > KEY_BYTES_MAX)
       return `its index entry would have ${key.length} bytes, and ${KEY_BYTES_MAX} are allowed`;
-    if (entries.set(toLatin1(key), { index, key, isExclusive }).size > DOCUMENT_ENTRIES_MAX) return TOO_MANY;
+    const isRounded = isJson && values.some(isLargeNumber);
+    entries.set(toLatin1(key), { index, key, isExclusive: isExclusive(index, fields), isRounded });
+    if (entries.size > DOCUMENT_ENTRIES_MAX) return TOO_MANY;
   }
   return entries;
 }
@@ -80,17 +112,17 @@ function entriesIn(index: StoredIndex, id: Uint8Array, document: unknown): Map<s
 export function entriesOf(
   indexes: readonly StoredIndex[],
   id: Uint8Array,
-  { found, codec, value }: Pick<StoredEntry, 'found' | 'codec' | 'value'>,
+  { found, codec, value }: StoredDocument,
 ): DocumentEntries {
   const entries = new Map<string, IndexEntry>();
   const refusals: Refusal[] = [];
-  const document = found && indexes.length > 0 ? decodeOrBytes(codec, value) : null;
+  const document = found && indexes.length > 0 ? decodeRounded(codec, value) : null;
   // Older indexes use up the limits first, and a refused index still counts. Neither adding nor dropping an index
   // can therefore make another one refuse a document that it holds.
   let count = 0;
   let bytes = 0;
   for (const index of indexes) {
-    const own = entriesIn(index, id, document);
+    const own = entriesIn(index, id, document, codec === CODEC_TAGS.json);
     if (typeof own === 'string') {
       refusals.push({ index, reason: own });
       continue;
@@ -104,14 +136,14 @@ export function entriesOf(
   return { entries, refusals };
 }
 
-/** Describes a refusal of the document `id`. */
-export function describeRefusal({ index, reason }: Refusal, id: Uint8Array): string {
-  return `the index "${index.name}" cannot hold the document ${quoteId(id)}: ${reason}`;
+/** Describes a refusal. Like every message of a collection, it quotes no key or value, because they may be private. */
+export function describeRefusal({ index, reason }: Refusal): string {
+  return `the index "${index.name}" cannot hold the document: ${reason}`;
 }
 
-/** Describes two documents that have the same value in a unique index. It omits the value, which may be private. */
-export function describeDuplicate(index: StoredIndex, id: Uint8Array, owner: Uint8Array): string {
-  return `the document ${quoteId(id)} has the same value as ${quoteId(owner)} in the unique index "${index.name}"`;
+/** Describes a document that has the same value as another in a unique index. */
+export function describeDuplicate({ name }: StoredIndex): string {
+  return `another document has the same value in the unique index "${name}"`;
 }
 
 /** Returns the error for a value that the document `owner` already has in a unique index. */

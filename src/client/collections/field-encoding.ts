@@ -27,6 +27,9 @@ export const INDEXABLE = 'a well-formed string, a number, a 64-bit bigint, a boo
 /** The encoding of a missing or null field. It sorts before every value. */
 export const MISSING_FIELD: Buffer = Buffer.from('-');
 
+/** The length of the type and the float at the start of an encoded number. */
+export const FLOAT_BYTES = 17;
+
 const SIGN_BIT = 1n << 63n;
 const TWO_TO_64 = 1n << 64n;
 const BAR = 0x7c;
@@ -56,6 +59,11 @@ function encodeBytes(type: 's' | 'x', bytes: Uint8Array): Buffer {
   }
   encoded[length++] = 0;
   return encoded.subarray(0, length);
+}
+
+/** Returns whether `value` is a number to which several integers round. */
+export function isLargeNumber(value: unknown): boolean {
+  return typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER;
 }
 
 /** Returns whether an encoding is that of a date or of bytes, which the codec `json` does not preserve. */

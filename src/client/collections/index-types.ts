@@ -37,14 +37,16 @@ export type Indexes<T = unknown> = Readonly<Record<string, IndexDefinition<Paths
  * instead, a loop that passes one result to the next lookup would need a type annotation.
  * @hidden
  */
-export interface Lookups<Name = string, Value = unknown, Query = unknown> {
+export interface Lookups<Name = string, Value = unknown, Query = unknown, Range = unknown> {
   readonly findOne: [index: Name, value: Value, options?: CollectionCallOptions | undefined];
-  readonly find: [index: Name, query: Query, options?: CollectionCallOptions | undefined];
+  readonly find: [index: Name, value: Query, options?: CollectionCallOptions | undefined];
+  readonly findRange: [index: Name, range: Range, options?: CollectionCallOptions | undefined];
   readonly findOneWithin: [index: Name, value: Value];
-  readonly findWithin: [index: Name, query: Query];
+  readonly findWithin: [index: Name, value: Query];
+  readonly findRangeWithin: [index: Name, range: Range];
 }
 
-type Unchecked<Name> = Lookups<Name, IndexValue | readonly IndexValue[], IndexQuery>;
+type Unchecked<Name> = Lookups<Name, IndexQuery, IndexQuery, IndexRange>;
 
 type Field<T, Name> = T extends Leaf
   ? never
@@ -82,16 +84,16 @@ type ValuesAt<T, On, Definition> = On extends string
   : { readonly [At in keyof On]: ValueAt<T, On[At], Definition> };
 
 type RangeAfter<Fixed extends unknown[], Bound> = Fixed extends []
-  ? IndexRange<Bound, readonly []>
-  : IndexRange<Bound, readonly [...Fixed]> & { readonly prefix: unknown };
+  ? IndexRange<Bound, never>
+  : IndexRange<Bound, readonly [...Fixed]> & Record<'prefix', readonly [...Fixed]>;
 
-/** The lists and ranges that have exact values for at least the fields `Fixed`. */
-type Queries<Open, Fixed extends unknown[] = []> = Open extends readonly [infer Next, ...infer Rest]
-  ? RangeAfter<Fixed, Widened<Next>> | readonly [...Fixed, Next] | Queries<Rest, [...Fixed, Next]>
+/** The ranges that have exact values for at least the fields `Fixed`. */
+type Ranges<Open, Fixed extends unknown[] = []> = Open extends readonly [infer Next, ...infer Rest]
+  ? RangeAfter<Fixed, Widened<Next>> | Ranges<Rest, [...Fixed, Next]>
   : RangeAfter<Fixed, never>;
 
 type LookupsIn<Name, Values> = Values extends readonly [infer First, ...infer Rest]
-  ? Lookups<Name, Values | (Rest extends [] ? First : never), First | Queries<Values>>
+  ? Lookups<Name, Values | (Rest extends [] ? First : never), First | Values, Ranges<Values>>
   : Unchecked<Name>;
 
 /**

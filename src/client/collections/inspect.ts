@@ -6,7 +6,7 @@
 import { asBuffer, toLatin1 } from '../../common/bytes.ts';
 import type { Catalog, StoredIndex } from './catalog.ts';
 import { describeDuplicate, describeRefusal, entriesOf } from './entries.ts';
-import { documentKey, generationOf, idOf, isDocumentId, quoteId } from './layout.ts';
+import { documentKey, generationOf, idOf, isDocumentId } from './layout.ts';
 import type { Reader, TransactionStore } from './store.ts';
 
 /** A difference between an index and the documents. */
@@ -23,7 +23,9 @@ export interface IndexProblem {
   readonly key: string;
   /** The exact bytes of that key. */
   readonly keyBytes: Uint8Array;
-  /** A description for people, which names the index and the documents. */
+  /** For a `duplicate`, the key of the document that has the same value. */
+  readonly otherKey?: string;
+  /** A description for people. It names the index, but no key. */
   readonly message: string;
 }
 
@@ -86,7 +88,7 @@ export async function inspectDocuments(
     for (const refusal of refusals.filter(({ index }) => isSelected(index)))
       findings.push({
         source,
-        problem: problemOf('unindexable', refusal.index, id, describeRefusal(refusal, id)),
+        problem: problemOf('unindexable', refusal.index, id, describeRefusal(refusal)),
       });
     for (const [at, { index, key }] of wanted.entries()) {
       const { found, value } = stored[at]!;
@@ -95,11 +97,11 @@ export async function inspectDocuments(
         found && (await hasEntry(reader, index, value, key)) ? value : newOwners.get(toLatin1(key));
       if (owner === undefined) {
         newOwners.set(toLatin1(key), id);
-        const message = `the index "${index.name}" lacks an entry of the document ${quoteId(id)}`;
+        const message = `the index "${index.name}" lacks an entry of the document`;
         findings.push({ source, entry: key, problem: problemOf('missing', index, id, message) });
       } else {
-        const message = describeDuplicate(index, id, owner);
-        findings.push({ source, owner, problem: problemOf('duplicate', index, id, message) });
+        const problem = problemOf('duplicate', index, id, describeDuplicate(index));
+        findings.push({ source, owner, problem: { ...problem, otherKey: asBuffer(owner).toString() } });
       }
     }
   }
@@ -119,7 +121,7 @@ export async function inspectEntries(
     const { found, value: id } = await reader.get(key);
     if (!found || (index !== undefined && (await hasEntry(reader, index, id, key)))) return [];
     const subject = index === undefined ? 'an unknown index' : `the index "${index.name}"`;
-    const message = `${subject} has an entry for ${quoteId(id)} that matches no document`;
+    const message = `${subject} has an entry that does not match the document`;
     return [{ source: key, entry: key, problem: problemOf('extra', index, id, message) }];
   };
   return (await Promise.all(keys.map(inspect))).flat();

@@ -13,7 +13,6 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { KEY_BYTES_MAX, KEYSPACE_BYTES_MAX } from '../../common/limits.ts';
 import { MANAGED_PREFIXES } from '../../common/managed-keyspaces.ts';
-import { escapeText, keyText } from '../../common/text.ts';
 import { checkKeyspaceName, encodeKey, invalid, type Key, type ScanRow } from '../calls/index.ts';
 import {
   type Range,
@@ -59,11 +58,6 @@ export function encodeId(key: Key): Uint8Array {
   if (isDocumentId(id)) return id;
   const text = `the key has ${id.length} bytes; a document's key may have ${KEY_BYTES_MAX - DOCUMENT_PREFIX.length}`;
   throw new RingkeepError('KEY_TOO_LARGE', text);
-}
-
-/** Returns an id in quotes, for error messages. */
-export function quoteId(id: Uint8Array): string {
-  return `"${escapeText(keyText(id))}"`;
 }
 
 /** Returns the stored key of a document. */

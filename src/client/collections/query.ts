@@ -1,53 +1,61 @@
-/** Validates the query of a lookup, and converts it to a range of index entries. */
+/**
+ * Validates the arguments of a lookup, and converts them to ranges of index entries.
+ * INVARIANT: only `rangeLookupOf` reads bounds or a partial list, so data in the place of a value never becomes a range.
+ */
 
-import {
-  checkOptionNames,
-  invalid,
-  isIntegerIn,
-  isPlain,
-  isRecord,
-  warnProcessOnce,
-} from '../calls/index.ts';
+import { checkOptionNames, invalid, isIntegerIn, isPlain, isRecord } from '../calls/index.ts';
 import { type Range, rangeOf } from '../features/index.ts';
 import { checkIndexName, comparedValue, type Definition } from './definitions.ts';
 import { encodeField, INDEXABLE, type IndexValue } from './field-encoding.ts';
 import { entryPrefix } from './layout.ts';
 
 /**
- * A range of an index. The bounds apply to the first field that `prefix` leaves open, and match only values of
- * their own type. `{}` is the whole index.
+ * A range of an index, for `findRange`. The bounds apply to the first field that `prefix` leaves open, and match only
+ * values of their own type. `{}` is the whole index. Omit what you do not need: a prefix, a bound or a limit that is
+ * `undefined` is refused.
  */
 export interface IndexRange<Value = IndexValue, Prefix = readonly IndexValue[]> {
-  /** The exact values of the leading fields. With at least one, the lookup reads a single partition's entries. */
-  readonly prefix?: Prefix | undefined;
+  /** The exact values of one or more leading fields. With it, the lookup reads a single partition's entries. */
+  readonly prefix?: Prefix;
   /** Includes only values greater than this one. */
-  readonly gt?: Value | undefined;
+  readonly gt?: Value;
   /** Includes only values greater than or equal to this one. */
-  readonly gte?: Value | undefined;
+  readonly gte?: Value;
   /** Includes only values less than this one. */
-  readonly lt?: Value | undefined;
+  readonly lt?: Value;
   /** Includes only values less than or equal to this one. */
-  readonly lte?: Value | undefined;
+  readonly lte?: Value;
   /** Yields the documents in descending order. */
   readonly reverse?: boolean | undefined;
-  /** The maximum number of documents. */
-  readonly limit?: number | undefined;
-  /** Continues after the document with this `cursor`, in the direction of this lookup. `null` starts at the beginning. */
+  /** The maximum number of documents. Defaults to `Infinity`. */
+  readonly limit?: number;
+  /**
+   * Continues after the document with this `cursor`, in the direction of this lookup. `null` and `undefined` start at
+   * the beginning.
+   */
   readonly after?: string | null | undefined;
 }
 
-/** What `find` looks for: a value, the values of the leading fields of a compound index, or a range. */
-export type IndexQuery = IndexValue | readonly IndexValue[] | IndexRange;
+/** What `find` looks for: the value of the first field, or a list with a value for each field. */
+export type IndexQuery = IndexValue | readonly IndexValue[];
 
-interface Bound {
+/** A value of a lookup. */
+export interface Operand {
+  /** The encoded value. */
   readonly field: Buffer;
+  /** For a bigint, the encoding of the nearest float (large-integers.ts). Otherwise null. */
+  readonly rounded: Buffer | null;
+}
+
+/** One end of a range. */
+export interface Bound extends Operand {
   readonly isInclusive: boolean;
 }
 
-/** A validated query, with encoded values. */
+/** A validated lookup. */
 export interface Lookup {
   readonly definition: Definition;
-  readonly prefix: readonly Buffer[];
+  readonly prefix: readonly Operand[];
   readonly lower: Bound | null;
   readonly upper: Bound | null;
   readonly reverse: boolean;
@@ -56,17 +64,9 @@ export interface Lookup {
   readonly after: string | null;
 }
 
-/** The names of the fields of an `IndexRange`. */
-export const RANGE_NAMES: ReadonlySet<string> = new Set([
-  'prefix',
-  'gt',
-  'gte',
-  'lt',
-  'lte',
-  'reverse',
-  'limit',
-  'after',
-]);
+/** The fields of a range whose absence makes it larger. */
+const NARROWING_NAMES = ['prefix', 'gt', 'gte', 'lt', 'lte', 'limit'] as const;
+const RANGE_NAMES: ReadonlySet<string> = new Set([...NARROWING_NAMES, 'reverse', 'after']);
 
 function definitionOf(definitions: readonly Definition[], name: string): Definition {
   checkIndexName(name);
@@ -75,90 +75,102 @@ function definitionOf(definitions: readonly Definition[], name: string): Definit
   return definition;
 }
 
-function checkValue(definition: Definition, at: number, value: unknown): Buffer {
+function operandOf(definition: Definition, at: number, value: unknown): Operand {
+  if (at >= definition.on.length)
+    throw invalid(
+      `the lookup uses more fields than the ${definition.on.length} of the index "${definition.name}"; ` +
+        'to find any of several values, look up each',
+    );
   const field = encodeField(comparedValue(definition, at, value));
   if (field === null) throw invalid(`a value in a lookup must be ${INDEXABLE}`);
-  return field;
+  return { field, rounded: typeof value === 'bigint' ? encodeField(Number(value)) : null };
+}
+
+function prefixOf(definition: Definition, values: readonly unknown[]): Operand[] {
+  return Array.from(values, (value, at) => operandOf(definition, at, value));
 }
 
 function boundOf(definition: Definition, at: number, exclusive: unknown, inclusive: unknown): Bound | null {
   if (exclusive === undefined)
-    return inclusive === undefined
-      ? null
-      : { field: checkValue(definition, at, inclusive), isInclusive: true };
+    return inclusive === undefined ? null : { ...operandOf(definition, at, inclusive), isInclusive: true };
   if (inclusive !== undefined) throw invalid('gt and gte are mutually exclusive, as are lt and lte');
-  return { field: checkValue(definition, at, exclusive), isInclusive: false };
-}
-
-/** Returns whether an instance without bounds may be a range, and then warns. An id has a conversion of its own. */
-function isUnsetRange(query: object): boolean {
-  if ('toJSON' in query || Object.keys(query).length > 0) return false;
-  if (query.valueOf?.() !== query || String(query) !== '[object Object]') return false;
-  warnProcessOnce('find was given an instance of a class without any bound, which matches the whole index');
-  return true;
-}
-
-/** Returns whether an object is meant as a range. One of another class, such as an id, would match the whole index. */
-function isRange(query: object): query is IndexRange {
-  const prototype = Object.getPrototypeOf(query);
-  if (!isPlain(prototype)) return [...RANGE_NAMES].some((name) => name in query) || isUnsetRange(query);
-  // Some query builders use symbols as their operators.
-  return Object.keys(query).length > 0 || Object.getOwnPropertySymbols(query).length === 0;
-}
-
-function listOf(values: unknown): IndexValue[] {
-  return Array.isArray(values) ? Array.from(values) : [values as IndexValue];
-}
-
-function toRange(query: unknown): IndexRange {
-  if (isRecord(query) && isRange(query)) return query;
-  const prefix = listOf(query);
-  if (prefix.length === 0) throw invalid('a list in a lookup must have at least one value');
-  return { prefix };
+  return { ...operandOf(definition, at, exclusive), isInclusive: false };
 }
 
 /**
- * Validates the arguments of `find`.
+ * Validates the arguments of `find`: the value of the first field, or a list of all values.
  * @throws RingkeepError INVALID_ARGUMENT
  */
-export function lookupOf(definitions: readonly Definition[], name: string, query: unknown): Lookup {
+export function valueLookupOf(definitions: readonly Definition[], name: string, value: unknown): Lookup {
   const definition = definitionOf(definitions, name);
-  const range = toRange(query);
-  checkOptionNames('find', range, RANGE_NAMES);
-  const { prefix = [], reverse = false, limit = Number.POSITIVE_INFINITY, after = null } = range;
-  if (!Array.isArray(prefix)) throw invalid('prefix must be a list of the values of the leading fields');
+  if (isRecord(value))
+    throw invalid(`a value in a lookup must be ${INDEXABLE}; for a range, call findRange(index, range)`);
+  const { length } = definition.on;
+  if (Array.isArray(value) && value.length < length)
+    throw invalid(
+      `a list in a lookup needs a value for every field of the index "${name}", which has ${length}; ` +
+        'for only the leading fields, call findRange(index, { prefix })',
+    );
+  const prefix = prefixOf(definition, Array.isArray(value) ? value : [value]);
+  return { definition, prefix, lower: null, upper: null, reverse: false, limit: Infinity, after: null };
+}
+
+/**
+ * Validates the arguments of `findOne`, which needs the values of all fields.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function singleLookupOf(definitions: readonly Definition[], name: string, value: unknown): Lookup {
+  const lookup = valueLookupOf(definitions, name, value);
+  const { length } = lookup.definition.on;
+  if (lookup.prefix.length < length)
+    throw invalid(`findOne needs a value for every field of the index "${name}", which has ${length}`);
+  return { ...lookup, limit: 1 };
+}
+
+/** Returns whether `range` is a range, and not an id or the operators of a query builder, which would look like `{}`. */
+function isRange(range: unknown): range is IndexRange {
+  if (!isRecord(range)) return false;
+  if ([...RANGE_NAMES].some((name) => name in range)) return true;
+  return isPlain(Object.getPrototypeOf(range)) && Object.getOwnPropertySymbols(range).length === 0;
+}
+
+/**
+ * Validates the arguments of `findRange`.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function rangeLookupOf(definitions: readonly Definition[], name: string, range: unknown): Lookup {
+  const definition = definitionOf(definitions, name);
+  if (!isRange(range))
+    throw invalid(
+      'findRange takes a range such as { gte: 18 }, or {} for the whole index; for a value, call find',
+    );
+  checkOptionNames('findRange', range, RANGE_NAMES);
+  for (const field of NARROWING_NAMES)
+    if (field in range && range[field] === undefined)
+      throw invalid(`findRange: ${field} is undefined; omit the property if the range has no ${field}`);
+  const { prefix = [], reverse = false, limit = Infinity, after = null } = range;
+  if ('prefix' in range && !(Array.isArray(prefix) && prefix.length > 0))
+    throw invalid(
+      'prefix must be a list of the values of one or more leading fields; omit it to fix no field',
+    );
   if (typeof reverse !== 'boolean') throw invalid('reverse must be true or false');
-  if (limit !== Number.POSITIVE_INFINITY && !isIntegerIn(limit, 0))
+  if (limit !== Infinity && !isIntegerIn(limit, 0))
     throw invalid('limit must be a whole number of at least 0');
   if (after !== null && typeof after !== 'string')
-    throw invalid('after must be the `cursor` of a document that find has yielded');
+    throw invalid('after must be the `cursor` of a document that a lookup has yielded');
   const lower = boundOf(definition, prefix.length, range.gt, range.gte);
   const upper = boundOf(definition, prefix.length, range.lt, range.lte);
   if (lower !== null && upper !== null && lower.field[0] !== upper.field[0])
     throw invalid('both bounds of a lookup must have the same type');
-  const fields = prefix.length + ((lower ?? upper) === null ? 0 : 1);
-  if (fields > definition.on.length)
-    throw invalid(`the lookup uses ${fields} fields, but the index "${name}" has ${definition.on.length}`);
-  const encoded = Array.from(prefix, (value, at) => checkValue(definition, at, value));
-  return { definition, prefix: encoded, lower, upper, reverse, limit, after };
+  return { definition, prefix: prefixOf(definition, prefix), lower, upper, reverse, limit, after };
 }
 
-/**
- * Validates the arguments of `findOne`. It accepts no range, so that an object from a request body cannot match
- * an arbitrary document.
- * @throws RingkeepError INVALID_ARGUMENT
- */
-export function exactLookupOf(definitions: readonly Definition[], name: string, value: unknown): Lookup {
-  const lookup = lookupOf(definitions, name, { prefix: listOf(value), limit: 1 });
-  const { length } = lookup.definition.on;
-  if (lookup.prefix.length < length)
-    throw invalid(`findOne needs a value for every field of the index "${name}", which has ${length}`);
-  return lookup;
-}
-
-/** Returns the range of the entries that a lookup matches in the index with this generation. */
+/** Returns the range of the entries whose fields match a lookup, in the index with this generation. */
 export function entryRange({ prefix, lower, upper }: Lookup, generation: number): Range {
-  const head = entryPrefix(generation, prefix);
+  const head = entryPrefix(
+    generation,
+    prefix.map(({ field }) => field),
+  );
   const startingWith = (bytes: Uint8Array): Range => rangeOf(Buffer.concat([head, bytes]), {});
   const type = (lower ?? upper)?.field.subarray(0, 1);
   const all = type === undefined ? rangeOf(head, {}) : startingWith(type);

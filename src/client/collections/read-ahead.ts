@@ -3,6 +3,7 @@
  * INVARIANT: at most one batch waits here, and an item never waits for a source that has stalled.
  */
 
+import { Readable } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 
 /** When a batch is full. */
@@ -14,6 +15,7 @@ export interface BatchLimits {
 /** The batches of one source. */
 export class ReadAhead<T extends { readonly bytes: number }> {
   readonly #limits: BatchLimits;
+  readonly #source: Iterable<unknown> | AsyncIterable<unknown>;
   readonly #items: T[] = [];
   #bytes = 0;
   #hasEnded = false;
@@ -28,6 +30,7 @@ export class ReadAhead<T extends { readonly bytes: number }> {
     limits: BatchLimits,
   ) {
     this.#limits = limits;
+    this.#source = source;
     void this.#read(source, convert);
   }
 
@@ -68,9 +71,11 @@ export class ReadAhead<T extends { readonly bytes: number }> {
     return this.#items.splice(0);
   }
 
-  /** Acts as if the source had thrown `error`, and closes the source as soon as it is not busy. */
+  /** Acts as if the source had thrown `error`, and closes the source: a stream at once, and any other as soon as it is not busy. */
   stop(error: unknown): void {
-    if (!this.#hasEnded) this.#failure = { error };
+    if (this.#hasEnded) return;
+    this.#failure = { error };
+    if (this.#source instanceof Readable) this.#source.destroy();
     this.#end();
   }
 

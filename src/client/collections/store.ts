@@ -10,6 +10,7 @@ import {
   type StoredEntry,
 } from '../calls/index.ts';
 import {
+  cancelled,
   forBulkCall,
   type KeyspaceContext,
   type Range,
@@ -35,7 +36,7 @@ export const CALL_NAMES: ReadonlySet<string> = new Set(['timeoutMs', 'signal']);
 export interface Reader {
   readonly context: KeyspaceContext;
   /** The same reads outside of any transaction. */
-  readonly direct: Reader;
+  readonly direct: DirectStore;
   get(key: Uint8Array): Promise<StoredEntry>;
   scan(range: Range, options?: ScanOptions): AsyncGenerator<ScanRow, void, undefined>;
 }
@@ -43,7 +44,7 @@ export interface Reader {
 /** Reads outside of a transaction, and starts transactions with the same options. */
 export class DirectStore implements Reader {
   readonly context: KeyspaceContext;
-  readonly direct: Reader = this;
+  readonly direct: DirectStore = this;
   readonly options: CollectionCallOptions;
 
   constructor(context: KeyspaceContext, options: CollectionCallOptions) {
@@ -60,6 +61,12 @@ export class DirectStore implements Reader {
       this.context,
       scanQuery(this.context, range, 'SCAN_ROWS', { ...this.options, ...options }),
     );
+  }
+
+  /** Throws CANCELLED if the signal is aborted. A loop needs this between the items that it has already read. */
+  throwIfAborted(): void {
+    const { signal } = this.options;
+    if (signal?.aborted) throw cancelled(signal);
   }
 
   /** Yields the keys of a range. */
@@ -84,10 +91,10 @@ export class DirectStore implements Reader {
 /** Reads and writes within one attempt of a transaction. */
 export class TransactionStore implements Reader {
   readonly context: KeyspaceContext;
-  readonly direct: Reader;
+  readonly direct: DirectStore;
   readonly attempt: Attempt;
 
-  constructor(direct: Reader, attempt: Attempt) {
+  constructor(direct: DirectStore, attempt: Attempt) {
     this.context = direct.context;
     this.direct = direct;
     this.attempt = attempt;

@@ -3,13 +3,13 @@
  * it next reads the collection or commits. They are then applied as one set, so documents can swap unique values.
  * `putEach` instead applies puts one by one, so that each can be refused alone.
  * INVARIANT: a write adds the entries that only the new document has, and removes those that only the old one has.
+ * INVARIANT: a write that gives a document a new value in a unique index is refused until that index can check it.
  * INVARIANT: a write neither takes nor removes an exclusive entry that belongs to another document.
  */
 
 import { isUint8Array } from 'node:util/types';
 import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
-import { RingkeepError } from '../../common/errors.ts';
-import { managedIn } from '../../common/managed-keyspaces.ts';
+import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import {
   CODEC_TAGS,
   checkSize,
@@ -18,14 +18,16 @@ import {
   invalid,
   type StoredEntry,
 } from '../calls/index.ts';
-import { nameCall, warnOnce } from '../engine/index.ts';
+import { nameCall } from '../engine/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import type { Attempt } from '../transactions/index.ts';
 import {
   type Catalog,
   checkUpToDate,
-  findUnenforced,
+  findUnchecked,
+  notReadyError,
   readOrProposeCatalog,
+  type StoredIndex,
   writeCatalog,
 } from './catalog.ts';
 import type { Definition } from './definitions.ts';
@@ -34,8 +36,10 @@ import {
   describeRefusal,
   entriesOf,
   type IndexEntry,
+  type StoredDocument,
   uniqueViolation,
 } from './entries.ts';
+import { differOnlyBeforeRounding } from './large-integers.ts';
 import { CATALOG_KEY, documentKey } from './layout.ts';
 import type { TransactionStore } from './store.ts';
 
@@ -43,8 +47,8 @@ import type { TransactionStore } from './store.ts';
 export interface DocumentWrite {
   readonly id: Uint8Array;
   readonly content: EncodedValue | null;
-  /** True if the document is a string or bytes, which have no fields. */
-  readonly isOpaque?: boolean;
+  /** True if `putEach` is to skip the put if its key has a document. */
+  readonly ifAbsent?: boolean;
 }
 
 /** The result of a put that may have the condition `ifAbsent`. */
@@ -52,6 +56,8 @@ export interface DocumentReceipt {
   /** False if nothing was written, because the key already had a document. */
   readonly applied: boolean;
 }
+
+const QUOTE = 0x22;
 
 // The results of a large `putMany` share these.
 const APPLIED: DocumentReceipt = Object.freeze({ applied: true });
@@ -70,10 +76,12 @@ interface EntryChange extends IndexEntry {
   readonly id: Uint8Array;
 }
 
-/** What writes do to the indexes. */
+/** What a write does to the indexes. */
 interface EntryChanges {
   readonly removed: readonly EntryChange[];
   readonly added: readonly EntryChange[];
+  /** The document that has the added entries. */
+  readonly after: StoredDocument;
 }
 
 /** The set that still accepts writes, by attempt and keyspace. All objects for one collection share it. */
@@ -91,15 +99,32 @@ export function lastWriteOf(store: TransactionStore, id: Uint8Array): DocumentWr
   return lastWrites.get(store.attempt)?.get(nameOf(store, id));
 }
 
+/** Returns whether a document reads back as a string or as bytes. `toJSON` can turn an object into a string. */
+function isOpaque(value: unknown, { codec, bytes }: EncodedValue): boolean {
+  return (
+    typeof value === 'string' || isUint8Array(value) || (codec === CODEC_TAGS.json && bytes[0] === QUOTE)
+  );
+}
+
 /**
  * Encodes a put.
  * @throws RingkeepError INVALID_ARGUMENT, VALUE_TOO_LARGE
  */
-export function encodePut(context: KeyspaceContext, id: Uint8Array, value: unknown): DocumentWrite {
+export function encodePut(
+  context: KeyspaceContext,
+  definitions: readonly Definition[],
+  id: Uint8Array,
+  value: unknown,
+): DocumentWrite {
   try {
     const { put } = encodeItem(context, { type: 'put', key: id, value }, 'put');
-    const isOpaque = typeof value === 'string' || isUint8Array(value);
-    return { id, content: new EncodedValue(CODEC_TAGS[context.codec], put!.value), isOpaque };
+    const content = new EncodedValue(CODEC_TAGS[context.codec], put!.value);
+    if (definitions.length > 0 && isOpaque(value, content))
+      throw invalid(
+        'a document that is a string or bytes has no fields, so no index could hold it; ' +
+          'put the object itself, without JSON.stringify, and use the codec msgpack or json',
+      );
+    return { id, content };
   } catch (error) {
     throw nameCall(error, 'collection.put', context.name, id);
   }
@@ -115,21 +140,45 @@ export function refuseTtl(options: unknown): void {
     );
 }
 
-/** Returns what a write does to the entries of the document `before`, or an error if an index cannot hold the new one. */
+/** Returns the error for a write that adds a value to one of the `unchecked` unique indexes, or null if it adds none. */
+function refuseUnchecked(
+  unchecked: readonly StoredIndex[],
+  id: Uint8Array,
+  before: StoredDocument,
+  after: StoredDocument,
+): RingkeepError | null {
+  for (const index of unchecked) {
+    const old = entriesOf([index], id, before).entries;
+    const { entries, refusals } = entriesOf([index], id, after);
+    if (refusals[0] !== undefined) return invalid(describeRefusal(refusals[0]));
+    if ([...entries].some(([name, { isExclusive }]) => isExclusive && !old.has(name)))
+      return notReadyError(
+        index.name,
+        'is unique but not built, so it cannot check the new value; call buildIndexes(), ' +
+          "or define it with unique: 'pending' while you add or drop it",
+      );
+  }
+  return null;
+}
+
+/** Returns what a write does to the entries of the document `before`, or an error if an index refuses the new one. */
 function changesOf(
   { indexes }: Catalog,
+  unchecked: readonly StoredIndex[],
   { id, content }: DocumentWrite,
   before: StoredEntry,
 ): EntryChanges | RingkeepError {
   const old = entriesOf(indexes, id, before).entries;
-  const stored = { found: content !== null, codec: content?.codec ?? 0, value: content?.bytes ?? NO_BYTES };
-  const { entries, refusals } = entriesOf(indexes, id, stored);
-  if (refusals[0] !== undefined) return invalid(describeRefusal(refusals[0], id));
+  const after = { found: content !== null, codec: content?.codec ?? 0, value: content?.bytes ?? NO_BYTES };
+  const { entries, refusals } = entriesOf(indexes, id, after);
+  if (refusals[0] !== undefined) return invalid(describeRefusal(refusals[0]));
+  const refusal = refuseUnchecked(unchecked, id, before, after);
+  if (refusal !== null) return refusal;
   const removed: EntryChange[] = [];
   const added: EntryChange[] = [];
   for (const [name, entry] of old) if (!entries.has(name)) removed.push({ ...entry, id });
   for (const [name, entry] of entries) if (!old.has(name)) added.push({ ...entry, id });
-  return { removed, added };
+  return { removed, added, after };
 }
 
 /** Reads the documents that writes replace. The catalog is read at the same time, and then needs no request. */
@@ -161,31 +210,30 @@ async function removeEntries(store: TransactionStore, { removed }: EntryChanges)
 }
 
 /** Adds the entries of one document. If another document has one of them, adds none and returns the error. */
-async function addEntries(store: TransactionStore, { added }: EntryChanges): Promise<RingkeepError | null> {
+async function addEntries(
+  store: TransactionStore,
+  { added, after }: EntryChanges,
+): Promise<RingkeepError | null> {
   for (const entry of added) {
-    const { index, id } = entry;
     const owner = await otherOwner(store, entry);
-    if (owner !== null)
-      return uniqueViolation(describeDuplicate(index, id, owner), store.context.name, index.name, owner);
+    if (owner === null) continue;
+    const { index, isRounded } = entry;
+    if (isRounded && differOnlyBeforeRounding(entry, after, await store.get(documentKey(owner))))
+      return invalid(
+        `the unique index "${index.name}" holds the integers of JSON documents as floats, and cannot tell this one ` +
+          "from that of another document; store it as a string, or give the collection codec: 'msgpack'",
+      );
+    const text = `${describeDuplicate(index)}; error.keyText has the key of that document`;
+    return uniqueViolation(text, store.context.name, index.name, owner);
   }
   for (const { key, id } of added) store.put(key, id);
   return null;
 }
 
-/** Warns of indexes that do not do for a put what their definitions promise. The put goes on, as a rollout needs. */
-function warnOfIdleIndexes(
-  { context }: TransactionStore,
-  catalog: Catalog,
-  definitions: readonly Definition[],
-  writes: readonly DocumentWrite[],
-): void {
-  const warn = (text: string): void =>
-    warnOnce(context, `in the collection "${managedIn(context.name)!.name}", ${text}`);
-  for (const { message } of findUnenforced(catalog, definitions)) warn(message);
-  if (definitions.length > 0 && writes.some(({ isOpaque }) => isOpaque))
-    warn(
-      'documents that are strings or bytes have no fields, so no index holds them; put objects, with the codec msgpack or json',
-    );
+/** Returns a refusal that has the key of its document, because a transaction can write many. */
+function withKey(refusal: RingkeepError, { context }: TransactionStore, id: Uint8Array): RingkeepError {
+  const details = { index: refusal.index, keyspace: context.name, key: Buffer.from(id) };
+  return new RingkeepError(refusal.code, messageWithoutCode(refusal), refusal.outcome, details);
 }
 
 async function applyWrites(store: TransactionStore, set: WriteSet): Promise<void> {
@@ -193,10 +241,11 @@ async function applyWrites(store: TransactionStore, set: WriteSet): Promise<void
   const before = await readReplaced(store, writes);
   const { catalog, isStored } = await readOrProposeCatalog(store, [...set.definitions][0]!);
   for (const definitions of set.definitions) checkUpToDate(catalog, definitions);
+  const unchecked = findUnchecked(catalog, [...set.definitions].flat());
   const changes: EntryChanges[] = [];
   for (const [at, write] of writes.entries()) {
-    const change = changesOf(catalog, write, before[at]!);
-    if (change instanceof RingkeepError) throw change;
+    const change = changesOf(catalog, unchecked, write, before[at]!);
+    if (change instanceof RingkeepError) throw withKey(change, store, write.id);
     changes.push(change);
     if (write.content === null) store.delete(documentKey(write.id));
     else store.put(documentKey(write.id), write.content);
@@ -210,8 +259,6 @@ async function applyWrites(store: TransactionStore, set: WriteSet): Promise<void
     const violation = await addEntries(store, change);
     if (violation !== null) throw violation;
   }
-  if (hasPut)
-    for (const definitions of set.definitions) warnOfIdleIndexes(store, catalog, definitions, writes);
 }
 
 /** Applies one put, or nothing of it. */
@@ -221,7 +268,7 @@ async function tryPut(
   changes: EntryChanges | RingkeepError | null,
 ): Promise<DocumentReceipt | RingkeepError> {
   if (changes === null) return NOT_APPLIED;
-  if (changes instanceof RingkeepError) return changes;
+  if (changes instanceof RingkeepError) return withKey(changes, store, id);
   try {
     // The document may have been encoded before the client knew the limit of the cluster.
     checkSize(store.context, content!.bytes);
@@ -243,13 +290,13 @@ export async function putEach(
   store: TransactionStore,
   definitions: readonly Definition[],
   writes: readonly DocumentWrite[],
-  ifAbsent: boolean,
 ): Promise<(DocumentReceipt | RingkeepError)[]> {
   const before = await readReplaced(store, writes);
   const { catalog, isStored } = await readOrProposeCatalog(store, definitions);
   checkUpToDate(catalog, definitions);
+  const unchecked = findUnchecked(catalog, definitions);
   const plan = (write: DocumentWrite, current: StoredEntry) =>
-    ifAbsent && current.found ? null : changesOf(catalog, write, current);
+    write.ifAbsent && current.found ? null : changesOf(catalog, unchecked, write, current);
   const plans = writes.map((write, at) => plan(write, before[at]!));
   await readExclusive(
     store,
@@ -261,10 +308,7 @@ export async function putEach(
     const current = await store.get(documentKey(write.id));
     outcomes.push(await tryPut(store, write, current === before[at] ? plans[at]! : plan(write, current)));
   }
-  if (outcomes.includes(APPLIED)) {
-    if (!isStored) writeCatalog(store, catalog);
-    warnOfIdleIndexes(store, catalog, definitions, writes);
-  }
+  if (!isStored && outcomes.includes(APPLIED)) writeCatalog(store, catalog);
   return outcomes;
 }
 

@@ -143,7 +143,7 @@ it('keeps workers, schedules and index builds running without an error', async (
   expect(await db.get('sent')).toBe(sent);
   expect(onError.mock.calls).toEqual([]);
   const lagging = (await connectLagging()).collection('users', { indexes });
-  expect(await collect(lagging.find('city', { prefix: ['Bern'] }))).toHaveLength(20 + sent);
+  expect(await collect(lagging.findRange('city', { prefix: ['Bern'] }))).toHaveLength(20 + sent);
   await cluster.advance(3_600_000);
   await soon(async () => expect(await db.get('tick')).toBeGreaterThan(0));
 });

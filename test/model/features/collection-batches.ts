@@ -1,5 +1,5 @@
 /** More calls of a collection: `putMany`, `ifAbsent`, and lookups in pages and in another case. */
-import type { FoundEntry } from '../../../src/client/index.ts';
+import { BulkError, type DocumentResult, type FoundEntry } from '../../../src/client/index.ts';
 import { call } from '../calls.ts';
 import { drawLookup, peopleOf, sawMatches } from '../documents.ts';
 import { sawEntry } from '../history.ts';
@@ -14,6 +14,11 @@ function effectOf(slot: Slot, value: Document, ifAbsent: boolean, applied: boole
     reads: ifAbsent ? [sawEntry(slot, applied ? undefined : {})] : [],
     writes: applied || !ifAbsent ? [putOf(slot, value)] : [],
   };
+}
+
+function resultsOf(error: unknown): readonly DocumentResult[] {
+  if (error instanceof BulkError) return error.results;
+  throw error;
 }
 
 export function collectionBatches({ history }: World): Feature {
@@ -48,7 +53,7 @@ export function collectionBatches({ history }: World): Feature {
               effectOf(slots[at]!, entries[at]![1], ifAbsent, true),
             ]);
           return call({
-            send: () => peopleOf(actor.db).putMany(entries, { ifAbsent }),
+            send: () => peopleOf(actor.db).putMany(entries, { ifAbsent }).catch(resultsOf),
             record(results, began) {
               for (const [at, result] of results.entries()) {
                 if (result.ok)
@@ -83,7 +88,7 @@ export function collectionBatches({ history }: World): Feature {
           for (let pages = 0; found.length === pages * PAGE_DOCUMENTS; pages++)
             found.push(
               ...(await collect(
-                peopleOf(actor.db).find(lookup.index, { ...range, after: found.at(-1)?.cursor }),
+                peopleOf(actor.db).findRange(lookup.index, { ...range, after: found.at(-1)?.cursor }),
               )),
             );
           const keys = found.map(({ key }) => key);
