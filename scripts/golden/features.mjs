@@ -16,6 +16,7 @@ const SCHEDULES = {
   'stepped weekday': { cron: '0 0 13 */3 */5' },
   both: { cron: '0 0 */2 * +MON' },
   abbreviation: { cron: '0 9 1 * *', timeZone: 'BST', group: 'reports' },
+  'Quartz weekday': { cron: '0 0 9 ? * 2' },
   'daylight saving': { cron: '30 2 * 3,10 SUN', timeZone: 'Europe/Berlin' },
   'stepped hour': { cron: '0 2-4/2 * 3,10 SUN', timeZone: 'Europe/Berlin' },
   latest: { cron: '@monthly', catchUp: 'latest' },
@@ -79,6 +80,8 @@ export async function makeEncrypted({ cluster, open }) {
 export async function makeSchedules({ cluster, open, load }) {
   const { parseCron } = await load('client/schedules/cron.js');
   const { planOccurrences } = await load('client/schedules/occurrences.js');
+  // Version 0.3.0 stores an expression as it was declared.
+  const { toStored } = await load('client/schedules/stored-cron.js').catch(() => ({ toStored: String }));
   const url = await cluster.start();
   const queue = (await open(url)).queue('sample');
   // One schedule has run before.
@@ -93,7 +96,12 @@ export async function makeSchedules({ cluster, open, load }) {
   const schedules = [];
   for (const [name, options] of Object.entries(SCHEDULES)) {
     const stored = await queue.schedules.set(name, { job: name }, options);
-    const { times } = planOccurrences(parseCron(stored.cron, stored.timeZone), stored, until, SCHEDULED_DAYS);
+    const { times } = planOccurrences(
+      parseCron(toStored(stored.cron), stored.timeZone),
+      stored,
+      until,
+      SCHEDULED_DAYS,
+    );
     schedules.push({ options, stored, times: times.map((at) => new Date(at).toISOString()) });
     while (handled < stored.lastAt) await delay(10);
   }

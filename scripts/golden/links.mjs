@@ -2,6 +2,8 @@
  * The samples of a release's linked clusters (make-release.mjs). `withPeer` stores the second cluster. The services are killed
  * before the last writes, which a later build must therefore copy from the logs.
  */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { entries, put, putBasics, putLarge, putTail, renew } from './contents.mjs';
 import { until } from './managed.mjs';
 import { commitTransaction } from './transactions.mjs';
@@ -32,6 +34,33 @@ export async function makeStandby({ cluster, open, withPeer }) {
   await putTail(db);
   await cluster.exportAndKill(url);
   return { session: db.defaultSession.token };
+}
+
+/** Makes a standby that was promoted while it was behind, and as its peer the rejoined primary. `lost` is the file of its lost writes. */
+export async function makePromoted({ cluster, open, withPeer }) {
+  const url = await cluster.start();
+  const file = join(cluster.directory, 'lost.jsonl');
+  await withPeer(async (peer, peerUrl) => {
+    const [db, primary] = [await open(url), await open(peerUrl)];
+    await primary.put('deleted', 'copied');
+    cluster.run(['standby', 'add', url, '--of', peerUrl]);
+    const kill = cluster.serve(['standby', 'run', peerUrl, url]);
+    await db.waitFor(primary.defaultSession.token);
+    await primary.put('replaced', 'copied');
+    await db.waitFor(primary.defaultSession.token);
+    await kill();
+    await primary.put('replaced', 'lost');
+    await primary.transaction((tx) => {
+      tx.keyspace('orders').put('order:7', { tea: 2 });
+      tx.increment('sold', 2);
+      tx.delete('deleted');
+    });
+    cluster.run(['standby', 'promote', url, '--yes']);
+    peer.run(['standby', 'rejoin', peerUrl, '--of', url, '--lost', file]);
+    return [];
+  });
+  await cluster.exportAndKill(url);
+  return { lost: readFileSync(file, 'utf8') };
 }
 
 function whenFollowing(db, region) {

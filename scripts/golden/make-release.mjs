@@ -14,6 +14,8 @@
  *
  * The kinds `split`, `encrypted` and `schedules` (features.mjs), and `standby` and `regions` (links.mjs), need protocol 8. Each
  * includes the release's export of all keyspaces. The second cluster of a link is COMMIT-KIND-peer.
+ *
+ * The kinds `application` (application.mjs) and `promoted` (links.mjs) need protocol 9.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -26,6 +28,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { TTL_MS_MAX } from '../../dist/common/limits.js';
 import { TRANSACTION_PROTOCOL } from '../../dist/common/protocol-versions.js';
+import { makeApplication } from './application.mjs';
 import { GoldenCluster, NODES, ROOT } from './cluster.mjs';
 import {
   entries,
@@ -38,7 +41,7 @@ import {
   SMALL,
 } from './contents.mjs';
 import { makeEncrypted, makeSchedules, makeSplit } from './features.mjs';
-import { makeRegions, makeStandby } from './links.mjs';
+import { makePromoted, makeRegions, makeStandby } from './links.mjs';
 import { putCollection, putGroup, putQueue } from './managed.mjs';
 import { commitTransaction, stalled, stallTransactions } from './transactions.mjs';
 
@@ -61,6 +64,8 @@ const SAMPLES = {
   schedules: [makeSchedules, ONE_NODE],
   standby: [makeStandby, ONE_NODE],
   regions: [makeRegions, ONE_NODE],
+  application: [makeApplication, ONE_NODE],
+  promoted: [makePromoted, ONE_NODE],
 };
 const [kind, commit, place] = process.argv.slice(2);
 if (!Object.hasOwn(SAMPLES, kind) || place === undefined)

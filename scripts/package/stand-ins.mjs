@@ -37,6 +37,9 @@ function lazily(names, load) {
 
 const exportsOf = async (id) => Object.keys((await import(id)).default ?? (await import(id)));
 
+/** The bundles name each stand-in in a comment, which must not reveal where they were built. */
+const nameOf = (path) => path.replace(DIST, 'dist');
+
 const SOURCES = {
   'node:timers': `export * from ${JSON.stringify(REAL_TIME)};`,
   'node:timers/promises': `export { delay as setTimeout, nextTurn as setImmediate } from ${JSON.stringify(REAL_TIME)};`,
@@ -47,7 +50,7 @@ for (const [library, names] of Object.entries(INSTALLED))
     `require(${LOAD_LIBRARY}).loadLibrary('${library}', () => require('${library}'))`,
   );
 for (const [file, library] of Object.entries(SEPARATE))
-  SOURCES[library] = lazily(await exportsOf(library), `require('./${file}.js').library`);
+  SOURCES[nameOf(library)] = lazily(await exportsOf(library), `require('./${file}.js').library`);
 
 export const standIns = {
   name: 'stand-ins',
@@ -56,7 +59,7 @@ export const standIns = {
     if (importer.startsWith(PREFIX) && (id.startsWith('./') || id in INSTALLED))
       return { id, external: true };
     if (importer.startsWith('\0separate:')) return this.resolve(id, import.meta.filename);
-    const name = id.startsWith('.') ? join(dirname(importer), id) : id;
+    const name = nameOf(id.startsWith('.') ? join(dirname(importer), id) : id);
     if (!Object.hasOwn(SOURCES, name)) return null;
     if (importer.startsWith(DIST)) return PREFIX + name;
     return Object.values(SEPARATE).includes(id) ? null : { id, external: true };

@@ -70,13 +70,16 @@ it.each(
   expect((await db.increment('salted')).exact).toBe(18n);
 });
 
-it('restores the golden backup of a cluster whose clock was set back', async () => {
-  const { before, ahead } = goldenBackup('format-1-clocks').clock!;
-  const from = copyGoldenBackup('set-back', 'format-1-clocks');
+it.each([
+  ['format-1-clocks', 3, 4],
+  ['0287fcc9', 1, 9],
+])('restores the golden backup %s of a cluster whose clock was set back', async (sample, ...counts) => {
+  const { before, ahead } = goldenBackup(sample).clock!;
+  const from = copyGoldenBackup('set-back', sample);
   const repository = await openForReading(await openForTest(from), null);
   const { backups, segments, clockChanges } = await readCatalog(repository);
   const last = await repository.read(segments.at(-1)!.name, decodeSegment);
-  expect([Object.keys(last.logAheadMs!).length, last.entryTimes!.length]).toEqual([3, 4]);
+  expect([Object.keys(last.logAheadMs!).length, last.entryTimes!.length]).toEqual(counts);
   expect(backups.flatMap(({ follows = [] }) => follows)).toContain(backups.at(-1)!.id);
   expect(await backupJson('verify', '--from', from)).toMatchObject({ ok: true, problems: [] });
   await restore(from, '--clean', '--until', before);

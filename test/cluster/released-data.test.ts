@@ -1,12 +1,15 @@
 /**
  * Opens the split, encrypted, scheduled and linked clusters that releases have left in test/golden, and goes on using them.
- * scripts/golden/features.mjs and links.mjs say what they contain.
+ * scripts/golden/features.mjs, links.mjs and application.mjs say what they contain.
  */
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { runInThisContext } from 'node:vm';
+import Keyv from 'keyv';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import {
   connect,
+  type Fence,
   type IndexDefinition,
   type RingkeepClient,
   type Schedule,
@@ -15,7 +18,10 @@ import {
 } from '../../src/client/index.ts';
 import { PROTOCOL_MAX } from '../../src/common/protocol-versions.ts';
 import { parseMasterKeys } from '../../src/disk/encryption/index.ts';
+import { KeyvRingkeep } from '../../src/keyv/index.ts';
+import { RingkeepLevel } from '../../src/level/index.ts';
 import { runRegionService, switchOver } from '../../src/link/index.ts';
+import { temporaryFolder } from '../support/backup-command.ts';
 import { collect } from '../support/consumers.ts';
 import { filesWith, keyText } from '../support/encryption.ts';
 import { expectGolden, type Golden, goldenDirectory, unpackGolden } from '../support/golden.ts';
@@ -23,7 +29,7 @@ import { InProcessCluster } from '../support/in-process-cluster.ts';
 import { runInProcess } from '../support/in-process-command.ts';
 import { Pair, recordingLog, runService, signal } from '../support/linked-pair.ts';
 import { expectGroup, expectQueueAndCollection, lastingRowsOf } from '../support/released-contents.ts';
-import { WITH_SPLITS } from '../support/releases.ts';
+import { BEFORE_FORMAT_7, WITH_FORMAT_7, WITH_SPLITS } from '../support/releases.ts';
 import { caughtUp } from '../support/schedules.ts';
 import { ShiftedClocks } from '../support/shifted-clocks.ts';
 import { soon } from '../support/wait.ts';
@@ -49,6 +55,21 @@ interface SplitFacts {
 interface ScheduleFacts {
   readonly until: number;
   readonly schedules: readonly { options: ScheduleOptions; stored: Schedule; times: string[] }[];
+}
+
+interface ApplicationFacts {
+  readonly madeAt: number;
+  /** The text of each function that has made a call with an idempotency key, and its result. */
+  readonly calls: readonly { source: string; result?: unknown }[];
+  readonly fence: Fence;
+}
+
+/** Expects exactly the lasting rows that the release has exported. */
+async function expectExported({ directory }: InProcessCluster, url: string): Promise<void> {
+  const rowsIn = (file: string): string[] => lastingRowsOf(readFileSync(file, 'utf8'));
+  const file = join(temporaryFolder(), 'now.jsonl');
+  await runInProcess('export', file, '--all-keyspaces', '--url', url);
+  expect(rowsIn(file)).toEqual(rowsIn(join(directory, 'export.jsonl')));
 }
 
 async function start(
@@ -82,9 +103,7 @@ async function open(golden: Golden, clocks?: ShiftedClocks): Promise<Opened> {
     Object.fromEntries(Object.entries(golden.stalled ?? {}).filter(([, value]) => value !== null)),
   );
   await db.keyspace('stalled').deleteMany(stalled.map(({ key }) => key));
-  const rowsIn = (name: string): string[] => lastingRowsOf(readFileSync(join(site.directory, name), 'utf8'));
-  await runInProcess('export', join(site.directory, 'now.jsonl'), '--all-keyspaces', '--url', url);
-  expect(rowsIn('now.jsonl')).toEqual(rowsIn('export.jsonl'));
+  await expectExported(site, url);
 
   if (golden.nodes.length > 1) {
     const { stdout } = await runInProcess('scrub', '--json', '--url', url);
@@ -157,10 +176,13 @@ describe.each(WITH_SPLITS)('the data of $commit', ({ commit }) => {
       if (use === 'set again') {
         for (const { stored, options } of schedules)
           expect(await queue.schedules.set(stored.name, stored.value, options)).toEqual(stored);
+        const isFormer = commit === BEFORE_FORMAT_7.commit;
+        const steps = isFormer ? 'keeps running when either matches' : 'runs only when both match';
         expect(warnings).toEqual([
-          expect.stringMatching(/MON.*keeps running when either matches/),
-          expect.stringMatching(/0 0 13.*keeps running when either matches/),
+          expect.stringMatching(`MON.*${steps}`),
+          expect.stringMatching(`0 0 13.*${steps}`),
           expect.stringContaining('BST of a schedule is read as Asia/Dhaka'),
+          ...(isFormer ? [] : [expect.stringContaining('the weekday 1 is Monday')]),
         ]);
       }
 
@@ -248,5 +270,108 @@ describe.each(WITH_SPLITS)('the data of $commit', ({ commit }) => {
     await expectInBoth({ ...merged, contested: 'us and eu', revived: 'us', views: 54_321 });
     expect(await us.db.get('local')).toBeUndefined();
     expect(lines.join('')).not.toMatch(/link_gap|copying/);
+  });
+});
+
+describe.each(WITH_FORMAT_7)('the application data of $commit', ({ commit }) => {
+  const golden = goldenDirectory<ApplicationFacts>(`${commit}-application`);
+  const EMAIL = { email: { on: 'email', unique: true } };
+
+  /** Opens the sample at the time at which it was made, when its markers and its lock had not expired. */
+  function openAsMade(): Promise<Opened> {
+    const clocks = new ShiftedClocks();
+    clocks.set(golden.nodes, golden.madeAt - Date.now());
+    return open(golden, clocks);
+  }
+
+  it('answers each repeated call with its first result, and refuses other calls with those keys', async () => {
+    const { site, url, db } = await openAsMade();
+    for (const { source, result } of golden.calls)
+      expect(await runInThisContext(source)(db), source).toEqual(result);
+    const conflict = { code: 'IDEMPOTENCY_CONFLICT' };
+    const carts = db.collection('carts');
+    await expect(carts.put('ada', { items: 9 }, { idempotencyKey: 'cart' })).rejects.toMatchObject(conflict);
+    await expect(db.shared('shop').put('cart', 9, { idempotencyKey: 'put' })).rejects.toMatchObject(conflict);
+    await expectExported(site, url);
+    expect(await db.queue('mails').stats()).toMatchObject({ ready: 1 });
+  });
+
+  it('keeps its lock held, and accepts the fence of the holder', async () => {
+    const { db } = await openAsMade();
+    expect(await db.tryLock('report')).toBeNull();
+    expect(await db.put('report', 'done', { ifFence: golden.fence })).toMatchObject({ applied: true });
+  });
+
+  it.each(['unbuilt', 'building'])(
+    'has duplicates under the %s unique index, which can be resolved',
+    async (name) => {
+      const users = (await openAsMade()).db.collection(name, { indexes: EMAIL });
+      for (const key of ['ada', 'eve']) expect(await users.get(key)).toEqual({ email: 'ada@example.com' });
+      expect((await users.verify()).problems).toContainEqual(expect.objectContaining({ kind: 'unbuilt' }));
+      await expect(users.buildIndexes()).rejects.toMatchObject({ code: 'UNIQUE_VIOLATION' });
+      await users.delete('eve');
+      await users.buildIndexes();
+      expect(await users.verify()).toMatchObject({ ok: true, documents: 1, entries: 1 });
+    },
+  );
+
+  it('has a document that is JSON text, which can be read and replaced', async () => {
+    const users = (await openAsMade()).db.collection('texts', { indexes: EMAIL });
+    expect(await users.get('ada')).toBe('{"email":"ada@example.com"}');
+    await users.put('ada', { email: 'ada@example.com' });
+    expect(await users.verify()).toMatchObject({ ok: true, documents: 1, entries: 1 });
+  });
+
+  it('has JSON with 64-bit integers, which are read and updated exactly', async () => {
+    const json = (await openAsMade()).db.keyspace<{ ids: bigint[]; count: number }>('json', {
+      codec: 'json',
+    });
+    await json.update('ids', (value) => ({ ...value!, count: 2 }));
+    expect(await json.get('ids')).toEqual({ ids: [2n ** 53n + 1n, 2n ** 63n - 1n, -(2n ** 63n)], count: 2 });
+  });
+
+  it('has index entries of large integers in JSON, which stay with their documents', async () => {
+    const indexes = { id: { on: 'id', unique: true } };
+    const { db } = await openAsMade();
+    const accounts = db.collection<{ id: number | bigint }>('accounts', { codec: 'json', indexes });
+    expect(await accounts.verify()).toMatchObject({ ok: true, documents: 2, entries: 2 });
+    expect(await collect(accounts.find('id', 2 ** 60))).toMatchObject([{ key: 'double' }]);
+    for (const key of ['exact', 'double']) {
+      const { id } = (await accounts.get(key))!;
+      expect(await collect(accounts.find('id', id))).toMatchObject([{ key }]);
+      await expect(accounts.put('copy', { id })).rejects.toMatchObject({ code: 'UNIQUE_VIOLATION' });
+      await accounts.delete(key);
+    }
+    expect(await accounts.verify()).toMatchObject({ ok: true, documents: 0, entries: 0 });
+  });
+
+  it('has entries of Keyv and Level', async () => {
+    const { db } = await openAsMade();
+    const pages = new Keyv({ store: new KeyvRingkeep(db), namespace: 'pages' });
+    expect(await pages.get('home')).toEqual({ title: 'Home' });
+    const level = new RingkeepLevel<string, unknown>(db, { name: 'users', valueEncoding: 'json' });
+    expect(await level.get('ada')).toEqual({ born: 1815 });
+    expect(await level.sublevel('cities').iterator().all()).toEqual([['london', 'England']]);
+    await level.close();
+  });
+});
+
+describe.each(WITH_FORMAT_7)('the promoted standby of $commit', ({ commit }) => {
+  it('imports its lost writes once, and the former primary follows it', async () => {
+    const golden = goldenDirectory<{ lost: string }>(`${commit}-promoted`);
+    const [us, eu] = [await open(golden), await open(goldenDirectory(`${commit}-promoted-peer`))];
+    const keys = ['replaced', 'deleted', 'sold'];
+    expect(await us.db.getMany(keys)).toEqual(['copied', 'copied', undefined]);
+    const file = join(us.site.directory, 'lost.jsonl');
+    writeFileSync(file, golden.lost);
+    for (const _ of ['first', 'repeated']) {
+      expect(await runInProcess('import', file, '--url', us.url)).toMatchObject({ status: 0 });
+      expect(await us.db.getMany(keys)).toEqual(['lost', undefined, 2]);
+    }
+    expect(await us.db.keyspace('orders').get('order:7')).toEqual({ tea: 2 });
+
+    const pair = new Pair(us.url, eu.url);
+    pair.serve();
+    await pair.expectSame();
   });
 });

@@ -18,7 +18,7 @@ import {
   prepareCluster,
   setMasterKeys,
 } from '../support/processes.ts';
-import { BEFORE_GATE, BEFORE_SPLITS, LAST_RELEASE, type Release } from '../support/releases.ts';
+import { BEFORE_FORMAT_7, BEFORE_GATE, BEFORE_SPLITS, type Release } from '../support/releases.ts';
 import { keyIn } from '../support/unfinished-transactions.ts';
 import { INSTALL_MS, makeProject } from '../support/user-project.ts';
 import { eventually } from '../support/wait.ts';
@@ -39,7 +39,7 @@ const LARGE = 'large'.repeat(1_000);
 
 const projects = new Map<Release, string>();
 beforeAll(async () => {
-  for (const release of [BEFORE_GATE, BEFORE_SPLITS, LAST_RELEASE])
+  for (const release of [BEFORE_GATE, BEFORE_SPLITS, BEFORE_FORMAT_7])
     projects.set(release, await makeProject(release.packed));
 }, INSTALL_MS);
 afterAll(() => projects.forEach((project) => void rmSync(project, { recursive: true, force: true })));
@@ -331,7 +331,7 @@ it.each([
   'is upgraded from 0.3.0 after a split, and goes back to it by the documented steps: %o',
   { timeout: TIMEOUT_MS },
   async ({ isEncrypted, keepTtl }) => {
-    const mixed = await MixedCluster.start(LAST_RELEASE, { partitions: PARTITIONS - 1, isEncrypted });
+    const mixed = await MixedCluster.start(BEFORE_FORMAT_7, { partitions: PARTITIONS - 1, isEncrypted });
     const { cluster, client } = mixed;
     await mixed.renew();
     await client.admin.splitPartitions({ partitions: PARTITIONS });
@@ -344,17 +344,17 @@ it.each([
     await mixed.renew();
     if (keepTtl) {
       await client.put('large', LARGE, { keepTtl, ack: 'all' });
-      const held = ['--protocol-max', `${LAST_RELEASE.protocol}`];
+      const held = ['--protocol-max', `${BEFORE_FORMAT_7.protocol}`];
       await mixed.change(cluster.router, held);
-      await mixed.whenGate(LAST_RELEASE.protocol);
-      await expect(mixed.restart(cluster.node('n1'), LAST_RELEASE)).rejects.toThrow(
+      await mixed.whenGate(BEFORE_FORMAT_7.protocol);
+      await expect(mixed.restart(cluster.node('n1'), BEFORE_FORMAT_7)).rejects.toThrow(
         'exited before it was ready',
       );
       expect(await cluster.node('n1').logTail()).toContain('FORMAT_TOO_NEW');
       await mixed.lowerFormat(held);
     }
     for (const { name } of cluster.nodes) expect(formatOf(cluster, name)).toBe(isEncrypted ? 6 : 5);
-    for (const member of [cluster.router, ...cluster.nodes]) await mixed.change(member, LAST_RELEASE);
+    for (const member of [cluster.router, ...cluster.nodes]) await mixed.change(member, BEFORE_FORMAT_7);
     await mixed.expectRenewed();
     await mixed.expectAgreement();
   },

@@ -16,7 +16,7 @@ import {
 } from '../support/installed-release.ts';
 import { Pair } from '../support/linked-pair.ts';
 import { OrderLedger } from '../support/order-ledger.ts';
-import { WITH_SPLITS } from '../support/releases.ts';
+import { BEFORE_FORMAT_7, WITH_SPLITS } from '../support/releases.ts';
 import { soon } from '../support/wait.ts';
 
 /** Starts a service. Returns the function that kills it, as the end of the test does. */
@@ -69,7 +69,10 @@ describe.each(WITH_SPLITS)('a cluster of $commit and a present one', (release) =
     const kill = serve('released', 'standby', 'run', eu.url, us.url);
     const { copiedAt, own } = await pair.caughtUp();
     await kill();
-    expect([own, (await pair.status()).state]).toEqual([undefined, 'following']);
+    expect([own === undefined, (await pair.status()).state]).toEqual([
+      release === BEFORE_FORMAT_7,
+      'following',
+    ]);
     serve('present', 'standby', 'run', eu.url, us.url);
     await eu.db.put('after', 1);
     await pair.expectSame();
@@ -78,7 +81,7 @@ describe.each(WITH_SPLITS)('a cluster of $commit and a present one', (release) =
     );
   });
 
-  it('leave a standby without idempotency keys, until its service is a present one', async () => {
+  it('leave a standby without idempotency keys while its service is one of 0.3.0', async () => {
     const [eu, us] = await Promise.all([start('present'), start('present')]);
     const pair = new Pair(eu.url, us.url);
     const pay = (db: RingkeepClient, key: string) => db.increment(key, 100, { idempotencyKey: 'payment' });
@@ -88,7 +91,7 @@ describe.each(WITH_SPLITS)('a cluster of $commit and a present one', (release) =
       const kill = serve(build, 'standby', 'run', eu.url, us.url);
       await pay(eu.db, `logged${round}`);
       await pair.expectSame();
-      const state = build === 'present' ? 'complete' : 'missing';
+      const state = build === 'released' && release === BEFORE_FORMAT_7 ? 'missing' : 'complete';
       await soon(async () => expect(stateOfRecords(await pair.position())).toBe(state));
       if (round === 3) await run('present', 'standby', 'switch-over', eu.url, us.url);
       await kill();

@@ -78,7 +78,7 @@ describe('the plain manifests', () => {
     await expect(plane.run('node scripts/make-manifests.mjs --check')).resolves.toBe('');
   });
 
-  it.each(['151c5b3', '4898abc4', '4ca8b4d2', '52e083ce'])(
+  it.each(['151c5b3', '4898abc4', '4ca8b4d2', '52e083ce', '0287fcc9'])(
     'can be applied over those of commit %s, without restarting etcd',
     async (commit) => {
       const listed = await plane.run(`git ls-tree --name-only ${commit} deploy/kubernetes/`);

@@ -1,11 +1,11 @@
-/** This build keeps the exports, types, gRPC calls, commands, flags and HTTP routes of every release. */
+/** This build keeps the exports, types, gRPC calls, commands, flags and HTTP routes of the last release, apart from the listed breaks. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { openCluster } from '../support/cluster.ts';
 import { type Build, programOf, rootOf, useRelease } from '../support/installed-release.ts';
 import { freePort } from '../support/processes.ts';
-import { RELEASES, WITH_TRANSACTIONS } from '../support/releases.ts';
+import { LAST_RELEASE } from '../support/releases.ts';
 import {
   commandsAndFlags,
   exportedTypes,
@@ -16,29 +16,29 @@ import {
 } from '../support/surface.ts';
 import { soon } from '../support/wait.ts';
 
-/** The facts of this build by their kind, which are listed once for all releases. */
-const present: Record<string, string[]> = {};
+/**
+ * The facts of the last release that this build drops on purpose, by their kind. Each has its upgrade step in the changelog.
+ * Empty the lists when the next release is packed.
+ */
+const BREAKS: Readonly<Record<string, readonly string[]>> = {};
 
-describe.each(RELEASES)('after $commit, this build', (release) => {
-  useRelease(release);
+function expectKept(kind: string, present: readonly string[], released: readonly string[]): void {
+  expect(new Set(missingFrom(present, released))).toEqual(new Set(BREAKS[kind]));
+}
+
+describe(`after ${LAST_RELEASE.commit}, this build`, () => {
+  useRelease(LAST_RELEASE);
 
   it.each([
     ['exported values', exportedValues, 'ringkeep connect'],
     ['exported types', exportedTypes, 'ringkeep RingkeepClient.put takes 2 arguments'],
     ['gRPC calls and fields', grpcSchema, '.ringkeep.v1.ScanOperation.partition = 1: uint32'],
-    // The first release does not export its parser.
-    ...(release.commit === '642f510'
-      ? []
-      : [['commands and flags', commandsAndFlags, 'ringkeep get --json'] as const]),
-  ] as const)('keeps all %s of the released package', async (kind, list, example) => {
+    ['commands and flags', commandsAndFlags, 'ringkeep get --json'],
+  ] as const)('keeps the %s of the released package', async (kind, list, example) => {
     const then = await list(rootOf('released'));
     expect(then).toContain(example);
-    present[kind] ??= await list(rootOf('present'));
-    expect(missingFrom(present[kind], then)).toEqual([]);
+    expectKept(kind, await list(rootOf('present')), then);
   });
-
-  // The earlier releases have no gateway.
-  if (!WITH_TRANSACTIONS.includes(release)) return;
 
   it('keeps every route, parameter and field of the HTTP API', async () => {
     const { url } = await openCluster({ nodes: 1 });
@@ -57,6 +57,6 @@ describe.each(RELEASES)('after $commit, this build', (release) => {
     };
     const then = await schemaOf('released');
     expect(then).toContain('/paths//v1/transactions/get');
-    expect(missingFrom(await schemaOf('present'), then)).toEqual([]);
+    expectKept('HTTP API', await schemaOf('present'), then);
   });
 });

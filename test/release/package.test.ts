@@ -109,6 +109,12 @@ describe('the packed package', () => {
     expect(RELEASES.map(({ version }) => version)).not.toContain(printed.trim());
   });
 
+  it('does not name the folder in which it was built', () => {
+    const files = inject('packed').paths.filter((path) => path.startsWith('dist/'));
+    const read = (path: string) => readFileSync(join(directory, 'node_modules/ringkeep', path), 'utf8');
+    expect(files.filter((path) => read(path).includes(join(ROOT, 'dist/')))).toEqual([]);
+  });
+
   it('declares no member that is marked @internal', () => {
     const declarations = inject('packed').paths.filter((path) => path.endsWith('.d.ts'));
     const read = (path: string) => readFileSync(join(directory, 'node_modules/ringkeep', path), 'utf8');

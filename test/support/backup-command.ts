@@ -16,7 +16,7 @@ export const GOLDEN_BACKUPS: readonly string[] = readdirSync(GOLDEN);
 /** Returns the manifest of golden backups (scripts/golden/make-backup.mjs). */
 export function goldenBackup(sample = 'format-1'): {
   readonly testOnlyCredentials: Record<'key' | 'password' | 'token', string>;
-  /** Moments of the target `set-back`, which only the sample `format-1-clocks` has: before and while the clock was ahead. */
+  /** Moments of the target `set-back`, which only some samples have: before and while the clock was ahead. */
   readonly clock?: Record<'before' | 'ahead', string>;
   readonly moments: Record<
     'full' | 'archived' | 'incremental' | 'latest',

@@ -23,11 +23,17 @@ export const BEFORE_GATE = release('151c5b3', '0.1.0', 5);
 /** The first release with transactions, and the last without splits, links, schedules and encryption. */
 export const BEFORE_SPLITS = release('4ca8b4d2', '0.2.0', 7);
 
+/** The first release with splits, links, schedules and encryption, and the last without data format 7. */
+export const BEFORE_FORMAT_7 = release('52e083ce', '0.3.0', 8);
+
 /** The latest release. */
-export const LAST_RELEASE = release('52e083ce', '0.3.0', 8);
+export const LAST_RELEASE = release('0287fcc9', '0.4.0', 9);
+
+/** Those that also have the samples COMMIT-application, COMMIT-promoted and COMMIT-deployment.json. */
+export const WITH_FORMAT_7: readonly Release[] = [LAST_RELEASE];
 
 /** Those with splits, links, schedules and encryption. test/golden has a sample of each (scripts/golden/make-release.mjs). */
-export const WITH_SPLITS: readonly Release[] = [LAST_RELEASE];
+export const WITH_SPLITS: readonly Release[] = [BEFORE_FORMAT_7, ...WITH_FORMAT_7];
 
 /** Those with transactions, queues, groups, collections, backups, the HTTP API, `deploy` and the Helm chart. */
 export const WITH_TRANSACTIONS: readonly Release[] = [BEFORE_SPLITS, ...WITH_SPLITS];
