@@ -21,20 +21,23 @@ afterAll(() => cluster.close());
 const create = (indexes: Indexes): Collection =>
   db.collection(`c${collections++}`, { codec: 'json', indexes });
 
-it.each(['9007199254740993', JSON.stringify(2 ** 60), '123456789012345678901234567890'])(
-  'maintains the stored entry of %s',
-  async (text) => {
-    const users = create({ id: { on: 'id', unique: true } });
-    await users.put('a', { id: Number(text) });
-    await storageOf(db, users).putEncoded('doc:a', Buffer.from(`{"id":${text}}`), CODEC_TAGS.json);
-    expect(await users.verify()).toMatchObject({ ok: true, entries: 1 });
-    expect((await users.findOne('id', Number(text)))?.key).toBe('a');
-    await users.update('a', (user) => ({ ...(user as object), name: 'Ada' }));
-    expect(await users.verify()).toMatchObject({ ok: true, entries: 1 });
-    await users.put('a', { id: 1 });
-    expect(await users.verify()).toMatchObject({ ok: true, entries: 1 });
-  },
-);
+it.each([
+  '9007199254740993',
+  JSON.stringify(2 ** 60),
+  '123456789012345678901234567890',
+  '9007199254740993.5',
+  '0.1234567890123456789012',
+])('maintains the stored entry of %s', async (text) => {
+  const users = create({ id: { on: 'id', unique: true } });
+  await users.put('a', { id: Number(text) });
+  await storageOf(db, users).putEncoded('doc:a', Buffer.from(`{"id":${text}}`), CODEC_TAGS.json);
+  expect(await users.verify()).toMatchObject({ ok: true, entries: 1 });
+  expect((await users.findOne('id', Number(text)))?.key).toBe('a');
+  await users.update('a', (user) => ({ ...(user as object), name: 'Ada' }));
+  expect(await users.verify()).toMatchObject({ ok: true, entries: 1 });
+  await users.put('a', { id: 1 });
+  expect(await users.verify()).toMatchObject({ ok: true, entries: 1 });
+});
 
 it('finds a bigint exactly, whatever codecs the writer and the reader have', async () => {
   const indexes = { id: { on: 'id' }, ids: { on: 'ids', each: true } };

@@ -174,7 +174,8 @@ describe.each(PAIRINGS)(
       // A call that an instance of the release has made is retried by an upgraded one.
       for (const users of both) await users.update('user-0', visit, { idempotencyKey: 'request-1' });
       for (const users of both) {
-        expect(await collect(users.findRange('visits', {}))).toMatchObject([
+        const found = await Promise.all([10, 11].map((visits) => collect(users.find('visits', visits))));
+        expect(found.flat()).toMatchObject([
           { key: 'user-1', value: { visits: 10 } },
           { key: 'user-0', value: { visits: 11 } },
         ]);

@@ -6,7 +6,7 @@
  * INVARIANT: a bigint in a lookup matches exactly. A number matches every integer of a JSON document that rounds to it.
  */
 
-import { CODEC_TAGS, decodeOrBytes } from '../calls/index.ts';
+import { decodeOrBytes, decodeRounded } from '../calls/index.ts';
 import type { Range } from '../features/index.ts';
 import type { StoredIndex } from './catalog.ts';
 import { encodeValues, entryKey, type IndexEntry, type StoredDocument, valuesIn } from './entries.ts';
@@ -33,14 +33,12 @@ interface Fields {
 }
 
 function fieldsOf(index: StoredIndex, id: Uint8Array, { codec, value }: StoredDocument): Fields[] {
-  return valuesIn(index, decodeOrBytes(codec, value)).flatMap((values) => {
-    const floats = values.map((each) =>
-      typeof each === 'bigint' && codec === CODEC_TAGS.json ? Number(each) : each,
-    );
+  const exactValues = valuesIn(index, decodeOrBytes(codec, value));
+  return valuesIn(index, decodeRounded(codec, value)).flatMap((floats, row) => {
     const stored = encodeValues(index, floats);
     if (!stored.every((field) => field !== null)) return [];
-    // No lookup can name an integer of more than 64 bits.
-    const exact = encodeValues(index, values).map((field, at) => field ?? stored[at]!);
+    // No lookup can name an integer of more than 64 bits, or a decimal that no float holds.
+    const exact = encodeValues(index, exactValues[row]!).map((field, at) => field ?? stored[at]!);
     return { key: entryKey(index, stored, id), stored, exact, isLarge: floats.map(isLargeNumber) };
   });
 }
