@@ -9,7 +9,7 @@
 import { EventEmitter } from 'node:events';
 import { type Ack, checkAck, checkOptionNames, copyOptions, invalid } from '../client/calls/index.ts';
 import { retryClass } from '../client/engine/index.ts';
-import { mapBounded, scanStoredKeys, takeEntries } from '../client/features/index.ts';
+import { type Access, mapBounded, scanStoredKeys, takeEntries } from '../client/features/index.ts';
 import { connect, type Keyspace, type PutOptions, type RingkeepClient } from '../client/index.ts';
 import { RingkeepError } from '../common/errors.ts';
 import { TTL_MS_MAX } from '../common/limits.ts';
@@ -229,6 +229,7 @@ export class KeyvRingkeep extends EventEmitter {
   /** Resolves with values in the order of `keys`. */
   getMany<Value>(keys: readonly string[]): Promise<(Value | undefined)[]> {
     return this.#mapKeys(
+      'read',
       keys,
       async (entries, key) => (await entries.get(key))?.value as Value | undefined,
       undefined,
@@ -265,6 +266,7 @@ export class KeyvRingkeep extends EventEmitter {
       writes.map(({ key, value }) => [key, value]),
     );
     return this.#mapItems(
+      'write',
       writes.map(({ key, ttl }, at) => ({ key, ttl, encode: values[at]!.encode })),
       ({ key }) => key,
       (entries, { key, ttl, encode }) => entries.put(key, encode(), ttlOptions(ttl)).then(() => true),
@@ -289,7 +291,7 @@ export class KeyvRingkeep extends EventEmitter {
   }
 
   #remove(keys: readonly string[]): Promise<boolean[]> {
-    return this.#mapKeys(keys, (entries, key) => entries.delete(key), false);
+    return this.#mapKeys('write', keys, (entries, key) => entries.delete(key), false);
   }
 
   /** Resolves with whether `key` has a value. */
@@ -305,7 +307,7 @@ export class KeyvRingkeep extends EventEmitter {
       // Use the global Date as Keyv does, since a test may have replaced it.
       return entry !== undefined && (entry.expiresAt === null || entry.expiresAt > globalThis.Date.now());
     };
-    return this.#mapKeys(keys, exists, false);
+    return this.#mapKeys('read', keys, exists, false);
   }
 
   /**
@@ -369,12 +371,13 @@ export class KeyvRingkeep extends EventEmitter {
   }
 
   async #mapKeys<Result>(
+    access: Access,
     keys: readonly string[],
     action: (entries: NamespaceEntries, key: string) => Promise<Result>,
     fallback: Result,
   ): Promise<Result[]> {
     checkList(keys);
-    return this.#mapItems(keys, (key) => key, action, fallback);
+    return this.#mapItems(access, keys, (key) => key, action, fallback);
   }
 
   /**
@@ -382,6 +385,7 @@ export class KeyvRingkeep extends EventEmitter {
    * and the first error is reported.
    */
   async #mapItems<Item, Result>(
+    access: Access,
     items: readonly Item[],
     keyOf: (item: Item) => string,
     action: (entries: NamespaceEntries, item: Item) => Promise<Result>,
@@ -407,7 +411,7 @@ export class KeyvRingkeep extends EventEmitter {
     const results = await this.#keyspace.asOneCall((keyspace) => {
       const entries = this.#entriesIn(keyspace, latest);
       return mapBounded(Array.from(items), (item) => runOne(entries, item));
-    });
+    }, access);
     if (failures.length > 0) this.#reportError(failures[0]);
     return results;
   }

@@ -55,7 +55,7 @@ export class RingkeepIterator<D extends object, K, V> extends AbstractIterator<D
     this.#plan = plan;
     this.#query = plan.query;
     this.#range = plan.query.range;
-    this.#source = plan.calls.run(() =>
+    this.#source = plan.calls.runAs('read', () =>
       Promise.resolve().then(() => (this.#isClosed ? NO_ROWS : plan.open(this.#query, this.#access))),
     );
     // If opening the source fails, the first read reports the error.

@@ -16,6 +16,7 @@ import {
 import { type Keyspace, RingkeepClient } from '../client/api/index.ts';
 import { checkSignal, invalid, type ScanRow } from '../client/calls/index.ts';
 import {
+  type Access,
   hasOneTag,
   isEmpty,
   mapBounded,
@@ -213,8 +214,8 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
   }
 
   /** Runs an operation so that the database and its client wait for it to close, and translates its error. */
-  async #run<R>(steps: () => Promise<R>): Promise<R> {
-    const operation = this.#calls.run(steps);
+  async #run<R>(access: Access, steps: () => Promise<R>): Promise<R> {
+    const operation = this.#calls.runAs(access, steps);
     this.#running.add(operation);
     try {
       return await operation;
@@ -229,35 +230,35 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
   async _get(key: Buffer, options: ReadOptions): Promise<Buffer | undefined> {
     const snapshot = snapshotOf(options);
     if (snapshot !== undefined)
-      return (await this.#run(() => this.#readRows([key], true, snapshot)))[0]?.value as Buffer;
-    return this.#run(() => this.#getCurrent(key));
+      return (await this.#run('read', () => this.#readRows([key], true, snapshot)))[0]?.value as Buffer;
+    return this.#run('read', () => this.#getCurrent(key));
   }
 
   /** @internal */
   async _getMany(keys: Buffer[], options: ReadOptions): Promise<(Buffer | undefined)[]> {
     const snapshot = snapshotOf(options);
     if (this.#layout.isSpread && !snapshot)
-      return this.#run(() =>
+      return this.#run('read', () =>
         mapBounded(
           keys.map((key) => Buffer.from(key)),
           (key) => this.#getCurrent(key),
         ),
       );
-    const rows = await this.#run(() => this.#readRows(keys, true, snapshot));
+    const rows = await this.#run('read', () => this.#readRows(keys, true, snapshot));
     return rows.map((row) => row && asBuffer(row.value));
   }
 
   /** @internal */
   async _has(key: Buffer, options: ReadOptions): Promise<boolean> {
     const snapshot = snapshotOf(options);
-    const [row] = await this.#run(() => this.#readRows([key], false, snapshot));
+    const [row] = await this.#run('read', () => this.#readRows([key], false, snapshot));
     return row !== undefined;
   }
 
   /** @internal */
   async _hasMany(keys: Buffer[], options: ReadOptions): Promise<boolean[]> {
     const snapshot = snapshotOf(options);
-    const rows = await this.#run(() => this.#readRows(keys, false, snapshot));
+    const rows = await this.#run('read', () => this.#readRows(keys, false, snapshot));
     return rows.map((row) => row !== undefined);
   }
 
@@ -307,20 +308,20 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
   /** @internal */
   async _put(key: Buffer, value: Buffer, options: object): Promise<void> {
     refuseSdkOptions(options);
-    await this.#run(() => this.#write([{ type: 'put', key, value }]));
+    await this.#run('write', () => this.#write([{ type: 'put', key, value }]));
   }
 
   /** @internal */
   async _del(key: Buffer, options: object): Promise<void> {
     refuseSdkOptions(options);
-    await this.#run(() => this.#write([{ type: 'del', key }]));
+    await this.#run('write', () => this.#write([{ type: 'del', key }]));
   }
 
   /** @internal */
   async _batch(operations: EncodedOperation[]): Promise<void> {
     // Each operation also has the options of its batch. A prewrite hook may have given them a meaning.
     if (!hasPrewriteHook(this)) for (const operation of operations) refuseSdkOptions(operation);
-    await this.#run(() => this.#write(operations));
+    await this.#run('write', () => this.#write(operations));
   }
 
   /** @internal */
@@ -370,9 +371,10 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
     const query = this.#query(options, false);
     if (isEmpty(query.range)) return;
     const snapshotView = this.#viewOf(options.snapshot);
-    if (!hasOneTag(query.range)) await this.#run(() => clearSpread(this.#keyspace, query));
-    else if (snapshotView === null) await this.#run(() => clearCurrent(this.#keyspace, query, this.#gate));
-    else await this.#run(() => clearSnapshot(this.#keyspace, query, snapshotView, this.#gate));
+    if (!hasOneTag(query.range)) await this.#run('write', () => clearSpread(this.#keyspace, query));
+    else if (snapshotView === null)
+      await this.#run('write', () => clearCurrent(this.#keyspace, query, this.#gate));
+    else await this.#run('write', () => clearSnapshot(this.#keyspace, query, snapshotView, this.#gate));
   }
 
   /** @internal */
@@ -401,7 +403,7 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
     const all = this.#query({}, false);
     const query = { ...all, range: emptyRangeOf(all.range) };
     const view = this.#gate.trackRead(
-      this.#calls.run(() => PointInTimeView.open(this.#keyspace.context, query, 'random')),
+      this.#calls.runAs('read', () => PointInTimeView.open(this.#keyspace.context, query, 'random')),
     );
     return new RingkeepSnapshot(options, this, view);
   }

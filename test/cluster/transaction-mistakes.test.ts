@@ -77,7 +77,6 @@ describe('a forgotten await', () => {
       },
     ],
     ['a promise that is used as the value', 'get', (tx) => tx.put('b', tx.get('a') === undefined ? 0 : 1)],
-    ['a read of a key that was read before', 'get', (tx) => tx.get('a').then(() => void tx.get('a'))],
     ['a read that begins later in the turn', 'get', (tx) => void (async () => tx.get(await 'a'))()],
     ['Promise.all', 'get', (tx) => void Promise.all([tx.get('a'), tx.get('b')])],
     ['a read that was started before a pause', 'get', (tx) => nextTurn(void tx.get('a'))],
@@ -129,6 +128,14 @@ describe('a forgotten await', () => {
       message: expect.stringContaining('other work of it was pending'),
     });
     expect(await state()).toEqual(UNCHANGED);
+  });
+
+  it('is refused if the key was read before, so that the read needs no request', async () => {
+    const call = space.transaction(async (tx) => {
+      await tx.get('a');
+      tx.put('order', Number(tx.get('a') !== undefined));
+    });
+    await expect(call).rejects.toThrow('its call of get was pending');
   });
 
   it('is refused inside complete', async () => {

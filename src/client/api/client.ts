@@ -150,7 +150,10 @@ export class RingkeepClient extends DefaultKeyspace {
       recorder,
       logger: options.logger,
       clock: () => leaseClockFor(endpoints),
-      calls: new PendingCalls(() => isInsideFunction(runner.cluster) || readThrough.isInsideLoader),
+      calls: new PendingCalls(
+        () => isInsideFunction(runner.cluster) || readThrough.isInsideLoader,
+        runner.cluster,
+      ),
       scheduler: new Scheduler(options, destroyController.signal),
       closeSignal: closeController.signal,
       watchSlots,

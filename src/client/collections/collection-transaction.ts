@@ -4,9 +4,11 @@ import { BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
 import { checkOptionNames, decodeValue, invalid, type Key, type StoredEntry } from '../calls/index.ts';
 import {
   type Compute,
+  checkOneKey,
   computeValue,
   getMany,
   prepareIterator,
+  refuseOptions,
   type ScannedEntry,
   type ScanOptions,
   scanMapped,
@@ -14,7 +16,6 @@ import {
   storedValue,
   TRANSACTION_SCAN_NAMES,
 } from '../features/index.ts';
-import { checkOneKey, ignoreOptions, ignoreWriteOptions } from '../transactions/index.ts';
 import type { Definition } from './definitions.ts';
 import type { Indexes, Lookups, LookupsOf } from './index-types.ts';
 import { documentKey, documentRange, encodeId, toDocument } from './layout.ts';
@@ -46,23 +47,18 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups =
   }
 
   /** Reads a document. Resolves with `undefined` if there is none. */
-  get(key: Key): Promise<T | undefined> {
-    return this.#call('get', () => this.#readValue(key));
+  get(key: Key): Promise<T | undefined>;
+  get(key: Key, ...extra: unknown[]): Promise<T | undefined> {
+    return this.#call('get', extra, () => this.#readValue(key));
   }
 
-  /** Runs a call that the transaction's function has to await. */
-  #call<R>(name: string, steps: () => Promise<R>): Promise<R> {
-    return this.#store.attempt.calls.track(name, (async () => steps())());
-  }
-
-  #mayHaveRead(key: Key, version: unknown): boolean {
-    return this.#store.attempt.mayHaveRead(
-      {
-        keyspace: this.#store.context.name,
-        key: documentKey(encodeId(key)),
-      },
-      version,
-    );
+  /** Runs a call that the transaction's function has to await. It takes no options, so it refuses `extra` arguments. */
+  #call<R>(name: string, extra: readonly unknown[], steps: () => Promise<R>): Promise<R> {
+    const run = async (): Promise<R> => {
+      refuseOptions(name, extra);
+      return steps();
+    };
+    return this.#store.attempt.calls.track(name, run());
   }
 
   async #readValue(key: Key): Promise<T | undefined> {
@@ -75,8 +71,11 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups =
   }
 
   /** Reads many documents at the same time, and resolves with them in the order of the keys. */
-  getMany(keys: Iterable<Key>): Promise<(T | undefined)[]> {
-    return this.#call('getMany', () => getMany(this.#store.context, keys, {}, (key) => this.#readValue(key)));
+  getMany(keys: Iterable<Key>): Promise<(T | undefined)[]>;
+  getMany(keys: Iterable<Key>, ...extra: unknown[]): Promise<(T | undefined)[]> {
+    return this.#call('getMany', extra, () =>
+      getMany(this.#store.context, keys, {}, (key) => this.#readValue(key)),
+    );
   }
 
   /**
@@ -101,7 +100,7 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups =
   /** Buffers the deletion of a document. */
   delete(key: Key): void;
   delete(key: Key, ...extra: unknown[]): void {
-    checkOneKey(this.#store.context, key, extra, (version) => this.#mayHaveRead(key, version));
+    checkOneKey(extra);
     deferWrite(this.#store, this.#definitions, { id: encodeId(key), content: null });
   }
 
@@ -114,18 +113,14 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups =
     key: Key,
     compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
   ): Promise<T | undefined>;
-  update(key: Key, compute: Compute<T>, options?: unknown): Promise<T | undefined> {
-    return this.#call('update', async () => {
+  update(key: Key, compute: Compute<T>, ...extra: unknown[]): Promise<T | undefined> {
+    return this.#call('update', extra, async () => {
       if (typeof compute !== 'function') throw invalid('update takes a function that computes the value');
-      refuseTtl(options);
-      ignoreWriteOptions(this.#store.context, 'update', options, (version) =>
-        this.#mayHaveRead(key, version),
-      );
       const id = encodeId(key);
       for (let runs = 0; runs < BATCH_OPERATIONS_MAX; runs++) {
         const lastWrite = lastWriteOf(this.#store, id);
         const stored = await this.#read(id);
-        const value = await computeValue(this.#store.context, stored, compute);
+        const value = await computeValue(stored, compute);
         if (lastWriteOf(this.#store, id) !== lastWrite) continue;
         if (value === undefined) return storedValue<T>(stored);
         const write = encodePut(this.#store.context, this.#definitions, id, value);
@@ -166,8 +161,8 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups =
 
   /** Finds a document like `Collection.findOne`. The transaction commits only if the result is still the same. */
   findOne(...lookup: L['findOneWithin']): Promise<ScannedEntry<T> | undefined>;
-  findOne(index: string, value: unknown): Promise<ScannedEntry<T> | undefined> {
-    return this.#call('findOne', async () => {
+  findOne(index: string, value: unknown, ...extra: unknown[]): Promise<ScannedEntry<T> | undefined> {
+    return this.#call('findOne', extra, async () => {
       const lookup = singleLookupOf(this.#definitions, index, value);
       await flushWrites(this.#store);
       return findDocument<T>(this.#store, lookup);
@@ -199,7 +194,7 @@ export class CollectionTransaction<T = unknown, I = Indexes, L extends Lookups =
     options: unknown,
   ): AsyncGenerator<FoundEntry<T>, void, undefined> {
     return this.#iterate(name, () => {
-      ignoreOptions(this.#store.context, name, options, () => true);
+      refuseOptions(name, [options]);
       const lookup = lookupOf();
       return () => findDocuments<T>(this.#store, lookup);
     });

@@ -3,7 +3,7 @@
  * outside it. A read through the client is missing from a transaction's commit. A write takes effect at once, and again
  * in each run of the function. An update depends only on its own key, so its function may read.
  * INVARIANT: a run in which a call was refused fails, even if the function catches the error.
- * INVARIANT: a run that has ended refuses nothing.
+ * INVARIANT: a run whose function has returned refuses nothing.
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
@@ -49,6 +49,8 @@ let runningFunctions = 0;
 export class FunctionRun {
   /** Null once the run has ended. */
   owner: FunctionOwner | null;
+  /** True once the function has returned. Its owner may still wait for what it has left pending. */
+  hasReturned = false;
   /** The error of the first call that was refused. */
   refusal: RingkeepError | null = null;
   /** The run within which this one was started. */
@@ -103,7 +105,8 @@ export function noteCall<R>(call: Promise<R>): Promise<R> {
 export function checkOutsideFunction(cluster: ClusterInfo, isRead: boolean): void {
   if (runningFunctions === 0) return;
   for (let run = currentRun.getStore(); run !== undefined; run = run.outer) {
-    if (run.owner?.cluster !== cluster || (isRead && run.owner.kind === 'update')) continue;
+    if (run.owner?.cluster !== cluster || run.hasReturned || (isRead && run.owner.kind === 'update'))
+      continue;
     const refusal = invalid(REFUSALS[run.owner.kind]);
     run.refusal ??= refusal;
     throw refusal;

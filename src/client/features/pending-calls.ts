@@ -68,8 +68,8 @@ export class PendingCalls {
   #onDrained = (): void => {};
 
   /**
-   * `cluster` identifies the client. `isNested` tells whether its caller is the function of a pending call, whose own
-   * calls are steps of that one.
+   * `isNested` tells whether its caller is the function of a pending call, whose own calls are steps of that one.
+   * `cluster` identifies the client.
    */
   constructor(isNested = (): boolean => false, cluster: ClusterInfo | null = null) {
     this.#cluster = cluster;

@@ -82,11 +82,7 @@ export function storedValue<T>({ found, codec, value }: StoredEntry): T | undefi
  * Calls `compute` with a stored value, and resolves with its result. Rejects with INVALID_ARGUMENT if it changes that
  * value in place and returns something without the change, like `(user) => user.visits++`.
  */
-export function computeValue<T>(
-  _context: KeyspaceContext,
-  stored: StoredEntry,
-  compute: Compute<T>,
-): Promise<T | undefined> {
+export function computeValue<T>(stored: StoredEntry, compute: Compute<T>): Promise<T | undefined> {
   return computeFrom(() => storedValue<T>(stored), compute);
 }
 
@@ -154,7 +150,7 @@ export async function runUpdate<T>(
     const stored = await context.runner.submit(getSpec(context, asStored, key, deadline.nextOptions));
     const run = new FunctionRun({ kind: 'update', cluster: context.cluster });
     isComputing = true;
-    const computing = run.run(() => computeValue(context, stored, compute));
+    const computing = run.run(() => computeValue(stored, compute));
     const value = await call.race(computing, 'the function of update');
     isComputing = false;
     if (value === undefined) return { value: storedValue<T>(stored), receipt: null, calls };

@@ -163,15 +163,15 @@ export class Attempt {
     this.#isInFunction = true;
     this.#idleTurn = this.calls.currentTurn();
     try {
-      const value = await run.run(async () => {
-        const result = await body(argument);
+      return await run.run(async () => {
+        const value = await body(argument);
         this.#notePause();
         await this.calls.endTurn();
-        return result;
+        run.hasReturned = true;
+        await this.calls.finish(this.#call.deadline.remainingMs);
+        this.#isInFunction = false;
+        return value;
       });
-      await this.calls.finish(this.#call.deadline.remainingMs);
-      this.#isInFunction = false;
-      return value;
     } catch (error) {
       if (run.refusal !== null) {
         this.calls.isRefused = true;
@@ -202,12 +202,6 @@ export class Attempt {
       this.hasRequested(nameOf(written.keyspace, written.key)) ||
       this.reads.some((read) => read.isRange && covers(read, written))
     );
-  }
-
-  /** Returns whether the attempt has read a key, and may have found it at this version. 0 stands for absence. */
-  mayHaveRead(written: WrittenKey, version: unknown): boolean {
-    const found = this.#versions.get(nameOf(written.keyspace, written.key));
-    return found === undefined ? this.hasRead(written) : found === version;
   }
 
   /** Returns whether the attempt has read the single key with this name, and found it absent. */

@@ -3,7 +3,6 @@
  * run.ts for a transaction, and at snapshot.ts for a snapshot.
  */
 export type { Attempt } from './attempt.ts';
-export { checkOneKey, ignoreOptions, ignoreWriteOptions } from './extra-arguments.ts';
 export type { CallIdentity } from './marker.ts';
 export { commitSpec, TransactionRequests } from './requests.ts';
 export { type RunSettings, runAttempts, runToCommit, type TransactionOptions } from './run.ts';

@@ -28,7 +28,6 @@ export interface CallIdentity {
   readonly fingerprint: string;
   /** The call's function. Within a scope, a call whose function differs in more than its formatting is refused. */
   readonly body?: unknown;
-  readonly skipsIfReused?: boolean;
   /** Returns whether this call has written a marker of version 0.2.0, which holds only its `result`. */
   hasWritten(result: unknown, attempt: Attempt): boolean | Promise<boolean>;
 }
