@@ -5,13 +5,15 @@
 import { request as httpRequest } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { REQUEST_TIMEOUT_MS } from '../../src/common/limits.ts';
 import { type Endpoint, endpointsOf } from '../../src/gateway/http/endpoints.ts';
 import type { Operation } from '../../src/gateway/http/index.ts';
 import { OPERATIONS } from '../../src/gateway/routes/index.ts';
 import type { Fields, Schema } from '../../src/gateway/schemas/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
-import { sharedGateway, type TestGateway } from '../support/gateway.ts';
+import { openGateway, sharedGateway, type TestGateway } from '../support/gateway.ts';
 import { declareRegions } from '../support/lone-region.ts';
+import { freePort } from '../support/processes.ts';
 
 type Json = Record<string, unknown>;
 
@@ -78,14 +80,14 @@ function validBody({ id, body }: Operation): string {
 }
 
 /** Resolves with the status, followed by the problem if it is 400. */
-function send(operation: Operation, endpoint: Endpoint, change: Change = {}): Promise<string> {
+function send(operation: Operation, endpoint: Endpoint, change: Change, url = gateway.url): Promise<string> {
   const { query = '', body = validBody(operation), emptyName } = change;
   const path = endpoint.path.replace(/\{(\w+)\}/g, (_, name) =>
     name === emptyName ? '' : (names[name] ?? 'x'),
   );
   const headers = { 'content-length': body.length, ...change.headers };
   return new Promise((resolve, reject) => {
-    httpRequest(`${gateway.url}${path}?${query}`, { method: operation.method, headers, agent: false })
+    httpRequest(`${url}${path}?${query}`, { method: operation.method, headers, agent: false })
       .on('response', async (response) => {
         resolve(response.statusCode === 400 ? `400 ${await text(response)}` : `${response.statusCode}`);
         response.destroy();
@@ -186,5 +188,22 @@ describe.each(ENDPOINTS)('%s', (_, operation, endpoint) => {
       if (!response.startsWith('400')) served.push([{ emptyName: emptyName! }, response]);
     }
     expect(served).toEqual([]);
+  });
+});
+
+describe('while the cluster cannot be reached', () => {
+  const timed = ENDPOINTS.filter(([, { tag }, { query }]) => 'timeoutMs' in query && tag !== 'Cluster');
+
+  it('every operation that takes timeoutMs ends long before its default', async () => {
+    const { url } = await openGateway(`ringkeep://127.0.0.1:${await freePort()}`);
+    const late = await Promise.all(
+      timed.map(async ([id, operation, endpoint]) => {
+        const startedAt = performance.now();
+        const status = await send(operation, endpoint, { query: 'timeoutMs=100' }, url);
+        const isPrompt = performance.now() - startedAt < 0.8 * REQUEST_TIMEOUT_MS;
+        return isPrompt && /^50[34]$/.test(status) ? [] : [`${id} ${status}`];
+      }),
+    );
+    expect(late.flat()).toEqual([]);
   });
 });

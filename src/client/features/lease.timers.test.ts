@@ -152,7 +152,7 @@ describe('a lease', () => {
     const waiting = errorOf(db.lease('service:1', 'mine', { timeoutMs: 2_000 }));
     const { code, outcome, message } = await advanceUntilSettled(waiting);
     expect([code, outcome]).toEqual(['DEADLINE_EXCEEDED', 'not_applied']);
-    expect(message).toContain('service:1 has a value with no expiry');
+    expect(message).toContain('the key has a value with no expiry');
     const sent = router.requests.length;
     const errors = await Promise.all([
       errorOf(db.lease('k', 1, { ttlMs: 999 })),

@@ -12,7 +12,6 @@
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { assert } from '../../common/errors.ts';
-import { keyText } from '../../common/text.ts';
 import {
   asEntry,
   type BatchConditions,
@@ -109,7 +108,7 @@ export function leaseTarget(
       rows.put(row, value, { ...options, ttlMs, ...takeCondition(staleVersion) }),
     read: (options) => rows.getEntry(row, options),
     isOrphaned: () => false,
-    describe: ({ expiresAt }) => `${keyText(row)} has a value ${describeExpiry(expiresAt)}`,
+    describe: ({ expiresAt }) => `the key has a value ${describeExpiry(expiresAt)}`,
     heldRow: () => ({
       fence: null,
       renew: (ifVersion, timeoutMs) => rows.expire(row, ttlMs, { ifVersion, timeoutMs }),

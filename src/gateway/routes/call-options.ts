@@ -1,7 +1,7 @@
 /** Defines the parameters and headers that reads and writes share, and converts them to the SDK's options. */
 
-import { Session } from '../../client/calls/index.ts';
-import { getStored } from '../../client/features/index.ts';
+import { allowManyListeners, Session } from '../../client/calls/index.ts';
+import { getStored, type WaitOptions } from '../../client/features/index.ts';
 import type { Ack, IdempotentOptions } from '../../client/index.ts';
 import { probeKeyOf } from '../../client/messages/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
@@ -67,7 +67,23 @@ export function receiptOf({
   return { version, partition, durability, repeated };
 }
 
-type TimedCall = Call<{ readonly timeoutMs?: number }>;
+/** The parsed parameter of `TIMEOUT`. */
+export type TimeoutQuery = Pick<WriteQuery, 'timeoutMs'>;
+
+type TimedCall = Call<TimeoutQuery>;
+
+/** Returns the options of a single write. Like a put, it continues if its caller disconnects. */
+export function untilTimeout({ query }: TimedCall): WaitOptions {
+  return { timeoutMs: query.timeoutMs };
+}
+
+/** Returns the options that cancel a call's remaining requests once it is answered or its client is gone. */
+export function untilDone(call: TimedCall): WaitOptions {
+  const controller = new AbortController();
+  allowManyListeners(controller.signal);
+  call.whenDone(() => controller.abort());
+  return { ...untilTimeout(call), signal: controller.signal };
+}
 
 /** Resolves with what identifies the cluster, once the caller's client has first connected. Rejects with RingkeepError. */
 export async function connectedCluster({

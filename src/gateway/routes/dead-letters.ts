@@ -3,18 +3,11 @@
 import type { DeadLetters } from '../../client/index.ts';
 import { isMessageId } from '../../client/messages/index.ts';
 import { GATEWAY_PAGE_ENTRIES_MAX } from '../../common/limits.ts';
-import {
-  type Call,
-  defineOperation,
-  keyField,
-  type Operation,
-  Problem,
-  problemOf,
-  schema,
-} from '../http/index.ts';
+import { type Call, defineOperation, keyField, type Operation, Problem, schema } from '../http/index.ts';
 import { DEAD_LETTER, type DeadLetterFields } from '../schemas/index.ts';
+import { type TimeoutQuery, untilDone, untilTimeout } from './call-options.ts';
 import { formatWithValue } from './entries.ts';
-import { groupIn, NAME_QUERY, queueIn } from './queue-names.ts';
+import { groupIn, queueIn, TIMED_NAME_QUERY } from './queue-names.ts';
 import { type PageQuery, sendPage } from './value-pages.ts';
 
 const { integer, list, object, orNull, text } = schema;
@@ -57,17 +50,10 @@ function listPage(call: Call<PageQuery>, { title, find }: Source): Promise<unkno
   });
 }
 
-/** Rethrows the error of an operation on all dead letters, which takes several commits and may have made some. */
-function throwAsPartial(error: unknown): never {
-  const problem = problemOf(error);
-  if (problem === null || problem.status === 401 || problem.status === 403) throw error;
-  throw new Problem(problem.status, problem.code, problem.detail, { ...problem.details, outcome: 'unknown' });
-}
-
 function operationsOf(source: Source): Operation[] {
   const { title, path: base, tag, find } = source;
   const path = `${base}/dead-letters`;
-  const shared = { tag, query: NAME_QUERY, responses: COUNTED };
+  const shared = { tag, query: TIMED_NAME_QUERY, responses: COUNTED };
   const listing = defineOperation<PageQuery>({
     id: `list${title}DeadLetters`,
     method: 'GET',
@@ -77,7 +63,7 @@ function operationsOf(source: Source): Operation[] {
     query: {
       limit: { ...integer('The most dead letters in a page.', 1, GATEWAY_PAGE_ENTRIES_MAX), default: 100 },
       cursor: text('The `cursor` of the previous page.'),
-      ...NAME_QUERY,
+      ...TIMED_NAME_QUERY,
     },
     responses: {
       200: {
@@ -93,7 +79,7 @@ function operationsOf(source: Source): Operation[] {
     { action: 'delete', verb: 'Delete', method: 'DELETE', suffix: '' },
   ] as const;
   const changes = actions.flatMap(({ action, verb, method, suffix }) => [
-    defineOperation({
+    defineOperation<TimeoutQuery>({
       ...shared,
       id: `${action}${title}DeadLetter`,
       method,
@@ -101,7 +87,8 @@ function operationsOf(source: Source): Operation[] {
       summary: `${verb} a dead letter`,
       problems: [404, 409, 507],
       async handle(call) {
-        if (await find(call).deadLetters[action](call.pathText('id'))) return { count: 1 };
+        if (await find(call).deadLetters[action](call.pathText('id'), untilTimeout(call)))
+          return { count: 1 };
         throw new Problem(
           404,
           'NOT_FOUND',
@@ -109,7 +96,7 @@ function operationsOf(source: Source): Operation[] {
         );
       },
     }),
-    defineOperation({
+    defineOperation<TimeoutQuery>({
       ...shared,
       id: `${action}All${title}DeadLetters`,
       method,
@@ -119,7 +106,7 @@ function operationsOf(source: Source): Operation[] {
       description: 'This is not atomic. After an error, repeat the request for the remaining dead letters.',
       problems: [409, 507],
       async handle(call) {
-        return { count: await find(call).deadLetters[`${action}All`]().catch(throwAsPartial) };
+        return { count: await find(call).deadLetters[`${action}All`](untilDone(call)) };
       },
     }),
   ]);

@@ -33,9 +33,9 @@ import {
   schema,
 } from '../http/index.ts';
 import { type JsonCodec, OCCURRENCE_FIELD, VALUE_FIELDS } from '../schemas/index.ts';
-import { idempotencyKeyOf } from './call-options.ts';
+import { idempotencyKeyOf, type TimeoutQuery, untilTimeout } from './call-options.ts';
 import { formatWithValue } from './entries.ts';
-import { NAME_QUERY, queueIn } from './queue-names.ts';
+import { NAME_QUERY, queueIn, TIMED_NAME_QUERY } from './queue-names.ts';
 import { CODEC_HEADER, CODEC_QUERY, fromRequestBody, VALUE_CONTENT } from './values.ts';
 
 const { choice, closedObject, flag, integer, list, object, orNull, text } = schema;
@@ -163,7 +163,10 @@ async function changeClaim<R>(call: Call, change: (claim: Claim) => Promise<R | 
   return result;
 }
 
-const SEND = defineOperation<Pick<SendOptions, keyof typeof SEND_FIELDS> & { codec?: JsonCodec }, Buffer>({
+const SEND = defineOperation<
+  Pick<SendOptions, keyof typeof SEND_FIELDS> & TimeoutQuery & { codec?: JsonCodec },
+  Buffer
+>({
   ...ON_A_QUEUE,
   id: 'sendMessage',
   problems: [...ON_A_QUEUE.problems, 422],
@@ -171,7 +174,7 @@ const SEND = defineOperation<Pick<SendOptions, keyof typeof SEND_FIELDS> & { cod
   summary: 'Send a message',
   description:
     'The body is the value, and `Content-Type` selects its codec as for a put. A queue need not be created.',
-  query: { ...SEND_FIELDS, ...CODEC_QUERY, ...NAME_QUERY },
+  query: { ...SEND_FIELDS, ...CODEC_QUERY, ...TIMED_NAME_QUERY },
   headers: {
     'Idempotency-Key': text(
       `Up to ${CLIENT_IDEMPOTENCY_KEY_BYTES_MAX} bytes. For 24 hours, a repeat has no effect, and a different message with this key is refused.`,
@@ -208,14 +211,16 @@ const SEND = defineOperation<Pick<SendOptions, keyof typeof SEND_FIELDS> & { cod
       key,
       replaces,
       idempotencyKey: idempotencyKeyOf(call),
+      ...untilTimeout(call),
     });
   },
 });
 
-const CANCEL = defineOperation<object, SelectorFields>({
+const CANCEL = defineOperation<TimeoutQuery, SelectorFields>({
   ...ON_A_QUEUE,
   id: 'cancelMessage',
   isUnsafeToRepeat: true,
+  query: TIMED_NAME_QUERY,
   path: '/queues/{queue}/cancel',
   summary: 'Cancel a waiting message',
   description: 'It needs the rights `send` and `inspect`, or `consume`.',
@@ -230,7 +235,9 @@ const CANCEL = defineOperation<object, SelectorFields>({
       },
     },
   },
-  handle: async (call) => ({ cancelled: await queueIn(call).cancel(selectorOf(call.body)) }),
+  handle: async (call) => ({
+    cancelled: await queueIn(call).cancel(selectorOf(call.body), untilTimeout(call)),
+  }),
 });
 
 const RECEIVE = defineOperation<object, ReceiveBody>({

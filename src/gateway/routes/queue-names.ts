@@ -2,6 +2,7 @@
 import type { ConsumerGroup, Queue } from '../../client/index.ts';
 import { textOf } from '../../common/text.ts';
 import { bytesOfUrlText, type Call, invalid, schema } from '../http/index.ts';
+import { TIMEOUT } from './call-options.ts';
 
 /** The parameter of every operation whose path has such a name. */
 export const NAME_QUERY = {
@@ -10,6 +11,8 @@ export const NAME_QUERY = {
     ['percent', 'base64url'],
   ),
 };
+/** The parameters of such an operation whose call in the SDK takes a timeout. */
+export const TIMED_NAME_QUERY = { ...TIMEOUT, ...NAME_QUERY };
 
 /**
  * Returns a name in the path.

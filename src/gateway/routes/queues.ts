@@ -3,7 +3,7 @@
  * INVARIANT: a list has every name of its page, even if the figures of some cannot be read.
  */
 
-import { mapBounded } from '../../client/features/index.ts';
+import { mapBounded, type WaitOptions } from '../../client/features/index.ts';
 import type { ConsumerGroup } from '../../client/index.ts';
 import { GATEWAY_PAGE_QUEUES_MAX, QUEUE_NAME_BYTES_MAX, REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
 import {
@@ -17,8 +17,9 @@ import {
   schema,
 } from '../http/index.ts';
 import { GROUP_STATS, type GroupFigures, listed, QUEUE_STATS, type QueueFigures } from '../schemas/index.ts';
+import { TIMEOUT, type TimeoutQuery, untilDone, untilTimeout } from './call-options.ts';
 import { pagePlaceIn } from './cursors.ts';
-import { groupIn, NAME_QUERY, queueIn } from './queue-names.ts';
+import { groupIn, queueIn, TIMED_NAME_QUERY } from './queue-names.ts';
 
 const { integer, list, object, orNull, text } = schema;
 
@@ -26,7 +27,7 @@ const { integer, list, object, orNull, text } = schema;
 const ENTRIES_AT_A_TIME = 4;
 const QUEUE_COST = 'The nodes read one key for each message, so ask at most every few seconds.';
 const GROUP_COST = 'The nodes read their logs to count the lag, so ask at most every few seconds.';
-interface ListQuery {
+interface ListQuery extends TimeoutQuery {
   readonly prefix: string;
   readonly cursor: string;
   readonly limit: number;
@@ -39,18 +40,18 @@ interface Listing extends Pick<Operation, 'tag' | 'summary'> {
   readonly title: string;
   readonly cost: string;
   readonly stats: Schema;
-  readStats(call: Call, name: string): Promise<QueueFigures | GroupFigures>;
+  readStats(call: Call, name: string, options: WaitOptions): Promise<QueueFigures | GroupFigures>;
 }
 
-async function readGroup(group: ConsumerGroup): Promise<GroupFigures> {
-  const stats = await group.stats();
+async function readGroup(group: ConsumerGroup, options: WaitOptions): Promise<GroupFigures> {
+  const stats = await group.stats(options);
   if (stats === null) throw new Problem(404, 'NOT_FOUND', 'the consumer group does not exist');
   return stats;
 }
 
-async function readEntry(call: Call, listing: Listing, name: string): Promise<object> {
+async function readEntry(call: Call, listing: Listing, name: string, options: WaitOptions): Promise<object> {
   try {
-    return { name, stats: await listing.readStats(call, name) };
+    return { name, stats: await listing.readStats(call, name, options) };
   } catch (error) {
     const problem = problemOf(error);
     if (problem === null || problem.code === 'UNAUTHENTICATED') throw error;
@@ -66,12 +67,13 @@ async function listPage(call: Call<ListQuery>, listing: Listing): Promise<unknow
       name.startsWith(prefix) && Buffer.byteLength(name) <= QUEUE_NAME_BYTES_MAX ? Buffer.from(name) : null,
   });
   const last = after?.toString() ?? '';
-  const all = await call.caller.db[listing.plural]();
+  const options = untilDone(call);
+  const all = await call.caller.db[listing.plural](options);
   const names = all.filter((name) => name.startsWith(prefix) && name > last);
-  const deadline = performance.now() + REQUEST_TIMEOUT_MS;
+  const deadline = performance.now() + (options.timeoutMs ?? REQUEST_TIMEOUT_MS);
   // Entries start in order, so those that are skipped are the last ones, and the next page has them.
   const isOver = (): boolean => performance.now() > deadline || call.request.raw.socket.destroyed;
-  const read = async (name: string) => (isOver() ? null : readEntry(call, listing, name));
+  const read = async (name: string) => (isOver() ? null : readEntry(call, listing, name, options));
   const entries = (await mapBounded(names.slice(0, limit), read, ENTRIES_AT_A_TIME)).filter(
     (entry) => entry !== null,
   );
@@ -95,6 +97,7 @@ function defineList(listing: Listing): Operation {
       prefix: text('Lists only the names that begin with this text.', { default: '' }),
       limit: { ...integer('The most entries in a page.', 1, GATEWAY_PAGE_QUEUES_MAX), default: 20 },
       cursor: text('The `cursor` of the previous page.', { default: '' }),
+      ...TIMEOUT,
     },
     responses: {
       200: {
@@ -113,7 +116,7 @@ function defineList(listing: Listing): Operation {
 }
 
 function definePauseChange(action: 'pause' | 'resume', summary: string, outcome: string): Operation {
-  return defineOperation({
+  return defineOperation<TimeoutQuery>({
     id: `${action}Queue`,
     method: 'POST',
     path: `/queues/{queue}/${action}`,
@@ -121,11 +124,11 @@ function definePauseChange(action: 'pause' | 'resume', summary: string, outcome:
     isUnsafeToRepeat: true,
     summary,
     description: 'It applies to all workers and receivers. A repeat changes nothing.',
-    query: NAME_QUERY,
+    query: TIMED_NAME_QUERY,
     responses: { 204: { description: outcome } },
     problems: [409, 507],
     async handle(call) {
-      await queueIn(call)[action]();
+      await queueIn(call)[action](untilTimeout(call));
       return call.reply.code(204).send();
     },
   });
@@ -139,20 +142,20 @@ export const QUEUE_OPERATIONS: readonly Operation[] = [
     cost: QUEUE_COST,
     stats: QUEUE_STATS,
     summary: 'List the queues with their depth',
-    readStats: ({ caller }, name) => caller.db.queue(name).stats(),
+    readStats: ({ caller }, name, options) => caller.db.queue(name).stats(options),
   }),
-  defineOperation({
+  defineOperation<TimeoutQuery>({
     id: 'getQueue',
     method: 'GET',
     path: '/queues/{queue}',
     tag: 'Queues',
     summary: "Count a queue's messages",
     description: `A queue that has never been used has none. ${QUEUE_COST}`,
-    query: NAME_QUERY,
+    query: TIMED_NAME_QUERY,
     responses: {
       200: { description: 'The numbers of messages.', content: { 'application/json': QUEUE_STATS } },
     },
-    handle: (call) => queueIn(call).stats(),
+    handle: (call) => queueIn(call).stats(untilDone(call)),
   }),
   definePauseChange(
     'pause',
@@ -167,20 +170,20 @@ export const QUEUE_OPERATIONS: readonly Operation[] = [
     cost: GROUP_COST,
     stats: GROUP_STATS,
     summary: 'List the consumer groups with their lag',
-    readStats: ({ caller }, name) => readGroup(caller.db.group(name)),
+    readStats: ({ caller }, name, options) => readGroup(caller.db.group(name), options),
   }),
-  defineOperation({
+  defineOperation<TimeoutQuery>({
     id: 'getGroup',
     method: 'GET',
     path: '/groups/{group}',
     tag: 'Consumer groups',
     summary: "Read a consumer group's members and lag",
     description: `It needs the right to watch the group's keys. ${GROUP_COST}`,
-    query: NAME_QUERY,
+    query: TIMED_NAME_QUERY,
     responses: {
       200: { description: 'The state of the group.', content: { 'application/json': GROUP_STATS } },
     },
     problems: [404],
-    handle: (call) => readGroup(groupIn(call)),
+    handle: (call) => readGroup(groupIn(call), untilDone(call)),
   }),
 ];

@@ -3,7 +3,6 @@
  * INVARIANT: the gateway keeps no state between pages. A cursor has the last key of its page, so any gateway can
  * continue a scan.
  */
-import { allowManyListeners } from '../../client/calls/index.ts';
 import {
   isWithin,
   keyAfter,
@@ -13,7 +12,6 @@ import {
   slicesIn,
   visibleRangeOf,
 } from '../../client/features/index.ts';
-import type { CountOptions } from '../../client/index.ts';
 import { NO_BYTES } from '../../common/bytes.ts';
 import {
   GATEWAY_PAGE_BYTES_MAX,
@@ -30,7 +28,7 @@ import {
   schema,
 } from '../http/index.ts';
 import { KEY_FIELDS, VALUE_FIELDS } from '../schemas/index.ts';
-import { TIMEOUT } from './call-options.ts';
+import { TIMEOUT, untilDone } from './call-options.ts';
 import { type CursorScope, pagePlaceIn } from './cursors.ts';
 import { formatEntry, VERSION_FIELDS } from './entries.ts';
 import { RANGE_QUERY, type RangeQuery, rangeIn } from './range-query.ts';
@@ -46,15 +44,6 @@ export interface ScanQuery extends RangeQuery {
   readonly values: boolean;
   readonly cursor?: string;
   readonly timeoutMs?: number;
-}
-
-/** Returns the options that cancel a call's remaining requests once it is answered or its client is gone. */
-export function untilDone(call: Call<{ timeoutMs?: number }>): CountOptions {
-  const { timeoutMs } = call.query;
-  const controller = new AbortController();
-  allowManyListeners(controller.signal);
-  call.whenDone(() => controller.abort());
-  return { signal: controller.signal, ...(timeoutMs && { timeoutMs }) };
 }
 
 /** Narrows a range to the keys that follow `last` in the scan's direction. */

@@ -4,9 +4,10 @@ import type { ScheduleOptions } from '../../client/index.ts';
 import { GATEWAY_BATCH_BYTES_MAX, GATEWAY_PAGE_ENTRIES_MAX } from '../../common/limits.ts';
 import { defineOperation, type Operation, Problem, schema } from '../http/index.ts';
 import { SCHEDULE, type ScheduleFields, TIMING_FIELDS, VALUE_FIELDS } from '../schemas/index.ts';
+import { type TimeoutQuery, untilTimeout } from './call-options.ts';
 import { checkValueFields, type EntryFields, formatWithValue, parseValueFields } from './entries.ts';
 import { SEND_FIELDS } from './messages.ts';
-import { NAME_QUERY, nameIn, queueIn } from './queue-names.ts';
+import { nameIn, queueIn, TIMED_NAME_QUERY } from './queue-names.ts';
 import { type PageQuery, sendPage } from './value-pages.ts';
 
 const { closedObject, integer, list, object, orNull, text } = schema;
@@ -15,7 +16,7 @@ const ON_A_SCHEDULE = {
   path: '/queues/{queue}/schedules/{schedule}',
   tag: 'Queues',
   isUnsafeToRepeat: true,
-  query: NAME_QUERY,
+  query: TIMED_NAME_QUERY,
 };
 
 const LIST = defineOperation<PageQuery>({
@@ -27,7 +28,7 @@ const LIST = defineOperation<PageQuery>({
   query: {
     limit: { ...integer('The most schedules in a page.', 1, GATEWAY_PAGE_ENTRIES_MAX), default: 100 },
     cursor: text('The `cursor` of the previous page.'),
-    ...NAME_QUERY,
+    ...TIMED_NAME_QUERY,
   },
   responses: {
     200: {
@@ -53,7 +54,7 @@ const LIST = defineOperation<PageQuery>({
 
 const { cron: CRON, ...OPTIONAL_TIMING } = TIMING_FIELDS;
 
-const SET = defineOperation<object, ScheduleOptions & EntryFields>({
+const SET = defineOperation<TimeoutQuery, ScheduleOptions & EntryFields>({
   ...ON_A_SCHEDULE,
   id: 'setSchedule',
   method: 'PUT',
@@ -87,14 +88,14 @@ const SET = defineOperation<object, ScheduleOptions & EntryFields>({
     const { value: _, ...fields } = await queueIn(call).schedules.setAndWarn(
       name,
       value,
-      { cron, timeZone, catchUp, group },
+      { cron, timeZone, catchUp, group, ...untilTimeout(call) },
       (warning) => warnings.push(warning),
     );
     return warnings.length === 0 ? fields : { ...fields, warnings };
   },
 });
 
-const DELETE = defineOperation({
+const DELETE = defineOperation<TimeoutQuery>({
   ...ON_A_SCHEDULE,
   id: 'deleteSchedule',
   method: 'DELETE',
@@ -102,7 +103,8 @@ const DELETE = defineOperation({
   responses: { 204: { description: 'The schedule is deleted. The messages that it has sent stay.' } },
   problems: [404, 409, 507],
   async handle(call) {
-    if (await queueIn(call).schedules.delete(nameIn(call, 'schedule'))) return call.reply.code(204).send();
+    if (await queueIn(call).schedules.delete(nameIn(call, 'schedule'), untilTimeout(call)))
+      return call.reply.code(204).send();
     throw new Problem(404, 'NOT_FOUND', 'the queue has no schedule with this name');
   },
 });

@@ -5,7 +5,7 @@ import { defineOperation, type Operation, type Schema, schema } from '../http/in
 import { KEY_FIELDS, VALUE_FIELDS } from '../schemas/index.ts';
 import { formatEntry } from './entries.ts';
 import { RANGE_QUERY, rangeIn } from './range-query.ts';
-import { NEXT_CURSOR, pageBytesFor, SCAN_QUERY, type ScanQuery, untilDone } from './ranges.ts';
+import { NEXT_CURSOR, pageBytesFor, SCAN_QUERY, type ScanQuery } from './ranges.ts';
 import { formatSharedEntry, ORIGIN_FIELDS, SHARED_ENTRY, SHARED_TAG, sharedIn } from './shared-entries.ts';
 import { sendPage } from './value-pages.ts';
 
@@ -38,12 +38,11 @@ const SCAN = defineOperation<Omit<ScanQuery, 'values'>>({
     return sendPage(call, {
       field: 'entries',
       identity: ['shared', shared.name, toLatin1(range.from), toLatin1(range.to), reverse],
-      read: ({ after, limit }) =>
+      read: ({ after, ...options }) =>
         shared.scan(prefix, {
           ...(after ? boundsAfter(fromLatin1(after)) : bounds),
-          ...untilDone(call),
+          ...options,
           reverse,
-          limit,
           pageBytes: pageBytesFor(call, range),
         }),
       format: (entry) => formatSharedEntry(call, entry.keyBytes, entry),
@@ -73,7 +72,7 @@ const CONFLICTS = defineOperation<Omit<ScanQuery, 'values' | 'reverse'>>({
     return sendPage(call, {
       field: 'conflicts',
       identity: ['shared-conflicts', shared.name, toLatin1(prefix)],
-      read: (options) => shared.conflicts(prefix, { ...options, ...untilDone(call) }),
+      read: (options) => shared.conflicts(prefix, options),
       format: ({ keyBytes, value, region, writtenAt, keptUntil }) =>
         formatEntry(call, keyBytes, { region, writtenAt, keptUntil }, value),
       positionOf: ({ cursor }) => cursor,

@@ -32,7 +32,7 @@ const MESSAGE = schema.closedObject(
     ...VALUE_FIELDS,
     ...SEND_FIELDS,
     idempotencyKey: schema.text(
-      'If the queue has seen this key within 24 hours, the transaction commits without the message.',
+      'For 24 hours, the transaction commits without a repeat of the message, and is refused with a different message.',
     ),
   },
 );

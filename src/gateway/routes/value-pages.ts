@@ -1,11 +1,13 @@
 /** Sends one page of a list whose entries have values, within the gateway's limits on bytes. */
 
+import type { WaitOptions } from '../../client/features/index.ts';
 import { GATEWAY_PAGE_BYTES_MAX } from '../../common/limits.ts';
 import { type Call, JSON_TYPE } from '../http/index.ts';
+import { type TimeoutQuery, untilDone } from './call-options.ts';
 import { type CursorScope, pagePlaceIn } from './cursors.ts';
 
 /** The parameters of such a list. */
-export interface PageQuery {
+export interface PageQuery extends TimeoutQuery {
   readonly limit: number;
   readonly cursor?: string;
 }
@@ -14,7 +16,9 @@ export interface PageQuery {
 export interface ValueList<Entry> extends CursorScope {
   /** The field of the response that has the entries. */
   readonly field: string;
-  read(options: { readonly after: string | undefined; readonly limit: number }): AsyncIterable<Entry>;
+  read(
+    options: WaitOptions & { readonly after: string | undefined; readonly limit: number },
+  ): AsyncIterable<Entry>;
   /** Returns the JSON of an entry. */
   format(entry: Entry): Promise<string>;
   /** Returns the `after` with which the list continues behind an entry. */
@@ -28,7 +32,7 @@ export async function sendPage<Entry>(call: Call<PageQuery>, list: ValueList<Ent
   const entries: string[] = [];
   let [bytes, last, next] = [0, '', null as string | null];
   // One more entry shows whether there is a next page.
-  for await (const entry of list.read({ after: after?.toString(), limit: limit + 1 })) {
+  for await (const entry of list.read({ after: after?.toString(), limit: limit + 1, ...untilDone(call) })) {
     if (entries.length === limit || bytes >= GATEWAY_PAGE_BYTES_MAX || call.request.raw.socket.destroyed) {
       next = cursorAfter(last);
       break;

@@ -24,7 +24,10 @@ export const SCHEDULE = object(
   },
   {
     ...VALUE_FIELDS,
-    warnings: list('Only in the response to an ambiguous declaration.', text('How a part of it is read.')),
+    warnings: list(
+      'Only in the response to a declaration that is easy to misread.',
+      text('How a part of it is read.'),
+    ),
   },
 );
 
