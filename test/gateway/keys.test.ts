@@ -209,7 +209,7 @@ describe('the spelling of keys', () => {
     ['/v1/keys/a?read=fast', 'read must be one of linearizable, quorum'],
     ['/v1/keys/a?read=stale&read=quorum', 'given twice'],
     ['/v1/keys?limit=Infinity', 'limit must be integer'],
-    ['/v1/keys?prefix=a&reverse=true&cursor==', 'not base64url'],
+    ['/v1/keys?prefix=a&reverse=true&cursor==', 'the cursor is damaged'],
     ['/v1/keys/a?timeoutMs=1s', 'timeoutMs must be integer'],
   ])('explains what is wrong with the URL (%#)', async (path, cause) => {
     expect((await http.send('GET', path)).json).toMatchObject({

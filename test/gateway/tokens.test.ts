@@ -85,17 +85,15 @@ describe('a cursor', () => {
     expect((await get(path, await openOther())).status).toBe(400);
   });
 
-  it('of version 0.2.0 works where that version could have issued it', async () => {
-    const [{ id }, second] = (await get('queues/a1/dead-letters')).json.deadLetters;
-    expect((await get('keys?prefix=a&cursor=YTE')).json.entries).toMatchObject([{ key: 'a2' }]);
-    expect((await get('queues?prefix=a&cursor=a1')).json.queues).toMatchObject([{ name: 'a2' }]);
-    expect((await get(`queues/a1/dead-letters?cursor=${id}`)).json.deadLetters).toEqual([second]);
+  it('cannot be replaced by a position, another token or a placeholder', async () => {
+    const [{ id }] = (await get('queues/a1/dead-letters')).json.deadLetters;
     for (const path of [
-      'keys?prefix=b&cursor=YTE',
+      'keys?prefix=a&cursor=YTE',
+      'queues?prefix=a&cursor=a1',
+      `queues/a1/dead-letters?cursor=${id}`,
       `keys?cursor=${db.session().token}`,
       'keys?cursor=null',
       'queues?cursor=undefined',
-      'queues?prefix=b&cursor=a1',
       'queues/a1/dead-letters?cursor=null',
     ])
       expect((await get(path)).status, path).toBe(400);

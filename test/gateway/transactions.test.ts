@@ -28,11 +28,11 @@ it('writes keys of several partitions and keyspaces, keeps long numbers, and sho
   const watch = await gateway.http.events('/v1/keyspaces/shop/watch');
   expect(await watch.next()).toMatchObject({ event: 'ready' });
   const body = `{"operations":[
-    {"type":"increment","key":"${X}","delta":9007199254740993},
-    {"type":"put","key":"${Y}","value":1.10,"ifAbsent":true},
-    {"type":"put","keyspace":"","key":"${Y}","valueBase64":"AP8="},
+    {"type":"increment","keyspace":"shop","key":"${X}","delta":9007199254740993},
+    {"type":"put","keyspace":"shop","key":"${Y}","value":1.10,"ifAbsent":true},
+    {"type":"put","key":"${Y}","valueBase64":"AP8="},
     {"type":"put","keyspace":"audit","keyBase64":"/w==","value":"paid","codec":"string"}]}`;
-  const { text, json } = await gateway.http.send('POST', '/v1/keyspaces/shop/transaction', {
+  const { text, json } = await gateway.http.send('POST', '/v1/transaction', {
     body,
     headers: AS_JSON,
   });

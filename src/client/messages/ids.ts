@@ -102,7 +102,7 @@ export function originOf(id: string): Origin {
 }
 
 /** Returns whether `id` has the form of a message's id. */
-export function isMessageId(id: unknown): id is string {
+function isMessageId(id: unknown): id is string {
   return typeof id === 'string' && ID.test(id) && (shardOfId(id) ?? 0) < QUEUE_SHARDS;
 }
 

@@ -5,7 +5,7 @@
  */
 
 export { cancelMessage, checkSelector, type MessageSelector, sendOrReplaceStep } from './cancel.ts';
-export { isMessageId, newId, timeOfId } from './ids.ts';
+export { newId, timeOfId } from './ids.ts';
 export * from './layout.ts';
 export { asNotApplied, DELAY_SAMPLE_MS_MAX, LogClock, type ShardClocks, shardClocksOf } from './log-clock.ts';
 export { type Outgoing, prepareMessage, SEND_NAMES, type SendOptions } from './outgoing.ts';

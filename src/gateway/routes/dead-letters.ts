@@ -1,7 +1,6 @@
 /** Lists, retries and deletes dead letters. Queues and consumer groups have the same operations. */
 
 import type { DeadLetters } from '../../client/index.ts';
-import { isMessageId } from '../../client/messages/index.ts';
 import { GATEWAY_PAGE_ENTRIES_MAX } from '../../common/limits.ts';
 import { type Call, defineOperation, keyField, type Operation, Problem, schema } from '../http/index.ts';
 import { DEAD_LETTER, type DeadLetterFields } from '../schemas/index.ts';
@@ -36,7 +35,6 @@ function listPage(call: Call<PageQuery>, { title, find }: Source): Promise<unkno
   const { name, deadLetters } = find(call);
   return sendPage(call, {
     identity: ['deadLetters', title, name],
-    parseBare: (id) => (isMessageId(id) ? Buffer.from(id) : null),
     field: 'deadLetters',
     read: (options) => deadLetters.listStored(options),
     format({ value, change, ...rest }) {

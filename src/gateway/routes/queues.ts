@@ -5,7 +5,7 @@
 
 import { mapBounded, type WaitOptions } from '../../client/features/index.ts';
 import type { ConsumerGroup } from '../../client/index.ts';
-import { GATEWAY_PAGE_QUEUES_MAX, QUEUE_NAME_BYTES_MAX, REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
+import { GATEWAY_PAGE_QUEUES_MAX, REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
 import {
   type Call,
   defineOperation,
@@ -61,11 +61,7 @@ async function readEntry(call: Call, listing: Listing, name: string, options: Wa
 
 async function listPage(call: Call<ListQuery>, listing: Listing): Promise<unknown> {
   const { prefix, limit } = call.query;
-  const { after, cursorAfter } = await pagePlaceIn(call, {
-    identity: [listing.plural, prefix],
-    parseBare: (name) =>
-      name.startsWith(prefix) && Buffer.byteLength(name) <= QUEUE_NAME_BYTES_MAX ? Buffer.from(name) : null,
-  });
+  const { after, cursorAfter } = await pagePlaceIn(call, [listing.plural, prefix]);
   const last = after?.toString() ?? '';
   const options = untilDone(call);
   const all = await call.caller.db[listing.plural](options);

@@ -4,7 +4,6 @@
  * continue a scan.
  */
 import {
-  isWithin,
   keyAfter,
   type Range,
   scanQuery,
@@ -13,23 +12,11 @@ import {
   visibleRangeOf,
 } from '../../client/features/index.ts';
 import { NO_BYTES } from '../../common/bytes.ts';
-import {
-  GATEWAY_PAGE_BYTES_MAX,
-  GATEWAY_PAGE_ENTRIES_MAX,
-  KEY_BYTES_MAX,
-  SCAN_BYTES_MAX,
-} from '../../common/limits.ts';
-import {
-  bytesOfUrlText,
-  type Call,
-  defineOperation,
-  JSON_TYPE,
-  type Operation,
-  schema,
-} from '../http/index.ts';
+import { GATEWAY_PAGE_BYTES_MAX, GATEWAY_PAGE_ENTRIES_MAX, SCAN_BYTES_MAX } from '../../common/limits.ts';
+import { type Call, defineOperation, JSON_TYPE, type Operation, schema } from '../http/index.ts';
 import { KEY_FIELDS, VALUE_FIELDS } from '../schemas/index.ts';
 import { TIMEOUT, untilDone } from './call-options.ts';
-import { type CursorScope, pagePlaceIn } from './cursors.ts';
+import { type ListIdentity, pagePlaceIn } from './cursors.ts';
 import { formatEntry, VERSION_FIELDS } from './entries.ts';
 import { RANGE_QUERY, type RangeQuery, rangeIn } from './range-query.ts';
 
@@ -53,15 +40,9 @@ function rangeAfter(range: Range, last: Uint8Array, reverse: boolean): Range {
   return Buffer.compare(range.from, last) > 0 ? range : { ...range, from: keyAfter(last) };
 }
 
-function cursorScopeOf(keyspace: string, range: Range, reverse: boolean): CursorScope {
+function identityOf(keyspace: string, range: Range, reverse: boolean): ListIdentity {
   const ends = [range.from, range.to].map((key) => Buffer.from(key).toString('base64'));
-  return {
-    identity: ['keys', keyspace, ...ends, reverse],
-    parseBare(cursor: string): Buffer | null {
-      const key = bytesOfUrlText(cursor, 'base64url', 'the cursor');
-      return key.length <= KEY_BYTES_MAX && isWithin(range, key) ? key : null;
-    },
-  };
+  return ['keys', keyspace, ...ends, reverse];
 }
 
 /** Returns the page size of one partition. With the SDK's, each would send `limit` rows, and nearly all would be dropped. */
@@ -75,7 +56,7 @@ async function scan(call: Call<ScanQuery>): Promise<unknown> {
   const { context } = call.keyspace;
   const { prefix, bounds } = rangeIn(call.query);
   const whole = visibleRangeOf(prefix, bounds);
-  const { after, cursorAfter } = await pagePlaceIn(call, cursorScopeOf(context.name, whole, reverse));
+  const { after, cursorAfter } = await pagePlaceIn(call, identityOf(context.name, whole, reverse));
   const range = after === null ? whole : rangeAfter(whole, after, reverse);
   const options = untilDone(call);
   // One more row shows whether there is a next page.

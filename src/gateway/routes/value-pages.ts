@@ -4,7 +4,7 @@ import type { WaitOptions } from '../../client/features/index.ts';
 import { GATEWAY_PAGE_BYTES_MAX } from '../../common/limits.ts';
 import { type Call, JSON_TYPE } from '../http/index.ts';
 import { type TimeoutQuery, untilDone } from './call-options.ts';
-import { type CursorScope, pagePlaceIn } from './cursors.ts';
+import { type ListIdentity, pagePlaceIn } from './cursors.ts';
 
 /** The parameters of such a list. */
 export interface PageQuery extends TimeoutQuery {
@@ -13,7 +13,8 @@ export interface PageQuery extends TimeoutQuery {
 }
 
 /** Describes a list. */
-export interface ValueList<Entry> extends CursorScope {
+export interface ValueList<Entry> {
+  readonly identity: ListIdentity;
   /** The field of the response that has the entries. */
   readonly field: string;
   read(
@@ -28,7 +29,7 @@ export interface ValueList<Entry> extends CursorScope {
 /** Replies with the page that the query asks for. */
 export async function sendPage<Entry>(call: Call<PageQuery>, list: ValueList<Entry>): Promise<unknown> {
   const { limit } = call.query;
-  const { after, cursorAfter } = await pagePlaceIn(call, list);
+  const { after, cursorAfter } = await pagePlaceIn(call, list.identity);
   const entries: string[] = [];
   let [bytes, last, next] = [0, '', null as string | null];
   // One more entry shows whether there is a next page.
