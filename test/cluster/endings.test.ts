@@ -1,6 +1,7 @@
 /** Iterators and waits end when they are told to, even while the cluster is silent. */
 import { getEventListeners, once } from 'node:events';
 import { Readable } from 'node:stream';
+import { ReadableStream } from 'node:stream/web';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { RingkeepClient, Watch } from '../../src/client/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
@@ -51,6 +52,15 @@ describe('a watch without changes', () => {
       },
     ],
     [
+      'the cancellation of its web stream',
+      async (watch) => {
+        const reader = ReadableStream.from(watch).getReader();
+        const read = reader.read();
+        await db.get('a');
+        await Promise.all([read, reader.cancel()]);
+      },
+    ],
+    [
       'await using',
       async (watch) => {
         await using _watch = watch;
@@ -62,6 +72,16 @@ describe('a watch without changes', () => {
     await watch.ready();
     await end(watch);
     expect(getEventListeners(signal, 'abort')).toEqual([]);
+  });
+
+  it('ends with its client', async () => {
+    const client = cluster.connect();
+    const watch = client.watch('quiet');
+    await watch.ready();
+    expect(await Promise.all([watch[Symbol.asyncIterator]().next(), client.close()])).toEqual([
+      DONE,
+      undefined,
+    ]);
   });
 
   it('outlives a second loop, which is refused', async () => {

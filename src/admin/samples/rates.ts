@@ -5,6 +5,7 @@
  * INVARIANT: no rate is negative or spans a restart. Percentiles come from the sum of the processes' buckets,
  * and are never averages of percentiles.
  */
+import { RingkeepError } from '../../common/errors.ts';
 import { percentileMs } from '../../common/latency/index.ts';
 import type { CallCounters, ClusterSample, ProcessCounters, ProcessSample } from './sample.ts';
 
@@ -160,6 +161,8 @@ function partitionRates(
  * console.log(total.perSecond, total.p99Ms);
  */
 export function ratesBetween(before: ClusterSample, after: ClusterSample): ClusterRates {
+  if (![before, after].every((sample) => Array.isArray(sample?.nodes)))
+    throw new RingkeepError('INVALID_ARGUMENT', 'ratesBetween takes two results of db.admin.sample()');
   const elapsedMs = Math.max(0, after.time - before.time);
   const routers = after.routers.map((router) => intervalOf(before.routers, router, elapsedMs));
   const nodes = after.nodes.map((node) => intervalOf(before.nodes, node, elapsedMs));
