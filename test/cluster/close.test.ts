@@ -218,15 +218,19 @@ const CALLS: [string, Prepare][] = [
 ];
 
 describe('close', () => {
-  it.each(CALLS)('waits for %s, and refuses it afterwards', async (_name, prepare) => {
-    const db = cluster.connect(PATIENT);
-    const call = await prepare(db, newName());
-    const events: string[] = [];
-    const pending = call().then(() => events.push('call'));
-    const closed = db.close().then(() => events.push('close'));
-    await Promise.all([pending, closed, expect(call()).rejects.toMatchObject(CLOSED)]);
-    expect(events).toEqual(['call', 'close']);
-  });
+  it.each(CALLS)(
+    'waits for %s, and refuses it afterwards unless it only concerns the routers',
+    async (name, prepare) => {
+      const db = cluster.connect(PATIENT);
+      const call = await prepare(db, newName());
+      const events: string[] = [];
+      const pending = call().then(() => events.push('call'));
+      const closed = db.close().then(() => events.push('close'));
+      const staysOpen = name.startsWith('admin.') && name !== 'admin.unsalt';
+      await Promise.all([pending, closed, staysOpen ? call() : expect(call()).rejects.toMatchObject(CLOSED)]);
+      expect(events).toEqual(['call', 'close']);
+    },
+  );
 
   it('is tested with every asynchronous method of keyspaces, collections, queues and groups', () => {
     const queue = other.queue('q');

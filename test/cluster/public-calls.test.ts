@@ -174,7 +174,9 @@ it('knows every public call, and no other', () => {
   const known = Object.entries(SUBJECTS).flatMap(([owner, { samples }]) =>
     Object.keys(samples).map((name) => (owner === '' ? name : `${owner}.${name}`)),
   );
-  expect(known.sort()).toEqual(PUBLIC_CALLS.map(titleOf).sort());
+  const titles = PUBLIC_CALLS.map(titleOf);
+  const differing = [...titles, ...known].filter((title) => known.includes(title) !== titles.includes(title));
+  expect(differing, differing.join()).toEqual([]);
 });
 
 describe.each(Object.entries(SUBJECTS))('%s', (owner, subject) => {

@@ -592,11 +592,11 @@ export class ClientAdmin {
 
   /**
    * Runs the `steps` of a call. Most of them bypass the runner, so `destroy` and the caller's signal have to reject the call
-   * here.
+   * here. They need no open client either.
    */
   #run<R>(options: WaitOptions, steps: () => Promise<R>): Promise<R> {
     const { calls, destroySignal } = this.#context;
-    return calls.runAs('none', () => {
+    const run = async (): Promise<R> => {
       const signal = checkSignal(options?.signal) ?? undefined;
       if (signal?.aborted) throw cancelled(signal);
       const result = new Promise<R>((resolve, reject) => {
@@ -607,7 +607,8 @@ export class ClientAdmin {
         destroySignal.addEventListener('abort', fail);
       });
       return limitWait(result, { signal }, 'unknown');
-    });
+    };
+    return calls.admitsCall ? calls.runAs('none', run) : run();
   }
 
   #setCopies(key: Key, salt: SaltOperation, options: UnsaltOptions): Promise<SaltedKey> {

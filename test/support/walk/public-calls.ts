@@ -74,26 +74,38 @@ function placesOf(place: Place, types: readonly ts.Type[], given: unknown): Plac
   return [place, ...[...names].flatMap((name) => inside(name, typesOf(name), given[name]))];
 }
 
+/** Returns the parameters of one form of a call. A rest parameter counts as the named elements of its tuples. */
+function parametersOf(form: ts.SignatureDeclaration): (ts.ParameterDeclaration | ts.NamedTupleMember)[] {
+  return form.parameters.flatMap<ts.ParameterDeclaration | ts.NamedTupleMember>((parameter) => {
+    const { dotDotDotToken, type } = parameter;
+    if (!dotDotDotToken) return parameter;
+    const tuples = type && ts.isUnionTypeNode(type) ? type.types.filter(ts.isTupleTypeNode) : [];
+    return tuples.flatMap(({ elements }) => elements.filter(ts.isNamedTupleMember));
+  });
+}
+
 function toCall(owner: string, name: string, declarations: readonly ts.Declaration[]): PublicCall[] {
   const forms = declarations.filter(ts.isFunctionLike).filter((form) => !ts.isAccessor(form));
   if (forms.length === 0 || !forms.every(isPublic) || !/^[a-z]/i.test(name)) return [];
   // The longest form names the parameters, and all forms with those names contribute their options.
-  const lists = forms.map(({ parameters }) => parameters.filter(({ dotDotDotToken }) => !dotDotDotToken));
-  const longest = lists.toSorted((one, other) => other.length - one.length)[0]!;
-  const placesIn = (given: readonly unknown[]): Place[] => {
-    const names = longest.map((parameter) => parameter.name.getText());
-    // A call without options is tried with some, which it must not ignore.
-    if (!names.includes('options')) names.push('extra');
-    return names.flatMap((parameter, at) => {
+  const lists = forms.map(parametersOf);
+  const names = lists
+    .toSorted((one, other) => other.length - one.length)[0]!
+    .map((one) => one.name.getText());
+  // A call without options is tried with some, which it must not ignore.
+  if (!names.includes('options')) names.push('extra');
+  const placesIn = (given: readonly unknown[]): Place[] =>
+    names.flatMap((parameter, at) => {
       const declared = lists.flatMap((list) => (list[at]?.name.getText() === parameter ? list[at] : []));
-      const types = declared.map((one) => checker.getTypeAtLocation(one));
+      const types = declared.map(({ type }) =>
+        type ? checker.getTypeFromTypeNode(type) : checker.getAnyType(),
+      );
       return placesOf(
         { name: parameter, path: [at] },
         types,
         given[at] ?? (parameter === 'options' ? {} : undefined),
       );
     });
-  };
   return [{ owner, name, placesIn }];
 }
 
