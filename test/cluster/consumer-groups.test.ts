@@ -60,7 +60,7 @@ describe('a consumer group', () => {
       const consumer = users.consume('{u}', { group, snapshot: true }, async (change) => {
         await change.complete(async (tx) => {
           const entry = change.initial ? change.value : `${change.value}`;
-          tx.keyspace('').put('log', [...((await tx.keyspace('').get<unknown[]>('log')) ?? []), entry]);
+          db.within(tx).put('log', [...((await db.within(tx).get<unknown[]>('log')) ?? []), entry]);
         });
         if (++handled === 2) void consumer.close();
       });
@@ -86,7 +86,7 @@ describe('a consumer group', () => {
     const db = connect();
     const consumer = db.consume('a:', { group }, () => {});
     await soon(async () => expect((await db.group(group).stats())?.members.length).toBe(1));
-    await expect(db.consume('b:', { group }, () => {}).ready()).rejects.toThrow(/consumes the prefix .?a:/);
+    await expect(db.consume('b:', { group }, () => {}).ready()).rejects.toThrow('consumes other keys');
     expect(() => db.consume('a:', {} as never, () => {})).toThrow('name of a group');
     await expect(db.group(group).delete()).rejects.toThrow('close its 1 consumers');
     await consumer.close();

@@ -150,7 +150,9 @@ describe('a handler', () => {
     await cluster.advance(90_000);
     await reaches(2);
     expect(times[1]! - times[0]!).toBeGreaterThan(89_000);
-    expect(String(print.mock.calls)).toMatch(/group "printing": attempt 1 of the change of "\{a\}".*busy/);
+    expect(String(print.mock.calls)).toMatch(
+      /group "printing": attempt 1 of the change with version \d+ .*busy/,
+    );
   });
 });
 

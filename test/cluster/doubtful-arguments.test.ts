@@ -70,7 +70,7 @@ it.each<[string, () => unknown, unknown]>([
     },
     { age: 1, cache: {} },
   ],
-  ['not a boolean', () => call(db.group('absent'), 'reset', { snapshot: null }), false],
+  ['not a boolean', () => call(db.group('absent'), 'reset', { snapshot: 0 }), false],
 ])('a call succeeds, and warns once with "%s"', async (text, run, result) => {
   expect([await run(), await run()]).toEqual([result, result]);
   expect(warnings).toEqual([expect.stringContaining(text)]);

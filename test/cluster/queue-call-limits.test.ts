@@ -65,6 +65,19 @@ it('ends every call that waits for the cluster', async () => {
   await consumer.close();
 });
 
+it('ends a list at once while it waits for the cluster', async () => {
+  await slowDown(3_000);
+  const lists: AsyncGenerator<unknown, void>[] = [queue().deadLetters.list(), queue().schedules.list()];
+  for (const items of lists) {
+    const next = items.next();
+    const answered = db.get('a').then(() => 'the cluster has answered');
+    expect(await Promise.race([items.return().then(() => next), answered])).toEqual({
+      done: true,
+      value: undefined,
+    });
+  }
+});
+
 describe('a send', () => {
   it('that is cancelled before its commit is not sent, and does not fail the others', async () => {
     const jobs = db.queue('withdrawn');

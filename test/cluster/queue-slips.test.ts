@@ -183,9 +183,11 @@ describe('a wrong argument', () => {
       group: [...NOT_TEXTS, undefined],
       snapshot: NOT_BOOLEANS,
       leaseMs: NOT_NUMBERS,
-      onGap: NOT_FUNCTIONS,
+      onGap: [...NOT_FUNCTIONS, null],
     }),
-    ...optionSlips('reset', (options) => group().reset(options), { snapshot: [...OF_SOME_CLASS, 'true', 1] }),
+    ...optionSlips('reset', (options) => group().reset(options), {
+      snapshot: [...OF_SOME_CLASS, 'true', 1, null, ''],
+    }),
     ['a selector of queue.stats', (wrong) => given(queue(), 'stats')(wrong), FILTERS, /whole queue/],
     ['a selector of group.stats', (wrong) => given(group(), 'stats')(wrong), FILTERS, /whole group/],
     ['a selector of pause', (wrong) => given(queue(), 'pause')(wrong), SELECTORS, /all workers/],
@@ -194,7 +196,7 @@ describe('a wrong argument', () => {
     ...Object.entries({ queue, group }).flatMap(([kind, owner]): Slip[] => [
       ...optionSlips(`the list of a ${kind}`, (options) => collect(owner().deadLetters.list(options)), {
         after: NOT_TEXTS,
-        limit: NOT_NUMBERS,
+        limit: [...NOT_NUMBERS, undefined],
       }),
       ...['retry', 'delete'].flatMap((method): Slip[] => [
         [

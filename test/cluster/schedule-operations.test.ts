@@ -127,17 +127,8 @@ it.each([
   const response = await http.send('PUT', '/v1/queues/q/schedules/s', { json: { ...timing, value: 1 } });
   expect([response.status, response.json.detail]).toEqual([400, expect.stringContaining(hint)]);
   const flags = ['--cron', timing.cron, '--time-zone', timing.timeZone];
-  const { status, stderr } = await runInProcess(
-    'queue',
-    'schedule',
-    'q',
-    's',
-    '1',
-    '--url',
-    cluster.url,
-    ...flags,
-  );
-  expect([status !== 0, stderr]).toEqual([true, expect.stringContaining(hint)]);
+  const command = runInProcess('queue', 'schedule', 'q', 's', '1', '--url', cluster.url, ...flags);
+  await expect(command).rejects.toThrow(hint);
   expect(await collect(schedules.list())).toEqual([]);
 
   const { nextAt } = await schedules.set('s', 1, { cron: '0 9 * * *', timeZone: 'CET' });

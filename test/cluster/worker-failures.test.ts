@@ -81,7 +81,8 @@ describe.each(['worker', 'client'])('closing the %s', (closed) => {
       closed === 'worker' ? run.worker.close({ graceMs: 0 }) : db.close(),
     );
     await run.worker.done;
-    await run.expectGivenBack();
+    if (closed === 'worker') await statsReach(run.queue);
+    else await run.expectGivenBack();
   });
 });
 
@@ -199,8 +200,8 @@ it('refuses bad times, and names the option', async () => {
 
 it.each([
   ...['SIGTERM', new Event('abort'), new Error('failed'), null, 0, hang].map((value) => [value, 0] as const),
-  ...[5_000, true, { grace: 1 }].map((value) => [value, 1] as const),
-])('closes when it is given %o, as version 0.2.0 does, with %i warnings', async (value, warnings) => {
+  ...[5_000, true].map((value) => [value, 1] as const),
+])('closes when it is given %o, with %i warnings', async (value, warnings) => {
   const warn = vi.fn();
   const worker = cluster
     .connect({ logger: { debug() {}, info() {}, warn } })

@@ -7,7 +7,13 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { allowManyListeners, type Key } from '../calls/index.ts';
 import { runDetached } from '../engine/index.ts';
-import { closedError, type KeyspaceContext, runLimited, type WaitOptions } from '../features/index.ts';
+import {
+  checkWaitOptions,
+  closedError,
+  type KeyspaceContext,
+  limitWait,
+  type WaitOptions,
+} from '../features/index.ts';
 import {
   awaitEnd,
   type CloseOptions,
@@ -103,12 +109,12 @@ export class Consumer {
    * of `done`.
    */
   async ready(options: WaitOptions = {}): Promise<void> {
-    await runLimited(this.#settings.context, 'ready', options, () =>
-      this.#created.catch(async (error: unknown) => {
-        await this.done;
-        throw error;
-      }),
-    );
+    const wait = checkWaitOptions('ready', options);
+    const started = this.#created.catch(async (error: unknown) => {
+      await this.done;
+      throw error;
+    });
+    await limitWait(started, wait);
   }
 
   /**
@@ -124,13 +130,13 @@ export class Consumer {
   /** Closes without a time limit. This form can serve as any listener or callback. */
   close(): Promise<void>;
   async close(options: CloseOptions = {}): Promise<void> {
-    const { graceMs, limit } = checkClosing(this.#settings.context, options);
+    const { graceMs, wait } = checkClosing(this.#settings.context, options);
     runDetached(() => {
       this.#grace.limit(graceMs);
       void this.#worker?.close({ graceMs });
       this.#stop();
     });
-    if (!isInsideHandler(this.#running) && !this.#worker?.isCalledByHandler) await awaitEnd(this.done, limit);
+    if (!isInsideHandler(this.#running) && !this.#worker?.isCalledByHandler) await awaitEnd(this.done, wait);
   }
 
   /** Calls `close`, to support `await using`. */

@@ -76,7 +76,7 @@ export interface GroupResetOptions extends WaitOptions {
 }
 
 /** What a setting that is off can look like in a program without types. */
-const FALSE_SPELLINGS: ReadonlySet<unknown> = new Set([null, 0, '', '0', 'false']);
+const FALSE_SPELLINGS: ReadonlySet<unknown> = new Set([0, '0', 'false']);
 const RESET_NAMES: ReadonlySet<string> = new Set(['snapshot', ...WAIT_NAMES]);
 
 /**
@@ -174,9 +174,12 @@ export class ConsumerGroup {
 
   /**
    * Deletes the group with its offsets and dead letters. Resolves with false if it does not exist. Rejects with
-   * INVALID_ARGUMENT while it has members. The options in `given` limit the wait.
+   * INVALID_ARGUMENT while it has members.
    */
-  async delete(...given: [] | [options: WaitOptions]): Promise<boolean> {
+  delete(): Promise<boolean>;
+  /** Does the same with `options` that limit the wait. They cannot be undefined, which may be a missing id. */
+  delete(options: WaitOptions): Promise<boolean>;
+  async delete(...given: unknown[]): Promise<boolean> {
     const scope = 'deletes the whole group; use deadLetters.delete(id) for a dead letter';
     return this.#run('delete', checkNoSelector(given, 'delete', scope), async (context) => {
       const { length } = await listMembers(context);

@@ -136,8 +136,8 @@ export function checkConsumer<T>(
   checkHandler(handler, USAGE);
   if (options === undefined) throw invalid(`consume takes ${USAGE}`);
   checkOptionNames('consume', options, CONSUME_NAMES);
-  const { group, onGap = null } = options;
-  if (onGap !== null && typeof onGap !== 'function') throw invalid('onGap must be a function');
+  const { group, onGap } = options;
+  if (onGap !== undefined && typeof onGap !== 'function') throw invalid('onGap must be a function');
   const context = groupContext(source, group);
   if (context.name === source.name) throw invalid('a group cannot consume its own keyspace');
   const leaseMs = checkNumber('leaseMs', options.leaseMs, GROUP_LEASE_MS, LEASE_TTL_MS_MIN, LEASE_TTL_MS_MAX);
@@ -154,7 +154,7 @@ export function checkConsumer<T>(
     concurrency: checkConcurrency(options.concurrency, CONSUMER_CONCURRENCY_MAX),
     leaseMs: Math.ceil(leaseMs),
     handlerTimeoutMs: checkHandlerTimeout(options.handlerTimeoutMs),
-    onGap: onGap && bindHandler(onGap),
+    onGap: onGap ? bindHandler(onGap) : null,
     handler: bindHandler(handler),
     onError: bindContext<[unknown, GroupChange<T>?], void>(options.onError ?? errorLogger(context)),
   };

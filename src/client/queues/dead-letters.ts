@@ -6,6 +6,7 @@ import { DEAD_PREFIX } from '../../common/managed-keyspaces.ts';
 import { checkOptionNames, copyOptions, decodeOrBytes, invalid } from '../calls/index.ts';
 import {
   type CallLimit,
+  interruptible,
   type KeyspaceContext,
   runLimited,
   type ScanOptions,
@@ -68,7 +69,7 @@ export interface DeadLetterListOptions extends WaitOptions {
   /** Lists only the dead letters that follow the one with this id. */
   readonly after?: string | undefined;
   /** The most dead letters to list. */
-  readonly limit?: number | undefined;
+  readonly limit?: number;
 }
 
 const LIST_NAMES: ReadonlySet<string> = new Set(['after', 'limit', ...WAIT_NAMES]);
@@ -108,7 +109,7 @@ export class DeadLetters<T = unknown> {
 
   /** Yields the dead letters in the order of their ids, which is the order in which messages were sent. */
   list(options: DeadLetterListOptions = {}): AsyncGenerator<DeadLetter<T>, void, undefined> {
-    return this.#listDecoded(copyOptions(options));
+    return interruptible(this.#listDecoded(copyOptions(options)));
   }
 
   async *#listDecoded(options: DeadLetterListOptions): AsyncGenerator<DeadLetter<T>, void, undefined> {
@@ -126,11 +127,11 @@ export class DeadLetters<T = unknown> {
 
   async *#read(options: DeadLetterListOptions): AsyncGenerator<DeadLetter<Body>, void, undefined> {
     checkOptionNames('list', options, LIST_NAMES);
-    const { after, limit, timeoutMs, signal } = options;
+    const { after, timeoutMs, signal } = options;
     // In a key, the id is followed by a colon, which sorts before the semicolon.
     const bounds = {
       ...(after !== undefined && { gt: `${DEAD_PREFIX}${checkId(after)};` }),
-      ...(limit !== undefined && { limit }),
+      ...('limit' in options && { limit: options.limit! }),
     };
     for await (const letter of scanLetters(this.#context, DEAD_PREFIX, { ...bounds, timeoutMs, signal })) {
       const { id, group, change, attempts, error, details, time: failedAt } = letter.row;
@@ -173,15 +174,21 @@ export class DeadLetters<T = unknown> {
 
   /**
    * Retries all dead letters, each once and in the order of the list, and resolves with their number. This is not atomic:
-   * an error has the outcome `unknown` if some may have been retried. The options in `given` limit the wait.
+   * an error has the outcome `unknown` if some may have been retried.
    */
-  async retryAll(...given: [] | [options: WaitOptions]): Promise<number> {
+  retryAll(): Promise<number>;
+  /** Does the same with `options` that limit the wait. They cannot be undefined, which may be a missing id. */
+  retryAll(options: WaitOptions): Promise<number>;
+  async retryAll(...given: unknown[]): Promise<number> {
     const options = checkNoSelector(given, 'retryAll', 'retries every dead letter; use retry(id) for one');
     return this.#apply('retry', DEAD_PREFIX, options);
   }
 
-  /** Deletes all dead letters, and resolves with their number. It fails like `retryAll`, and takes the same options in `given`. */
-  async deleteAll(...given: [] | [options: WaitOptions]): Promise<number> {
+  /** Deletes all dead letters, and resolves with their number. It fails like `retryAll`. */
+  deleteAll(): Promise<number>;
+  /** Does the same with `options` that limit the wait. They cannot be undefined, which may be a missing id. */
+  deleteAll(options: WaitOptions): Promise<number>;
+  async deleteAll(...given: unknown[]): Promise<number> {
     const options = checkNoSelector(given, 'deleteAll', 'deletes every dead letter; use delete(id) for one');
     return this.#apply('delete', DEAD_PREFIX, options);
   }

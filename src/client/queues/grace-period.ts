@@ -3,8 +3,8 @@
 import { RingkeepError } from '../../common/errors.ts';
 import { GIVE_BACK_MS, HANDLER_WAIT_MS_MAX } from '../../common/limits.ts';
 import { checkNumber, checkOptionNames, isPlain } from '../calls/index.ts';
-import { warnOnce } from '../engine/index.ts';
-import { CallLimit, type KeyspaceContext, WAIT_NAMES, type WaitOptions } from '../features/index.ts';
+import { type WarningSource, warnOnce } from '../engine/index.ts';
+import { checkWaitOptions, limitWait, WAIT_NAMES, type WaitOptions } from '../features/index.ts';
 
 /** Options for closing a worker or a consumer. `timeoutMs` and `signal` end only the wait, and the closing continues. */
 export interface CloseOptions extends WaitOptions {
@@ -21,7 +21,7 @@ const CLOSE_NAMES: ReadonlySet<string> = new Set(['graceMs', ...WAIT_NAMES]);
 export interface Closing {
   /** Infinity by default. */
   readonly graceMs: number;
-  readonly limit: CallLimit | null;
+  readonly wait: WaitOptions;
 }
 
 function isOptions(given: unknown): given is CloseOptions {
@@ -37,31 +37,28 @@ function isOptions(given: unknown): given is CloseOptions {
  * not keep it from closing. Those that look like a mistaken option cause a warning.
  * @throws RingkeepError INVALID_ARGUMENT
  */
-export function checkClosing(context: KeyspaceContext, given: unknown): Closing {
+export function checkClosing(client: WarningSource, given: unknown): Closing {
   const unlimited = Number.POSITIVE_INFINITY;
   if (!isOptions(given)) {
     if (['number', 'boolean'].includes(typeof given) && given)
       warnOnce(
-        context,
+        client,
         'close has ignored its argument, and waits for the handlers; to limit that, pass { graceMs }',
       );
-    return { graceMs: unlimited, limit: null };
+    return { graceMs: unlimited, wait: {} };
   }
   checkOptionNames('close', given, CLOSE_NAMES);
   const graceMs =
     given.graceMs === unlimited
       ? unlimited
       : checkNumber('graceMs', given.graceMs, unlimited, 0, HANDLER_WAIT_MS_MAX);
-  return { graceMs, limit: CallLimit.of(context, given) };
+  return { graceMs, wait: checkWaitOptions('close', { timeoutMs: given.timeoutMs, signal: given.signal }) };
 }
 
-/** Resolves once `done` has settled either way, or rejects when the `limit` is reached. */
-export function awaitEnd(done: Promise<void>, limit: CallLimit | null): Promise<void> {
+/** Resolves once `done` has settled either way. If `wait` ends that earlier, the closing continues. */
+export function awaitEnd(done: Promise<void>, wait: WaitOptions): Promise<void> {
   const ended = done.catch(() => undefined);
-  if (limit === null) return ended;
-  // The closing has begun, and continues.
-  limit.mayHaveWritten = true;
-  return limit.run(() => ended);
+  return limitWait(ended, wait, 'unknown');
 }
 
 /** A period that has no end at first, and can only become shorter. */

@@ -236,24 +236,30 @@ export class Queue<T = unknown> {
    * Pauses the queue for the workers of all processes, until `resume`. Once it has resolved, no message is claimed.
    * Messages that were claimed before are still handled, and sends continue. Workers of version 0.2.0 ignore a pause.
    *
-   * Rejects with the same errors as a transaction. A repeat is safe. The options in `given` limit the wait.
+   * Rejects with the same errors as a transaction. A repeat is safe.
    *
    * @example
    * await db.queue('invoices').pause();
    * await db.queue('invoices').resume();
    */
-  async pause(...given: [] | [options: WaitOptions]): Promise<void> {
+  pause(): Promise<void>;
+  /** Does the same with `options` that limit the wait. They cannot be undefined, which may be a missing name. */
+  pause(options: WaitOptions): Promise<void>;
+  async pause(...given: unknown[]): Promise<void> {
     const options = checkNoSelector(given, 'pause', 'stops all workers of the queue until resume is called');
     return this.#setPaused('pause', options);
   }
 
   /**
-   * Ends a pause, if there is one. Rejects like `pause`, and takes the same options in `given`.
+   * Ends a pause, if there is one. Rejects like `pause`.
    *
    * @example
    * await db.queue('invoices').resume();
    */
-  async resume(...given: [] | [options: WaitOptions]): Promise<void> {
+  resume(): Promise<void>;
+  /** Does the same with `options` that limit the wait. They cannot be undefined, which may be a missing name. */
+  resume(options: WaitOptions): Promise<void>;
+  async resume(...given: unknown[]): Promise<void> {
     return this.#setPaused('resume', checkNoSelector(given, 'resume', 'applies to the whole queue'));
   }
 

@@ -130,12 +130,12 @@ export class Worker {
   /** Closes without a time limit. This form can serve as any listener or callback. */
   close(): Promise<void>;
   async close(options: CloseOptions = {}): Promise<void> {
-    const { graceMs, limit } = checkClosing(this.#settings.context, options);
+    const { graceMs, wait } = checkClosing(this.#settings.context, options);
     runDetached(() => {
       this.#grace.limit(graceMs);
       this.#stop();
     });
-    if (!this.isCalledByHandler) await awaitEnd(this.done, limit);
+    if (!this.isCalledByHandler) await awaitEnd(this.done, wait);
   }
 
   /** @internal True if the caller is a part of one of the running handlers. */

@@ -10,6 +10,7 @@ import { warnOnce } from '../engine/index.ts';
 import {
   countRows,
   getStored,
+  interruptible,
   type KeyspaceContext,
   runLimited,
   scanStored,
@@ -74,7 +75,7 @@ export interface ScheduleListOptions extends WaitOptions {
   /** Lists only the schedules whose names follow this one. */
   readonly after?: string | undefined;
   /** The most schedules to list. */
-  readonly limit?: number | undefined;
+  readonly limit?: number;
 }
 
 type Definition = Omit<ScheduleState, 'nextAt' | 'lastAt'>;
@@ -241,7 +242,7 @@ export class Schedules<T = unknown> {
 
   /** Yields the schedules in the order of their names. */
   list(options: ScheduleListOptions = {}): AsyncGenerator<Schedule<T>, void, undefined> {
-    return this.#listDecoded(copyOptions(options));
+    return interruptible(this.#listDecoded(copyOptions(options)));
   }
 
   async *#listDecoded(options: ScheduleListOptions): AsyncGenerator<Schedule<T>, void, undefined> {
@@ -256,10 +257,10 @@ export class Schedules<T = unknown> {
 
   async *#read(options: ScheduleListOptions): AsyncGenerator<Schedule<Body>, void, undefined> {
     checkOptionNames('list', options, LIST_NAMES);
-    const { after, limit, timeoutMs, signal } = options;
+    const { after, timeoutMs, signal } = options;
     const bounds = {
       ...(after !== undefined && { gt: stateKey(checkName(after)) }),
-      ...(limit !== undefined && { limit }),
+      ...('limit' in options && { limit: options.limit! }),
     };
     for await (const { key, value: row } of scanStored(this.#context, stateKey(), {
       ...bounds,
