@@ -90,7 +90,7 @@ describe('values', () => {
     await send('e?codec=msgpack', 'application/json', '[9007199254740993]');
     await send('f?codec=counter', 'application/json', '41\n');
     const shop = db.keyspace('shop');
-    expect(await shop.getMany('abcde')).toEqual([
+    expect(await shop.getMany([...'abcde'])).toEqual([
       { a: [1] },
       'é',
       Buffer.of(137),
@@ -253,7 +253,7 @@ describe('conditions', () => {
     expect(await status(`ifVersion=${version}`, { 'if-match': '*' })).toBe(400);
     for (const query of [
       'ifVersion=',
-      'ifVersion=0',
+      'ifVersion=-1',
       'ifVersion=null',
       'ifExists=false',
       'ifAbsent',

@@ -131,3 +131,37 @@ describe('JSON', () => {
     expect((await gateway.http.send('GET', '/v1/keys/twice')).text).toBe('{"a":1,"a":1e-400}');
   });
 });
+
+describe.each(['json', 'msgpack'])('a value with the codec %s', (codec) => {
+  it.each([
+    '{"id":9007199254740993,"ids":[-9223372036854775808,18446744073709551615]}',
+    '{"a":{"__proto__":{"admin":true}}}',
+    '{"constructor":1,"toJSON":2,"":null}',
+    '["\\ud800"]',
+    '{"\\ud800":1}',
+    '["\ufeffa"]',
+    '[-0,0.1,1e+300]',
+    '[1e400]',
+    '[123456789012345678901234567890]',
+  ])('comes back as it was sent, or is refused: %s', async (body) => {
+    const { status } = await gateway.http.send('PUT', `/v1/keys/exact?codec=${codec}`, { body });
+    if (status === 400 && codec === 'msgpack') return;
+    expect([status, (await gateway.http.send('GET', '/v1/keys/exact')).text]).toEqual([200, body]);
+  });
+});
+
+it("shows none of Ringkeep's own keys in a list, a count or a watch", async () => {
+  const keys = db.keyspace('tidy');
+  const get = async (path: string) => (await gateway.http.send('GET', `/v1/keyspaces/tidy/${path}`)).json;
+  await using _ = await keys.lock('first');
+  const { next } = await gateway.http.events('/v1/keyspaces/tidy/watch?snapshot=true');
+  await next();
+  await (await keys.lock('second')).release();
+  await gateway.http.send('POST', '/v1/keyspaces/tidy/transaction', {
+    json: { operations: [{ type: 'put', key: 'own', value: 1 }] },
+    headers: { 'idempotency-key': 'once' },
+  });
+  expect(await get('keys?limit=1')).toMatchObject({ entries: [{ key: 'own' }], cursor: null });
+  expect(await get('count')).toEqual({ count: 1 });
+  expect(JSON.parse((await next())!.data).key).toBe('own');
+});

@@ -41,6 +41,6 @@ function ttlMsOf({ request: { headers }, query }: Call<ExpiryQuery>): number | u
  * @throws Problem
  */
 export function expiryOf(call: Call<ExpiryQuery>): ExpiryOptions {
-  const [ttlMs, { keepTtl = false }] = [ttlMsOf(call), call.query];
-  return ttlMs === undefined ? { keepTtl } : { ttlMs, keepTtl };
+  const ttlMs = ttlMsOf(call);
+  return { ...(ttlMs !== undefined && { ttlMs }), ...(call.query.keepTtl && { keepTtl: true }) };
 }
