@@ -275,19 +275,33 @@ describe('close', () => {
     ['collection', (db, key, compute) => db.collection('c').update(key, compute)],
   ];
 
-  it.each(WITH_FUNCTION)('lets the function of a %s await it, and use the client', async (kind, call) => {
+  it('lets the function of a transaction await it, and go on reading', async () => {
     const db = cluster.connect(PATIENT);
     const key = newName();
     await fill(key);
-    await call(db, key, async () => {
-      await db.get(key);
+    await db.transaction(async (tx) => {
       await db.close();
-      const keys = db.keyspace(key);
-      return [await keys.get('{t}a'), await keys.count(), (await collect(keys.keys())).length];
+      tx.put(key, await tx.keyspace(key).get('{t}a'));
     });
-    await db.close();
-    expect(await (kind === 'collection' ? other.collection('c') : other).get(key)).toEqual([1, 3, 3]);
+    expect(await other.get(key)).toBe(1);
   });
+
+  it.each(WITH_FUNCTION.slice(1))(
+    'lets the function of a %s await it, and read through the client',
+    async (kind, call) => {
+      const db = cluster.connect(PATIENT);
+      const key = newName();
+      await fill(key);
+      await call(db, key, async () => {
+        await db.get(key);
+        await db.close();
+        const keys = db.keyspace(key);
+        return [await keys.get('{t}a'), await keys.count(), (await collect(keys.keys())).length];
+      });
+      await db.close();
+      expect(await (kind === 'collection' ? other.collection('c') : other).get(key)).toEqual([1, 3, 3]);
+    },
+  );
 
   it.each(WITH_FUNCTION)('waits for the function of a %s only until its timeout', async (_, call) => {
     const db = cluster.connect({ requestTimeoutMs: 300 });

@@ -217,26 +217,6 @@ it('commits the others if a direct client finds no leader for the first key of t
   expect((await delayed).applied).toBe(true);
 });
 
-it("warns of a transaction that the repeated function of another client's transaction has made", async () => {
-  const space = newKeyspace();
-  const warnings: unknown[] = [];
-  const ignore = (): void => undefined;
-  const warn = (_fields: unknown, message: unknown): void => void warnings.push(message);
-  const logger = { debug: ignore, info: ignore, error: ignore, warn };
-  const [hasRead, mayWrite] = [barrier(2), barrier(2)];
-  let runs = 0;
-  const outer = cluster.connect({ logger, requestTimeoutMs: 60_000 }).transaction(async (tx) => {
-    tx.put('seen', (await tx.get('changed')) ?? 0);
-    if (runs++ > 0) return;
-    await hasRead().then(mayWrite);
-    await space.transact(pair(1), COALESCE);
-  });
-  await hasRead();
-  await db.put('changed', 1);
-  await Promise.all([space.transact(pair(0), COALESCE), mayWrite(), outer]);
-  expect(JSON.stringify(warnings)).toContain('has written through a client');
-});
-
 it('gives every member an unknown outcome, and never commits one of them again', async () => {
   const space = newKeyspace();
   const add = (n: number) =>

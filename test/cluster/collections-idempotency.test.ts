@@ -82,6 +82,7 @@ it('leaves the result where version 0.2.0 looks for it', async () => {
     expect.any(String),
     'update',
     expect.any(String),
+    expect.any(String),
   ]);
 });
 

@@ -1,4 +1,4 @@
-import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { ConnectOptions, Message, RingkeepClient, Transaction } from '../../src/client/index.ts';
 import { keysOf, packRow, partitionOfShard } from '../../src/client/messages/index.ts';
 import { RETRY_PAUSE_MS } from '../../src/client/queues/index.ts';
@@ -56,7 +56,7 @@ describe('a message', () => {
     let runs = 0;
     await db.transaction(async (tx) => {
       await tx.get('stock');
-      if (++runs === 1) await db.put('stock', 1);
+      if (++runs === 1) await connect().put('stock', 1);
       tx.queue('mail').send(runs);
       tx.put('order', 7);
     });
@@ -64,20 +64,14 @@ describe('a message', () => {
     expect(deliveries.map(({ body }) => [...body.value])).toEqual([[2]]);
   });
 
-  it('is sent with the writes of a branch that the transaction has not awaited, with a warning', async () => {
-    const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-    onTestFinished(() => emitWarning.mockRestore());
+  it('is not sent if the transaction has not awaited the branch that sends it', async () => {
     const db = connect();
     const send = (tx: Transaction): Promise<void> => {
       tx.queue('mail').send(1, { group: 'a', idempotencyKey: 'k' });
       return tx.get('x').then(() => tx.queue('mail').send(2));
     };
-    await db.transaction((tx) => void send(tx));
-    await statsReach(db.queue('mail'), { ready: 2 });
-    expect(emitWarning).toHaveBeenCalledWith(
-      expect.stringContaining('wrote after it had returned'),
-      'RingkeepWarning',
-    );
+    await expect(db.transaction((tx) => void send(tx))).rejects.toThrow('its call of get was pending');
+    expect(await db.queue('mail').stats()).toMatchObject({ ready: 0 });
   });
 
   it('is stored in the partition of the first write of its transaction', async () => {

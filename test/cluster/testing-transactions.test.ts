@@ -104,7 +104,7 @@ describe('loseNextReply', () => {
       db.transaction(
         async (tx) => {
           await tx.get(Z);
-          if (++runs === 1) await db.put(Z, 'changed');
+          if (++runs === 1) await cluster.connect().put(Z, 'changed');
           for (const key of [X, Y]) tx.increment(key);
         },
         { idempotencyKey: 'payment' },

@@ -258,6 +258,7 @@ const SLIPS: Record<string, [RegExp, Record<string, unknown>, Record<string, Cal
       'a number': (user: User) => user.age++,
       'an assigned date': (user: User) => (user.seen = new Date(0)),
       'an assigned list': (user: User) => (user.tags = []),
+      'a changed part': (user: User) => Object.assign(user.tags!, ['a']),
       'an assigned null': (user: { age: unknown }) => (user.age = null),
     },
     {
@@ -295,7 +296,7 @@ it.each<[string, RegExp, () => unknown]>([
   ],
   [
     'an expiry of an update',
-    /does not support ttlMs/,
+    /no option "ttlMs"/,
     () =>
       within((documents) =>
         Reflect.apply(documents.update, documents, ['ada', () => ({ age: 1 }), { ttlMs: 1 }]),
@@ -304,18 +305,24 @@ it.each<[string, RegExp, () => unknown]>([
   ['a second key', /takes one key/, () => inTx((tx) => Reflect.apply(tx.delete, tx, ['ada', 'alan']))],
   [
     'tx as the options of a put',
-    /class Transaction/,
+    /use `tx` or `within\(tx\)`/,
     () => inTx((tx) => space.put('ada', { age: 1 }, tx as never)),
   ],
   [
     'tx as the options of a collection',
-    /class Transaction/,
+    /use `tx` or `within\(tx\)`/,
     () => inTx((tx) => users.delete('ada', tx as never)),
   ],
   [
-    'tx as the options of a send',
+    'tx as the options of a send through another client',
     /class Transaction/,
-    () => inTx((tx) => db.queue('mail').send(1, tx as never)),
+    () =>
+      inTx((tx) =>
+        cluster
+          .connect()
+          .queue('mail')
+          .send(1, tx as never),
+      ),
   ],
   [
     'a lock as options',
@@ -397,8 +404,8 @@ describe('the intended result', () => {
   });
 
   it('of an update is the value as it reads back', async () => {
-    const compute = (): User => ({ age: Number.NaN, seen: new Date(0) });
-    const readBack = { age: null, seen: '1970-01-01T00:00:00.000Z' };
+    const compute = (): User => ({ age: 1, seen: new Date(0) });
+    const readBack = { age: 1, seen: '1970-01-01T00:00:00.000Z' };
     expect((await db.keyspace<User>('json', { codec: 'json' }).update('a', compute)).value).toEqual(readBack);
     expect(await db.collection<User>('json', { codec: 'json' }).update('a', compute)).toEqual(readBack);
   });
@@ -414,11 +421,11 @@ describe('the intended result', () => {
     ]);
   });
 
-  it('of an update may be a part of its argument', async () => {
+  it('of an update may be a part of its unchanged argument', async () => {
     const own = db.keyspace<{ user?: User }>('unwrapped');
     await own.put('a', { user: { age: 1 } });
-    const { value } = await own.update('a', (old) => Object.assign(old!.user!, { age: 2 }) as never);
-    expect(value).toEqual({ age: 2 });
+    const { value } = await own.update('a', (old) => old!.user as never);
+    expect(value).toEqual({ age: 1 });
   });
 
   it('of concurrent updates of one document in a transaction includes them all', async () => {

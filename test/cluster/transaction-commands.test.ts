@@ -35,7 +35,7 @@ describe('batch --transaction', () => {
   const ORDER = [
     { type: 'increment', key: X, delta: -2 },
     { type: 'put', keyspace: 'orders', key: Y, value: { amount: 2 }, ifAbsent: true },
-    { type: 'check', keyspace: '', key: Z, ifAbsent: true },
+    { type: 'check', keyspace: 'returns', key: Z, ifAbsent: true },
   ];
 
   it('writes several keyspaces, or nothing if a condition fails, and a watch shows its id', async () => {

@@ -58,13 +58,10 @@ it('in transactions, collections and consumer groups', async () => {
   );
   await consumer.ready();
   await db.transaction(
-    (tx) => tx.keyspace('', unset('codec')).put('a', 1, unset('ttlMs')),
+    (tx) => db.within(tx.keyspace('other', unset('codec'))).put('a', 1, unset('keepTtl')),
     unset(`${WRITE} coalesce`),
   );
-  await db.transact(
-    [{ type: 'put', key: 'a', value: 2, ...unset(`keyspace ttlMs ${CONDITIONS}`) }],
-    unset(WRITE),
-  );
+  await db.transact([{ type: 'put', key: 'a', value: 2, ...unset(`ttlMs ${CONDITIONS}`) }], unset(WRITE));
   await soon(async () => expect(await db.get('seen')).toBe(2));
   const users = db.collection('users', {
     ...unset('codec'),

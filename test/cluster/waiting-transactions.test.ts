@@ -38,7 +38,7 @@ it('counts each commit and conflict once, and names the keys in status but not i
   let runs = 0;
   await shop.transaction(async (tx) => {
     await tx.getMany([other, home]);
-    if (++runs === 1) await shop.put(other, 1);
+    if (++runs === 1) await cluster.connect().keyspace(shop.name).put(other, 1);
   });
   await cluster.loseNextReply({ retried: true });
   await shop.transaction(async (tx) => tx.put(home, 1));

@@ -6,7 +6,7 @@ import type { Transaction } from '../../src/client/index.ts';
 import type { Actor } from './actor.ts';
 import { drawLookup, peopleOf, sawMatches } from './documents.ts';
 import { ABSENT, type Read, sawEntry, sawValue, type Write } from './history.ts';
-import { DOCUMENTS, documentId, type Slot, SPACES, ttlOf } from './keys.ts';
+import { DOCUMENTS, documentId, type Slot, SPACES, type Space, ttlOf } from './keys.ts';
 import { deleteOf, incrementOf, putOf, seemsCountable } from './operations.ts';
 import { drawQuery, optionsOf, sawRows } from './ranges.ts';
 import { collect } from './world.ts';
@@ -20,17 +20,22 @@ export interface Claims {
   readonly writes: Write[];
 }
 
+/** Returns the keyspace of a space as a part of a transaction. */
+export function spaceIn({ db }: Actor, tx: Transaction, { keyspace }: Space): Transaction {
+  return keyspace === '' ? db.within(tx) : tx.keyspace(keyspace);
+}
+
 /** Reads in a transaction, and returns the claims. */
 type Reader = (tx: Transaction) => Promise<Read[]>;
 
 function drawReader(actor: Actor, slot: Slot): Reader {
   const { space, key } = slot;
   const kind = actor.pick(['get', 'get', 'getMany', 'scan', 'find']);
-  if (kind === 'get') return async (tx) => [sawEntry(slot, await tx.keyspace(space.keyspace).getEntry(key))];
+  if (kind === 'get') return async (tx) => [sawEntry(slot, await spaceIn(actor, tx, space).getEntry(key))];
   if (kind === 'getMany') {
     const slots = actor.slots(3, [space]);
     return async (tx) => {
-      const values = await tx.keyspace(space.keyspace).getMany(slots.map((each) => each.key));
+      const values = await spaceIn(actor, tx, space).getMany(slots.map((each) => each.key));
       return slots.map((each, at) => sawValue(each, values[at]));
     };
   }
@@ -41,13 +46,13 @@ function drawReader(actor: Actor, slot: Slot): Reader {
   }
   const query = drawQuery(actor, space, actor.chance(0.9) ? slot.tag : undefined);
   return async (tx) => {
-    const rows = await collect(tx.keyspace(space.keyspace).scan(query.prefix, optionsOf(query)));
+    const rows = await collect(spaceIn(actor, tx, space).scan(query.prefix, optionsOf(query)));
     return sawRows(actor.world.history, 'scan in a transaction', query, rows);
   };
 }
 
 function write(actor: Actor, tx: Transaction, slot: Slot, type: string): Write {
-  const [keyspace, value, life] = [tx.keyspace(slot.space.keyspace), actor.document(slot), actor.life()];
+  const [keyspace, value, life] = [spaceIn(actor, tx, slot.space), actor.document(slot), actor.life()];
   if (slot.space === DOCUMENTS) {
     const people = peopleOf(actor.db).within(tx);
     if (type === 'delete') people.delete(documentId(slot));
@@ -85,7 +90,7 @@ export function drawProgram(parent: Actor): (tx: Transaction) => Promise<Claims>
     await actor.world.faults?.disturb(actor.db, 'committing');
     if (!rereads) return { reads, writes };
     const { history } = actor.world;
-    const rows = await collect(tx.keyspace(first!.space.keyspace).scan(query.prefix, optionsOf(query)));
+    const rows = await collect(spaceIn(actor, tx, first!.space).scan(query.prefix, optionsOf(query)));
     for (const read of sawRows(history, 'scan of own writes', query, rows)) {
       const own = writes.find(({ slot }) => slot === read.slot);
       if (own === undefined) reads.push(read);

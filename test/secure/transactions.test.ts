@@ -38,7 +38,7 @@ describe.each([
     const beside = (operation: TransactOperation) =>
       outcomeOf(shop.transact([{ type: 'delete', key: X }, operation]));
     expect(await beside({ type: 'put', key: 'bob/1', value: 1 })).toEqual(denied('write'));
-    expect(await beside({ type: 'put', keyspace: '', key: Y, value: 1 })).toEqual(denied('write'));
+    expect(await beside({ type: 'put', keyspace: 'other', key: Y, value: 1 })).toEqual(denied('write'));
     expect(await beside({ type: 'delete', keyspace: 'prices', key: 'tea' })).toEqual(denied('write'));
     expect(await beside({ type: 'check', keyspace: 'audit', key: Z, ifExists: true })).toEqual(
       denied('read'),

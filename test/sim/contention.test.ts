@@ -167,17 +167,18 @@ it('commits a function whose keys are busy in each of its phases', () =>
     expect(runs).toBeLessThanOrEqual(5);
   }));
 
-it.each<[string, (tx: Transaction, db: RingkeepClient) => Promise<unknown>]>([
+it.each<[string, (tx: Transaction, other: RingkeepClient) => Promise<unknown>]>([
   ['for its turn at a late read', (tx) => sleep(10).then(() => addOne(tx, 'total'))],
-  ['for a nested call', (_tx, db) => db.update('total', (total = 0) => Number(total) + 1)],
+  ['for a call of another client', (_tx, other) => other.update('total', (total = 0) => Number(total) + 1)],
 ])('does not time out a function that waits in a moving queue %s', (_, body) =>
   simulateSdk(async (cluster) => {
     const db = cluster.sdk.connect('shop', { requestTimeoutMs: 1_000 });
-    await db.ready();
+    const other = cluster.sdk.connect('other', { requestTimeoutMs: 1_000 });
+    await Promise.all([db.ready(), other.ready()]);
     const startedAt = performance.now();
     // These take the slots, so that the others are queued.
     const first = Array.from({ length: 32 }, () => db.transaction((tx) => tx.get('other')));
-    const queued = Array.from({ length: 400 }, () => db.transaction((tx) => body(tx, db)));
+    const queued = Array.from({ length: 400 }, () => db.transaction((tx) => body(tx, other)));
     await Promise.all([...first, ...queued]);
     expect(performance.now() - startedAt).toBeGreaterThan(1_500);
     expect(await db.get('total')).toBe(400);

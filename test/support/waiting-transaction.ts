@@ -1,4 +1,5 @@
 /** Makes the transactions that operators have to look at: one that conflicts, and one whose home has no quorum. */
+import { AsyncResource } from 'node:async_hooks';
 import { expect } from 'vitest';
 import type { Keyspace, RingkeepClient, WaitingTransaction } from '../../src/client/index.ts';
 import type { ClusterOptions, TestNode } from '../../src/testing/index.ts';
@@ -20,10 +21,12 @@ export async function conflictOnce(
   key: string,
   written = key,
 ): Promise<void> {
+  // This write belongs to the caller's context, as that of another request would, and not to the function's.
+  const writeElsewhere = AsyncResource.bind(() => keys.put(key, 'changed'));
   let runs = 0;
   await keys.transaction(async (tx) => {
     await tx.get(key);
-    if (++runs === 1) await keys.put(key, 'changed');
+    if (++runs === 1) await writeElsewhere();
     tx.put(written, 'committed');
   });
 }

@@ -141,7 +141,10 @@ export class TransactionClients {
     const harness = this.#harness;
     try {
       const snapshot = await harness.pick(this.#snapshotClients).snapshot();
-      const result = await read(snapshot.keyspace(harness.options.keyspace)).finally(() => snapshot.close());
+      const { keyspace } = harness.options;
+      const result = await read(keyspace === '' ? snapshot : snapshot.keyspace(keyspace)).finally(() =>
+        snapshot.close(),
+      );
       this.counts.snapshots += 1;
       return result;
     } catch (error) {

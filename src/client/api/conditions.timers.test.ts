@@ -184,11 +184,12 @@ describe('update', () => {
   it('ends with CANCELLED when its signal is aborted', async () => {
     const { db } = setUp();
     const controller = new AbortController();
+    const writeElsewhere = AsyncResource.bind(() => db.put('k', 'theirs'));
     const error = await errorOf(
       db.update(
         'k',
         async () => {
-          await db.put('k', 'theirs');
+          await writeElsewhere();
           controller.abort();
           return 'mine';
         },

@@ -19,6 +19,7 @@ import {
   encodeValue,
   getSpec,
   invalid,
+  isRecord,
   type Key,
   type LivingOptions,
   OPTION_NAMES,
@@ -92,13 +93,17 @@ export async function computeFrom<T>(
   compute: Compute<T>,
 ): Promise<T | undefined> {
   const current = decode();
+  const fields = isRecord(current) ? Object.values(current) : null;
   let value: T | undefined;
   try {
     value = await compute(current);
   } catch (error) {
     throw keepOrigin(error);
   }
-  if (value === current || typeof current !== 'object' || hasChanges(value, decode(), current)) return value;
+  if (value === current || typeof current !== 'object') return value;
+  // An assignment such as `user.tags = []` may leave the argument equal to what it was.
+  const isAssigned = fields !== null && !fields.includes(value) && Object.values(current!).includes(value);
+  if (!isAssigned && hasChanges(value, decode(), current)) return value;
   throw invalid(
     `the function of update changed its argument but returned ${value === undefined ? 'nothing' : 'something else'}, ` +
       'so nothing was written; return the changed argument, or change a copy of it',

@@ -2,10 +2,12 @@
  * A queue whose messages are cancelled and replaced while a worker takes them, and which is paused at times. Each message
  * belongs to a *series* of one actor, which sends a message, replaces it, and may cancel the last one.
  */
+
 import type { Message, Queue } from '../../../src/client/index.ts';
 import type { Actor } from '../actor.ts';
 import { recordWrite } from '../calls.ts';
 import { putOf } from '../operations.ts';
+import { spaceIn } from '../program.ts';
 import { type Closable, reportingBugs, supervise } from '../supervisor.ts';
 import { collect, type Feature, onDoubt, type World } from '../world.ts';
 
@@ -49,7 +51,7 @@ export function cancellation(world: World): Feature {
     const value = actor.document(slot);
     return recordWrite(history, 'transaction with a cancellation', putOf(slot, value), () =>
       actor.db.transaction((tx) => {
-        tx.keyspace(slot.space.keyspace).put(slot.key, value);
+        spaceIn(actor, tx, slot.space).put(slot.key, value);
         return tx.queue(QUEUE).cancel(selector);
       }),
     );

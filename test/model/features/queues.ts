@@ -16,7 +16,7 @@ import type { Actor } from '../actor.ts';
 import { call } from '../calls.ts';
 import { type Document, tokenOf } from '../keys.ts';
 import { putOf } from '../operations.ts';
-import { type Claims, drawProgram } from '../program.ts';
+import { type Claims, drawProgram, spaceIn } from '../program.ts';
 import { type Closable, reportingBugs, supervise } from '../supervisor.ts';
 import {
   type Copy,
@@ -198,7 +198,7 @@ class Queues {
         draw: (actor, slot) => {
           const [value, letters] = [actor.document(slot), [this.#drawAny(actor), this.#drawAny(actor)]];
           const send = (tx: Transaction): void => {
-            tx.keyspace(slot.space.keyspace).put(slot.key, value);
+            spaceIn(actor, tx, slot.space).put(slot.key, value);
             for (const letter of letters) tx.queue(letter.queue).send(letter.value, letter.options);
           };
           return call({

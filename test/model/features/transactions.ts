@@ -15,8 +15,8 @@ export function transactions({ history }: World): Feature {
         draw(actor) {
           const program = drawProgram(actor);
           const runs: Claims[] = [];
-          // A repeat with an idempotency key returns the stored result, whatever its function is. So each
-          // transaction has its key to itself.
+          // A repeat with an idempotency key returns the stored result, and all these functions have one text. So
+          // each transaction has its key to itself.
           const suffix = actor.id();
           const coalesce = actor.chance(0.5);
           return call({
@@ -40,7 +40,7 @@ export function transactions({ history }: World): Feature {
           const operations = drawOperations(actor, actor.slots(5));
           const requests = operations.map(({ slot, request }) => ({
             ...request,
-            keyspace: slot.space.keyspace,
+            ...(slot.space.keyspace !== '' && { keyspace: slot.space.keyspace }),
           }));
           const coalesce = actor.chance(0.5);
           return call({

@@ -41,7 +41,7 @@ export function views({ faults, history }: World): Feature {
             const reads = [];
             for (const space of SPACES) {
               const [keyspace, query, slot] = [
-                snapshot.keyspace(space.keyspace),
+                space.keyspace === '' ? snapshot : snapshot.keyspace(space.keyspace),
                 drawQuery(actor, space),
                 actor.slot([space]),
               ];

@@ -107,14 +107,14 @@ describe('a burst', () => {
 
   it('does not count functions that wait for the application, or queue the transactions inside them', () =>
     cluster.run(async () => {
-      const db = await connected();
+      const [db, other] = [await connected(), await connected()];
       let entered = 0;
       const allEntered = eventually('all functions to run', () => entered === 200);
       const results = await tally(200, (at) =>
         db.transaction(async () => {
           entered++;
           await allEntered;
-          await db.transaction((tx) => tx.put(`nested:${at}`, 1));
+          await other.transaction((tx) => tx.put(`nested:${at}`, 1));
         }),
       );
       expect(results).toEqual({ ok: 200 });
@@ -148,14 +148,14 @@ describe('a burst', () => {
 
   it('does not count functions that wait for a loader', () =>
     cluster.run(async () => {
-      const db = await connected();
+      const [db, other] = [await connected(), await connected()];
       let reads = 0;
       const allRead = eventually('all functions to read', () => reads >= 200);
       const results = await tally(200, (at) =>
         db.transaction(async (tx) => {
           await tx.get(`priced:${at}`);
           reads++;
-          tx.put(`priced:${at}`, await db.getOrLoad('rate', () => allRead));
+          tx.put(`priced:${at}`, await other.getOrLoad('rate', () => allRead));
         }),
       );
       expect(results).toEqual({ ok: 200 });
