@@ -62,6 +62,7 @@ const OPTION_NAMES: ReadonlySet<string> = new Set([
   'bareKeys',
   'acceptNewCluster',
 ]);
+const ENTRY_NAMES: ReadonlySet<string> = new Set(['key', 'value', 'ttl']);
 /** The maximum number of concurrent deletes in one `clear`. */
 const CLEAR_CONCURRENCY = 256;
 
@@ -71,7 +72,7 @@ const CLEAR_CONCURRENCY = 256;
  * has expired. Keyv passes `undefined` for an entry that never expires.
  */
 function ttlOptions(ttl: number | undefined): PutOptions {
-  if (ttl === undefined || ttl === null || ttl === 0 || ttl > TTL_MS_MAX) return {};
+  if (ttl === undefined || ttl === 0 || ttl > TTL_MS_MAX) return {};
   if (!ttl || Number.isNaN(Number(ttl)))
     throw invalid('ttl must be a number of ms; pass 0 for an entry that never expires');
   return { ttlMs: Math.max(1, Math.ceil(ttl)) };
@@ -260,6 +261,7 @@ export class KeyvRingkeep extends EventEmitter {
 
   #put(writes: readonly KeyvRingkeepEntry[]): Promise<boolean[]> {
     checkList(writes);
+    for (const write of writes) checkOptionNames('setMany', write, ENTRY_NAMES);
     // Most puts of a long list start later, when the caller may have changed it.
     const values = takeEntries(
       this.#keyspace.context,
@@ -351,7 +353,7 @@ export class KeyvRingkeep extends EventEmitter {
   ): AsyncGenerator<[string, Value], void> {
     if (this.#namespaces.areSeveral && takenFor !== this.namespace)
       throw sharedStoreError('iterator is refused');
-    if (!namespace && this.namespace)
+    if (!namespace && namespace !== this.namespace)
       throw invalid("iterator: the namespace is empty; omit it to list the store's namespace");
     yield* this.#entriesIn(this.#keyspaceOf(namespace).admitted, namespace).list() as AsyncGenerator<
       [string, Value],
@@ -399,7 +401,9 @@ export class KeyvRingkeep extends EventEmitter {
       // timeout.
       if (isUnavailable) return fallback;
       try {
-        const namespace = areSeveral ? this.#namespaces.of(keyOf(item)) : latest;
+        const key = keyOf(item);
+        if (typeof key !== 'string') throw invalid('a key must be a string');
+        const namespace = areSeveral ? this.#namespaces.of(key) : latest;
         if (namespace === latest) return await action(entries, item);
         return await action(this.#entriesIn(this.#keyspaceOf(namespace).admitted, namespace), item);
       } catch (error) {

@@ -141,7 +141,7 @@ export class RingkeepLevel<K = string, V = string> extends AbstractLevel<Buffer,
    */
   constructor(target: RingkeepClient | string, options: RingkeepLevelOptions<K, V>) {
     const { name, spread = false, ...rest } = options ?? {};
-    if (!(target instanceof RingkeepClient) && typeof target !== 'string')
+    if (!(target instanceof RingkeepClient) && (typeof target !== 'string' || target === ''))
       throw invalid('a level database takes a client or the URL of a cluster');
     if (typeof spread !== 'boolean') throw invalid('spread must be true or false');
     const layout = layoutOf(name, spread);

@@ -89,8 +89,8 @@ export function checkClear(database: HasKeyEncoding, given: readonly unknown[]):
   const bounds = BOUNDS.filter((name) => name in options);
   const hasPlainKeys = TEXT_AND_BYTES.has(database.keyEncoding(options.keyEncoding as never).commonName);
   for (const name of hasPlainKeys ? bounds : []) {
-    const bound = options[name] as { readonly length?: number } | null | undefined;
-    if (bound === undefined || bound === null || (bound.length === 0 && name.startsWith('g')))
+    const bound = options[name];
+    if (bound === undefined || bound === null || (bound === '' && name.startsWith('g')))
       throw invalid(`clear: ${name} is missing or empty; omit it to leave that end of the range open`);
   }
   const { limit } = options;

@@ -107,6 +107,7 @@ describe('codecs', () => {
     circular.self = circular;
     expect(codeOf(() => encodeValue('json', circular))).toBe(REFUSED);
     expect(codeOf(() => encodeValue('json', () => 1))).toBe(REFUSED);
+    expect(codeOf(() => encodeValue('yaml' as CodecName, 5))).toBe(REFUSED);
     expect(codeOf(() => encodeValue('string', 5))).toBe(REFUSED);
     expect(codeOf(() => encodeValue('string', 'a\ud800'))).toBe(REFUSED);
     expect(codeOf(() => encodeValue('bytes', 'text'))).toBe(REFUSED);

@@ -147,6 +147,8 @@ export function borrowEncoded(codec: CodecName, value: unknown): Content {
     case 'json':
     case 'msgpack':
       return encodeStructure(codec, value);
+    default:
+      throw invalid('the codec must be msgpack, json, string or bytes');
   }
 }
 
