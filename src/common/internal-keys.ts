@@ -12,6 +12,8 @@ export const LOCK_PREFIX = '@lock:';
 export const FENCE_PREFIX = '@fence:';
 /** Precedes the key that `getOrLoad` is loading, in the key of its lease. */
 export const LOAD_LEASE_PREFIX = '@load:';
+/** The key of such a lease has this many bytes of the loaded key, and a hash of a longer one, so that every key has a lease. */
+export const LOAD_LEASE_KEPT_BYTES = 1_024;
 /** Precedes the idempotency key of a transaction, in the key that records its result. */
 export const TRANSACTION_MARKER_PREFIX = '@transaction:';
 

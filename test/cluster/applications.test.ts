@@ -44,54 +44,45 @@ describe('putMany', () => {
     expect(await space.count()).toBe(0);
   });
 
-  it("applies an entry's options, and warns of another third element", async () => {
+  it("applies an entry's options", async () => {
     await space.putMany([
       ['plain', 0],
       ['code', 1, { ttlMs: 600_000 }],
     ]);
-    await space.putMany([['row', 2, 'a column']] as never);
     expect(await space.getEntry('code')).toMatchObject({ expiresAt: expect.any(Number) });
-    expect([await space.get('row'), warnings]).toEqual([2, [expect.stringContaining('third element')]]);
   });
 
   it.each(['keyspace', 'collection'])(
-    'of a %s stores rows whose third column only looks like options',
+    'of a %s refuses a row whose third column only looks like options',
     async (kind) => {
       const target = kind === 'keyspace' ? space : db.collection(space.name);
-      const columns = [
+      for (const column of [
+        'a column',
         { ack: true },
         { session: 'abc' },
         { ttlMs: null },
         { ttlMs: 1, name: 'x' },
-        { idempotencyKey: 'a' },
-        { idempotencyKey: 'a' },
-      ];
-      await target.putMany(columns.map((column, at) => [`{row}${at}`, at, column]) as never);
-      expect(await target.getMany(columns.map((_, at) => `{row}${at}`))).toEqual(numbers(columns.length));
-      expect(warnings).toEqual([expect.stringContaining('third element')]);
+      ])
+        await expect(target.putMany([['row', 1, column]] as never)).rejects.toThrow('INVALID_ARGUMENT');
+      expect([await target.get('row'), warnings]).toEqual([undefined, []]);
     },
   );
 
   it('fails an entry whose expiry or condition it cannot apply', async () => {
-    const results = await space.putMany(
+    const call = space.putMany(
       [
         ['a', 1, { ttlMs: -1 }],
         ['b', 1, { ifAbsent: true }],
       ],
       { ack: 'leader' },
     );
-    expect([results.map(({ ok }) => ok), await space.count()]).toEqual([[false, false], 0]);
+    await expect(call).rejects.toMatchObject({ results: [{ ok: false }, { ok: false }] });
+    expect(await space.count()).toBe(0);
   });
 
   it('applies inherited options, as put does', async () => {
     await space.putMany([['code', 1]], Object.create({ ttlMs: 600_000 }));
     expect(await space.getEntry('code')).toMatchObject({ expiresAt: expect.any(Number) });
-  });
-
-  it('shows only pairs to a stub', async () => {
-    const stub: Pick<Keyspace<number>, 'putMany'> = { putMany: (entries) => space.putMany(new Map(entries)) };
-    await stub.putMany([['a', 1]]);
-    expect(await space.get('a')).toBe(1);
   });
 
   it('copies the buffers and objects that a generator reuses, as deleteMany does', async () => {

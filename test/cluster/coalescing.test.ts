@@ -2,6 +2,7 @@
  * Tests many concurrent calls against real servers. They are sent as coalesced requests, and each takes
  * effect once, even if leaders fail and replies are lost.
  */
+
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,6 +16,7 @@ import { startNode } from '../../src/node/node.ts';
 import { startRouter } from '../../src/router/index.ts';
 import { grpcConnector } from '../../src/wire/dial/index.ts';
 import { PlainRequests, type Reply, type Request, toFailure } from '../../src/wire/protocol/index.ts';
+import { resultsOf } from '../support/bulk-results.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { clientFor } from '../support/fixtures/client-fixtures.ts';
 import { eventually } from '../support/wait.ts';
@@ -115,7 +117,7 @@ describe.each(['routed', 'direct'] as const)('coalesced requests in mode %s', (m
     const db = client.keyspace(`plain-${mode}`);
     await db.increment('k100', 5);
     await client.admin.saltCounter('k100', { copies: 1, keyspace: `plain-${mode}` });
-    const results = await db.putMany(KEYS.map((key) => [key, key]));
+    const results = await resultsOf(db.putMany(KEYS.map((key) => [key, key])));
     expect(results.flatMap((one) => (one.ok ? [] : [one.key, one.error.code]))).toEqual([
       'k100',
       'COUNTER_SALTED',

@@ -2,7 +2,6 @@
 import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
-import { keysOf } from '../support/collections.ts';
 
 let cluster: OperatedCluster;
 let db: RingkeepClient;
@@ -28,38 +27,11 @@ beforeEach(async () => {
 });
 
 it.each<[string, () => unknown, unknown]>([
-  ['class Array', () => call(db, 'get', 'a', []), 1],
-  ['class Map', () => call(db, 'get', 'a', new Map()), 1],
-  ['class AbortSignal', () => call(db, 'get', 'a', signal), 1],
-  ['class Session', () => call(db, 'get', 'a', db.session()), 1],
-  [
-    'class Settings',
-    () =>
-      db.put(
-        'a',
-        2,
-        new (class {
-          readonly ifAbsent = true;
-          readonly [Symbol.toStringTag] = 'Settings';
-        })(),
-      ),
-    expect.objectContaining({ applied: false }),
-  ],
   ['each character', () => db.transaction((tx) => tx.getMany('az')), [1, undefined]],
   [
     'update in a transaction',
     () => db.transaction((tx) => call(people().within(tx), 'update', 'ada', () => ({ age: 1 }), { signal })),
     { age: 1 },
-  ],
-  [
-    'counts as 1',
-    () =>
-      db.transaction((tx) => {
-        tx.delete('n');
-        tx.increment('n', null as never);
-        return tx.get('n');
-      }),
-    1,
   ],
   [
     'stored as {}',

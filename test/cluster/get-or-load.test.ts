@@ -226,7 +226,7 @@ describe('concurrent calls', () => {
     const { here } = open();
     const first = await startLoad(here, unused, { timeoutMs: 2_000 });
     const second = await startWaiting(here, () => 2);
-    await expect(first.call).rejects.toThrow(/DEADLINE_EXCEEDED.*"k".*the loader; raise timeoutMs/);
+    await expect(first.call).rejects.toThrow(/DEADLINE_EXCEEDED.*the loader; raise timeoutMs/);
     expect([await second.call, first.signal.aborted]).toEqual([2, true]);
   });
 
@@ -329,6 +329,28 @@ describe('writes during a load', () => {
     expect([await slow.finish(), await later.call, await here.get('k')]).toEqual([old, 'new', 'new']);
   });
 
+  it.each<[string, string, (keys: Keyspace, key: string) => Promise<unknown>]>([
+    ['deleteMany', 'k', (keys, key) => keys.deleteMany([key])],
+    ['a clear of everything', 'k', (keys) => keys.clear('')],
+    ['a clear of its key', 'a#1{tag}#2', (keys, key) => keys.clear(key, { ack: 'leader' })],
+    ['a clear of the prefix of a long key', 'k'.repeat(KEY_BYTES_MAX), (keys) => keys.clear('kk')],
+    ['a clear of a long key', 'k'.repeat(KEY_BYTES_MAX), (keys, key) => keys.clear(key)],
+  ])("stores nothing after another client's %s", async (_, key, invalidate) => {
+    const { here, there } = open();
+    const slow = await startLoad(here, () => 'old', {}, key);
+    await invalidate(there, key);
+    const later = here.getOrLoad(key, () => 'new');
+    expect([await slow.finish(), await later, await there.get(key)]).toEqual(['old', 'new', 'new']);
+    expect(await there.count('@load:')).toBe(0);
+  });
+
+  it('stores the value after a clear of other keys', async () => {
+    const { here, there } = open();
+    const slow = await startLoad(here, () => 1);
+    for (const prefix of ['j', 'k#', 'kk', '@']) expect(await there.clear(prefix)).toBe(0);
+    expect([await slow.finish(), await there.get('k')]).toEqual([1, 1]);
+  });
+
   it('remembers a delete across renewals of the lease', async () => {
     const { here, there } = open();
     const slow = await startLoad(here, () => 'old');
@@ -365,7 +387,7 @@ describe('leases and failures', () => {
     expect([await slow.finish(), await waiting.call]).toEqual([1, 1]);
   });
 
-  it('stores the value of a loader that has lost its lease, unless another was faster', async () => {
+  it('does not store the value of a loader that has lost its lease, because clear could not have found it', async () => {
     const { here, there } = open();
     const [alone, overtaken] = [
       await startLoad(here, () => 1, {}, 'a'),
@@ -374,7 +396,23 @@ describe('leases and failures', () => {
     expect(await there.clear('@load:')).toBe(2);
     await there.getOrLoad('b', () => 2);
     expect([await alone.finish(), await overtaken.finish()]).toEqual([1, 2]);
-    expect(await here.getMany(['a', 'b'])).toEqual([1, 2]);
+    expect(await here.getMany(['a', 'b'])).toEqual([undefined, 2]);
+  });
+
+  it('gives a longer lease to a loader that has blocked its renewals', async () => {
+    const { here } = open();
+    const leaseMs = async (): Promise<number> => {
+      const [lease] = await collect(here.keys('@load:'));
+      await here.put('now', 1, { ttlMs: LEASE_TTL_MS });
+      return lease!.expiresAt! - (await here.getEntry('now'))!.expiresAt! + LEASE_TTL_MS;
+    };
+    const blocked = await startLoad(here, () => 1);
+    await here.clear('@load:');
+    await cluster.advance(4 * LEASE_TTL_MS);
+    expect([await blocked.finish(), await here.get('k')]).toEqual([1, undefined]);
+    const next = await startLoad(here, () => 2);
+    expect(await leaseMs()).toBeGreaterThan(4 * LEASE_TTL_MS);
+    expect([await next.finish(), await here.get('k')]).toEqual([2, 2]);
   });
 
   it.each(['expires', 'has lost its time to live'])(
@@ -427,5 +465,6 @@ describe('leases and failures', () => {
     );
     for (const key of ['eu/a', 'eu/{b}']) expect(await full.getOrLoad(key, () => 1)).toBe(1);
     expect(await partial.getOrLoad('eu/a', unused)).toBe(1);
+    expect([await full.clear('eu/a'), await partial.clear('eu/')]).toEqual([1, 1]);
   });
 });

@@ -18,14 +18,8 @@ const WRITES: Record<string, Write> = {
   idempotent: (db, key, value, options) =>
     db.put(key, value, { ...options, idempotencyKey: value.slice(0, 8) }),
   update: (db, key, value, options) => db.update(key, () => value, options),
-  putMany: async (db, key, value, options) => {
-    const [result] = await db.putMany([[key, value]], options);
-    if (result?.ok === false) throw result.error;
-  },
-  entry: async (db, key, value, options) => {
-    const [result] = await db.putMany([[key, value, options] as never]);
-    if (result?.ok === false) throw result.error;
-  },
+  putMany: (db, key, value, options) => db.putMany([[key, value]], options),
+  entry: (db, key, value, options) => db.putMany([[key, value, options] as never]),
   batch: (db, key, value, options) => db.batch([{ type: 'put', key, value, ...options }]),
   transaction: (db, key, value, options) => db.transaction((tx) => tx.put(key, value, options)),
   // For most keys, another partition coordinates this transaction.

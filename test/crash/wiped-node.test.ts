@@ -27,8 +27,7 @@ async function putBulk(client: RingkeepClient, round: number): Promise<void> {
     { length: BULK_KEYS },
     (_, index) => [`bulk-${index}`, `${round}${filler}`] as const,
   );
-  const results = await client.putMany(entries, { timeoutMs: 60_000 });
-  expect(results.filter(({ ok }) => !ok)).toEqual([]);
+  await client.putMany(entries, { timeoutMs: 60_000 });
 }
 
 async function expectBulk(client: RingkeepClient, round: number): Promise<void> {

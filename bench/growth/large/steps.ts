@@ -64,8 +64,11 @@ export async function waitUntilWhole({ cluster, client, stopped }: Site): Promis
   for (const until = monotonicMs() + RECOVERY_MS_MAX; monotonicMs() < until;) {
     const { nodes, partitions } = await attached.status();
     if (nodes.every(({ alive }) => alive) && partitions.every((each) => each.established && !each.reason)) {
-      const results = await client.keyspace('probes').putMany(probes, { ack: 'all' });
-      if (results.length > 0 && results.every(({ ok }) => ok)) return;
+      try {
+        if ((await client.keyspace('probes').putMany(probes, { ack: 'all' })).length > 0) return;
+      } catch (error) {
+        if (!(error instanceof RingkeepError)) throw error;
+      }
     }
     await delay(POLL_MS, null, { signal: stopped });
   }

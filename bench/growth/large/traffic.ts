@@ -3,7 +3,7 @@
  * INVARIANT: two writes to one record are never in flight together, so the later one wins.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Keyspace, PutResult } from '#src/client/index.ts';
+import type { Keyspace } from '#src/client/index.ts';
 import { RingkeepError } from '#src/common/errors.ts';
 import { createHistogram, recordMs } from '../../load/histogram.ts';
 import { monotonicMs } from '../../load/monotonic.ts';
@@ -67,7 +67,7 @@ export class Traffic {
 
   async #inBlocks(
     cursor: 'loaded' | 'deleted',
-    call: (ids: number[]) => Promise<PutResult[]>,
+    call: (ids: number[]) => Promise<unknown>,
     onBlock: () => void,
   ): Promise<void> {
     const { state } = this.#progress;
@@ -79,7 +79,7 @@ export class Traffic {
           this.#stopped.throwIfAborted();
           const ids = idsBetween(next, Math.min(end, next + BATCH_RECORDS));
           next += BATCH_RECORDS;
-          for (const result of await call(ids)) if (!result.ok) throw result.error;
+          await call(ids);
         }
       });
       state[cursor] = end;

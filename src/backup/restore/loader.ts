@@ -3,8 +3,14 @@
  * that have expired are skipped. A salted counter is unsalted before it is replaced or deleted.
  */
 import { putSpec } from '../../client/calls/index.ts';
-import { BulkLoader, clearPrefix, type KeyspaceContext, WriteWindow } from '../../client/features/index.ts';
-import type { Key, Receipt, RingkeepClient } from '../../client/index.ts';
+import {
+  BulkLoader,
+  clearPrefix,
+  type KeyspaceContext,
+  rangeOf,
+  WriteWindow,
+} from '../../client/features/index.ts';
+import type { Key, Receipt, RingkeepClient, WriteOptions } from '../../client/index.ts';
 import { fromLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { TTL_MS_MAX } from '../../common/limits.ts';
@@ -137,13 +143,14 @@ export class Loader {
   /** Deletes the keys of a destination. */
   async clear({ keyspace, prefix }: Destination, signal: AbortSignal | undefined): Promise<void> {
     const keys = keyspace === '' ? this.#client : this.#client.keyspace(keyspace);
-    await clearPrefix(keys.context, prefix, { ack: 'quorum', ...(signal && { signal }) }, (key, options) =>
+    const remove = (key: Key, options: WriteOptions): Promise<Receipt> =>
       keys.delete(key, options).catch(async (error: unknown) => {
         if (!isSalted(error)) throw error;
         await this.#unsalt(keyspace, key);
         return keys.delete(key, options);
-      }),
-    );
+      });
+    // The backup has its own locks and markers of transactions, so the internal keys are deleted too.
+    await clearPrefix(keys.context, prefix, { ack: 'quorum', signal }, remove, rangeOf);
   }
 
   /** Resolves when no write is in flight, with the error of the first one that has failed, if any. */

@@ -6,7 +6,7 @@
  */
 import type { Command } from 'commander';
 import { clearPrefix, forBulkCommand } from '../../client/features/index.ts';
-import { Keyspace, type RingkeepClient } from '../../client/index.ts';
+import { BulkError, Keyspace, type PutResult, type RingkeepClient } from '../../client/index.ts';
 import { refuseLinkedKeyspace } from '../../tools/import-export/link-state.ts';
 import {
   ackOption,
@@ -77,7 +77,13 @@ function deleteKeys(named: readonly string[], flags: DeletionFlags, command: Com
   const keys = new Set(named);
   return inKeyspace(flags, async (target, client) => {
     if (shouldConfirm(flags) && (await userDeclines(formatKeyCount(keys.size), flags))) return EXIT.FAILED;
-    const failed = (await target.deleteMany(keys, writeOptions(flags))).filter((result) => !result.ok);
+    const results: readonly PutResult[] = await target
+      .deleteMany(keys, writeOptions(flags))
+      .catch((error) => {
+        if (!(error instanceof BulkError)) throw error;
+        return error.results;
+      });
+    const failed = results.filter((result) => !result.ok);
     for (const { key, error: cause } of failed) {
       const error = summarizeError(cause)!;
       if (flags.json) printNote(JSON.stringify({ key, error }));

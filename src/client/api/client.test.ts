@@ -2,7 +2,9 @@
  * Tests the client's API over the in-memory transport: successful calls, and arguments that are refused
  * before sending.
  */
+
 import { describe, expect, it } from 'vitest';
+import { resultsOf } from '../../../test/support/bulk-results.ts';
 import {
   ScriptedNetwork,
   ScriptedServer,
@@ -105,14 +107,16 @@ describe('client', () => {
     ]);
   });
 
-  it('returns a result for every entry of putMany, and does not reject if one fails', async () => {
+  it('writes the other entries of putMany if one fails, and has a result for each', async () => {
     const { db } = setUp();
-    const results = await db.putMany([
-      ['a', 1],
-      ['', 2],
-      ['c', undefined],
-      ['d', 4],
-    ]);
+    const results = await resultsOf(
+      db.putMany([
+        ['a', 1],
+        ['', 2],
+        ['c', undefined],
+        ['d', 4],
+      ]),
+    );
     expect(results.map((result) => (result.ok ? 'ok' : result.error.code))).toEqual([
       'ok',
       'KEY_TOO_LARGE',

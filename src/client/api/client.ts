@@ -161,6 +161,9 @@ export class RingkeepClient extends DefaultKeyspace {
       invalidate: (keyspace, key) => {
         for (const cache of this.#caches.values()) cache.invalidate(keyspace, key);
       },
+      invalidatePrefix: (keyspace, prefix) => {
+        for (const cache of this.#caches.values()) cache.invalidatePrefix(keyspace, prefix);
+      },
       cache: null,
       readThrough,
     };

@@ -4,6 +4,7 @@
  * implemented in features/ and transactions/.
  * default-keyspace.ts exposes the same methods on the client.
  */
+// biome-ignore-all lint/complexity/noArguments: counting them refuses surplus ones, which no signature should show
 
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { CODEC_TAG_MAX } from '../../common/limits.ts';
@@ -24,6 +25,7 @@ import {
   checkTtl,
   type Entry,
   type ExpiryOptions,
+  extraArgument,
   type FencedOptions,
   getSpec,
   type IncrementOptions,
@@ -35,6 +37,7 @@ import {
   NO_OPTIONS,
   type OperationSpec,
   type PutOptions,
+  type PutSuccess,
   type ReadOptions,
   type Receipt,
   type ResultOf,
@@ -67,7 +70,6 @@ import {
   type Lock,
   type NearCache,
   type PutEntry,
-  type PutResult,
   putMany,
   ReadView,
   runUpdate,
@@ -232,7 +234,7 @@ export class Keyspace<T = unknown> {
    *
    * With `ifAbsent`, `ifExists` or `ifVersion`, the value is written only if the condition holds. A failed
    * condition is not an error: the receipt has `applied: false` and the version of the existing value, or 0
-   * if the key is absent. Conditions cannot be combined with `ack: 'leader'` (CONDITION_UNSUPPORTED), because
+   * if the key is absent. `ifVersion: 0` requires an absent key. Conditions cannot be combined with `ack: 'leader'` (CONDITION_UNSUPPORTED), because
    * their result is only known at commit. With `ttlMs`, the value expires after that time. Without it, the
    * value never expires, even if the previous value had a time to live. With `keepTtl`, an existing key keeps its
    * expiry instead, and `ttlMs` applies only to an absent key.
@@ -247,6 +249,7 @@ export class Keyspace<T = unknown> {
    * await db.put('session:1', { user: 1 }, { ttlMs: 30 * 60_000 });
    */
   put(key: Key, value: T, options: PutOptions & ExpiryOptions = NO_OPTIONS): Promise<Receipt> {
+    if (arguments.length > 3) return Promise.reject(extraArgument('put'));
     return write(this.#context, 'put', specOfPut, key, value, options);
   }
 
@@ -259,6 +262,7 @@ export class Keyspace<T = unknown> {
    * const user = await db.get('user:1');
    */
   get(key: Key, options: ReadOptions = NO_OPTIONS): Promise<T | undefined> {
+    if (arguments.length > 2) return Promise.reject(extraArgument('get'));
     return read(this.#context, asValue<T>, key, options);
   }
 
@@ -270,13 +274,14 @@ export class Keyspace<T = unknown> {
    * if (entry !== undefined) console.log(entry.version, entry.value);
    */
   getEntry(key: Key, options: ReadOptions = NO_OPTIONS): Promise<Entry<T> | undefined> {
+    if (arguments.length > 2) return Promise.reject(extraArgument('getEntry'));
     return read(this.#context, asEntry<T>, key, options);
   }
 
   /**
    * Reads a value like `get`. If the key is absent, one caller in the whole cluster runs its `load` function and
    * stores the result for `ttlMs`, while the others wait (docs/develop/caching.md). The result is not stored if the
-   * key is written or deleted during the load, so it never replaces a newer value.
+   * key is written, deleted or cleared during the load, so it never replaces a newer value.
    *
    * Rejects with the error that `load` throws, which is not cached, or with RingkeepError: DEADLINE_EXCEEDED if there
    * is no value within `timeoutMs`, INVALID_ARGUMENT if a loader needs its own key from this client, or the errors of `get` and `put`.
@@ -292,6 +297,7 @@ export class Keyspace<T = unknown> {
     load: Loader<T | undefined>,
     options: LoadOptions = NO_OPTIONS,
   ): Promise<T | undefined> {
+    if (arguments.length > 3) return Promise.reject(extraArgument('getOrLoad'));
     const { calls, readThrough } = this.#context;
     // The call ends at its timeout even if the loader hangs, so `close` needs no limit of its own.
     return calls.run(
@@ -310,11 +316,12 @@ export class Keyspace<T = unknown> {
    * await db.delete('user:1');
    */
   delete(key: Key, options: ConditionalOptions = NO_OPTIONS): Promise<Receipt> {
+    if (arguments.length > 2) return Promise.reject(extraArgument('delete'));
     return write(this.#context, 'delete', specOfDelete, key, options);
   }
 
   /**
-   * Sets a key to expire `ttlMs` milliseconds from now, replacing any previous time to live. The key gets a
+   * Sets a key to expire `ttlMs` milliseconds from now, or never for `Infinity`, replacing any previous time to live. The key gets a
    * new version. If the key is absent or has expired, or a condition does not hold, the receipt has
    * `applied: false`. Cannot be used with `ack: 'leader'` (CONDITION_UNSUPPORTED).
    *
@@ -322,6 +329,7 @@ export class Keyspace<T = unknown> {
    * await db.expire('session:1', 30 * 60_000);
    */
   expire(key: Key, ttlMs: number, options: TouchOptions = NO_OPTIONS): Promise<Receipt> {
+    if (arguments.length > 3) return Promise.reject(extraArgument('expire'));
     return write(
       this.#context,
       'touch',
@@ -337,6 +345,7 @@ export class Keyspace<T = unknown> {
    * await db.persist('session:1');
    */
   persist(key: Key, options: TouchOptions = NO_OPTIONS): Promise<Receipt> {
+    if (arguments.length > 2) return Promise.reject(extraArgument('persist'));
     return write(this.#context, 'touch', (defaults) => writeSpec(defaults, 'touch', key, options), key);
   }
 
@@ -359,6 +368,7 @@ export class Keyspace<T = unknown> {
     compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
     options: LivingOptions & ExpiryOptions = NO_OPTIONS,
   ): Promise<UpdateResult<T>> {
+    if (arguments.length > 3) return Promise.reject(extraArgument('update'));
     return this.#context.calls.run(
       () => runUpdate(this.#context, this.admitted, key, compute, options),
       'update',
@@ -375,6 +385,7 @@ export class Keyspace<T = unknown> {
    * const [ada, alan] = await db.getMany(['user:1', 'user:2']);
    */
   getMany(keys: Iterable<Key>, options: ReadOptions = NO_OPTIONS): Promise<(T | undefined)[]> {
+    if (arguments.length > 2) return Promise.reject(extraArgument('getMany'));
     return this.asOneCall(
       (keyspace) => getMany(this.#context, keys, options, keyspace.get.bind(keyspace)),
       'read',
@@ -382,31 +393,33 @@ export class Keyspace<T = unknown> {
   }
 
   /**
-   * Writes many entries and resolves with one result per entry, in input order. A failed entry is reported in
-   * its result and does not reject the call. Each entry is a separate write, so the call is not atomic. If a
-   * key appears twice, either value may win. All entries are read and copied during the call.
+   * Writes many entries and resolves with one result per entry, in input order. Each entry is a separate write, so the
+   * call is not atomic. A third element of an entry holds options of its put. If a key appears twice, either value may
+   * win. All entries are read and copied during the call.
+   *
+   * If an entry fails, the others are still written, and the call rejects with a {@link BulkError}, which has the result
+   * of each. A failed condition is not a failure: its receipt has `applied: false`.
    *
    * @example
-   * const results = await db.putMany([['user:1', { name: 'Ada' }], ['user:2', { name: 'Alan' }]]);
-   * const failed = results.filter((result) => !result.ok);
+   * await db.putMany([['user:1', { name: 'Ada' }], ['user:2', { name: 'Alan' }, { ifAbsent: true }]]);
    */
-  putMany<E extends readonly unknown[] = readonly unknown[]>(
-    entries: Iterable<PutEntry<T, E>>,
+  putMany(
+    entries: Iterable<PutEntry<T>>,
     options: LivingOptions & ExpiryOptions = NO_OPTIONS,
-  ): Promise<PutResult[]> {
+  ): Promise<PutSuccess[]> {
+    if (arguments.length > 2) return Promise.reject(extraArgument('putMany'));
     return this.asOneCall((keyspace) => putMany(this.#context, entries, options, keyspace));
   }
 
   /**
    * Deletes many keys and resolves with one result per key, in input order, including keys that were absent.
-   * As with `putMany`, a failed delete is reported in its result and does not reject the call, and the call
-   * is not atomic.
+   * As with `putMany`, the call is not atomic, and rejects with a {@link BulkError} if a delete fails.
    *
    * @example
-   * const results = await db.deleteMany(['user:1', 'user:2']);
-   * const failed = results.filter((result) => !result.ok);
+   * await db.deleteMany(['user:1', 'user:2']);
    */
-  deleteMany(keys: Iterable<Key>, options: WriteOptions = NO_OPTIONS): Promise<PutResult[]> {
+  deleteMany(keys: Iterable<Key>, options: WriteOptions = NO_OPTIONS): Promise<PutSuccess[]> {
+    if (arguments.length > 2) return Promise.reject(extraArgument('deleteMany'));
     return this.asOneCall((keyspace) =>
       deleteMany(this.#context, keys, options, keyspace.delete.bind(keyspace)),
     );
@@ -418,6 +431,9 @@ export class Keyspace<T = unknown> {
    * not be deleted. `timeoutMs` applies separately to each scan page and each delete. The requests have a
    * low priority, and without `timeoutMs` they wait out an overload.
    *
+   * A running load of `getOrLoad` for such a key, in any client, does not store its value. The keys of locks, loads and
+   * idempotent transactions are left alone, unless `prefix` names them.
+   *
    * Rejects with the first error, as `delete` does. The error's outcome is `unknown` if some keys may already
    * have been deleted. It is safe to repeat the call.
    *
@@ -425,6 +441,7 @@ export class Keyspace<T = unknown> {
    * const deleted = await db.clear('draft:');
    */
   clear(prefix: Key, options: WriteOptions = NO_OPTIONS): Promise<number> {
+    if (arguments.length > 2) return Promise.reject(extraArgument('clear'));
     const context = forBulkCall(this.#context, options);
     const keys = new Keyspace(admitted(context));
     return this.#context.calls.run(
@@ -454,6 +471,7 @@ export class Keyspace<T = unknown> {
     delta: number | bigint = 1,
     options: IncrementOptions = NO_OPTIONS,
   ): Promise<CounterReceipt> {
+    if (arguments.length > 3) return Promise.reject(extraArgument('increment'));
     return write(
       this.#context,
       'increment',
@@ -479,6 +497,7 @@ export class Keyspace<T = unknown> {
    * await db.add('visits');
    */
   add(key: Key, delta: number | bigint = 1, options: AddOptions = NO_OPTIONS): Promise<Receipt> {
+    if (arguments.length > 3) return Promise.reject(extraArgument('add'));
     return write(
       this.#context,
       'increment',
@@ -510,6 +529,7 @@ export class Keyspace<T = unknown> {
    * ]);
    */
   batch(operations: Iterable<BatchOperation<T>>, options: FencedOptions = NO_OPTIONS): Promise<BatchReceipt> {
+    if (arguments.length > 2) return Promise.reject(extraArgument('batch'));
     return write(this.#context, 'batch', (defaults) => batchSpec(defaults, operations, options));
   }
 
@@ -537,6 +557,7 @@ export class Keyspace<T = unknown> {
     body: (tx: Transaction<T>) => R | Promise<R>,
     options: TransactionOptions = NO_OPTIONS,
   ): Promise<R> {
+    if (arguments.length > 2) return Promise.reject(extraArgument('transaction'));
     return this.#context.calls.run(() => runTransaction(this.#context, body, options));
   }
 
@@ -569,6 +590,7 @@ export class Keyspace<T = unknown> {
     operations: Iterable<TransactOperation<T>>,
     options: TransactionOptions = NO_OPTIONS,
   ): Promise<TransactReceipt> {
+    if (arguments.length > 2) return Promise.reject(extraArgument('transact'));
     return this.#context.calls.run(() => runTransact(this.#context, operations, options));
   }
 
@@ -590,6 +612,7 @@ export class Keyspace<T = unknown> {
    * for await (const { key, value } of db.scan('user:', { limit: 100 })) console.log(key, value);
    */
   scan(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedEntry<T>, void, undefined> {
+    if (arguments.length > 2) throw extraArgument('scan');
     const query = scanQuery(this.#context, visibleRangeOf(prefix, options), 'SCAN_ROWS', options);
     return this.#context.calls.iterate(
       scanMapped(this.#context, query, toScannedEntry<T>),
@@ -606,6 +629,7 @@ export class Keyspace<T = unknown> {
    * for await (const { key, version } of db.keys('user:')) console.log(key, version);
    */
   keys(prefix: Key = '', options: ScanOptions = {}): AsyncGenerator<ScannedKey, void, undefined> {
+    if (arguments.length > 2) throw extraArgument('keys');
     const query = scanQuery(this.#context, visibleRangeOf(prefix, options), 'SCAN_KEYS', options);
     return this.#context.calls.iterate(
       scanMapped(this.#context, query, toScannedKey),
@@ -623,6 +647,7 @@ export class Keyspace<T = unknown> {
    * const users = await db.count('user:');
    */
   count(prefix: Key = '', options: CountOptions = {}): Promise<number> {
+    if (arguments.length > 2) return Promise.reject(extraArgument('count'));
     return this.#context.calls.run(
       () => countRows(this.#context, prefix, options),
       'count',
@@ -646,6 +671,7 @@ export class Keyspace<T = unknown> {
    * }
    */
   view(key: Key, options: WaitOptions = {}): Promise<ReadView<T>> {
+    if (arguments.length > 2) return Promise.reject(extraArgument('view'));
     return this.#context.calls.run(
       () => ReadView.open<T>(this.#context, key, options),
       'view',
@@ -675,6 +701,7 @@ export class Keyspace<T = unknown> {
   /** Watches with options that may include `keysOnly`, so that even a put may have no value. */
   watch(prefix?: Key, options?: WatchOptions): Watch<T>;
   watch(prefix: Key = '', options: WatchOptions = {}): Watch<T> {
+    if (arguments.length > 2) throw extraArgument('watch');
     this.#context.calls.checkCaller(true);
     return new Watch<T>(this.#context, prefix, options);
   }
@@ -720,6 +747,7 @@ export class Keyspace<T = unknown> {
    * await lease.release();
    */
   lease(key: Key, value: T, options: LeaseOptions = NO_OPTIONS): Promise<Lease> {
+    if (arguments.length > 3) return Promise.reject(extraArgument('lease'));
     return this.#context.calls.run(
       () => takeLease(this.#context, key, value, options),
       'lease',
@@ -749,6 +777,7 @@ export class Keyspace<T = unknown> {
    * }
    */
   lock(name: Key, options: LeaseOptions = NO_OPTIONS): Promise<Lock> {
+    if (arguments.length > 2) return Promise.reject(extraArgument('lock'));
     return this.#context.calls.run(() => takeLock(this.#context, name, options), 'lock', this.name, name);
   }
 
@@ -760,6 +789,7 @@ export class Keyspace<T = unknown> {
    * await lock?.release();
    */
   tryLock(name: Key, options: LeaseOptions = NO_OPTIONS): Promise<Lock | null> {
+    if (arguments.length > 2) return Promise.reject(extraArgument('tryLock'));
     return this.#context.calls.run(() => tryLock(this.#context, name, options), 'tryLock', this.name, name);
   }
 

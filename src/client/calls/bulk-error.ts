@@ -11,13 +11,18 @@ import {
 import type { Key } from './codec.ts';
 import type { Receipt } from './results.ts';
 
-/**
- * The result for one entry of `putMany` or one key of `deleteMany`. `key` is the key as the caller passed it.
- * The result has a `receipt` if `ok` is true, and an `error` otherwise.
- */
-export type PutResult =
-  | { readonly key: Key; readonly ok: true; readonly receipt: Receipt }
-  | { readonly key: Key; readonly ok: false; readonly error: RingkeepError };
+/** The result for an entry of `putMany` or a key of `deleteMany` whose write has ended without an error. */
+export interface PutSuccess {
+  /** The key as the caller passed it. */
+  readonly key: Key;
+  /** Always true. It tells the results of a {@link BulkError} apart. */
+  readonly ok: true;
+  /** The receipt of the write. It has `applied: false` if a condition did not hold. */
+  readonly receipt: Receipt;
+}
+
+/** The result for one item in a {@link BulkError}. It has a `receipt` if `ok` is true, and an `error` otherwise. */
+export type PutResult = PutSuccess | { readonly key: Key; readonly ok: false; readonly error: RingkeepError };
 
 /** What the results of all bulk calls have in common. */
 export type BulkResult =

@@ -13,7 +13,7 @@ export {
   encodeItem,
   isProbeReply,
 } from './batch.ts';
-export { BulkError, type BulkResult, checkResults, type PutResult } from './bulk-error.ts';
+export { BulkError, type BulkResult, checkResults, type PutResult, type PutSuccess } from './bulk-error.ts';
 export {
   CODEC_TAGS,
   type CodecName,
@@ -34,6 +34,7 @@ export { copyOptions, pickOptions } from './given-options.ts';
 export {
   builtInClassOf,
   checkOptionsObject,
+  extraArgument,
   hasOnlyProperties,
   invalid,
   isIntegerIn,
@@ -90,6 +91,7 @@ export {
   checkKeyspaceName,
   checkNumber,
   checkOptionNames,
+  checkSession,
   checkSize,
   createSpec,
   decodeEntry,

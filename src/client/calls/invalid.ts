@@ -3,7 +3,6 @@
  * import it.
  */
 import { RingkeepError } from '../../common/errors.ts';
-import { warnProcessOnce } from './process-warnings.ts';
 
 /** Returns the error for a bad argument. */
 export function invalid(text: string, cause?: unknown): RingkeepError {
@@ -40,22 +39,19 @@ export function hasOnlyProperties(value: unknown): value is object {
 
 /**
  * Checks that a call's options can be read. JavaScript callers can pass null, which no default replaces, or an object
- * such as a Map, which would look like no options at all. An object with which the call may still do what is meant,
- * such as a session or a signal, causes only a warning.
+ * such as a Map, a session or a signal, which would look like no options at all.
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function checkOptionsObject(callName: string, options: unknown): asserts options is object {
   if (isRecord(options)) return;
-  if (hasOnlyProperties(options) && (options as Partial<AbortSignal>).aborted !== true) {
-    warnProcessOnce(
-      `a call was given an object of class ${builtInClassOf(options)} as its options, and reads only its properties; ` +
-        'name each option, as in { signal }, { session } or { ifFence }',
-    );
-    return;
-  }
   const found =
     options !== null && typeof options === 'object'
-      ? ` with named properties, but have the class ${builtInClassOf(options)}`
-      : '';
-  throw invalid(`${callName}: the options must be an object${found}`);
+      ? `, but have the class ${builtInClassOf(options)}; write { signal }, { session } or { ifFence: lock.fence }`
+      : ', such as { timeoutMs: 1000 }';
+  throw invalid(`${callName}: the options must be an object with named properties${found}`);
+}
+
+/** Returns the error for an argument after the options of a call, which the call would ignore. */
+export function extraArgument(callName: string): RingkeepError {
+  return invalid(`${callName} takes no argument after its options; pass all options in one object`);
 }

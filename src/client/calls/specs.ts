@@ -300,7 +300,7 @@ function checkRead({ read, maxStalenessMs }: ReadOptions): ReadLevelName {
 }
 
 /** Returns the session of a call, or the fallback if none is given. */
-function checkSession(session: Session | undefined, fallback: Session): Session {
+export function checkSession(session: Session | undefined, fallback: Session): Session {
   if (session === undefined || session instanceof Session) return session ?? fallback;
   throw invalid('session must be an object returned by db.session()');
 }

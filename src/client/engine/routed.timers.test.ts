@@ -1,5 +1,7 @@
 /** Tests routed mode over the in-memory transport: which router is used, and how its failure is handled. */
+
 import { describe, expect, it } from 'vitest';
+import { resultsOf } from '../../../test/support/bulk-results.ts';
 import { ScriptedNetwork, ScriptedServer, StoreModel } from '../../../test/support/doubles/client-network.ts';
 import { useAutoAdvancingTime } from '../../../test/support/doubles/virtual-time.ts';
 import { clientFor, errorOf, failureCodeOf } from '../../../test/support/fixtures/client-fixtures.ts';
@@ -144,7 +146,7 @@ describe('routed mode', () => {
       if (dropped <= 3) kept.push(answer);
       else answer();
     };
-    const values = await db.putMany(Array.from({ length: 50 }, (_, n) => [`k${n}`, n] as const));
+    const values = await resultsOf(db.putMany(Array.from({ length: 50 }, (_, n) => [`k${n}`, n] as const)));
     expect(values.filter((result) => result.ok).length).toBeGreaterThanOrEqual(47);
     for (const answer of kept) answer();
     expect(await db.get('k49')).toBe(49);

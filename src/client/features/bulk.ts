@@ -3,6 +3,7 @@
  * operation, and a limited number of them run concurrently (concurrency.ts). The calls are not atomic.
  * INVARIANT: only keys that the caller specified are deleted. A string is not accepted as a list of keys, and
  * a missing prefix is not treated as the empty prefix.
+ * INVARIANT: a call resolves only if none of its operations has failed.
  */
 import { isStringObject, isUint8Array } from 'node:util/types';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
@@ -10,28 +11,32 @@ import {
   type CallOptions,
   CODEC_TAGS,
   checkAck,
+  checkFlag,
   checkOptionNames,
+  checkResults,
+  checkSession,
+  checkSignal,
   type ExpiryOptions,
   invalid,
   type Key,
   type LivingOptions,
   OPTION_NAMES,
   type PutResult,
+  type PutSuccess,
   pickOptions,
   type ReadOptions,
   type Receipt,
   timeoutOf,
+  ttlOf,
   type WriteOptions,
 } from '../calls/index.ts';
-import { warnOnce } from '../engine/index.ts';
 import { mapBounded } from './concurrency.ts';
 import type { KeyspaceContext } from './context.ts';
 import { copyKey, takeEntries } from './given-entries.ts';
-import { rangeOf } from './range.ts';
+import { visibleRangeOf } from './range.ts';
+import { invalidateLoads } from './running-loads.ts';
 import { scanQuery, scanRows } from './scan.ts';
 import type { UpdateTarget } from './update.ts';
-
-export type { PutResult };
 
 /** The number of keys that `clear` collects before it deletes them. */
 const CLEAR_KEYS = 2_048;
@@ -72,7 +77,24 @@ function isKey(value: unknown): boolean {
 
 function checkKeyList(callName: string, keys: Iterable<Key>): void {
   if (isKey(keys) || isStringObject(keys) || typeof keys?.[Symbol.iterator] !== 'function')
-    throw invalid(`${callName} takes a list of keys`);
+    throw invalid(`${callName} takes a list of keys; for one key, write [key]`);
+}
+
+/** Validates the options that all writes of a call share, so that a mistake is refused once, and returns a copy. */
+function takeWriteOptions<O extends WriteOptions & ExpiryOptions>(
+  context: KeyspaceContext,
+  callName: string,
+  given: O,
+  names: ReadonlySet<string>,
+): O {
+  checkOptionNames(callName, given, names);
+  const options = pickOptions(given, names);
+  checkAck(options.ack, null);
+  checkSession(options.session, context.session);
+  checkSignal(options.signal);
+  checkFlag('keepTtl', options.keepTtl);
+  ttlOf(options);
+  return options;
 }
 
 /** Implements `Keyspace.getMany` by calling `get` for each key. */
@@ -83,10 +105,7 @@ export async function getMany<R>(
   get: (key: Key, options: ReadOptions) => Promise<R>,
 ): Promise<R[]> {
   checkOptionNames('getMany', options, OPTION_NAMES.get);
-  // A string is an iterable of one-character keys, and released programs may use it so.
-  if (typeof keys === 'string')
-    warnOnce(context, 'getMany reads each character of a string as a key; pass a list of keys');
-  else checkKeyList('getMany', keys);
+  checkKeyList('getMany', keys);
   // Some reads start later, when the caller may have reused a buffer.
   const list = Array.from(keys, copyKey);
   const runTimed = withSharedDeadline(context, pickOptions(options, OPTION_NAMES.get));
@@ -99,11 +118,11 @@ export async function putMany(
   entries: unknown,
   options: LivingOptions & ExpiryOptions,
   target: UpdateTarget,
-): Promise<PutResult[]> {
-  checkOptionNames('putMany', options, OPTION_NAMES.writeWithTtl);
-  const list = takeEntries(context, entries, options);
-  const runTimed = withSharedDeadline(context, pickOptions(options, OPTION_NAMES.writeWithTtl));
-  return mapBounded(list, ({ given, key, encode, options: own }) =>
+): Promise<PutSuccess[]> {
+  const common = takeWriteOptions(context, 'putMany', options, OPTION_NAMES.writeWithTtl);
+  const list = takeEntries(context, entries);
+  const runTimed = withSharedDeadline(context, common);
+  const results = await mapBounded(list, ({ given, key, encode, options: own }) =>
     toPutResult(
       given,
       runTimed((shared) =>
@@ -111,6 +130,7 @@ export async function putMany(
       ),
     ),
   );
+  return checkResults('putMany', results);
 }
 
 type Delete = (key: Key, options: WriteOptions) => Promise<Receipt>;
@@ -121,32 +141,39 @@ export async function deleteMany(
   keys: Iterable<Key>,
   options: WriteOptions,
   deleteOne: Delete,
-): Promise<PutResult[]> {
-  checkOptionNames('deleteMany', options, OPTION_NAMES.write);
+): Promise<PutSuccess[]> {
+  const common = takeWriteOptions(context, 'deleteMany', options, OPTION_NAMES.write);
   checkKeyList('deleteMany', keys);
   const list = Array.from(keys, (given) => ({ given, key: copyKey(given) }));
-  const runTimed = withSharedDeadline(context, pickOptions(options, OPTION_NAMES.write));
-  return mapBounded(list, ({ given, key }) =>
+  const runTimed = withSharedDeadline(context, common);
+  const results = await mapBounded(list, ({ given, key }) =>
     toPutResult(
       given,
       runTimed((callOptions) => deleteOne(key, callOptions)),
     ),
   );
+  // The near caches of other keyspace objects have not seen these deletes.
+  for (const { key } of list)
+    if (isKey(key)) context.invalidate(context.name, isUint8Array(key) ? key : Buffer.from(key));
+  return checkResults('deleteMany', results);
 }
 
-/** Implements `Keyspace.clear` by scanning the prefix and calling `deleteOne` for each key. */
+/**
+ * Implements `Keyspace.clear` by scanning the prefix and calling `deleteOne` for each key. With `rangeOf` as `toRange`,
+ * it deletes internal keys too.
+ */
 export async function clearPrefix(
   context: KeyspaceContext,
   prefix: Key,
   options: WriteOptions,
   deleteOne: Delete,
+  toRange = visibleRangeOf,
 ): Promise<number> {
   if (!isKey(prefix)) throw invalid("clear takes a prefix; clear('') deletes every key of the keyspace");
-  checkOptionNames('clear', options, OPTION_NAMES.write);
-  const { ack, session, ...readOptions } = options;
-  const deleteOptions = { ...readOptions, ack, session };
-  checkAck(ack, null);
-  const found = scanRows(context, scanQuery(context, rangeOf(prefix, {}), 'SCAN_KEYS', readOptions));
+  const deleteOptions = takeWriteOptions(context, 'clear', options, OPTION_NAMES.write);
+  const { timeoutMs, signal } = deleteOptions;
+  const range = toRange(prefix, {});
+  const found = scanRows(context, scanQuery(context, range, 'SCAN_KEYS', { timeoutMs, signal }));
   const keys: Uint8Array[] = [];
   const failures: RingkeepError[] = [];
   let deleted = 0;
@@ -163,6 +190,8 @@ export async function clearPrefix(
     if (failures.length > 0) throw failures[0];
   };
   try {
+    // In this order, the scan finds every value that an earlier load has stored.
+    await invalidateLoads(context, range, deleteOptions);
     for await (const { key } of found) if (keys.push(key) === CLEAR_KEYS) await remove(keys.splice(0));
     await remove(keys);
     return deleted;
@@ -177,5 +206,8 @@ export async function clearPrefix(
         cause,
       },
     );
+  } finally {
+    // A near cache may also have keys that the scan has not found, because another client has just deleted them.
+    context.invalidatePrefix(context.name, range.prefix);
   }
 }

@@ -181,6 +181,13 @@ export class CacheState {
     this.#invalidate(toLatin1(key), hasVersion ? receipt.version : Number.POSITIVE_INFINITY);
   }
 
+  /** Invalidates the keys that begin with `prefix`, including those of gets in flight. */
+  invalidatePrefix(prefix: Uint8Array): void {
+    const start = toLatin1(prefix);
+    for (const names of [this.#entries.keys(), this.#fetches.keys()])
+      for (const name of names) if (name.startsWith(start)) this.#invalidate(name, Number.POSITIVE_INFINITY);
+  }
+
   #store(name: string, result: Result, sentAt: number): void {
     const bytes = ENTRY_BYTES + name.length + result.value.length;
     const { entriesMax, bytesMax } = this.#limits;

@@ -34,4 +34,6 @@ export interface KeyspaceContext extends CallDefaults {
   readonly subscriptions: WatchSubscriptions;
   /** Invalidates a key in all near caches of the client. */
   readonly invalidate: (keyspace: string, key: Uint8Array) => void;
+  /** Invalidates the keys that begin with `prefix` in all near caches of the client. */
+  readonly invalidatePrefix: (keyspace: string, prefix: Uint8Array) => void;
 }

@@ -1,10 +1,10 @@
 /** Takes the entries of a keyspace's `putMany` as they are during the call, because most of their puts start later. */
 
 import { isUint8Array } from 'node:util/types';
-import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import {
-  CODEC_TAGS,
+  checkOptionNames,
+  copyOptions,
   type ExpiryOptions,
   encodeValue,
   invalid,
@@ -12,9 +12,9 @@ import {
   type Key,
   OPTION_NAMES,
   type PutOptions,
-  putSpec,
+  pickOptions,
 } from '../calls/index.ts';
-import { nameCall, warnOnce } from '../engine/index.ts';
+import { nameCall } from '../engine/index.ts';
 import type { KeyspaceContext } from './context.ts';
 
 const EXPECTED =
@@ -22,25 +22,17 @@ const EXPECTED =
 /** The entries that have one object of at least this size as their value share its bytes. */
 const SHARED_BYTES_MIN = 1_024;
 
-/** The call has one deadline, and an idempotency key that is only data could make the cluster refuse or skip a row. */
-const ENTRY_NAMES: ReadonlySet<string> = new Set(
-  [...OPTION_NAMES.put].filter((name) => !['timeoutMs', 'signal', 'idempotencyKey'].includes(name)),
-);
+/** The options that only the whole call can have, because it has one deadline. */
+const CALL_NAMES = ['timeoutMs', 'signal'] as const;
+/** The options of the call that an entry inherits if its own are undefined. */
+const INHERITED_NAMES = ['ack', 'session', 'keepTtl'] as const;
 
-/**
- * An entry of `putMany`: a key, a value and optionally the options of that put. `E` is inferred from the call, so that
- * a stub of `putMany` still sees only pairs.
- */
-export type PutEntry<T, E> =
-  | readonly [Key, T]
-  | (E extends Record<'length', 2 | 3>
-      ? E &
-          readonly [
-            Key,
-            T,
-            (Omit<PutOptions & ExpiryOptions, 'timeoutMs' | 'signal' | 'idempotencyKey'> | undefined)?,
-          ]
-      : readonly [Key, T]);
+/** An entry of `putMany`: a key, a value and optionally the options of that put, which override those of the call. */
+export type PutEntry<T = unknown> = readonly [
+  key: Key,
+  value: T,
+  options?: Omit<PutOptions & ExpiryOptions, 'timeoutMs' | 'signal'> | undefined,
+];
 
 /** An entry that the caller can no longer change. */
 export interface GivenEntry {
@@ -63,49 +55,27 @@ function checkList(list: unknown): Iterable<unknown> {
   return list as Iterable<unknown>;
 }
 
-/** Returns whether ignoring these options would overwrite a value, or keep one for ever. */
-function mustApply({
-  ifAbsent,
-  ifExists,
-  ifVersion,
-  ifFence,
-  ttlMs,
-  keepTtl,
-}: PutOptions & ExpiryOptions): boolean {
-  return Boolean(ifAbsent || ifExists || ifFence || keepTtl || ttlMs) || ifVersion !== undefined;
+/** Returns a copy of the options that follow the value of entry number `at`. Its put validates their values. */
+function optionsIn(rest: readonly unknown[], at: number): PutOptions | undefined {
+  const [given] = rest;
+  if (given === undefined && rest.length <= 1) return undefined;
+  const name = `entry ${at} of putMany`;
+  if (rest.length > 1 || !isRecord(given))
+    throw invalid(
+      `${name}: only the options of a put may follow the value; ` +
+        'to drop further columns, write rows.map(([key, value]) => [key, value])',
+    );
+  checkOptionNames(name, given, OPTION_NAMES.put);
+  const options: Record<string, unknown> = copyOptions({ ...pickOptions(given, OPTION_NAMES.put) });
+  for (const each of CALL_NAMES)
+    if (options[each] !== undefined) throw invalid(`${name}: pass ${each} in the options of the whole call`);
+  for (const each of [...CALL_NAMES, ...INHERITED_NAMES])
+    if (options[each] === undefined) delete options[each];
+  return options;
 }
 
-/** Returns the options in the third element of an entry. It may also be a further column of a row, which is ignored. */
-function optionsIn(
-  context: KeyspaceContext,
-  key: Key,
-  third: unknown,
-  shared: PutOptions,
-): PutOptions | undefined {
-  if (third === undefined) return undefined;
-  if (isRecord(third) && Object.keys(third).every((name) => OPTION_NAMES.put.has(name))) {
-    const own = Object.fromEntries(Object.entries(third).filter(([, value]) => value !== undefined));
-    if (mustApply(own)) return own;
-    try {
-      putSpec(context, key, NO_BYTES, CODEC_TAGS.bytes, { ...shared, ...own });
-      if (Object.keys(own).every((name) => ENTRY_NAMES.has(name))) return own;
-    } catch (error) {
-      if (!(error instanceof RingkeepError)) throw error;
-    }
-  }
-  warnOnce(
-    context,
-    'putMany ignores the third element of an entry unless it has only valid options of put, such as ttlMs, and no timeoutMs, signal or idempotencyKey',
-  );
-  return undefined;
-}
-
-/** Reads all entries. @throws RingkeepError INVALID_ARGUMENT if one is not a pair */
-export function takeEntries(
-  context: KeyspaceContext,
-  entries: unknown,
-  shared: PutOptions = {},
-): GivenEntry[] {
+/** Reads all entries. @throws RingkeepError INVALID_ARGUMENT if one is not a `PutEntry` */
+export function takeEntries(context: KeyspaceContext, entries: unknown): GivenEntry[] {
   const encodings = new WeakMap<object, Uint8Array>();
   const take = (key: Key, value: unknown): GivenEntry['encode'] => {
     const encode = (): Uint8Array => {
@@ -131,13 +101,8 @@ export function takeEntries(
       };
     }
   };
-  return Array.from(checkList(entries), (entry) => {
-    const [key, value, third] = checkList(entry) as [Key, unknown, unknown];
-    return {
-      given: key,
-      key: copyKey(key),
-      options: optionsIn(context, key, third, shared),
-      encode: take(key, value),
-    };
+  return Array.from(checkList(entries), (entry, at) => {
+    const [key, value, ...rest] = checkList(entry) as [Key, unknown, ...unknown[]];
+    return { given: key, key: copyKey(key), options: optionsIn(rest, at), encode: take(key, value) };
   });
 }

@@ -151,6 +151,11 @@ export class NearCache {
     if (keyspace === this.#context.name) this.#state.recordWrite(key, null);
   }
 
+  /** Invalidates the keys that a `clear` of this client covers. */
+  invalidatePrefix(keyspace: string, prefix: Uint8Array): void {
+    if (keyspace === this.#context.name) this.#state.invalidatePrefix(prefix);
+  }
+
   /**
    * Watches a partition until none of its keys has been read for a while, the watch fails, or the client is
    * closed.

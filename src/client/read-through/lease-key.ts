@@ -7,11 +7,8 @@
 
 import { createHash } from 'node:crypto';
 import { partitionOf } from '../../common/hash.ts';
-import { LOAD_LEASE_PREFIX } from '../../common/internal-keys.ts';
+import { LOAD_LEASE_KEPT_BYTES, LOAD_LEASE_PREFIX } from '../../common/internal-keys.ts';
 import { type PartitionMap, sliceOfKey } from '../../common/partition-map.ts';
-
-/** The bytes of a key beyond this length are replaced with a hash, so that the longest key has a lease too. */
-const KEPT_BYTES_MAX = 1_024;
 
 /**
  * Returns `@load:KEY#N`, with the lowest number that puts the row into the partition of the key. A load then depends
@@ -28,8 +25,8 @@ export function missingKeyOf(key: Uint8Array, modulus: number): Uint8Array {
 }
 
 function nameBeside(key: Uint8Array, modulus: number, suffix: string): Uint8Array {
-  const hash = key.length > KEPT_BYTES_MAX ? createHash('sha256').update(key).digest('hex') : '';
-  const start = Buffer.concat([Buffer.from(LOAD_LEASE_PREFIX), key.subarray(0, KEPT_BYTES_MAX)]);
+  const hash = key.length > LOAD_LEASE_KEPT_BYTES ? createHash('sha256').update(key).digest('hex') : '';
+  const start = Buffer.concat([Buffer.from(LOAD_LEASE_PREFIX), key.subarray(0, LOAD_LEASE_KEPT_BYTES)]);
   const partition = partitionOf(key, modulus);
   // The search ends: a candidate either has the key's hash tag, or has none and is hashed with its number.
   for (let number = 0; ; number++) {

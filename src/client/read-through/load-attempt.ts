@@ -1,8 +1,8 @@
 /**
  * Sends the requests of one attempt to load a key. A lease keeps other clients from loading it too. The key is read
  * and written as in a transaction, because a condition could not notice that an absent key was deleted.
- * INVARIANT: a value is stored only if nothing has written or deleted the key since `begin`. This does not depend on
- * the lease, so a loader that has lost its lease may still store its value.
+ * INVARIANT: a value is stored only if nothing has written or deleted the key since `begin`, and the lease has lasted
+ * all that time, because `clear` finds a load by its lease (features/running-loads.ts).
  */
 
 import type { TransactionItem, TransactionRead } from '../../wire/protocol/index.ts';
@@ -31,7 +31,10 @@ export class LoadAttempt {
   /** The read that has found the key absent. Null unless the attempt may still store a value. */
   #read: TransactionRead | null = null;
   #isRefreshing = false;
-  #isStored = false;
+  /** The write that takes the place of the lease's removal, given its version. Resolves with whether it was applied. */
+  #commit: ((leaseVersion: number) => Promise<boolean>) | null = null;
+  /** The time of `begin`, in ms on the clock of leases. */
+  #beganAt = 0;
   /** The log index of the write that has taken the lease. */
   #takenIndex = 0;
 
@@ -47,10 +50,10 @@ export class LoadAttempt {
 
   /** Takes the lease. Resolves with false if another client holds it, or if the key has a value or another lease by now. */
   async begin(): Promise<boolean> {
-    const { context, timeoutMs } = this.#target;
-    this.#lease = await acquire(admitted(context), 'tryLock', { timeoutMs: timeoutMs() }, (ttlMs) =>
-      this.#leaseTarget(ttlMs),
-    );
+    const { context, leaseTerm, timeoutMs } = this.#target;
+    const options = { timeoutMs: timeoutMs(), ttlMs: leaseTerm.take() };
+    this.#beganAt = context.clock().now();
+    this.#lease = await acquire(admitted(context), 'tryLock', options, (ttlMs) => this.#leaseTarget(ttlMs));
     if (this.#lease !== null) this.#read = await this.#readAbsent();
     // After a split, the other clients may not look at this lease.
     if (this.#target.leaseKey() !== this.#leaseKey) this.#read = null;
@@ -59,27 +62,35 @@ export class LoadAttempt {
 
   /**
    * Stores a value, or with null reports that there is none, and removes the lease. Resolves with false if the key may
-   * have been written since `begin`.
+   * have been written or cleared since `begin`.
    */
   async store(encoded: Encoded | null, { ttlMs, ack }: LoadSettings): Promise<boolean> {
-    if (this.#read === null) return false;
-    const { context, key } = this.#target;
-    const reads = [this.#read];
-    const items: TransactionItem[] = [
+    const { context, key, leaseTerm } = this.#target;
+    const [lease, read] = [this.#lease!, this.#read];
+    const isHeld = lease.held;
+    if (!isHeld) leaseTerm.recordLoss(context.clock().now() - this.#beganAt);
+    if (!isHeld || read === null) return false;
+    this.#read = null;
+    const keyspace = context.name;
+    const write: TransactionItem =
       encoded === null
         ? missingReport(this.#target)
-        : { keyspace: context.name, key, operation: 'put', put: { ...encoded, ttlMs } },
-      // If the lease has passed to another loader, this write makes that one obsolete.
-      { keyspace: context.name, key: this.#leaseKey, operation: 'delete', delete: {} },
-    ];
-    this.#read = null;
-    const { transaction } = await requestsOf(this.#target).commit(
-      items,
-      reads,
-      ackName(encoded === null ? 'quorum' : ack),
-    );
-    this.#isStored = !transaction!.conflict;
-    return this.#isStored;
+        : { keyspace, key, operation: 'put', put: { ...encoded, ttlMs } };
+    let isStored = false;
+    this.#commit = async (version) => {
+      this.#commit = null;
+      const condition = { kind: 'CONDITION_VERSION', version } as const;
+      const { transaction, conditionFailed } = await requestsOf(this.#target).commit(
+        [write, { keyspace, key: this.#leaseKey, condition, operation: 'delete', delete: {} }],
+        [read],
+        ackName(encoded === null ? 'quorum' : ack),
+      );
+      isStored = !transaction!.conflict && !conditionFailed;
+      return isStored;
+    };
+    // Each renewal changes the lease's version, and only `release` ends the renewals.
+    await lease.release();
+    return isStored;
   }
 
   /** Resolves with true if nothing has written or deleted the key since `begin`. */
@@ -137,7 +148,10 @@ export class LoadAttempt {
             void this.#refreshRead();
             return row.renew(version, timeoutMs);
           },
-          remove: async (version) => (this.#isStored ? { applied: true } : row.remove(version)),
+          remove: async (version) => {
+            if (!(await this.#commit?.(version))) await row.remove(version).catch(ignoreRingkeepError);
+            return { applied: true };
+          },
         };
       },
     };

@@ -7,6 +7,7 @@ import {
   checkOptionNames,
   invalid,
   OPTION_NAMES,
+  pickOptions,
   type ReadOptions,
   refuseLeaderAck,
   ttlOf,
@@ -20,7 +21,10 @@ export type Loader<T> = (context: { readonly signal: AbortSignal }) => T | Promi
 
 /** Options of `getOrLoad`. `timeoutMs` includes the time of the loader. `read` applies only to the first get. */
 export interface LoadOptions extends ReadOptions {
-  /** The time to live of a loaded value in ms, from 1 ms to ten years. By default, the value never expires. */
+  /**
+   * The time to live of a loaded value in ms, from 1 ms to ten years, or `Infinity` for a value that never expires, which
+   * is the default. `undefined` and `null` are refused.
+   */
   readonly ttlMs?: number;
   /**
    * The acknowledgement level at which a loaded value is stored: `quorum` or `all`. Defaults to the level of the
@@ -50,7 +54,7 @@ export function splitArguments(
 ): [LoadSettings, ReadOptions] {
   if (typeof load !== 'function') throw invalid('getOrLoad takes a function that loads the value');
   checkOptionNames('getOrLoad', options, LOAD_NAMES);
-  const { ttlMs: _ttlMs, ack: requestedAck, ...readOptions } = options;
+  const { ttlMs: _ttlMs, ack: requestedAck, ...readOptions } = pickOptions(options, LOAD_NAMES);
   const ack = checkAck(requestedAck, defaults.ack === 'leader' ? 'quorum' : defaults.ack);
   refuseLeaderAck(ack);
   return [{ load, ttlMs: ttlOf(options), ack }, readOptions];

@@ -1,5 +1,7 @@
 /** Plain writes: puts, deletes, counters, times to live, batches, `update`, and the calls for many keys. */
+
 import type { BatchConditions, Receipt } from '../../../src/client/index.ts';
+import { resultsOf } from '../../support/bulk-results.ts';
 import type { Actor } from '../actor.ts';
 import { call } from '../calls.ts';
 import { type Read, sawValue, seenByWrites, type Write } from '../history.ts';
@@ -185,7 +187,11 @@ function compositeWriters({ history }: World): Record<string, Writer> {
         const writes = slots.map((slot, at) => (isPut ? putOf(slot, entries[at]![1], life) : deleteOf(slot)));
         return call({
           send: () =>
-            isPut ? keyspace.putMany(entries, ttlOf(life)) : keyspace.deleteMany(slots.map(({ key }) => key)),
+            resultsOf(
+              isPut
+                ? keyspace.putMany(entries, ttlOf(life))
+                : keyspace.deleteMany(slots.map(({ key }) => key)),
+            ),
           record(results, began) {
             for (const [at, result] of results.entries()) {
               if (result.ok)

@@ -1,7 +1,9 @@
 /** The circuit breaker against clusters in which some partitions are unavailable. */
+
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { CLIENT_IN_FLIGHT_MAX } from '../../../src/common/limits.ts';
+import { resultsOf } from '../../support/bulk-results.ts';
 import {
   bad,
   DOWN,
@@ -70,7 +72,7 @@ describe.each(['routed', 'direct'] as const)('a %s client with a circuit breaker
         ];
         expect(await Promise.all(calls.map(failureCodeOf))).toEqual(calls.map(() => REFUSED));
         const entries = Array.from({ length: 40 }, (_, n) => [`${n % 2 ? bad : good}${n}`, n] as const);
-        const results = await db.putMany(entries);
+        const results = await resultsOf(db.putMany(entries));
         expect(results.map((result) => result.ok || result.error.code)).toEqual(
           entries.map(([, n]) => (n % 2 ? 'CIRCUIT_OPEN' : true)),
         );
