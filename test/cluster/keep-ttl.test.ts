@@ -169,12 +169,15 @@ it.each(['router', 'node'] as const)(
     const keys = Array.from({ length: 12 }, (_, at) => `key:${at}`);
     for (const client of clients) {
       onTestFinished(() => client.destroy());
-      for (const write of Object.values(WRITES))
+      // An update has read the key, so it needs `keepTtl` only if that has an expiry.
+      for (const write of Object.values(WRITES).filter((each) => each !== WRITES.update))
         await Promise.all(
           keys.map((key) => expect(write(client, key, 'v', KEEP)).rejects.toMatchObject(refusal)),
         );
       expect(await client.count('')).toBe(0);
     }
+    await putExpiring(clients[0]!, 'k');
+    await expect(clients[0]!.update('k', () => 'v')).rejects.toMatchObject(refusal);
 
     await (older === 'router' ? site.routers.get('r1') : site.nodes.get('n3'))!.stop();
     await (older === 'router' ? site.router('r1') : site.startNodes(['r1'], ['n3']));

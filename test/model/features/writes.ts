@@ -159,7 +159,7 @@ function compositeWriters({ history }: World): Record<string, Writer> {
         const compute = (current: unknown): unknown => {
           const value = actor.document(slot);
           const { accepts } = sawValue(slot, current);
-          const put = putOf(slot, value, life);
+          const put = life === 'forever' ? keepingLife(putOf(slot, value)) : putOf(slot, value, life);
           const write: Write = {
             ...put,
             isBlind: false,
