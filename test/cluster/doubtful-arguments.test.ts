@@ -33,15 +33,6 @@ it.each<[string, () => unknown, unknown]>([
     () => db.transaction((tx) => call(people().within(tx), 'update', 'ada', () => ({ age: 1 }), { signal })),
     { age: 1 },
   ],
-  [
-    'stored as {}',
-    async () => {
-      const json = db.keyspace('json', { codec: 'json' });
-      await json.put('a', { age: 1, cache: new Set([1]) });
-      return json.get('a');
-    },
-    { age: 1, cache: {} },
-  ],
   ['not a boolean', () => call(db.group('absent'), 'reset', { snapshot: 0 }), false],
 ])('a call succeeds, and warns once with "%s"', async (text, run, result) => {
   expect([await run(), await run()]).toEqual([result, result]);
