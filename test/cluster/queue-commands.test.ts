@@ -88,7 +88,10 @@ describe('queue', () => {
       'k',
     );
     expect(first).toEqual({ name: 'mail', id: expect.any(String), repeated: false });
-    const again = await run('queue', 'send', 'mail', 'other', '--idempotency-key', 'k');
+    const repeat = (value: string) =>
+      run('queue', 'send', 'mail', value, '--group', 'ada', '--idempotency-key', 'k');
+    await expect(repeat('other')).rejects.toThrow('give each message its own key');
+    const again = await repeat('{"to":1}');
     expect(again.stdout).toBe(`repeated request: sent ${first.id} to queue "mail"\n`);
     await run('queue', 'send', 'later', 'hello', '--delay', '1h');
     expect(cellsOf((await run('queue')).stdout)).toEqual([
@@ -203,13 +206,17 @@ describe('group', () => {
     onTestFinished(() => consumer.close());
     await consumer.ready();
     await db.put('a:1', 7);
-    await db.delete('a:1');
-    await soon(async () => expect((await db.group('totals').stats())!.dead).toBe(2));
-    const [put, deletion] = await json('group', 'dead', 'totals');
+    await db.put('a:2', 8);
+    await db.delete('a:2');
+    await soon(async () => expect((await db.group('totals').stats())!.dead).toBe(3));
+    const letters = await json('group', 'dead', 'totals');
+    const [put, older, deletion] = letters.toSorted((one, other) =>
+      one.change.key.localeCompare(other.change.key),
+    );
     expect(put).toMatchObject({ change: { type: 'put', key: 'a:1' }, value: 7 });
     expect(deletion.change.type).toBe('delete');
     expect(deletion).not.toHaveProperty('value');
-    await run('group', 'discard', 'totals', deletion.id);
+    await run('group', 'discard', 'totals', older.id, deletion.id);
     await run('group', 'retry', 'totals', put.id);
     await handled.opened;
     expect(await json('group', 'dead', 'totals')).toEqual([]);

@@ -126,7 +126,7 @@ it("shows a consumer group's lag and partitions, and retries its dead letters", 
   await expectText(card(page, 'Dead letters'), /\{"amount":2\}\s+put of order:1/);
   await expectAccessible(page);
   await button(page, 'Retry all').click();
-  await expectText(page.getByRole('dialog'), 'after the later changes of its key');
+  await expectText(page.getByRole('dialog'), 'unless its key has changed since');
   await button(page, 'Retry all dead letters').click();
   await expectText(card(page, 'Consumer group totals'), /Retried\s+1/);
 });

@@ -123,11 +123,12 @@ describe('messages', () => {
     expect(await get('queues/poll')).toEqual(EMPTY);
   });
 
-  it('delays a message, and drops a repeat', async () => {
-    const repeat = () =>
-      send('POST', 'queues/later/messages?delayMs=3600000', { json: 1, headers: { 'idempotency-key': 'k' } });
+  it('delays a message, drops a repeat, and refuses another message with its key', async () => {
+    const repeat = (json = 1) =>
+      send('POST', 'queues/later/messages?delayMs=3600000', { json, headers: { 'idempotency-key': 'k' } });
     const { id } = (await repeat()).json;
     expect((await repeat()).json).toEqual({ id, repeated: true });
+    expect(await repeat(2)).toMatchObject({ status: 422, json: { code: 'IDEMPOTENCY_CONFLICT' } });
     expect(await receive('later', { waitMs: 0 })).toEqual([]);
     expect(await get('queues/later')).toEqual({ ...EMPTY, delayed: 1 });
   });

@@ -63,7 +63,8 @@ const EXAMPLE_NAMES: Readonly<Record<Kind, string>> = { queue: 'invoices', group
 const EXAMPLE_ID = '0mjqx4k2a000f3k9d2m1xq';
 const RETRY_HELP: Readonly<Record<Kind, string>> = {
   queue: 'A retried message gets all its attempts again, and goes to the end of its group.',
-  group: 'A retried change gets all its attempts again, and arrives after the later changes of its key.',
+  group:
+    'A retried change gets all its attempts again. If its key has changed since, it stays a dead letter.',
 };
 
 function lettersOf(client: RingkeepClient, kind: Kind, name: string): DeadLetters {

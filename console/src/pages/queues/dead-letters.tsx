@@ -65,8 +65,8 @@ function LetterPart({ label, text, isBytes }: { label: string; text: string; isB
 function consequenceOf({ action, letter }: Subject, { kind, name }: Source): string {
   const subject = letter === null ? `Every dead letter of ${spell(name)}` : 'This dead letter';
   if (action === 'delete') return `${subject} will be deleted with its value. This cannot be undone.`;
-  const order = kind === 'group' ? ', after the later changes of its key' : '';
-  return `${subject} ${letter === null ? 'will' : 'can'} be delivered again with all its attempts${order}.`;
+  const condition = kind === 'group' ? ', unless its key has changed since' : '';
+  return `${subject} ${letter === null ? 'will' : 'can'} be delivered again with all its attempts${condition}.`;
 }
 
 interface ChangeDialogProps extends Pick<DeadLettersProps, 'source' | 'canChange'> {
