@@ -328,7 +328,7 @@ describe('an error', () => {
       destination: { write: (line) => lines.push(line) },
     });
     log.error('request_failed', { error: new Error('failed', { cause }) });
-    expect([cause.message, lines[0]]).toEqual([
+    expect([cause.keyText, lines[0]]).toEqual([
       expect.stringContaining('oolong'),
       expect.stringContaining('UNIQUE_VIOLATION'),
     ]);

@@ -1,4 +1,7 @@
-/** An option that is `undefined` has its default. test/types/strict.test.ts checks that the types allow it. */
+/**
+ * An option that is `undefined` has its default. test/types/strict.test.ts checks that the types allow it, and
+ * missing-values.test.ts has the options that refuse it.
+ */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { KeyvRingkeep } from '../../src/keyv/index.ts';
@@ -11,8 +14,8 @@ import { soon } from '../support/wait.ts';
 const unset = (names: string): object =>
   Object.fromEntries(names.split(' ').map((name) => [name, undefined]));
 const CALL = 'timeoutMs signal session';
-const WRITE = `${CALL} ack idempotencyKey ifFence`;
-const CONDITIONS = 'ifAbsent ifExists ifVersion';
+const WRITE = `${CALL} ack idempotencyKey`;
+const CONDITIONS = 'ifAbsent ifExists';
 
 let cluster: OperatedCluster;
 let db: RingkeepClient;
@@ -37,12 +40,12 @@ it('in calls on keys', async () => {
   });
   const watch = keys.watch('', unset('gt from snapshot keysOnly signal'));
   await watch.ready();
-  expect(await keys.put('a', 1, unset(`${WRITE} ${CONDITIONS} ttlMs`))).not.toHaveProperty('fenced');
+  expect(await keys.put('a', 1, unset(`${WRITE} ${CONDITIONS} keepTtl`))).not.toHaveProperty('fenced');
   expect((await watch[Symbol.asyncIterator]().next()).value).toMatchObject({ value: 1, expiresAt: null });
-  await keys.putMany([['b', 1]], unset(`${CALL} ack ttlMs`));
-  await keys.update('b', () => 2, unset(`${CALL} ack ttlMs`));
-  await keys.increment('c', undefined, unset(`${WRITE} ttlMs`));
-  await keys.batch([{ type: 'increment', key: 'c', ...unset('delta ttlMs') }], unset(WRITE));
+  await keys.putMany([['b', 1]], unset(`${CALL} ack keepTtl`));
+  await keys.update('b', () => 2, unset(`${CALL} ack keepTtl`));
+  await keys.increment('c', undefined, unset(WRITE));
+  await keys.batch([{ type: 'increment', key: 'c', ...unset('delta') }], unset(WRITE));
   expect(await keys.getMany(['a', 'b', 'c'], unset(`${CALL} read maxStalenessMs`))).toEqual([1, 2, 2]);
   await keys.delete('a', unset(`${WRITE} ${CONDITIONS}`));
   expect(await collect(keys.scan('', unset('gt timeoutMs signal reverse pageBytes')))).toHaveLength(2);
@@ -61,7 +64,7 @@ it('in transactions, collections and consumer groups', async () => {
     (tx) => db.within(tx.keyspace('other', unset('codec'))).put('a', 1, unset('keepTtl')),
     unset(`${WRITE} coalesce`),
   );
-  await db.transact([{ type: 'put', key: 'a', value: 2, ...unset(`ttlMs ${CONDITIONS}`) }], unset(WRITE));
+  await db.transact([{ type: 'put', key: 'a', value: 2, ...unset(`keepTtl ${CONDITIONS}`) }], unset(WRITE));
   await soon(async () => expect(await db.get('seen')).toBe(2));
   const users = db.collection('users', {
     ...unset('codec'),

@@ -2,6 +2,7 @@
  * Defines the client that `connect` returns, with its default keyspace, named keyspaces, events and shutdown
  * methods. The client wires the operation runner to the features and contains no protocol logic itself.
  */
+// biome-ignore-all lint/complexity/noArguments: counting them refuses surplus ones, which no signature should show
 
 import { randomBytes } from 'node:crypto';
 import { recognizeAcrossCopies } from '../../common/errors.ts';
@@ -16,6 +17,7 @@ import {
   checkKeyspaceName,
   checkOptionNames,
   copyOptions,
+  extraArgument,
   invalid,
   type ScanPage,
   Session,
@@ -196,6 +198,7 @@ export class RingkeepClient extends DefaultKeyspace {
    * const pages = db.keyspace<string>('pages', { codec: 'string' });
    */
   keyspace<T = unknown>(name: string, options: KeyspaceOptions = {}): Keyspace<T> {
+    if (arguments.length > 2) throw extraArgument('keyspace');
     checkKeyspaceName(name);
     checkOptionNames('keyspace', options, KEYSPACE_NAMES);
     const codec = checkCodec(options.codec, this.context.codec);
@@ -346,6 +349,7 @@ export class RingkeepClient extends DefaultKeyspace {
    * const cart = await db.get('cart:1', { read: 'session', session: elsewhere });
    */
   session(token?: string): Session {
+    if (arguments.length > 1) throw invalid('session takes one token; a session has no options');
     return token === undefined ? new Session() : Session.from(token);
   }
 

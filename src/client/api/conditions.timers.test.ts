@@ -56,7 +56,7 @@ describe('a condition', () => {
     const { db, router } = setUp();
     const errors = await Promise.all([
       errorOf(db.put('k', 1, { ifAbsent: true, ifExists: true })),
-      errorOf(db.put('k', 1, { ifVersion: 0 })),
+      errorOf(db.put('k', 1, { ifVersion: -1 })),
       errorOf(db.delete('k', { ifVersion: 1.5 })),
       errorOf(db.put('k', 1, { ifAbsent: 1 } as never)),
       errorOf(db.increment('k', 1, { ifExists: true } as never)),
