@@ -23,7 +23,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     name: 'the idempotency key of a message is ignored',
     breaks: ['G12'],
     edits: [{ in: 'storeOnce', variable: 'firstId', to: 'undefined' }],
-    test: 'is dropped if its idempotency key was used within a day',
+    test: 'is sent once with an idempotency key',
     simulation: 'queues',
     reason: /repeated message|wrong repeat/,
   },
