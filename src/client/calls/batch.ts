@@ -16,6 +16,7 @@ import {
   type Receipt as WireReceipt,
 } from '../../wire/protocol/index.ts';
 import { CODEC_TAGS, EncodedValue, encodeKey, encodeValue, type Key } from './codec.ts';
+import { withCounter } from './counter-values.ts';
 import { FENCE_CHECKS, type Fence, fenceChecks, isFencedOff } from './fence.ts';
 import { invalid } from './invalid.ts';
 import { type AnsweredOperation, type OperationSpec, throwUnexpectedReply } from './operation-spec.ts';
@@ -81,8 +82,8 @@ export interface BatchItemResult {
    */
   readonly version: number;
   /**
-   * For an increment, the counter's new value, rounded if it is beyond 2^53. Null for other operations, and
-   * if the batch wrote nothing.
+   * For an increment, the counter's new value. Null for other operations, and if the batch wrote nothing.
+   * Reading it throws if it is beyond 2^53; use `exact` for such counters.
    */
   readonly value: number | null;
   /** The counter's new value with full 64-bit precision. Null whenever `value` is null. */
@@ -243,8 +244,9 @@ export function batchResults(items: readonly BatchItem[], receipt: WireReceipt):
     const item = receipt.items[index];
     const version = item?.version ?? (operation === 'delete' ? 0 : receipt.version);
     const hasCounter = operation === 'increment' && !receipt.conditionFailed && item !== undefined;
-    const exact = hasCounter ? BigInt(item.counter) : null;
-    const value = exact === null ? null : Number(exact);
-    return { failed: item?.conditionFailed ?? false, version, value, exact };
+    const failed = item?.conditionFailed ?? false;
+    return hasCounter
+      ? withCounter({ failed, version }, item.counter)
+      : { failed, version, value: null, exact: null };
   });
 }

@@ -14,6 +14,7 @@ import { hashTag } from '../../common/hash.ts';
 import { FENCE_PREFIX, LOCK_PREFIX } from '../../common/internal-keys.ts';
 import type { BatchItem, Condition, Reply } from '../../wire/protocol/index.ts';
 import { encodeKey, type Key } from './codec.ts';
+import { withCounter } from './counter-values.ts';
 import { invalid } from './invalid.ts';
 import {
   type AnsweredOperation,
@@ -129,7 +130,7 @@ export function toFencedBatch(
     const singleReceipt = { ...receipt, version: receipt.applied ? receipt.version : version, fenced };
     if (spec.kind !== 'increment') return singleReceipt;
     if (!receipt.applied) return { ...singleReceipt, value: Number.NaN, exact: 0n };
-    return { ...singleReceipt, value: Number(counter), exact: BigInt(counter) };
+    return withCounter(singleReceipt, counter);
   };
   return { ...spec, kind: 'batch', resultOf, condition: null, put: null, delta: 0, ttlMs: 0, batch };
 }

@@ -5,7 +5,7 @@
  * INVARIANT: the result shares no memory with the input.
  */
 import { isUtf8 } from 'node:buffer';
-import { Unpackr } from 'msgpackr';
+import { Packr } from 'msgpackr';
 import { asBuffer } from '../../common/bytes.ts';
 import { narrowBigInt } from '../../common/text.ts';
 import { invalid } from './invalid.ts';
@@ -13,8 +13,8 @@ import { readTimestamp, TIMESTAMP_TYPE } from './msgpack-timestamps.ts';
 
 /** The extension types that msgpackr reads as its own inventions, whatever the writer meant by them. */
 const LIBRARY_TYPES: ReadonlySet<number> = new Set([0, ...Buffer.from('Bbeiprstx')]);
-/** Reads the extensions that the application has added to msgpackr. */
-const extensionReader = new Unpackr({ useRecords: false, structuredClone: false });
+/** Reads the extensions that the application has added to msgpackr. The bundles contain its entry `pack`, hence `Packr`. */
+const extensionReader = new Packr({ useRecords: false, structuredClone: false });
 
 /** Up to this size, ASCII is cut out of a window, which is faster than a native call for each text. */
 const SHORT_TEXT_MAX = 48;
