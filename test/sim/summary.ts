@@ -121,6 +121,7 @@ export const COMMON_PATHS: readonly string[] = [
   'peer counterReply',
   'plain receipt',
   'put kept an expiry',
+  'read hid an expired value',
   'reply ACK_NOT_REACHED',
   'reply COUNTER_SALTED',
   'reply NOT_LEADER',

@@ -108,10 +108,13 @@ export class NearCache {
    * `getEntry`, and otherwise only the value.
    */
   async read<R>(spec: OperationSpec<R>): Promise<R> {
-    const { leaps } = this.#context.clock();
+    const clock = this.#context.clock();
+    const { leaps } = clock;
     if (leaps !== this.#leaps) this.#state.clear();
     this.#leaps = leaps;
-    const cached = this.#state.lookup(spec.key, performance.now());
+    const stored = this.#state.lookup(spec.key, performance.now());
+    // The cluster decides whether the value has really expired, so a wrong clock here cannot hide it.
+    const cached = stored?.expiresAt && stored.expiresAt <= clock.wall() ? undefined : stored;
     if (cached === undefined) this.#misses += 1;
     else {
       this.#hits += 1;

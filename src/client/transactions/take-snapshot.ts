@@ -216,7 +216,8 @@ class SnapshotTaker {
     const readPart = async ({ partition, transaction }: SnapshotPart): Promise<void> => {
       const { changes } = await read({ step: 'SNAPSHOT_READ_PREPARED', partition, transaction });
       for (const { keyspace, key, deleted, value, codec, expiresAt } of changes!.changes) {
-        const content = deleted ? undefined : { value: detachBytes(value), codec, expiresAt, version: 0 };
+        const isGone = deleted || (expiresAt > 0 && expiresAt <= result.get(partition)!.time);
+        const content = isGone ? undefined : { value: detachBytes(value), codec, expiresAt, version: 0 };
         add(partition, { keyspace, key: detachBytes(key), apply: () => content });
       }
     };

@@ -19,6 +19,7 @@ import {
   ReadIndex,
   type Replica,
   Splitter,
+  UrgentExpiry,
   WritePath,
 } from './replication/index.ts';
 import { ScrubRound, type ScrubScheduler } from './scrub/index.ts';
@@ -49,6 +50,7 @@ export class Leadership implements LeaderContext {
   readonly watches: Watches;
   readonly scrubs: ScrubRound;
   readonly expiry: Expiry;
+  readonly urgentExpiry: UrgentExpiry;
   readonly salting: Salting;
   readonly transactions: Transactions;
   readonly #catchUp: CatchUp;
@@ -69,6 +71,7 @@ export class Leadership implements LeaderContext {
     this.watches = new Watches(replica, leader, shared.watches);
     this.scrubs = new ScrubRound(replica, leader, shared.scrubs);
     this.expiry = new Expiry(replica, leader);
+    this.urgentExpiry = new UrgentExpiry(leader);
     this.salting = new Salting(replica, leader, this.writes, this.readIndex, shared);
     this.transactions = new Transactions({
       host: replica.host,
@@ -96,7 +99,8 @@ export class Leadership implements LeaderContext {
   }
 
   get #isIdle(): boolean {
-    return this.writes.isIdle && this.expiry.isIdle && this.scrubs.isIdle && this.transactions.isIdle;
+    const isExpiryIdle = this.expiry.isIdle && this.urgentExpiry.isIdle;
+    return this.writes.isIdle && isExpiryIdle && this.scrubs.isIdle && this.transactions.isIdle;
   }
 
   /** See `ReplicaDriver.alarmAt`. */
@@ -125,6 +129,7 @@ export class Leadership implements LeaderContext {
     this.expiry.recordLogTime();
     this.scrubs.tick();
     this.expiry.tick();
+    this.urgentExpiry.tick();
     this.salting.tick();
     this.transactions.tick();
     if (now < this.#nextReportAt) return;
@@ -136,6 +141,7 @@ export class Leadership implements LeaderContext {
   end(): void {
     this.writes.end();
     this.readIndex.end();
+    this.urgentExpiry.end();
     this.watches.end();
     this.salting.end();
     this.transactions.end();

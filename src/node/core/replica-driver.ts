@@ -131,7 +131,7 @@ export class ReplicaDriver {
     }
     if (operation === 'scan')
       return readIndex.read(handle, () =>
-        scan(this.replica, leadership, this.#shared.views, handle, request),
+        scan({ replica: this.replica, context: leadership, views: this.#shared.views, handle, request }),
       );
     if (operation === 'validate') return transactions.validate(handle, request.validate!);
     if (!checkReadiness(leader, handle)) return;
@@ -167,12 +167,11 @@ export class ReplicaDriver {
       return this.replica.redirect(handle, 'UNAVAILABLE', 'this replica is no longer available');
     if (get.level === 'READ_STALE') this.#onStaleRead();
     const keys = keysOf(request);
-    const isWeak = get.level !== 'READ_QUORUM';
     const onReady = (stalenessMs = 0): void =>
       request.gets
-        ? readCoalescedGets(this.replica, this.leadership?.salting, handle, keys, stalenessMs)
-        : this.#gets.add(handle, keys[0]!, stalenessMs, isWeak);
-    if (isWeak) this.#localReads.read(handle, get, onReady);
+        ? readCoalescedGets(this.replica, this.leadership?.salting, handle, keys, get.level, stalenessMs)
+        : this.#gets.add(handle, keys[0]!, get.level, stalenessMs);
+    if (get.level !== 'READ_QUORUM') this.#localReads.read(handle, get, onReady);
     else this.#quorumReads.read(handle, keys, onReady);
   }
 
@@ -318,8 +317,8 @@ export class ReplicaDriver {
   }
 
   #hasPendingReads(): boolean {
-    const { readIndex, watches } = this.leadership ?? {};
-    const all = [this.#gets, this.#localReads, this.#quorumReads, readIndex, watches];
+    const { readIndex, urgentExpiry, watches } = this.leadership ?? {};
+    const all = [this.#gets, this.#localReads, this.#quorumReads, readIndex, urgentExpiry, watches];
     return all.some((reads) => reads?.isIdle === false);
   }
 
@@ -370,6 +369,7 @@ export class ReplicaDriver {
 
   #serveReads(): void {
     this.leadership?.readIndex.serve();
+    this.leadership?.urgentExpiry.flush();
     this.#localReads.serve();
     this.#quorumReads.serve();
     this.#quorumReads.flush();

@@ -28,6 +28,7 @@ import type {
 } from '../../../src/wire/protocol/messages.ts';
 import { isDeduplicatedOperation } from '../../../src/wire/protocol/operations.ts';
 import type { World } from '../world.ts';
+import { ExpiryChecks } from './expiry-checks.ts';
 import { Floors } from './floors.ts';
 import { type GhostEntry, type GhostPartition, type KeyState, requestName } from './ghost.ts';
 import type { Invariants } from './invariants.ts';
@@ -140,6 +141,7 @@ export class ClientChecks {
   /** The writes that were reported to sessions as lost. */
   private readonly losses = new Set<string>();
   readonly floors: Floors;
+  readonly expiry: ExpiryChecks;
   readonly seenIndex: SeenIndexChecks;
   readonly transactions: TransactionChecks;
 
@@ -149,7 +151,8 @@ export class ClientChecks {
     this.invariants = invariants;
     this.counterChecks = new SaltedCounterChecks(world, ghosts);
     this.floors = new Floors(world);
-    this.seenIndex = new SeenIndexChecks(world, ghosts);
+    this.expiry = new ExpiryChecks(world, ghosts);
+    this.seenIndex = new SeenIndexChecks(world, ghosts, this.expiry);
     this.transactions = new TransactionChecks(world, ghosts);
   }
 
@@ -306,7 +309,12 @@ export class ClientChecks {
   /** Ends a read with the value that the cluster has returned. */
   onRead(operation: Operation, value: Value): void {
     const { client, key, seen } = operation;
-    const get = { keyspace: '', key: Buffer.from(key), sessionIndex: seen?.sessionIndex ?? 0 };
+    const get = {
+      keyspace: '',
+      key: Buffer.from(key),
+      sessionIndex: seen?.sessionIndex ?? 0,
+      mayHide: operation.level === 'stale',
+    };
     this.seenIndex.check(client, get, value);
     if (operation.level === 'linearizable' || operation.level === 'quorum') {
       const name = userName(key);
@@ -375,11 +383,13 @@ export class ClientChecks {
   private findPosition(operation: Operation, version: number, content: string | null): number {
     const ghost = this.ownerOf(operation.key);
     const key = toLatin1(userKey('', Buffer.from(operation.key)));
+    const isHidden = (state: KeyState): boolean =>
+      operation.level === 'stale' && this.expiry.isHidden(key, state);
     const states = [INITIAL, ...ghost.history(key)];
     const position =
       version > 0
         ? this.checkFoundAt(operation, version, content, states)
-        : findAbsentPosition(states, operation.floor);
+        : findAbsentPosition(states, operation.floor, isHidden);
     this.world.check(
       position !== null,
       () =>
@@ -599,10 +609,14 @@ function contentOf({ codec, value }: Pick<Value, 'codec' | 'value'>): string | n
 }
 
 /** The earliest position at or after `floor` at which the key was absent; null if there is none. */
-function findAbsentPosition(states: readonly KeyState[], floor: number): number | null {
+function findAbsentPosition(
+  states: readonly KeyState[],
+  floor: number,
+  isHidden = (_state: KeyState): boolean => false,
+): number | null {
   for (const [at, state] of states.entries()) {
     const next = states[at + 1];
-    if (state.kind === 'absent' && (next === undefined || next.index > floor))
+    if ((state.kind === 'absent' || isHidden(state)) && (next === undefined || next.index > floor))
       return Math.max(state.index, floor);
   }
   return null;

@@ -340,6 +340,11 @@ export class GhostPartition {
     return this.keys.get(key) ?? [];
   }
 
+  /** All keys (latin1 user keys) that have ever been written. */
+  names(): string[] {
+    return [...this.keys.keys()];
+  }
+
   /** The keys (latin1 user keys) that are present after the entry at `index`. */
   presentKeys(index: number): string[] {
     return [...this.keys.keys()].filter(

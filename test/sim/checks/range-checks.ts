@@ -20,6 +20,7 @@ import type {
 import { TALLY_KEYSPACE } from '../../model/keys.ts';
 import type { World } from '../world.ts';
 import type { ClientChecks, Operation } from './client-checks.ts';
+import { isExpiredAt } from './expiry-checks.ts';
 import type { GhostEntry, GhostPartition, KeyState } from './ghost.ts';
 import { isSaltedCounter } from './salted-counter-checks.ts';
 
@@ -105,13 +106,23 @@ export class RangeChecks {
     const isRemaining = (key: string): boolean =>
       isInRange(key, scan) && (start === undefined || !isBefore(key, start));
     const isCovered = (key: string): boolean => isRemaining(key) && (isLastPage || isBefore(key, cursor));
-    const remaining = ghost.presentKeys(page.index).filter(isRemaining).sort();
-    if (reverse) remaining.reverse();
     const count = content === 'SCAN_COUNT' ? page.count : page.rows.length;
+    const stored = ghost.presentKeys(page.index).filter(isRemaining).sort();
+    if (reverse) stored.reverse();
+    const remaining = this.withoutHidden(
+      ghost,
+      page.index,
+      stored,
+      (keys) => keys.filter(isCovered).length <= count,
+    );
     const expected = remaining.slice(0, count);
     const isCut = !isLastPage && isWriteLocked(ghost, reverse ? cursor.slice(0, -1) : cursor, page.index);
     // A page may consist of keys that have moved and are not purged yet, or be followed only by such keys.
-    const isFiltered = slice.modulus > ghost.basePartitions && cursor !== start;
+    // The same holds for expired values.
+    const hasExpiry = (key: string): boolean => ghost.history(key).some(({ expiresAt }) => expiresAt > 0);
+    const mayFilter = (): boolean =>
+      slice.modulus > ghost.basePartitions || ghost.names().some((key) => isRemaining(key) && hasExpiry(key));
+    const isFiltered = cursor !== start && mayFilter();
     const isComplete =
       remaining.filter(isCovered).length === count &&
       (isLastPage || isFiltered || (count > 0 && (isCut || remaining.length > count)));
@@ -138,6 +149,24 @@ export class RangeChecks {
     scanState.last = page.index;
     world.count(`scan ${reverse ? 'back' : 'on'}`);
     if (!isLastPage) world.count('scan of several pages');
+  }
+
+  /** Leaves out the keys that have expired first, as far as the page was entitled to hide them, until the rest `fits` it. */
+  private withoutHidden(
+    ghost: GhostPartition,
+    index: number,
+    keys: string[],
+    fits: (keys: string[]) => boolean,
+  ): string[] {
+    const until = this.clients.expiry.pageHidesUntil(ghost.partition, index);
+    const expired = keys.map((key) => ghost.stateAt(key, index)).filter((state) => isExpiredAt(state, until));
+    let rest = keys;
+    for (const time of expired.map(({ expiresAt }) => expiresAt).sort((a, b) => a - b)) {
+      if (fits(rest)) break;
+      rest = keys.filter((key) => !isExpiredAt(ghost.stateAt(key, index), time));
+      this.world.count('page hid an expired value');
+    }
+    return rest;
   }
 
   private row(
@@ -182,7 +211,11 @@ export class RangeChecks {
     const ghost = this.ghosts[partition]!;
     const stableKeys = ghost.presentKeys(first).filter((key) => {
       const since = ghost.history(key).filter(({ index }) => index > first && index <= last);
-      return isInRange(key, scan) && ghost.owns(key, last) && since.every(({ kind }) => kind !== 'absent');
+      if (!isInRange(key, scan) || !ghost.owns(key, last)) return false;
+      const hidesUntil = this.clients.expiry.pageHidesUntil(partition, first, last);
+      return [ghost.stateAt(key, first), ...since].every(
+        (state) => state.kind !== 'absent' && !isExpiredAt(state, hidesUntil),
+      );
     });
     const missing = stableKeys.filter((key) => !seenKeys.includes(key));
     const isInOrder = seenKeys.every(

@@ -5,10 +5,17 @@
 import { inspect } from 'node:util';
 import { decodeValue } from '../../../src/client/calls/codec.ts';
 import type { ScannedEntry } from '../../../src/client/index.ts';
+import { maxOf } from '../../../src/common/arrays.ts';
 import { toLatin1 } from '../../../src/common/bytes.ts';
 import type { SnapshotOperation, SnapshotReply } from '../../../src/wire/protocol/messages.ts';
 import type { World } from '../world.ts';
 import type { ClientChecks } from './client-checks.ts';
+import { isExpiredAt } from './expiry-checks.ts';
+
+interface StoredRow {
+  readonly text: string;
+  readonly expiresAt: number;
+}
 
 function describeRow(key: string, value: unknown, expiresAt: number): string {
   return `${key}=${value instanceof Uint8Array ? toLatin1(value) : inspect(value)} until ${expiresAt}`;
@@ -17,7 +24,7 @@ function describeRow(key: string, value: unknown, expiresAt: number): string {
 /** The ghost logs at the first release of one try. */
 interface Capture {
   readonly lengths: readonly number[];
-  readonly rows: readonly string[];
+  readonly rows: readonly StoredRow[];
   /** The partitions for which a node has vouched. */
   readonly vouched: Set<number>;
 }
@@ -69,8 +76,15 @@ export class SnapshotChecks {
 
   /** Checks all entries of the client's last snapshot in the default keyspace. */
   checkEntries(client: string, entries: readonly ScannedEntry[]): void {
-    const { rows } = this.#capture!;
+    const { rows: stored, lengths } = this.#capture!;
+    const { expiry } = this.#checks;
+    const hidesUntil = maxOf(
+      lengths.map((index, partition) => expiry.pageHidesUntil(partition, index)),
+      0,
+    );
     const found = entries.map(({ key, value, expiresAt }) => describeRow(key, value, expiresAt ?? 0));
+    const isShown = (row: StoredRow): boolean => found.includes(row.text) || !isExpiredAt(row, hidesUntil);
+    const rows = stored.filter(isShown).map(({ text }) => text);
     const missing = rows.filter((row) => !found.includes(row));
     const extra = found.filter((row) => !rows.includes(row));
     this.#world.check(
@@ -80,7 +94,7 @@ export class SnapshotChecks {
     this.#world.count('snapshot read');
   }
 
-  #describeGhosts(): string[] {
+  #describeGhosts(): StoredRow[] {
     const { transactions, counterChecks } = this.#checks;
     return [...transactions.currentStates()].flatMap(([name, { kind, codec, content, expiresAt }]) => {
       if (kind === 'absent' || !name.startsWith('\0')) return [];
@@ -89,7 +103,7 @@ export class SnapshotChecks {
         kind === 'counter'
           ? Number(content) + counterChecks.subCounterSum(key)
           : decodeValue(codec!, Buffer.from(content, 'latin1'));
-      return describeRow(key, value, expiresAt);
+      return { text: describeRow(key, value, expiresAt), expiresAt };
     });
   }
 }

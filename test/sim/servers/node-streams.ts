@@ -3,6 +3,7 @@
  * checked against its request. It does not interpret the requests.
  */
 
+import type { NodeCore } from '../../../src/node/core/index.ts';
 import type { Wal } from '../../../src/node/wal/contract.ts';
 import type { Reply, Request } from '../../../src/wire/protocol/messages.ts';
 import type { ClientChecks } from '../checks/client-checks.ts';
@@ -49,7 +50,8 @@ export class NodeSessions {
   }
 
   /** Notes a request that the node takes up now, and returns the id of its client. */
-  begin(connection: number, request: Request): Uint8Array {
+  begin(core: NodeCore, connection: number, request: Request): Uint8Array {
+    this.checks.expiry.onRequest(core, request);
     const session = this.sessions.get(connection);
     session?.open.set(request.id, request);
     return session?.clientId ?? new Uint8Array(0);
@@ -65,13 +67,14 @@ export class NodeSessions {
   }
 
   /** Checks and sends a reply, unless its request is no longer open. `wal` is the node's WAL. */
-  sendReply(connection: number, reply: Reply, wal: Wal): void {
+  sendReply(core: NodeCore, connection: number, reply: Reply, wal: Wal): void {
     const session = this.sessions.get(connection);
     const request = session?.open.get(reply.id);
     if (session === undefined || request === undefined) return;
     session.open.delete(reply.id);
     // A router passes on whose request it is.
     const clientId = request.clientId.length > 0 ? request.clientId : session.clientId;
+    this.checks.expiry.onReply(core, request, reply);
     this.checks.onReply(this.node, request, clientId, reply);
     if (reply.failure?.code === 'TOO_OLD') this.checkTooOld(request, wal);
     this.world.count(`reply ${reply.failure?.code ?? reply.receipt?.durability ?? reply.result}`);

@@ -272,7 +272,7 @@ export class SimNode {
     if (!this.sessions.has(connection)) return;
     const isPlainWanted = this.protocol >= PLAIN_PROTOCOL && this.forms.next() < this.formShares.plainShare;
     this.dispatch((core) => {
-      const sessionId = this.sessions.begin(connection, request);
+      const sessionId = this.sessions.begin(core, connection, request);
       const clientId = request.clientId.length > 0 ? request.clientId : sessionId;
       const plain = isPlainWanted ? asPlainRequest({ ...request, clientId }) : null;
       if (plain === null) return core.requests.receive(connection, request, sessionId);
@@ -644,7 +644,7 @@ export class SimNode {
     for (const slot of effects.receipts) {
       const { slots } = core.requests;
       world.count('plain receipt');
-      this.sessions.sendReply(slots.connection[slot]!, takePlainReceipt(slots, slot), wal);
+      this.sessions.sendReply(core, slots.connection[slot]!, takePlainReceipt(slots, slot), wal);
     }
     for (const { connection, reply, handle } of effects.replies) {
       // The checks compare expiry times with those in the log.
@@ -652,7 +652,7 @@ export class SimNode {
         handle.logAheadMs === 0
           ? reply
           : { ...reply, ...toWallTimes(reply, -handle.logAheadMs, core.role.kind) };
-      this.sessions.sendReply(connection, inLogTime, wal);
+      this.sessions.sendReply(core, connection, inLogTime, wal);
     }
     for (const { event, level, ...fields } of effects.events) {
       world.count(`node ${event}`);

@@ -16,7 +16,7 @@ import { recoveryEpochOf } from '../../../common/topology.ts';
 import type { CopyOrder, Request, Value } from '../../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
 import type { Leader, ReadIndex, Replica, Requester } from '../replication/index.ts';
-import { userKey } from '../state/index.ts';
+import { mayHaveExpired, userKey } from '../state/index.ts';
 
 interface HeldCopy {
   /**
@@ -159,8 +159,9 @@ export class HeldCopies {
     if ((this.#held.get(name)?.homeEpoch ?? recoveryEpoch) < recoveryEpoch) this.#remove(name);
     const held = this.#held.get(name);
     // After a split, only a copy from the key's new home counts, and only for a client that knows that home.
-    if (held?.value?.partition !== owner || home !== owner) {
-      const message = `partition ${this.#replica.partition} holds no copy of the key`;
+    const isCurrent = held?.value?.partition === owner && home === owner;
+    if (!isCurrent || mayHaveExpired(held.value!.expiresAt, this.#host.wallMs + handle.logAheadMs)) {
+      const message = `partition ${this.#replica.partition} holds no current copy of the key`;
       return this.#host.fail(
         handle,
         new RingkeepError('NOT_LEADER', message, 'not_applied', { partition: home }),

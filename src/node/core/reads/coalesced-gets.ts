@@ -1,14 +1,15 @@
 /**
  * Serves the simple cases of a coalesced request, which carries many gets. The reply covers a prefix of the
- * keys: it stops at the first key that is a salted counter, is locked, has moved in a split or cannot be read, or when the values
- * reach the target reply size.
+ * keys: it stops at the first key that is a salted counter, is locked, is due to expire, has moved in a split or cannot be read,
+ * or when the values reach the target reply size.
  * The client requests the remaining keys individually, and shared-gets.ts handles them.
  */
 import { COALESCED_REPLY_BYTES_TARGET } from '../../../common/limits.ts';
-import type { Value } from '../../../wire/protocol/index.ts';
+import type { ReadLevelName, Value } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
 import type { Replica } from '../replication/index.ts';
 import { buildGetReply } from '../state/index.ts';
+import { judgeExpiry } from './expired-values.ts';
 import type { SaltedReads } from './leader-context.ts';
 
 /**
@@ -20,6 +21,7 @@ export function readCoalescedGets(
   salting: SaltedReads | undefined,
   handle: RequestHandle,
   wanted: readonly Uint8Array[],
+  level: ReadLevelName = 'READ_LINEARIZABLE',
   stalenessMs = 0,
 ): void {
   const { host, partition, machine } = replica;
@@ -41,8 +43,9 @@ export function readCoalescedGets(
       // Reply with the values read so far if this read failed, or if a counter was salted or unsalted during
       // it. In the second case the value may be only one part of a salted counter.
       if (error !== null || salts.revision !== revision) return sendReply();
-      if (!machine.owns(key)) return sendReply();
-      const value = buildGetReply(stored, partition, index);
+      const verdict = judgeExpiry(replica, stored, level);
+      if (!machine.owns(key) || verdict === 'due') return sendReply();
+      const value = buildGetReply(verdict === 'hidden' ? null : stored, partition, index);
       value.salts = salting?.copiesOf(key) ?? null;
       value.stalenessMs = stalenessMs;
       found[at] = value;

@@ -1,6 +1,7 @@
 /** This module serves gets at every consistency level, scans and watches. */
 
 export { readCoalescedGets } from './coalesced-gets.ts';
+export { expiredAtOf } from './expired-values.ts';
 export { rangeOf } from './key-range.ts';
 export type { LeaderContext, LockedReads } from './leader-context.ts';
 export { LocalReads } from './local-reads.ts';

@@ -13,6 +13,7 @@ import {
   type Rows,
   type ScanOperation,
 } from '../../../wire/protocol/index.ts';
+import type { DueKey } from '../state/index.ts';
 import type { ListingCursors } from './listing-cursors.ts';
 
 /**
@@ -21,8 +22,12 @@ import type { ListingCursors } from './listing-cursors.ts';
  */
 export const KEYSPACE_PAGE_LOOKUPS_MAX = 128;
 
-/** Receives a page, or null and the error that prevented reading it. */
-export type PageCallback = (error: RingkeepError | null, rows: Rows | null) => void;
+/** Receives a page and the values that it has left out as expired, or null and the error that prevented reading it. */
+export type PageCallback = (
+  error: RingkeepError | null,
+  rows: Rows | null,
+  expired?: readonly DueKey[],
+) => void;
 
 /** Reads an ordinary scan page. All calls for one page of a listing read from the same store view. */
 export type PageReader = (keyspace: string, scan: ScanOperation, done: PageCallback) => void;

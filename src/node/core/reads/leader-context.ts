@@ -5,7 +5,7 @@
 
 import type { Salts, Value } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
-import type { Leader, ReadIndex } from '../replication/index.ts';
+import type { Expiry, Leader, ReadIndex, UrgentExpiry } from '../replication/index.ts';
 import type { Lock, NameRange, SubCounterSet } from '../state/index.ts';
 
 /** The operations on salted keys that reads need. */
@@ -40,6 +40,8 @@ export interface LockedReads {
 export interface LeaderContext {
   readonly leader: Leader;
   readonly readIndex: ReadIndex;
+  readonly expiry: Pick<Expiry, 'mayHaveExpired'>;
+  readonly urgentExpiry: Pick<UrgentExpiry, 'remove'>;
   readonly salting: SaltedReads;
   readonly transactions: LockedReads;
 }

@@ -33,6 +33,8 @@ export interface StateView {
   readonly index: number;
   /** The ownership at that entry. Later splits and purges do not change what the view shows. */
   readonly ownership: Ownership;
+  /** Pages leave out the values that have expired at this time, in Unix ms. It is 0 if the view has no such value. */
+  readonly expiredAt: number;
   /**
    * The only keyspace that later scan pages may read through the view, if it is kept open for a client. Null
    * for a cluster snapshot, which shows all keyspaces.

@@ -3,9 +3,8 @@
  * new store view that includes every decided write, or from a read view opened by an earlier page. For each
  * page, salted counters are summed over their sub-counters, without requiring the sum to be linearizable. A
  * read view cannot provide such sums, so it is refused if the keyspace has salted counters in the partition.
- * unlocked-range.ts has the rules for the locks of transactions.
- * INVARIANT: only the last page of a range is empty, except during the purge after a split (owned-pages.ts). The watches of
- * SDK 0.2.0, which a split cluster refuses, end their initial scan at an empty page.
+ * unlocked-range.ts has the rules for the locks of transactions, and expired-values.ts those for expired values.
+ * INVARIANT: only the last page of a range is empty, unless a page covers only moved keys or expired values (owned-pages.ts).
  */
 import { bytesEqual, compareAt, keyAfter, NO_BYTES } from '../../../common/bytes.ts';
 import { RingkeepError } from '../../../common/errors.ts';
@@ -24,8 +23,10 @@ import type { Host, RequestHandle } from '../host/index.ts';
 import type { Replica } from '../replication/index.ts';
 import {
   DamagedRowError,
+  type DueKey,
   damagedReadError,
   decodeValue,
+  decodeValueExpiry,
   hasLostKeys,
   isSubCounterSet,
   lostKeyError,
@@ -41,6 +42,7 @@ import {
   userKey,
 } from '../state/index.ts';
 import { packBackupPage } from './backup-records.ts';
+import { expiredAtOf, showsExpired, waitsForRemovals } from './expired-values.ts';
 import { type KeyRange, rangeOf } from './key-range.ts';
 import { type PageCallback, type PageReader, readKeyspacePage } from './keyspace-pages.ts';
 import type { LeaderContext, SaltedReads } from './leader-context.ts';
@@ -53,46 +55,47 @@ export function pageBytes(requestedBytes: number): number {
   return Math.min(Math.max(requestedBytes, 1), SCAN_BYTES_MAX);
 }
 
+/** A request for a page that is not read from a retained view. */
+interface PageRequest {
+  readonly replica: Replica;
+  readonly context: LeaderContext;
+  readonly views: ReadViews;
+  readonly handle: RequestHandle;
+  readonly request: Request;
+  /**
+   * Set when the page is read again after its expired values were removed. It then covers at most the same `range`, and
+   * ignores the values that have expired after `expiredAt`, so that it is finished however many values expire.
+   */
+  readonly repeat?: { readonly range: KeyRange | undefined; readonly expiredAt: number };
+}
+
 /** Serves one scan page, with the same linearizability guarantee as a get. */
-export function scan(
-  replica: Replica,
-  context: LeaderContext,
-  views: ReadViews,
-  handle: RequestHandle,
-  request: Request,
-): void {
+export function scan(page: PageRequest): void {
+  const { replica, context, views, handle } = page;
   views.pageReads.schedule(() => {
     if (!replica.host.isOpen(handle)) return false;
-    if (context.leader.isCurrent) return startScan(replica, context, views, handle, request);
+    if (context.leader.isCurrent) return startScan(page);
     replica.refuse(handle, 'NOT_LEADER', 'this node is no longer the leader');
     return false;
   });
 }
 
 /** Starts reading a page, or waits for a lock. Returns whether the read has started. */
-function startScan(
-  replica: Replica,
-  context: LeaderContext,
-  views: ReadViews,
-  handle: RequestHandle,
-  request: Request,
-): boolean {
+function startScan(page: PageRequest): boolean {
+  const { replica, context, handle, request } = page;
   const operation = request.scan!;
   const { transactions } = replica.machine;
-  if (transactions.locks.size === 0 || operation.keyspacesOnly || operation.backup)
-    return scanUnlocked(replica, context, views, handle, request);
-  const again = (): void => scan(replica, context, views, handle, request);
+  if (transactions.locks.size === 0 || operation.keyspacesOnly || operation.backup) return scanUnlocked(page);
+  const again = (): void => scan(page);
   if (operation.viewUse === 'VIEW_OPEN') {
     const keyspace = rangeOf(request.keyspace, { allKeyspaces: operation.allKeyspaces });
-    if (transactions.footprints.writerIn([toNameRange(keyspace)]) === null)
-      return scanUnlocked(replica, context, views, handle, request);
+    if (transactions.footprints.writerIn([toNameRange(keyspace)]) === null) return scanUnlocked(page);
     whenUnlocked(transactions, context, handle, keyspace, again);
     return false;
   }
-  const remaining = remainingRange(rangeOf(request.keyspace, operation), operation);
+  const remaining = page.repeat?.range ?? remainingRange(rangeOf(request.keyspace, operation), operation);
   const cut = cutAtWriteLock(transactions, remaining, operation.reverse === true);
-  if (cut === null || !bytesEqual(cut.range.from, cut.range.to))
-    return scanUnlocked(replica, context, views, handle, request, cut ?? undefined);
+  if (cut === null || !bytesEqual(cut.range.from, cut.range.to)) return scanUnlocked(page, cut ?? undefined);
   context.transactions.waitForUnlock(handle, cut.lock, again);
   return false;
 }
@@ -101,14 +104,8 @@ function startScan(
  * Serves a page from the decided state. If `cut` is given, the page ends before its locked key. Returns whether the read
  * has started.
  */
-function scanUnlocked(
-  replica: Replica,
-  context: LeaderContext,
-  views: ReadViews,
-  handle: RequestHandle,
-  request: Request,
-  cut?: UnlockedRange,
-): boolean {
+function scanUnlocked(page: PageRequest, cut?: UnlockedRange): boolean {
+  const { replica, context, views, handle, request, repeat } = page;
   const { host, partition, machine } = replica;
   const { keyspace } = request;
   const { generation, ownership } = machine;
@@ -124,6 +121,10 @@ function scanUnlocked(
     host.fail(handle, refusal);
     return false;
   }
+  const expiredAt = Math.min(
+    expiredAtOf(replica, context.expiry),
+    repeat?.expiredAt ?? Number.POSITIVE_INFINITY,
+  );
   machine.openView(retainsView ? 'readView' : 'page', (error, mark, view) => {
     const closeView = (): void => {
       if (view !== undefined) host.store({ kind: 'closeView', view });
@@ -134,8 +135,8 @@ function scanUnlocked(
       views.pageReads.finish();
       return host.fail(handle, readError(partition, error));
     }
-    const state = { replica, view, generation, index: mark.index, ownership, keyspace };
-    readRequestedPage(views, state, request, cut?.range, (failure, rows) => {
+    const state = { replica, view, generation, index: mark.index, ownership, expiredAt, keyspace };
+    readRequestedPage(views, state, request, cut?.range ?? repeat?.range, (failure, rows, expired = []) => {
       views.pageReads.finish();
       if (!retainsView || rows === null) closeView();
       if (rows === null) return host.fail(handle, failure ?? damagedReadError(partition));
@@ -144,7 +145,7 @@ function scanUnlocked(
         else if (retainsView) closeView();
         host.reply(handle, { result: 'rows', rows: packIfRequested(request, rows) });
       };
-      const again = (): void => scan(replica, context, views, handle, request);
+      const again = (): void => scan(page);
       const retry = (next = again): void => {
         if (retainsView) closeView();
         if (!context.leader.isCurrent)
@@ -154,6 +155,10 @@ function scanUnlocked(
       // A counter was salted or unsalted since the view was opened, so the view may hold only part of that
       // counter's value. Read the page again.
       if (machine.salts.revision !== revision) retry();
+      else if (expired.length > 0 && waitsForRemovals(host, request)) {
+        const next = { ...page, repeat: { range: coveredRange(request, rows), expiredAt } };
+        retry(() => context.urgentExpiry.remove(handle, expired, () => scan(next)));
+      }
       // No row precedes the locked key. Each such wait moves the end of the page past one more key.
       else if (cut !== undefined && rows.rows.length === 0 && !rows.count)
         retry(() => whenUnlocked(machine.transactions, context, handle, cut.throughLock, again));
@@ -162,6 +167,13 @@ function scanUnlocked(
     });
   });
   return true;
+}
+
+/** Returns the keys that a page covers, or undefined if it reaches the end of the requested range. */
+function coveredRange({ keyspace, scan }: Request, { cursor }: Rows): KeyRange | undefined {
+  if (cursor.length === 0) return undefined;
+  const { from, to } = remainingRange(rangeOf(keyspace, scan!), scan!);
+  return scan!.reverse ? { from: cursor, to } : { from, to: cursor };
 }
 
 /** Reads a page of keyspace names if the request asks for that, and otherwise a page of rows. */
@@ -173,7 +185,9 @@ function readRequestedPage(
   done: PageCallback,
 ): void {
   if (!request.scan!.keyspacesOnly) return readPage(state, request, done, unlocked);
-  const read: PageReader = (keyspace, scan, onPage) => readPage(state, { keyspace, scan }, onPage);
+  // A keyspace is listed until its last value is removed, so that each lookup reads one row.
+  const stored = { ...state, expiredAt: 0 };
+  const read: PageReader = (keyspace, scan, onPage) => readPage(stored, { keyspace, scan }, onPage);
   readKeyspacePage(read, views.listingCursors, request.scan!, state.index, done);
 }
 
@@ -292,7 +306,9 @@ function readPage(
     if (error !== null || page === undefined) return done(readError(partition, error), null);
     let rows: Row[] = [];
     let backup: Uint8Array | undefined;
+    let expired: DueKey[] | undefined;
     try {
+      expired = page.expired?.map(toDueKey);
       if (scan.backup)
         backup = packBackupPage(scan.records ? ownRecords(state, page) : page.rows, scan.valuesAfter ?? 0);
       else rows = decodeRows(page, content === 'SCAN_ROWS');
@@ -308,14 +324,15 @@ function readPage(
     const scannedRange = !page.more ? { from, to } : reverse ? { from: next, to } : { from, to: next };
     if (hasLostKeys(replica.meta, scannedRange)) return done(lostKeyError(partition), null);
     const count = content === 'SCAN_COUNT' ? (page.count ?? rows.length) : 0;
-    done(null, {
+    const result = {
       rows: count > 0 ? [] : rows,
       cursor,
       index,
       count,
       ...(backup && { backup }),
       ...(scan.records && { hasRecords: true }),
-    });
+    };
+    done(null, result, expired);
   };
   if (Buffer.compare(from, to) >= 0) return onPage(null, { rows: [], more: false });
   const range = {
@@ -326,7 +343,12 @@ function readPage(
     reverse,
     lastOnly: content === 'SCAN_COUNT',
   };
-  readOwnedPage(state, range, onPage);
+  readOwnedPage(showsExpired(replica.host, scan) ? { ...state, expiredAt: 0 } : state, range, onPage);
+}
+
+/** Returns the key and expiry time of a stored value. Throws `DamagedRowError`. */
+function toDueKey({ key, value }: StoreRow): DueKey {
+  return { key: Buffer.from(rowKey(key)), expiresAt: decodeValueExpiry(key, value) };
 }
 
 /** Returns the idempotency records that the partition uses. After a split, both halves keep all until they expire. */

@@ -8,9 +8,11 @@
  */
 
 import { toLatin1 } from '../../../common/bytes.ts';
+import type { ReadLevelName } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
 import type { Replica } from '../replication/index.ts';
-import { buildGetReply, readError, type SubCounterSet } from '../state/index.ts';
+import { buildGetReply, type DueKey, readError, type SubCounterSet } from '../state/index.ts';
+import { judgeExpiry } from './expired-values.ts';
 import type { LeaderContext } from './leader-context.ts';
 
 interface PendingGet {
@@ -20,8 +22,12 @@ interface PendingGet {
    * the reply to a stale read.
    */
   readonly stalenessMs: number;
-  /** True if the get does not need to be linearizable. */
-  readonly weak: boolean;
+  readonly level: ReadLevelName;
+}
+
+/** Returns true if a get does not need to be linearizable. */
+function isWeak({ level }: PendingGet): boolean {
+  return level === 'READ_SESSION' || level === 'READ_STALE';
 }
 
 interface KeyGroup {
@@ -46,26 +52,29 @@ export class SharedGets {
     return this.#groups.size === 0;
   }
 
-  /**
-   * Queues a get, after the caller has confirmed that the replica's current state is recent enough for it.
-   * `weak` means that the get does not need to be linearizable.
-   */
-  add(handle: RequestHandle, key: Uint8Array, stalenessMs = 0, weak = false): void {
+  /** Queues a get, after the caller has confirmed that the replica's current state is recent enough for it. */
+  add(
+    handle: RequestHandle,
+    key: Uint8Array,
+    level: ReadLevelName = 'READ_LINEARIZABLE',
+    stalenessMs = 0,
+  ): void {
+    const get = { handle, level, stalenessMs };
     // The transaction that has locked the key may have committed already, so the stored value may be outdated.
-    const lock = weak ? undefined : this.#replica.machine.transactions.writeLockOf(key);
-    if (lock === undefined) return this.#enqueue(handle, key, stalenessMs, weak);
+    const lock = isWeak(get) ? undefined : this.#replica.machine.transactions.writeLockOf(key);
+    if (lock === undefined) return this.#enqueue(key, get);
     const context = this.#leaderContext();
     if (context === null)
       return this.#replica.redirect(handle, 'UNAVAILABLE', 'a transaction has locked the key');
     // One wait is enough, because any later lock is taken after the get has arrived.
-    context.transactions.waitForUnlock(handle, lock, () => this.#enqueue(handle, key, stalenessMs, weak));
+    context.transactions.waitForUnlock(handle, lock, () => this.#enqueue(key, get));
   }
 
-  #enqueue(handle: RequestHandle, key: Uint8Array, stalenessMs: number, weak: boolean): void {
+  #enqueue(key: Uint8Array, get: PendingGet): void {
     const text = toLatin1(key);
     const group = this.#groups.get(text);
-    if (group === undefined) this.#groups.set(text, { key, gets: [{ handle, stalenessMs, weak }] });
-    else group.gets.push({ handle, stalenessMs, weak });
+    if (group === undefined) this.#groups.set(text, { key, gets: [get] });
+    else group.gets.push(get);
     this.#replica.hasReads = true;
     this.#replica.markDirty();
   }
@@ -102,13 +111,33 @@ export class SharedGets {
       if (machine.salts.revision !== revision) return this.#requeue(key, gets);
       const found = buildGetReply(stored, partition, index);
       found.salts = this.#leaderContext()?.salting.copiesOf(key) ?? null;
-      for (const { handle, stalenessMs } of gets)
-        host.reply(handle, { result: 'value', value: stalenessMs === 0 ? found : { ...found, stalenessMs } });
+      for (const get of gets) {
+        const { handle, level, stalenessMs } = get;
+        const verdict = judgeExpiry(this.#replica, stored, level);
+        const value = verdict === 'hidden' ? buildGetReply(null, partition, index) : found;
+        if (verdict === 'due') this.#awaitRemoval({ key, expiresAt: found.expiresAt }, get);
+        else
+          host.reply(handle, {
+            result: 'value',
+            value: stalenessMs === 0 ? value : { ...value, stalenessMs },
+          });
+      }
     });
   }
 
+  #awaitRemoval(due: DueKey, get: PendingGet): void {
+    const context = this.#leaderContext();
+    if (context !== null) context.urgentExpiry.remove(get.handle, [due], () => this.#requeue(due.key, [get]));
+    else
+      this.#replica.redirect(
+        get.handle,
+        'UNAVAILABLE',
+        'only the leader can tell whether the value has expired',
+      );
+  }
+
   #requeue(key: Uint8Array, gets: readonly PendingGet[]): void {
-    for (const { handle, stalenessMs, weak } of gets) this.add(handle, key, stalenessMs, weak);
+    for (const { handle, level, stalenessMs } of gets) this.add(handle, key, level, stalenessMs);
   }
 
   /**
@@ -116,11 +145,11 @@ export class SharedGets {
    * a follower does not learn of everything that the sum must include.
    */
   #sum(key: Uint8Array, set: SubCounterSet, pending: PendingGet): void {
-    const { handle, stalenessMs, weak } = pending;
+    const { handle, stalenessMs } = pending;
     const context = this.#leaderContext();
     if (context === null)
       return this.#replica.redirect(handle, 'UNAVAILABLE', 'a salted counter must be read from its leader');
-    context.salting.sum(handle, key, set, weak, (sum) => {
+    context.salting.sum(handle, key, set, isWeak(pending), (sum) => {
       if (sum === null || !this.#replica.machine.owns(key)) this.#requeue(key, [pending]);
       else this.#replica.host.reply(handle, { result: 'value', value: { ...sum, stalenessMs } });
     });

@@ -1,7 +1,7 @@
 /**
  * Finds expired values on the leader. Each round reads the due rows of the expiry table and appends
- * `expireKeys` entries that list them. Those entries remove the values identically on every replica, so reads
- * never consult a clock.
+ * `expireKeys` entries that list them. Those entries remove the values identically on every replica.
+ * urgent-expiry.ts removes the values that a read meets before a round does.
  *
  * A round is small, so that many values that expire at once do not stall the partition. While a backlog
  * remains:
@@ -74,8 +74,8 @@ function startOf(expiresAt: number): DueKey {
   return { expiresAt, key: NO_BYTES };
 }
 
-/** Splits the expired keys into groups that each fit into one `expireKeys` log entry. */
-function splitIntoEntries(due: readonly DueKey[]): DueKey[][] {
+/** Appends as many `expireKeys` entries as the expired keys need, and returns the index of the last. */
+export function appendRemovals(leader: Leader, due: readonly DueKey[]): number {
   const entries: DueKey[][] = [];
   let bytes = 0;
   for (const row of due) {
@@ -87,7 +87,8 @@ function splitIntoEntries(due: readonly DueKey[]): DueKey[][] {
     }
     bytes += row.key.length + EXPIRY_ROW_BYTES;
   }
-  return entries;
+  for (const rows of entries) leader.append({ kind: 'expireKeys', due: rows });
+  return leader.replica.log.lastIndex;
 }
 
 /**
@@ -165,6 +166,13 @@ export class Expiry {
     return this.#leader.serving && oldest > 0 ? Math.max(0, this.#leader.clock - oldest) : 0;
   }
 
+  /** Returns false if the decided state certainly has no value that has expired at the log time `time`. */
+  mayHaveExpired(time: number): boolean {
+    // A leader that is paused during a round moves its cursor without proposing anything.
+    if (this.#leader.isPaused || this.#machine.decidedIndex < this.#proposedIndex) return true;
+    return this.#earliestExpiry <= time;
+  }
+
   /** True if no read of the expiry table is in progress, and no value expires within WAKE_AHEAD_MS. */
   get isIdle(): boolean {
     return !this.#reading && this.#recordsDueAt === 0 && this.#dueAt > this.#leader.clock + WAKE_AHEAD_MS;
@@ -209,8 +217,7 @@ export class Expiry {
       this.#recordCursor = more ? { expiresAt: last.expiresAt, key: keyAfter(last.key) } : startOf(until);
       if (more) this.#recordsDueAt ||= until;
       this.#proposedDueAt = 0;
-      for (const group of splitIntoEntries(due))
-        this.#proposedIndex = this.#leader.append({ kind: 'expireKeys', due: group });
+      if (due.length > 0) this.#proposedIndex = appendRemovals(this.#leader, due);
     });
   }
 
@@ -321,8 +328,7 @@ export class Expiry {
       else if (row.expiresAt <= this.#cursor.expiresAt) this.#cursor = startOf(row.expiresAt);
     }
     this.#proposedDueAt = oldest[0]?.expiresAt ?? 0;
-    for (const rows of splitIntoEntries(due))
-      this.#proposedIndex = this.#leader.append({ kind: 'expireKeys', due: rows });
+    if (due.length > 0) this.#proposedIndex = appendRemovals(this.#leader, due);
   }
 
   #keyOf({ expiresAt, key }: DueKey): Buffer {

@@ -20,6 +20,7 @@ export { type LeaderRole, Replica, type ReplicaInit } from './replica.ts';
 export { fenceOf, isInGroup, stepLeadMs } from './role-rules.ts';
 export { isJumpDue, SoleVoterJump } from './sole-voter-jump.ts';
 export { Splitter } from './splitter.ts';
+export { UrgentExpiry } from './urgent-expiry.ts';
 export { VoterRetention, type WalExtent } from './voter-retention.ts';
 export { WalRelease } from './wal-release.ts';
 export { MEMORY_ENTRIES_MAX } from './watched-entries.ts';

@@ -16,6 +16,7 @@
  */
 
 import { assert } from '../../../common/errors.ts';
+import { CLOCK_DIFFERENCE_WARNING_MS } from '../../../common/limits.ts';
 import {
   applyRequest,
   commandDependencies,
@@ -41,6 +42,11 @@ type Write = Pick<Entry, 'command' | 'checksExpiry' | 'removesExpiryRows'>;
 /** Returns true if `expiresAt` has been reached at the log time `time`. Both are in ms; 0 never expires. */
 export function isExpired(expiresAt: number, time: number): boolean {
   return expiresAt > 0 && expiresAt <= time;
+}
+
+/** Returns whether a value may have expired by its leader's clock, for a node whose own clock shows `time`. */
+export function mayHaveExpired(expiresAt: number, time: number): boolean {
+  return isExpired(expiresAt, time + CLOCK_DIFFERENCE_WARNING_MS);
 }
 
 function putsExpiring(command: KeyCommand): boolean {

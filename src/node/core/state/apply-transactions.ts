@@ -78,8 +78,8 @@ export function applyStep(
 
 /**
  * Returns a conflict if an item depends on a value that has expired but has not been removed.
- * Reads still return such a value, and plain writes treat it as absent, so a transaction can agree with
- * neither. The leader removes the value shortly.
+ * The transaction may have read the value before it expired, so it cannot treat it as absent, as plain writes do.
+ * The leader removes the value shortly.
  */
 function findExpired({ command, timestamp }: Entry, values: Values): Conflict | null {
   const expired = commandDependencies(command).find(({ key }) =>

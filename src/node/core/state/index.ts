@@ -10,6 +10,7 @@ export {
   checkedKeys,
   involvesExpiry,
   isExpired,
+  mayHaveExpired,
   mayLeaveExpiryRows,
   setsExpiry,
 } from './apply-expiry.ts';
@@ -69,6 +70,7 @@ export {
   type DueKey,
   decodeApplied,
   decodeValue,
+  decodeValueExpiry,
   encodeApplied,
   encodeValue,
   expiryRow,
@@ -96,6 +98,7 @@ export {
   TABLE_OUTCOMES,
   TABLE_RESULTS,
   TABLE_VALUES,
+  uncheckedExpiryOf,
   userKey,
   verifyRow,
 } from './layout.ts';

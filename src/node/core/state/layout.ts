@@ -345,6 +345,11 @@ export function versionOf(bytes: Uint8Array): number {
   return bytes.length < VALUE_HEADER_BYTES ? 0 : readU64(asBuffer(bytes), 8);
 }
 
+/** Returns the expiry time of an encoded value without verifying its checksum. */
+export function uncheckedExpiryOf(bytes: Uint8Array): number {
+  return bytes.length < VALUE_HEADER_BYTES ? 0 : readValueExpiry(bytes, 0);
+}
+
 /** Returns the checksum of an encoded value, which covers its key, version, epoch and content. */
 export function checksumOf(bytes: Uint8Array): number {
   return asBuffer(bytes).readUInt32LE(4);

@@ -18,8 +18,8 @@ import { narrowBigInt } from '../../../common/text.ts';
 import type { SnapshotOperation, SnapshotPartition } from '../../../wire/protocol/index.ts';
 import type { StoreView } from '../../store/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
-import { type ReadViews, type StateView, viewGoneError } from '../reads/index.ts';
-import type { Leader, ReadIndex, WritePath } from '../replication/index.ts';
+import { expiredAtOf, type ReadViews, type StateView, viewGoneError } from '../reads/index.ts';
+import type { Expiry, Leader, ReadIndex, WritePath } from '../replication/index.ts';
 import { isSubCounterSet, type Machine, splitUserKey } from '../state/index.ts';
 import { readPreparedPart, readSubCounter } from './cluster-snapshot-rows.ts';
 
@@ -33,6 +33,7 @@ export interface HeldLeadership {
   readonly leader: Leader;
   readonly readIndex: ReadIndex;
   readonly writes: WritePath;
+  readonly expiry: Expiry;
 }
 
 interface Hold {
@@ -203,7 +204,7 @@ export class ClusterSnapshots {
         { ...describePartition(leader.replica.machine), time: hold.time },
       ]),
     );
-    const states = replicas.map((replica) => {
+    const states = current.map(({ leader: { replica }, expiry }) => {
       const { machine } = replica;
       machine.submitDecided();
       return {
@@ -211,6 +212,7 @@ export class ClusterSnapshots {
         generation: machine.generation,
         index: machine.decidedIndex,
         ownership: machine.ownership,
+        expiredAt: expiredAtOf(replica, expiry),
         keyspace: null,
       };
     });

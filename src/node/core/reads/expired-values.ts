@@ -1,0 +1,60 @@
+/**
+ * Decides how a read treats a value that has expired but is still stored. Clocks differ, so the next leader or another
+ * replica might return a value that this one had merely hidden. A get or a page therefore waits for the value's removal,
+ * which is a write like any other. Stale reads, retained views and read-only clusters hide the value instead.
+ * INVARIANT: unless `showsExpired`, no read returns a value that has expired by the time of the replica that answers.
+ */
+
+import { isReadOnly } from '../../../common/cluster-role.ts';
+import type { ReadLevelName, Request, ScanOperation } from '../../../wire/protocol/index.ts';
+import type { Host } from '../host/index.ts';
+import type { Expiry, Replica } from '../replication/index.ts';
+import { isExpired, mayHaveExpired, type StoredValue } from '../state/index.ts';
+
+/**
+ * What a get does with a stored value: it returns a `live` one, and reports a `hidden` one as absent. Only the leader
+ * answers for one that is `due`, and it first removes the value.
+ */
+export type ExpiryVerdict = 'live' | 'hidden' | 'due';
+
+/** Returns the time with which a replica compares expiry times. Those of a standby are not in its own log time. */
+function expiryTimeOf({ host, logTime }: Replica): number {
+  return host.role.kind === 'standby' || host.role.kind === 'promoting' ? host.wallMs : logTime.read();
+}
+
+/** Returns `StateView.expiredAt` for a view of a leader's decided state that is opened now. */
+export function expiredAtOf(replica: Replica, expiry: Pick<Expiry, 'mayHaveExpired'>): number {
+  const time = expiryTimeOf(replica);
+  return expiry.mayHaveExpired(time) ? time : 0;
+}
+
+/** Decides what a get at a read level does with a key's stored value. */
+export function judgeExpiry(
+  replica: Replica,
+  stored: StoredValue | null,
+  level: ReadLevelName,
+): ExpiryVerdict {
+  if (stored === null || stored.expiresAt === 0) return 'live';
+  const time = expiryTimeOf(replica);
+  if (level === 'READ_STALE' || isReadOnly(replica.host.role))
+    return isExpired(stored.expiresAt, time) ? 'hidden' : 'live';
+  const isDue = replica.leaderRole === null ? mayHaveExpired : isExpired;
+  return isDue(stored.expiresAt, time) ? 'due' : 'live';
+}
+
+/**
+ * Returns true for the pages that copy what is stored: those of backups, and those of all keyspaces in a read-only cluster,
+ * whose expiry times a link may still have to shift.
+ */
+export function showsExpired(host: Host, { backup, allKeyspaces }: ScanOperation): boolean {
+  return backup === true || (allKeyspaces === true && isReadOnly(host.role));
+}
+
+/**
+ * Returns true if a page must wait for the removal of its expired values. A full disk does not keep data from being
+ * exported, but a transaction learns only from the removal that its earlier reads of such a value are outdated.
+ */
+export function waitsForRemovals(host: Host, { scan, tracked }: Request): boolean {
+  if (scan!.viewUse === 'VIEW_OPEN' || isReadOnly(host.role)) return false;
+  return tracked === true || !host.disk.isExhausted;
+}
