@@ -94,7 +94,7 @@ const OPTIONAL = {
     'recordsExpiredAt',
     'subscription',
   ],
-  Value: ['salts'],
+  Value: ['salts', 'expired'],
   Receipt: ['salts', 'transaction'],
   Row: ['expiresAt'],
   Rows: ['index', 'count', 'view', 'packed', 'backup', 'hasRecords'],

@@ -1,7 +1,7 @@
 /** Converts between the names of log rows and the keyspaces and keys of requests, and reads single rows. */
 import { splitName } from '../../backup/index.ts';
-import type { ScanRow } from '../../client/calls/index.ts';
-import { getStored, type KeyspaceContext } from '../../client/features/index.ts';
+import { asStoredEvenIfExpired, getSpec, type ScanRow } from '../../client/calls/index.ts';
+import type { KeyspaceContext } from '../../client/features/index.ts';
 import { fromLatin1, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { STANDBY_KEYSPACE } from '../../common/link-position.ts';
 import {
@@ -49,10 +49,14 @@ export function deleteOf(name: string): Row {
   return { kind: 'delete', name, codec: 0, value: NO_BYTES, expiresAt: 0 };
 }
 
-/** Resolves with the put or the deletion that gives a key its current state. The read waits for locks. */
+/**
+ * Resolves with the put or the deletion that gives a key its current state. The read waits for locks. It also returns
+ * a value that has expired on a standby, because the primary's log may still renew that.
+ */
 export async function readRow(context: KeyspaceContext, name: string, signal: AbortSignal): Promise<Row> {
   const { keyspace, key } = splitName(name);
-  const { found, codec, value, expiresAt } = await getStored({ ...context, name: keyspace }, key, { signal });
+  const spec = getSpec({ ...context, name: keyspace }, asStoredEvenIfExpired, key, { signal });
+  const { found, codec, value, expiresAt } = await context.runner.submit(spec);
   return found ? { kind: 'put', name, codec, value, expiresAt } : deleteOf(name);
 }
 

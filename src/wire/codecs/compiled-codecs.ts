@@ -725,9 +725,10 @@ function writeValue(writer: ProtoWriter, message: wire.Value): void {
   writer.uint(8, message.seenIndex);
   writer.uint(9, message.stalenessMs);
   if (message.salts) { const max = 44 + message.salts.partitions.length * 10, mark = writer.begin(10, max); writeSalts(writer, message.salts); writer.end(mark); }
+  if (message.expired) writer.bool(11, message.expired);
 }
 function readValue(reader: ProtoReader, outer: number): wire.Value {
-  const message: Writable<wire.Value> = { found: false, value: EMPTY_BYTES, codec: 0, version: 0, epoch: 0, partition: 0, expiresAt: 0, seenIndex: 0, stalenessMs: 0, salts: null };
+  const message: Writable<wire.Value> = { found: false, value: EMPTY_BYTES, codec: 0, version: 0, epoch: 0, partition: 0, expiresAt: 0, seenIndex: 0, stalenessMs: 0, salts: null, expired: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.found = reader.bool();
     else if (field === 2) message.value = reader.bytes();
@@ -739,6 +740,7 @@ function readValue(reader: ProtoReader, outer: number): wire.Value {
     else if (field === 8) message.seenIndex = reader.uint();
     else if (field === 9) message.stalenessMs = reader.uint();
     else if (field === 10) message.salts = readSalts(reader, reader.enter());
+    else if (field === 11) message.expired = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;

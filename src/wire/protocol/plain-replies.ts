@@ -305,7 +305,7 @@ export function writePlainReply(out: ByteBuffer, reply: Reply): boolean {
     const values = reply.value ? [reply.value] : (reply.values?.values ?? []);
     const partition = values[0]?.partition;
     const isPlain = (value: Value): boolean =>
-      value.partition === partition && value.stalenessMs === 0 && !value.salts;
+      value.partition === partition && value.stalenessMs === 0 && !value.salts && !value.expired;
     if (partition === undefined || values.length > COALESCED_OPERATIONS_MAX || !values.every(isPlain))
       return false;
     start = beginPlainReply(out, reply.value ? PLAIN_VALUE : PLAIN_VALUES, id, partition);

@@ -1,5 +1,6 @@
-/** The read levels of gets. */
-import type { GetOperation, Request } from './messages.ts';
+/** The read levels of gets, and what their replies mean. */
+import { NO_BYTES } from '../../common/bytes.ts';
+import type { GetOperation, Request, Value } from './messages.ts';
 
 /** A linearizable get served by the leader, which is the default read level. */
 export const LINEARIZABLE_GET: GetOperation = {
@@ -16,4 +17,10 @@ export const QUORUM_GET: GetOperation = { ...LINEARIZABLE_GET, level: 'READ_QUOR
 export function replicaGetOf({ get, gets }: Pick<Request, 'get' | 'gets'>): GetOperation | null {
   const operation = get ?? gets?.get;
   return operation && operation.level !== 'READ_LINEARIZABLE' ? operation : null;
+}
+
+/** Returns the result of a get as applications see it: a value that a standby has marked as expired is absent. */
+export function visibleValue(value: Value): Value {
+  if (!value.expired) return value;
+  return { ...value, found: false, value: NO_BYTES, codec: 0, version: 0, epoch: 0, expiresAt: 0, expired: false };
 }

@@ -236,7 +236,7 @@ function sizeOfSalts({ partitions }: Salts): number {
 }
 
 function sizeOfValue({ value, salts }: Value): number {
-  return bytes(value) + 9 * NUMBER + (salts ? sizeOfSalts(salts) : 0);
+  return bytes(value) + 10 * NUMBER + (salts ? sizeOfSalts(salts) : 0);
 }
 
 function sizeOfTiming({ causes, stalledProcess, follower }: Timing): number {

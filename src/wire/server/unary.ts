@@ -45,6 +45,7 @@ import {
   toFailure,
   type UnaryRequest,
   type Value,
+  visibleValue,
 } from '../protocol/index.ts';
 import { overloaded } from './bounds.ts';
 import { runOrRefuse, type ServerContext, whenAdmitted } from './context.ts';
@@ -348,7 +349,7 @@ export class UnaryMethods {
       if ('code' in reply) return fail(retries.finalFailure(reply));
       const conflict = reply.receipt?.transaction?.conflict;
       if (conflict) return fail(toFailure(conflictError(conflict)));
-      const response = kind === 'get' ? reply.value : reply.receipt;
+      const response = kind === 'get' ? reply.value && visibleValue(reply.value) : reply.receipt;
       if (response) return respond(response);
       fail(toFailure(new RingkeepError('INTERNAL', 'the reply does not match the operation', 'unknown')));
     };

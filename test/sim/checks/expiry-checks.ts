@@ -11,6 +11,7 @@ import { CLOCK_DIFFERENCE_WARNING_MS } from '../../../src/common/limits.ts';
 import type { NodeCore } from '../../../src/node/core/index.ts';
 import { userKey } from '../../../src/node/core/state/layout.ts';
 import type { Reply, Request, Value } from '../../../src/wire/protocol/messages.ts';
+import { visibleValue } from '../../../src/wire/protocol/reads.ts';
 import type { World } from '../world.ts';
 import type { GhostPartition, KeyState } from './ghost.ts';
 
@@ -73,8 +74,9 @@ export class ExpiryChecks {
     const values: readonly Value[] = reply.value ? [reply.value] : (reply.values?.values ?? []);
     for (const [at, value] of values.entries()) {
       const name = toLatin1(userKey(request.keyspace, request.gets?.keys[at] ?? request.key));
-      this.#checkAlive(core, name, value, hides ? time : Math.max(time, writeTime));
-      if (value.found || !hides) continue;
+      this.#checkAlive(core, name, visibleValue(value), hides ? time : Math.max(time, writeTime));
+      this.#world.check(!value.expired || isExpiredAt(value, now), () => `expiry: ${name} is marked early`);
+      if (visibleValue(value).found || !hides) continue;
       this.#hiddenKeys.set(name, Math.max(now, this.#hiddenKeys.get(name) ?? 0));
       const state = this.#ghosts[value.partition]!.stateAt(name, value.seenIndex);
       if (isExpiredAt(state, now)) this.#world.count('read hid an expired value');

@@ -9,7 +9,7 @@ import type { ReadLevelName, Value } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
 import type { Replica } from '../replication/index.ts';
 import { buildGetReply } from '../state/index.ts';
-import { judgeExpiry } from './expired-values.ts';
+import { hide, judgeExpiry } from './expired-values.ts';
 import type { SaltedReads } from './leader-context.ts';
 
 /**
@@ -45,7 +45,8 @@ export function readCoalescedGets(
       if (error !== null || salts.revision !== revision) return sendReply();
       const verdict = judgeExpiry(replica, stored, level);
       if (!machine.owns(key) || verdict === 'due') return sendReply();
-      const value = buildGetReply(verdict === 'hidden' ? null : stored, partition, index);
+      const shown = buildGetReply(stored, partition, index);
+      const value = verdict === 'hidden' ? hide(replica, shown) : shown;
       value.salts = salting?.copiesOf(key) ?? null;
       value.stalenessMs = stalenessMs;
       found[at] = value;

@@ -6,10 +6,10 @@
  */
 
 import { isReadOnly } from '../../../common/cluster-role.ts';
-import type { ReadLevelName, Request, ScanOperation } from '../../../wire/protocol/index.ts';
+import type { ReadLevelName, Request, ScanOperation, Value } from '../../../wire/protocol/index.ts';
 import type { Host } from '../host/index.ts';
 import type { Expiry, Replica } from '../replication/index.ts';
-import { isExpired, mayHaveExpired, type StoredValue } from '../state/index.ts';
+import { buildGetReply, isExpired, mayHaveExpired, type StoredValue } from '../state/index.ts';
 
 /**
  * What a get does with a stored value: it returns a `live` one, and reports a `hidden` one as absent. Only the leader
@@ -17,9 +17,19 @@ import { isExpired, mayHaveExpired, type StoredValue } from '../state/index.ts';
  */
 export type ExpiryVerdict = 'live' | 'hidden' | 'due';
 
+/** Returns the reply to a get whose value, `found`, is hidden. A link may still have to renew that of a standby. */
+export function hide({ host }: Replica, found: Value): Value {
+  if (isCopy(host)) return { ...found, expired: true };
+  return buildGetReply(null, found.partition, found.seenIndex);
+}
+
+function isCopy({ role }: Host): boolean {
+  return role.kind === 'standby' || role.kind === 'promoting';
+}
+
 /** Returns the time with which a replica compares expiry times. Those of a standby are not in its own log time. */
 function expiryTimeOf({ host, logTime }: Replica): number {
-  return host.role.kind === 'standby' || host.role.kind === 'promoting' ? host.wallMs : logTime.read();
+  return isCopy(host) ? host.wallMs : logTime.read();
 }
 
 /** Returns `StateView.expiredAt` for a view of a leader's decided state that is opened now. */

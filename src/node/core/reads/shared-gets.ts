@@ -12,7 +12,7 @@ import type { ReadLevelName } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
 import type { Replica } from '../replication/index.ts';
 import { buildGetReply, type DueKey, readError, type SubCounterSet } from '../state/index.ts';
-import { judgeExpiry } from './expired-values.ts';
+import { hide, judgeExpiry } from './expired-values.ts';
 import type { LeaderContext } from './leader-context.ts';
 
 interface PendingGet {
@@ -114,7 +114,7 @@ export class SharedGets {
       for (const get of gets) {
         const { handle, level, stalenessMs } = get;
         const verdict = judgeExpiry(this.#replica, stored, level);
-        const value = verdict === 'hidden' ? buildGetReply(null, partition, index) : found;
+        const value = verdict === 'hidden' ? hide(this.#replica, found) : found;
         if (verdict === 'due') this.#awaitRemoval({ key, expiresAt: found.expiresAt }, get);
         else
           host.reply(handle, {
