@@ -101,7 +101,7 @@ describe.each(['routed', 'direct'] as const)('a %s client', (mode) => {
     await db.admin.salt('hot', { copies: 2 });
     await soon(async () => {
       expect([await db.get('hot'), await cached.get('k')]).toEqual([1, 1]);
-      expect(cached.cacheStats()!.hits).toBeGreaterThan(0);
+      expect(cached.cacheFigures!.hits).toBeGreaterThan(0);
     });
     await expired;
     expect(await cached.get('k')).toBeUndefined();

@@ -86,7 +86,7 @@ export function contentOf(value: Value, life: Life): Content {
   return { value, token: tokenOf(value), life };
 }
 
-/** Returns the states that a write may find: it treats an expired value as absent, although reads still return it. */
+/** Returns the states that a write may find: it treats an expired value as absent before that is removed. */
 export function seenByWrites(state: State): State[] {
   return state.content?.life === 'short' ? [state, ABSENT] : [state];
 }

@@ -10,6 +10,18 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     test: 'succeeds if it requires an absent key',
   },
   {
+    name: 'a get returns a value that has expired',
+    breaks: ['G2'],
+    edits: [{ in: 'judgeExpiry', returns: "'live'" }],
+    test: 'finds nothing at the leader from the moment of the expiry',
+  },
+  {
+    name: 'a get hides an expired value without removing it',
+    breaks: ['G2'],
+    edits: [{ in: 'judgeExpiry', call: 'isReadOnly', to: 'true' }],
+    test: 'is not answered by a leader that cannot commit the removal',
+  },
+  {
     name: 'a put with keepTtl replaces the expiry',
     breaks: ['G2'],
     edits: [{ in: 'decide', read: 'keepsExpiry', to: 'false' }],
