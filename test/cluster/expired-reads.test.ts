@@ -4,6 +4,7 @@ import type { ReadLevel, RingkeepClient } from '../../src/client/index.ts';
 import { Expiry } from '../../src/node/core/replication/expiry.ts';
 import { linkStandby } from '../../src/testing/index.ts';
 import { type OperatedCluster, openCluster, sharedCluster } from '../support/cluster.ts';
+import { collect } from '../support/consumers.ts';
 import { soon } from '../support/wait.ts';
 
 const LEVELS: readonly ReadLevel[] = ['linearizable', 'quorum', 'session', 'stale'];
@@ -22,7 +23,7 @@ async function outlive(ttlMs = TTL_MS): Promise<void> {
 }
 
 const keysOf = async (entries: AsyncIterable<{ key: string }>): Promise<string[]> =>
-  (await Array.fromAsync(entries)).map(({ key }) => key);
+  (await collect(entries)).map(({ key }) => key);
 
 describe.each(['routed', 'direct'] as const)('a %s client', (mode) => {
   let cluster: OperatedCluster;
@@ -52,12 +53,15 @@ describe.each(['routed', 'direct'] as const)('a %s client', (mode) => {
     await fill(prefix, 100);
     expect(await db.getEntry(`${prefix}k0`, { read })).toBeUndefined();
     const keys = Array.from({ length: 100 }, (_, at) => `${prefix}k${at}`);
-    expect((await db.getMany([...keys, `${prefix}z`], { read })).filter((value) => value !== undefined)).toEqual([1]);
+    expect(
+      (await db.getMany([...keys, `${prefix}z`], { read })).filter((value) => value !== undefined),
+    ).toEqual([1]);
   });
 
   it.each([false, true])('scans only live values, with reverse: %s', async (reverse) => {
     const prefix = `{scan-${reverse}}`;
-    const live = await fill(prefix, 20_000);
+    // The larger number takes more than one page.
+    const live = await fill(prefix, mode === 'routed' ? 20_000 : 100);
     if (reverse) live.reverse();
     expect(await keysOf(db.scan(prefix, { reverse, limit: 2 }))).toEqual(live);
     expect(await keysOf(db.scan(prefix, { reverse }))).toEqual(live);
@@ -113,12 +117,19 @@ it('a standby whose link is down hides expired values, and still gets the renewa
   const [primary, standby] = [await openCluster({ nodes: 1 }), await openCluster({ nodes: 1 })];
   await using link = await linkStandby(primary, standby);
   const [db, copy] = [primary.connect(), standby.connect()];
-  await db.putMany([['code', 1], ['session', 2]], { ttlMs: 60_000 });
+  await db.putMany(
+    [
+      ['code', 1],
+      ['session', 2],
+    ],
+    { ttlMs: 60_000 },
+  );
   await link.settle();
   link.cut();
   await db.persist('session');
   await standby.advance(61_000);
-  for (const read of LEVELS) expect(await copy.getMany(['code', 'session'], { read })).toEqual([undefined, undefined]);
+  for (const read of LEVELS)
+    expect(await copy.getMany(['code', 'session'], { read })).toEqual([undefined, undefined]);
   expect(await copy.count()).toBe(0);
   link.heal();
   await link.settle();

@@ -54,15 +54,18 @@ describe.each(ORDERED_LEVELS)('a read at the level %s', (_level, get) => {
     expect(bench.read(leader, get)).toMatch(/NO_QUORUM|DEADLINE_EXCEEDED|NOT_LEADER/);
   });
 
-  it.each([1, 2, 3])('is not contradicted by a new leader whose clock has been set back (seed %i)', (seed) => {
-    const bench = atExpiry(seed);
-    const { leader, followers } = bench;
-    expect(bench.read(leader, get)).toBe('absent');
-    bench.stop(leader);
-    for (const node of followers) node.wallOffsetMs -= 60_000;
-    bench.until('a leader', () => followers.some(({ core }) => core?.leadershipOf(0)?.leader.serving));
-    expect(bench.read(bench.leader, LINEARIZABLE_GET)).toBe('absent');
-  });
+  it.each([1, 2, 3])(
+    'is not contradicted by a new leader whose clock has been set back (seed %i)',
+    (seed) => {
+      const bench = atExpiry(seed);
+      const { leader, followers } = bench;
+      expect(bench.read(leader, get)).toBe('absent');
+      bench.stop(leader);
+      for (const node of followers) node.wallOffsetMs -= 60_000;
+      bench.until('a leader', () => followers.some(({ core }) => core?.leadershipOf(0)?.leader.serving));
+      expect(bench.read(bench.leader, LINEARIZABLE_GET)).toBe('absent');
+    },
+  );
 });
 
 it('a stale read finds nothing on a replica that is cut off, from the expiry by its clock', () => {
@@ -70,7 +73,8 @@ it('a stale read finds nothing on a replica that is cut off, from the expiry by 
   for (const node of bench.voters) bench.isolate(node);
   expect(bench.read(bench.leader, STALE)).toBe('absent');
   bench.run(BEHIND_MS);
-  for (const node of bench.voters) expect(bench.read(node, STALE), `${node.id} at ${timeOf(node)}`).toBe('absent');
+  for (const node of bench.voters)
+    expect(bench.read(node, STALE), `${node.id} at ${timeOf(node)}`).toBe('absent');
   expect(bench.cluster.ghosts[0]!.lastOf('\0k').kind).toBe('value');
 });
 

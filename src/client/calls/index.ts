@@ -82,6 +82,7 @@ export {
   ackName,
   asEntry,
   asStored,
+  asStoredEvenIfExpired,
   asValue,
   type CallDefaults,
   callSpec,

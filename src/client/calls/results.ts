@@ -72,7 +72,7 @@ export interface Entry<T = unknown> {
 /**
  * The undecoded result of a get: the stored bytes and their metadata, or `found: false` for an absent key.
  */
-export type StoredEntry = Omit<WireValue, 'salts'>;
+export type StoredEntry = Omit<WireValue, 'salts' | 'expired'>;
 
 /** The result of an increment: its receipt and the counter's new value. */
 export interface CounterReceipt extends Receipt {

@@ -18,7 +18,13 @@ import {
   STALENESS_MS_MAX,
 } from '../../common/limits.ts';
 import { isInt64 } from '../../common/text.ts';
-import type { AckName, PutOperation, ReadLevelName, Reply } from '../../wire/protocol/index.ts';
+import {
+  type AckName,
+  type PutOperation,
+  type ReadLevelName,
+  type Reply,
+  visibleValue,
+} from '../../wire/protocol/index.ts';
 import { type CodecName, decodeValue, detachBytes, encodeKey, type Key } from './codec.ts';
 import { toFencedBatch } from './fence.ts';
 import { checkOptionsObject, invalid, isIntegerIn } from './invalid.ts';
@@ -209,21 +215,30 @@ function asCounter(reply: Reply, operation: AnsweredOperation): CounterReceipt {
   return { ...asReceipt(reply, operation), value: Number(counter), exact: BigInt(counter) };
 }
 
+function valueIn(reply: Reply, operation: AnsweredOperation): StoredEntry {
+  return visibleValue(reply.value ?? throwUnexpectedReply(reply, operation));
+}
+
 /** Parses the reply to a get into the decoded value. */
 export function asValue<T>(reply: Reply, operation: AnsweredOperation): T | undefined {
-  const { found, codec, value } = reply.value ?? throwUnexpectedReply(reply, operation);
+  const { found, codec, value } = valueIn(reply, operation);
   return found ? (decodeValue(codec, value) as T) : undefined;
 }
 
 /** Parses the reply to a get into the decoded value with its version. */
 export function asEntry<T>(reply: Reply, operation: AnsweredOperation): Entry<T> | undefined {
-  return decodeEntry(reply.value ?? throwUnexpectedReply(reply, operation), operation.spec.level);
+  return decodeEntry(valueIn(reply, operation), operation.spec.level);
 }
 
 /** Parses the reply to a get into the stored entry, without decoding the value. */
 export function asStored(reply: Reply, operation: AnsweredOperation): StoredEntry {
-  const stored = reply.value ?? throwUnexpectedReply(reply, operation);
+  const stored = valueIn(reply, operation);
   return { ...stored, value: detachBytes(stored.value) };
+}
+
+/** Works like `asStored`, but keeps a value that a standby has marked as expired. */
+export function asStoredEvenIfExpired(reply: Reply, operation: AnsweredOperation): StoredEntry {
+  return asStored({ ...reply, value: reply.value ? { ...reply.value, expired: false } : null }, operation);
 }
 
 /** Decodes a stored entry into the result of a get at `level`. Returns undefined if the key is absent. */

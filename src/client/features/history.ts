@@ -116,7 +116,8 @@ export class HistoryRecorder implements Recorder {
     if (kind === 'get' && transactional !== null) return;
     if (kind === 'scan') this.#addRows(operation, (result as ScanPage).rows);
     else if (reply.value) {
-      if (!reply.value.found) return this.#add(operation, { result: 'ok', found: false });
+      if (!reply.value.found || reply.value.expired)
+        return this.#add(operation, { result: 'ok', found: false });
       const decoded = resultOf === asEntry ? (result as { value: unknown }).value : result;
       const value = resultOf === asStored ? decodeForHistory(reply.value) : decoded;
       // A salted counter has no version, because its value does not come from a single write.

@@ -22,5 +22,14 @@ export function replicaGetOf({ get, gets }: Pick<Request, 'get' | 'gets'>): GetO
 /** Returns the result of a get as applications see it: a value that a standby has marked as expired is absent. */
 export function visibleValue(value: Value): Value {
   if (!value.expired) return value;
-  return { ...value, found: false, value: NO_BYTES, codec: 0, version: 0, epoch: 0, expiresAt: 0, expired: false };
+  return {
+    ...value,
+    found: false,
+    value: NO_BYTES,
+    codec: 0,
+    version: 0,
+    epoch: 0,
+    expiresAt: 0,
+    expired: false,
+  };
 }
