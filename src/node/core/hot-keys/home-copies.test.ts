@@ -436,10 +436,15 @@ describe('a write of a salted key', () => {
 
   it('does not wait long for its value to expire', () => {
     const bench = salted();
-    const put = { value: Buffer.from('brief'), codec: 1, ttlMs: 400 };
+    const put = { value: Buffer.from('brief'), codec: 1, ttlMs: 900 };
     bench.put('a', { sequence: 88, key: Buffer.from(HOT), put });
     bench.advance(200);
     expect(bench.read('b', 2)).toBe('brief');
+    bench.advance(300);
+    expect([bench.read('b', 2), bench.read('a')], "the home's clock may be ahead").toEqual([
+      'NOT_LEADER',
+      'brief',
+    ]);
     bench.advance(1_500);
     expect(bench.read('a')).toBe('absent');
     bench.advance(2_000);
@@ -539,7 +544,7 @@ describe('a key', () => {
 describe('a check of a key with copies', () => {
   it('waits for the copies only once their value has expired', () => {
     const bench = new Bench();
-    bench.write('a', HOT, 'one', 60_000, 1_000);
+    bench.write('a', HOT, 'one', 60_000, 1_500);
     bench.salt(1);
     bench.advance(300);
     expect(bench.read('b', 2)).toBe('one');
@@ -549,7 +554,7 @@ describe('a check of a key with copies', () => {
     bench.pump();
     expect(bench.reply('a', early)?.receipt?.conditionFailed).toBe(false);
 
-    bench.skipTime(500);
+    bench.skipTime(1_000);
     const late = bench.check(HOT);
     bench.pump();
     expect(bench.told('a', late)).toBe('none');
