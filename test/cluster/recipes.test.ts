@@ -186,7 +186,8 @@ describe('sessions', () => {
     const { cookie } = await one.request('/login');
     for (const node of cluster.nodes) await node.fillDisk({ includingReserve: true });
     await cluster.advance(30 * MINUTE_MS);
-    expect(await minutesLeft(one.db, 'sessions')).toHaveLength(1);
+    expect(await one.db.keyspaces(), 'the session is still stored').toContain('sessions');
+    expect(await minutesLeft(one.db, 'sessions')).toEqual([]);
     expect(await userAt(one, cookie)).toBe('nobody');
   });
 

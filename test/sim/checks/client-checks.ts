@@ -313,7 +313,7 @@ export class ClientChecks {
       keyspace: '',
       key: Buffer.from(key),
       sessionIndex: seen?.sessionIndex ?? 0,
-      mayHide: operation.level === 'stale',
+      mayHide: this.mayHide(operation),
     };
     this.seenIndex.check(client, get, value);
     if (operation.level === 'linearizable' || operation.level === 'quorum') {
@@ -379,12 +379,16 @@ export class ClientChecks {
     this.floors.raise(operation.key, this.findPosition(operation, version, content));
   }
 
+  private mayHide({ kind, level }: Operation): boolean {
+    return kind === 'get' && (level === 'stale' || this.expiry.hidesAtAllLevels);
+  }
+
   /** Returns the earliest position at or after the floor at which the key had this content. */
   private findPosition(operation: Operation, version: number, content: string | null): number {
     const ghost = this.ownerOf(operation.key);
     const key = toLatin1(userKey('', Buffer.from(operation.key)));
     const isHidden = (state: KeyState): boolean =>
-      operation.level === 'stale' && this.expiry.isHidden(key, state);
+      this.mayHide(operation) && this.expiry.isHidden(key, state);
     const states = [INITIAL, ...ghost.history(key)];
     const position =
       version > 0

@@ -41,8 +41,8 @@ export class ExpiryChecks {
   readonly #hiddenKeys = new Map<string, number>();
   /** The pages that were entitled to hide values, each with its node's time. */
   readonly #hidingPages: { partition: number; index: number; time: number }[] = [];
-  /** True once a node has answered a read in a read-only role, in which reads at all levels hide expired values. */
-  wasReadOnly = false;
+  /** True once a node has answered a read in a read-only role or with a full disk, when all levels hide expired values. */
+  hidesAtAllLevels = false;
 
   constructor(world: World, ghosts: readonly GhostPartition[]) {
     this.#world = world;
@@ -66,8 +66,9 @@ export class ExpiryChecks {
     const now = timeAt(core, arrival.partition);
     // The node's clock may have been set back in the meantime.
     const time = Math.min(arrival.time, now);
-    this.wasReadOnly ||= isReadOnly(core.role);
-    const hides = isStale(request) || isReadOnly(core.role);
+    const removesNothing = isReadOnly(core.role) || core.disk.isExhausted;
+    this.hidesAtAllLevels ||= removesNothing;
+    const hides = isStale(request) || removesNothing;
     if (request.scan) return this.#checkPage(core, request, reply, time, now);
     // Writes already treat more values as absent if the leader's clock is ahead of this node's.
     const writeTime = Math.min(arrival.committedTime, time + CLOCK_DIFFERENCE_WARNING_MS);

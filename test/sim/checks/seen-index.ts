@@ -34,7 +34,7 @@ export class SeenIndexChecks {
 
   /** Checks the values in a node's reply, if it has any. */
   onReply(node: string, { keyspace, key, get, gets, snapshot }: Request, reply: Reply): void {
-    const mayHide = (get ?? gets?.get)?.level === 'READ_STALE' || this.#expiry.wasReadOnly;
+    const mayHide = (get ?? gets?.get)?.level === 'READ_STALE' || this.#expiry.hidesAtAllLevels;
     // The value in a snapshot's reply is a sub-counter, which snapshot-checks.ts checks.
     if (snapshot) return;
     const sessionIndex = (get ?? gets?.get)?.level === 'READ_SESSION' ? (get ?? gets!.get)!.sessionIndex : 0;

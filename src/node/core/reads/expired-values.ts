@@ -1,15 +1,16 @@
 /**
  * Decides how a read treats a value that has expired but is still stored. Clocks differ, so the next leader or another
  * replica might return a value that this one had merely hidden. A get or a page therefore waits for the value's removal,
- * which is a write like any other. Stale reads, retained views and read-only clusters hide the value instead.
+ * which is a write like any other. Stale reads, retained views, read-only clusters and full disks hide the value instead.
  * INVARIANT: unless `showsExpired`, no read returns a value that has expired by the time of the replica that answers.
  */
 
 import { isReadOnly } from '../../../common/cluster-role.ts';
-import type { ReadLevelName, Request, ScanOperation, Value } from '../../../wire/protocol/index.ts';
+import { CLOCK_DIFFERENCE_WARNING_MS } from '../../../common/limits.ts';
+import type { ReadLevelName, ScanOperation, Value } from '../../../wire/protocol/index.ts';
 import type { Host } from '../host/index.ts';
 import type { Expiry, Replica } from '../replication/index.ts';
-import { buildGetReply, isExpired, mayHaveExpired, type StoredValue } from '../state/index.ts';
+import { buildGetReply, type DueKey, isExpired, mayHaveExpired, type StoredValue } from '../state/index.ts';
 
 /**
  * What a get does with a stored value: it returns a `live` one, and reports a `hidden` one as absent. Only the leader
@@ -48,8 +49,9 @@ export function judgeExpiry(
   const time = expiryTimeOf(replica);
   if (level === 'READ_STALE' || isReadOnly(replica.host.role))
     return isExpired(stored.expiresAt, time) ? 'hidden' : 'live';
-  const isDue = replica.leaderRole === null ? mayHaveExpired : isExpired;
-  return isDue(stored.expiresAt, time) ? 'due' : 'live';
+  if (replica.leaderRole === null) return mayHaveExpired(stored.expiresAt, time) ? 'due' : 'live';
+  if (!isExpired(stored.expiresAt, time)) return 'live';
+  return isHiddenOnFullDisk(replica, stored.expiresAt) ? 'hidden' : 'due';
 }
 
 /**
@@ -60,11 +62,20 @@ export function showsExpired(host: Host, { backup, allKeyspaces }: ScanOperation
   return backup === true || (allKeyspaces === true && isReadOnly(host.role));
 }
 
+/** Returns true if a page must wait for the removal of the values that it has left out as expired. */
+export function waitsForRemovals(
+  replica: Replica,
+  { viewUse }: ScanOperation,
+  expired: readonly DueKey[],
+): boolean {
+  if (viewUse === 'VIEW_OPEN' || isReadOnly(replica.host.role)) return false;
+  return !expired.every(({ expiresAt }) => isHiddenOnFullDisk(replica, expiresAt));
+}
+
 /**
- * Returns true if a page must wait for the removal of its expired values. A full disk does not keep data from being
- * exported, but a transaction learns only from the removal that its earlier reads of such a value are outdated.
+ * Returns true if a replica has no room for a removal, and the value has expired by every clock that agrees with its own.
+ * Reads must go on while a disk is full.
  */
-export function waitsForRemovals(host: Host, { scan, tracked }: Request): boolean {
-  if (scan!.viewUse === 'VIEW_OPEN' || isReadOnly(host.role)) return false;
-  return tracked === true || !host.disk.isExhausted;
+function isHiddenOnFullDisk({ host, logTime }: Replica, expiresAt: number): boolean {
+  return host.disk.isExhausted && isExpired(expiresAt, logTime.read() - CLOCK_DIFFERENCE_WARNING_MS);
 }

@@ -155,7 +155,7 @@ function scanUnlocked(page: PageRequest, cut?: UnlockedRange): boolean {
       // A counter was salted or unsalted since the view was opened, so the view may hold only part of that
       // counter's value. Read the page again.
       if (machine.salts.revision !== revision) retry();
-      else if (expired.length > 0 && waitsForRemovals(host, request)) {
+      else if (waitsForRemovals(replica, request.scan!, expired)) {
         const next = { ...page, repeat: { range: coveredRange(request, rows), expiredAt } };
         retry(() => context.urgentExpiry.remove(handle, expired, () => scan(next)));
       }

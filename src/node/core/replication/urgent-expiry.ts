@@ -28,7 +28,7 @@ export class UrgentExpiry {
   /** The reads that continue once the entry at `#index` is decided. */
   #appended: WaitingRead[] = [];
   #index = 0;
-  /** The reads that have met a locked key, or one that still has copies. The next tick queues them again. */
+  /** The reads whose values cannot be removed now, because of a lock, a key's copies or a full disk. The next tick repeats them. */
   #blocked: WaitingRead[] = [];
 
   constructor(leader: Leader) {
@@ -54,11 +54,11 @@ export class UrgentExpiry {
     for (const { resume } of this.#appended.splice(0)) resume();
     const reads = this.#queued.splice(0).filter((read) => this.#admit(read));
     const removals = new Map<string, DueKey>();
-    const { clock, gates } = leader;
+    const { clock, gates, mayAppend } = leader;
     for (const read of reads) {
       // The clock may have been set back. The repeated read then finds the value alive.
       const due = read.due.filter(({ expiresAt }) => expiresAt <= clock);
-      const removable = due.filter(({ key }) => gates.mayExpire(key));
+      const removable = due.filter(({ key }) => mayAppend && gates.mayExpire(key));
       if (removable.length < due.length) this.#blocked.push(read);
       else if (due.length === 0) read.resume();
       else {
@@ -75,14 +75,13 @@ export class UrgentExpiry {
     const { host } = leader.replica;
     if (leader.isPaused || isReadOnly(host.role) || !read.due.every(({ key }) => leader.owns(key)))
       this.#fail(read, 'NOT_LEADER', 'the leader is about to change', 5);
-    else if (!leader.mayAppend) this.#fail(read, 'DISK_FULL', "the leader's disk is full", 1_000);
     else if (!leader.hasQuorumContact())
       this.#fail(read, 'NO_QUORUM', 'no quorum of voters is responding', 250);
     else return host.isOpen(read.handle);
     return false;
   }
 
-  /** Fails the reads that are past their deadline, and queues the blocked ones again. */
+  /** Fails the reads that are past their deadline, and repeats the blocked ones. */
   tick(): void {
     if (this.isIdle) return;
     const { replica } = this.#leader;
@@ -93,9 +92,13 @@ export class UrgentExpiry {
         return replica.host.isOpen(read.handle);
       });
     const uncommitted = 'the removal was not committed in time';
-    const blocked = keepInTime(this.#blocked.splice(0), 'a transaction or a copy of the key still holds it');
+    const blocked = keepInTime(
+      this.#blocked.splice(0),
+      'a transaction, a copy of the key or a full disk prevents that',
+    );
     this.#appended = keepInTime(this.#appended, uncommitted);
-    this.#queued = [...keepInTime(this.#queued, uncommitted), ...blocked];
+    this.#queued = keepInTime(this.#queued, uncommitted);
+    for (const { resume } of blocked) resume();
     replica.markDirty();
   }
 
