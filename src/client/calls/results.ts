@@ -77,8 +77,8 @@ export type StoredEntry = Omit<WireValue, 'salts' | 'expired'>;
 /** The result of an increment: its receipt and the counter's new value. */
 export interface CounterReceipt extends Receipt {
   /**
-   * The counter's new value, rounded if it is beyond 2^53. NaN if the increment was not applied, which can
-   * happen only with `ifFence`; the reply then contains no value.
+   * The counter's new value. Reading it throws if it is beyond 2^53; use `exact` for such counters. NaN if the
+   * increment was not applied, which can happen only with `ifFence`; the reply then contains no value.
    */
   readonly value: number;
   /** The counter's new value with full 64-bit precision. 0 if the increment was not applied. */

@@ -26,6 +26,7 @@ import {
   visibleValue,
 } from '../../wire/protocol/index.ts';
 import { type CodecName, decodeValue, detachBytes, encodeKey, type Key } from './codec.ts';
+import { withCounter } from './counter-values.ts';
 import { toFencedBatch } from './fence.ts';
 import { checkOptionsObject, invalid, isIntegerIn } from './invalid.ts';
 import {
@@ -212,7 +213,7 @@ export function asReceipt(reply: Reply, operation: AnsweredOperation): Receipt {
 
 function asCounter(reply: Reply, operation: AnsweredOperation): CounterReceipt {
   const { counter } = reply.receipt ?? throwUnexpectedReply(reply, operation);
-  return { ...asReceipt(reply, operation), value: Number(counter), exact: BigInt(counter) };
+  return withCounter(asReceipt(reply, operation), counter);
 }
 
 function valueIn(reply: Reply, operation: AnsweredOperation): StoredEntry {
