@@ -2,6 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
 import { inspect } from 'node:util';
+import { pack } from 'msgpackr';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { checkIdempotencyKey } from '../../src/client/calls/index.ts';
 import { type Keyspace, type RingkeepClient, RingkeepError } from '../../src/client/index.ts';
@@ -270,6 +271,11 @@ it.each<[string, () => Promise<unknown>]>([
     collectGarbage();
     return store.deref() === undefined;
   });
+});
+
+it('gives back the buffer that a large value has grown in msgpackr', async () => {
+  await expect(space.put('k', [Buffer.alloc(2 ** 24)])).rejects.toThrow('VALUE_TOO_LARGE');
+  await eventually('a small buffer', () => pack(null).buffer.byteLength < 2 ** 20);
 });
 
 it('accepts a session of another copy of the module', async () => {

@@ -29,6 +29,7 @@ it("keeps the numbers of another program's JSON in an update, or refuses it", as
 it('does not update MessagePack that it cannot read exactly', async () => {
   await db.putEncoded('numbered', Buffer.from('810102', 'hex'), CODEC_TAGS.msgpack);
   await expect(db.update('numbered', like)).rejects.toThrow('a key that is not a string');
+  expect((await db.update('numbered', () => undefined)).value).toEqual({ 1: 2 });
 });
 
 it('gives no rounded counter in a receipt', async () => {

@@ -16,9 +16,9 @@ const PLAIN = [
   { a: { b: [true, {}] }, text: 'x'.repeat(40) },
 ];
 const RICH = [new Date(0), [new Date(-1), 2n ** 63n - 1n, undefined], { bytes: Buffer.alloc(20, 200) }];
-/** The decoder refuses the extensions of msgpackr, so they come as bytes, for a mutation to lay bare. */
+/** The decoder knows more than Ringkeep writes; the references of a structured clone come as bytes, for a mutation to lay bare. */
 const FOREIGN = [
-  pack(new Packr({ moreTypes: true }).pack([{ a: new Set([1]) }, { a: /x/g }, Int16Array.of(1)])),
+  new Packr({ moreTypes: true }).pack([{ a: new Set([1]) }, { a: /x/g }, Int16Array.of(1)]),
   Buffer.from('c40dd6690000000191d67000000001', 'hex'),
 ];
 

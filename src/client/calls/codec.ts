@@ -7,29 +7,31 @@
  *   tag 1  bytes     the bytes themselves
  *   tag 2  string    UTF-8
  *   tag 3  json      UTF-8 of JSON text
- *   tag 4  msgpack   MessagePack without library-specific extensions
+ *   tag 4  msgpack   MessagePack without library-specific extensions; a property named `__proto__` is read
+ *                    back as `__proto_`, so that stored bytes cannot replace a prototype
  *   tag 5  counter   decimal digits of a 64-bit integer, written by the servers; read as a number, or as a
  *                    bigint outside the safe integer range
  *
  * INVARIANT: a value that a codec accepts reads back equal, or as the equivalent that docs/reference/client.md lists (a
  * Uint8Array as a Buffer, a small bigint as a number). A value of which a part would be lost is refused.
- * INVARIANT: a decoded value can be encoded again with its codec, and loses nothing by that.
+ * INVARIANT: a decoded value that passes `checkRewritable` loses nothing if it is encoded again.
  * INVARIANT: the results of `encodeKey` and `encodeValue` share no memory with the caller's value or with an encoder's buffer.
  */
 
 import { isUint8Array } from 'node:util/types';
+import { Packr } from 'msgpackr';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { parseJson } from '../../common/json-source.ts';
 import { KEY_BYTES_MAX, KEY_BYTES_MIN } from '../../common/limits.ts';
 import { CODEC_COUNTER, narrowBigInt, parseCounter, textOf } from '../../common/text.ts';
+import { createUnpack } from './byte-order-marks.ts';
 import { isStackOverflow, packDeep, stringifyDeep, unpackDeep } from './deep-values.ts';
 import { invalid } from './invalid.ts';
 import { findLossInJson } from './json-losses.ts';
 import { parseJsonExactly } from './json-numbers.ts';
 import { refusalOf } from './losses.ts';
-import { unpack } from './msgpack-reader.ts';
-import { pack } from './msgpack-writer.ts';
-import { copyBytes } from './realms.ts';
+import { describeLossInPacked, findLossInMsgpack } from './msgpack-losses.ts';
+import { copyBytes, toOwnRealm } from './realms.ts';
 
 /** A key, given as a string or as bytes. Strings are encoded as UTF-8. */
 export type Key = string | Uint8Array;
@@ -42,6 +44,28 @@ export const CODEC_TAGS: Readonly<Record<CodecName, number>> = { bytes: 1, strin
 
 const UNTAGGED = 0;
 
+// Without these options, msgpackr writes a private record extension, returns binary values that alias the
+// input, and calls `toJSON` properties. The type is `object` because msgpackr's types do not include
+// `int64AsType: 'auto'`, which decodes safe integers as numbers and larger ones as bigints.
+const PACKR_OPTIONS: object = {
+  useRecords: false,
+  copyBuffers: true,
+  int64AsType: 'auto',
+  moreTypes: false,
+  useToJSON: false,
+  // With references enabled, a few stored bytes could decode to a cyclic value or expand to gigabytes.
+  structuredClone: false,
+};
+const packr = new Packr(PACKR_OPTIONS);
+/** For objects with more than 65,535 properties. It spells small objects differently, so it packs no other values. */
+const largeObjectPackr = new Packr({ ...PACKR_OPTIONS, variableMapSize: true });
+const unpack = createUnpack(packr);
+/** The initial size of msgpackr's buffer, and the size of a value after which it returns to that. */
+const PACK_BUFFER_BYTES = 8_192;
+const LARGE_BYTES = 512 * 1024;
+let isReleasing = false;
+/** The double -0. */
+const NEGATIVE_ZERO = Uint8Array.of(0xcb, 0x80, 0, 0, 0, 0, 0, 0, 0);
 // `fatal` makes invalid UTF-8 an error instead of a value that was never stored. `ignoreBOM` keeps a leading
 // U+FEFF as part of the text.
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -131,8 +155,8 @@ export function encodeValue(codec: CodecName, value: unknown): Uint8Array {
 }
 
 /**
- * Like `encodeValue`, but the result may be the caller's value, or a view into a buffer that the next call
- * reuses. Copy it at once.
+ * Like `encodeValue`, but the result may be the caller's value, or a view into the buffer that msgpackr shares between
+ * calls. Copy it at once.
  */
 export function borrowEncoded(codec: CodecName, value: unknown): Content {
   if (value === undefined) throw encodeError(codec, 'undefined cannot be stored; delete the key instead');
@@ -152,18 +176,31 @@ export function borrowEncoded(codec: CodecName, value: unknown): Content {
   }
 }
 
-/** Packs a part of a deeply nested value. The path of a loss would be too long to show. */
+/** Packs a value. `hasPath` says whether a refusal names the path of the loss. */
+function pack(value: unknown, hasPath: boolean): Uint8Array {
+  const needs = { hasForeignPart: false, hasLargeObject: false, hasNegativeZero: false };
+  const found = findLossInMsgpack(value, needs);
+  if (found !== null) throw refusalOf('msgpack', found, hasPath);
+  if (needs.hasNegativeZero) return packDeep(value, packScalar);
+  let packed: Uint8Array | undefined;
+  try {
+    packed = (needs.hasLargeObject ? largeObjectPackr : packr).pack(
+      needs.hasForeignPart ? toOwnRealm(value) : value,
+    );
+    return packed;
+  } finally {
+    if (packed === undefined || packed.length > LARGE_BYTES) releaseBuffersSoon();
+  }
+}
+
+/** Packs a part of a value for `packDeep`. The path of a loss would be too long to show. */
 function packScalar(value: unknown): Uint8Array {
-  const packed = pack(value);
-  if (packed instanceof Uint8Array) return Buffer.from(packed);
-  throw refusalOf('msgpack', packed, false);
+  return Object.is(value, -0) ? NEGATIVE_ZERO : Buffer.from(pack(value, false));
 }
 
 function packAtAnyDepth(value: unknown): Uint8Array {
   try {
-    const packed = pack(value);
-    if (packed instanceof Uint8Array) return packed;
-    throw refusalOf('msgpack', packed);
+    return pack(value, true);
   } catch (error) {
     if (!isStackOverflow(error)) throw error;
     return packDeep(value, packScalar);
@@ -185,6 +222,17 @@ function stringify(value: unknown): string | undefined {
   if (found === null) return JSON.stringify(value);
   if (found === 'unusual') return stringifyDeep(value);
   throw refusalOf('json', found);
+}
+
+/** Makes msgpackr drop its last input and its output buffer, which grows to four times a value and never shrinks. */
+function releaseBuffersSoon(): void {
+  if (isReleasing) return;
+  isReleasing = true;
+  setImmediate(() => {
+    isReleasing = false;
+    packr.useBuffer(Buffer.allocUnsafeSlow(PACK_BUFFER_BYTES));
+    packr.unpack(packr.pack(null));
+  });
 }
 
 function encodeStructure(codec: 'json' | 'msgpack', value: unknown): Content {
@@ -210,7 +258,7 @@ function decodeCounter(bytes: Uint8Array): number | bigint {
  * Decodes the `bytes` of a stored value according to its codec `tag`, as found in the pages of `scan`.
  *
  * @throws RingkeepError INVALID_ARGUMENT (not_applied) if this version does not know the tag, or if the bytes
- * are not valid for that codec, or cannot be read exactly. The server has verified their checksum, so the bytes are exactly what was
+ * are not valid for that codec. The server has verified their checksum, so the bytes are exactly what was
  * stored.
  */
 export function decodeValue(tag: number, bytes: Uint8Array): unknown {
@@ -226,6 +274,7 @@ export function decodeValue(tag: number, bytes: Uint8Array): unknown {
       case CODEC_TAGS.json:
         return parseJsonExactly(utf8.decode(bytes));
       case CODEC_TAGS.msgpack:
+        if (bytes.length > LARGE_BYTES) releaseBuffersSoon();
         return unpackAtAnyDepth(bytes);
     }
   } catch (cause) {
@@ -233,6 +282,36 @@ export function decodeValue(tag: number, bytes: Uint8Array): unknown {
     throw invalid(`the stored value cannot be decoded with codec ${tag}`, cause);
   }
   throw invalid(`the value was stored with codec ${tag}, which this client does not support`);
+}
+
+/**
+ * Checks that an update, which decodes a stored value and encodes it again, would not damage it. Another program can
+ * write MessagePack that JavaScript does not hold exactly.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function checkRewritable({
+  codec,
+  value,
+}: {
+  readonly codec: number;
+  readonly value: Uint8Array;
+}): void {
+  const found = codec === CODEC_TAGS.msgpack ? describeLossInPacked(value) : null;
+  if (found !== null)
+    throw invalid(
+      `update would damage the stored MessagePack, which has ${found}; to replace the value, use put`,
+    );
+}
+
+/**
+ * Returns whether the result of `decodeValue` may refer to `bytes`. The application shares msgpackr with the SDK, and
+ * an extension that it has added there gets a view of the input. Only maps, arrays and extensions can contain one.
+ */
+export function mayKeepBytes(tag: number, bytes: Uint8Array): boolean {
+  if (tag !== CODEC_TAGS.msgpack) return false;
+  const type = bytes[0] ?? 0;
+  const isContainer = (type >= 0x80 && type <= 0x9f) || (type >= 0xdc && type <= 0xdf);
+  return isContainer || (type >= 0xc7 && type <= 0xc9) || (type >= 0xd4 && type <= 0xd8);
 }
 
 /**

@@ -18,6 +18,7 @@ it('gives the same results as the recursive functions', async () => {
   const unpack = (bytes: Uint8Array): unknown => decodeValue(CODEC_TAGS.msgpack, bytes);
   await fc.assert(
     fc.property(VALUES, (values) => {
+      fc.pre(!JSON.stringify(values).includes('"__proto__"'));
       const bytes = encodeValue('msgpack', values);
       expect(packDeep(values, pack)).toEqual(bytes);
       expect(unpackDeep(bytes, unpack)).toEqual(unpack(bytes));
@@ -33,6 +34,7 @@ it('gives the same results as the recursive functions', async () => {
 it('never overestimates the packed size of JSON', async () => {
   await fc.assert(
     fc.property(fc.jsonValue(), (value) => {
+      fc.pre(!JSON.stringify(value).includes('"__proto__"'));
       const { packedBytesMin } = measureJson(JSON.stringify(value, null, 1));
       expect(packedBytesMin).toBeLessThanOrEqual(encodeValue('msgpack', value).length);
     }),

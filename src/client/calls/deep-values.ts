@@ -1,7 +1,7 @@
 /**
  * Encodes and decodes values without recursion. The recursive functions can overflow the stack after a few thousand
  * levels, and the exact number depends on the caller and the compiler. The codecs then fall back on these slower functions,
- * as `json` also does for numbers that `JSON.stringify` cannot write.
+ * as they do for numbers that `JSON.stringify` or msgpackr cannot write.
  * INVARIANT: the results equal those of the recursive functions, for every value within VALUE_NESTING_MAX.
  */
 import { asBuffer } from '../../common/bytes.ts';
@@ -10,7 +10,7 @@ import { VALUE_NESTING_MAX } from '../../common/limits.ts';
 import { applyToJson, findLossInPart } from './json-losses.ts';
 import { isRawJson, spellNumber } from './json-numbers.ts';
 import { findLossInArray, findLossInObject, type Loss, refusalOf } from './losses.ts';
-import { addProperty } from './msgpack-reader.ts';
+import { findLossInName } from './msgpack-losses.ts';
 import { endOfToken, isMapMarker, itemsAfter } from './msgpack-tokens.ts';
 import { isPlain } from './realms.ts';
 
@@ -139,9 +139,10 @@ export function packDeep(root: unknown, packScalar: (value: unknown) => Uint8Arr
       const head = value.length < 16 ? Uint8Array.of(0x90 + value.length) : headerOf(0xdc, value.length);
       return { head, members: Array.from(value, (item) => [nothing, item]) };
     }
-    const members = Object.entries(value).map(
-      ([name, field]): Member<Uint8Array> => [packScalar(name), field],
-    );
+    const members = Object.entries(value).map(([name, field]): Member<Uint8Array> => {
+      refuse('msgpack', findLossInName(name));
+      return [packScalar(name), field];
+    });
     return { head: headerOf(0xde, members.length), members };
   };
   return Buffer.concat(serialize(root, spell));
@@ -149,7 +150,11 @@ export function packDeep(root: unknown, packScalar: (value: unknown) => Uint8Arr
 
 function objectOf(items: readonly unknown[]): object {
   const object: Record<string, unknown> = {};
-  for (let index = 0; index < items.length; index += 2) addProperty(object, items[index], items[index + 1]);
+  for (let index = 0; index < items.length; index += 2) {
+    const name = items[index];
+    if (typeof name === 'object' && name !== null) throw new TypeError('a name in a map is no scalar');
+    object[name === '__proto__' ? '__proto_' : String(name)] = items[index + 1];
+  }
   return object;
 }
 

@@ -17,6 +17,7 @@ export { BulkError, type BulkResult, checkResults, type PutResult, type PutSucce
 export {
   CODEC_TAGS,
   type CodecName,
+  checkRewritable,
   decodeOrBytes,
   decodeRounded,
   decodeValue,
@@ -27,6 +28,7 @@ export {
   isCodecName,
   JsonText,
   type Key,
+  mayKeepBytes,
 } from './codec.ts';
 export { type Fence, lockChecks, lockKeys } from './fence.ts';
 export { formatValue } from './format-value.ts';

@@ -1,8 +1,12 @@
 /**
  * Recognizes byte arrays, dates and plain objects from any JavaScript realm. A vm context or a test runner
- * has its own copies of these classes, so `instanceof` fails for their instances.
+ * has its own copies of these classes, so `instanceof` fails for their instances, both here and in msgpackr,
+ * which would encode them as generic objects.
  */
-import { isDate } from 'node:util/types';
+import { isDate, isUint8Array } from 'node:util/types';
+
+/** The Date class that msgpackr captured when it was loaded. Fake timers may replace the global one later. */
+const OwnDate = globalThis.Date;
 
 /** Copies bytes into a Uint8Array of the current JavaScript realm. */
 export function copyBytes(bytes: Uint8Array): Uint8Array {
@@ -15,9 +19,29 @@ export function isPlain(prototype: object | null): boolean {
   return Object.getPrototypeOf(prototype) === null && Object.hasOwn(prototype, 'isPrototypeOf');
 }
 
-/** Returns whether an object is a Date. Subclasses are excluded, except the one that fake timers install. */
-export function isPlainDate(value: object): value is Date {
-  if (!isDate(value)) return false;
+/**
+ * Returns whether an object is a Uint8Array or a Date. Subclasses of Date are excluded, except the one that
+ * fake timers install.
+ */
+export function isBytesOrDate(value: object): boolean {
+  if (!isDate(value)) return isUint8Array(value);
   const prototype = Object.getPrototypeOf(value);
   return prototype === globalThis.Date.prototype || isPlain(Object.getPrototypeOf(prototype));
+}
+
+/** Returns whether a Uint8Array or a Date comes from another JavaScript realm. */
+export function isForeign(value: object): boolean {
+  return !(value instanceof Uint8Array || value instanceof OwnDate);
+}
+
+/**
+ * Returns an equal value whose byte arrays and dates belong to the current realm. All other objects in
+ * `value` must be plain objects or arrays.
+ */
+export function toOwnRealm(value: unknown): unknown {
+  if (value === null || typeof value !== 'object') return value;
+  if (isDate(value)) return new OwnDate(value.getTime());
+  if (isUint8Array(value)) return new Uint8Array(value.buffer, value.byteOffset, value.length);
+  if (Array.isArray(value)) return Array.from(value, toOwnRealm);
+  return Object.fromEntries(Object.entries(value).map(([name, field]) => [name, toOwnRealm(field)]));
 }

@@ -17,7 +17,9 @@ import {
   type PlainReplies,
   type Receipt,
   type Reply,
+  type Value,
 } from '../../wire/protocol/index.ts';
+import { mayKeepBytes } from '../calls/index.ts';
 import type { Operation } from './operation.ts';
 
 // Streams copy a record before `sendPlain` returns, and never call a handler from within another. All clients of a
@@ -102,7 +104,7 @@ export function memoryBytesOf({ coalescing, bytes }: Operation): number {
 
 /** Returns the current record as a reply that is valid only until the cursor moves on. */
 export function borrowReply(replies: PlainReplies): Reply {
-  if (replies.kind !== PLAIN_RECEIPT || replies.hasStages) return replies.toReply(true);
+  if (replies.kind !== PLAIN_RECEIPT || replies.hasStages) return borrowValues(replies);
   receiptReply.id = replies.id;
   receipt.partition = replies.partition;
   receipt.epoch = replies.epoch;
@@ -111,4 +113,15 @@ export function borrowReply(replies: PlainReplies): Reply {
   receipt.durability = replies.durability;
   receipt.logTime = replies.logTime;
   return receiptReply;
+}
+
+function borrowValues(replies: PlainReplies): Reply {
+  const reply = replies.toReply(true);
+  if (reply.value) copyIfKept(reply.value);
+  else reply.values?.values.forEach(copyIfKept);
+  return reply;
+}
+
+function copyIfKept(stored: Value): void {
+  if (mayKeepBytes(stored.codec, stored.value)) stored.value = Buffer.from(stored.value);
 }

@@ -13,6 +13,7 @@ import {
   checkAck,
   checkFlag,
   checkOptionNames,
+  checkRewritable,
   decodeValue,
   type ExpiryOptions,
   encodeKey,
@@ -81,14 +82,16 @@ export function storedValue<T>({ found, codec, value }: StoredEntry): T | undefi
 
 /**
  * Calls `compute` with a stored value, and resolves with its result. Rejects with INVALID_ARGUMENT if it changes that
- * value in place and returns something without the change, like `(user) => user.visits++`.
+ * value in place and returns something without the change, like `(user) => user.visits++`, or if writing
+ * its result would damage the stored value.
  */
 export function computeValue<T>(stored: StoredEntry, compute: Compute<T>): Promise<T | undefined> {
-  return computeFrom(() => storedValue<T>(stored), compute);
+  return computeFrom(stored.found ? stored : null, () => storedValue<T>(stored), compute);
 }
 
-/** Calls `compute` like `computeValue`. `decode` returns a new copy of the current value each time. */
+/** Calls `compute` like `computeValue`. `decode` returns a new copy of the current value, `stored`, each time. */
 export async function computeFrom<T>(
+  stored: Pick<StoredEntry, 'codec' | 'value'> | null,
   decode: () => T | undefined,
   compute: Compute<T>,
 ): Promise<T | undefined> {
@@ -100,6 +103,7 @@ export async function computeFrom<T>(
   } catch (error) {
     throw keepOrigin(error);
   }
+  if (stored !== null && value !== undefined) checkRewritable(stored);
   if (value === current || typeof current !== 'object') return value;
   // An assignment such as `user.tags = []` may leave the argument equal to what it was.
   const isAssigned = fields !== null && !fields.includes(value) && Object.values(current!).includes(value);

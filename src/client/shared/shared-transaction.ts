@@ -127,7 +127,9 @@ export class SharedTransaction<T = unknown> {
           losers.map((row) => valueIn<T>(context, row)),
           compute,
         );
-        const value = await computeFrom(current, (given) => compute(given, conflicts.values));
+        const value = await computeFrom(winner?.content ?? null, current, (given) =>
+          compute(given, conflicts.values),
+        );
         if (store.lastWriteOf(context, bytes) !== lastWrite) continue;
         if (value === undefined) return current();
         const write = encodePut(context, bytes, value, expiry);

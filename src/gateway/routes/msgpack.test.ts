@@ -11,7 +11,7 @@ const LONG = [300, 70_000].flatMap((length) => [
 ]);
 const VALUES = fc.array(
   fc.oneof(
-    fc.jsonValue(),
+    fc.jsonValue().filter((value) => !JSON.stringify(value).includes('"__proto__"')),
     fc.uint8Array(),
     fc.date(),
     fc.bigInt(-(2n ** 63n), 2n ** 63n),
