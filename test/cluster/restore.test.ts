@@ -16,6 +16,7 @@ const text = fc.string({ unit: 'binary' });
 const tagged = (codec: number, values: fc.Arbitrary<string | Uint8Array>) =>
   values.map((value) => ({ codec, value: Buffer.from(value) }));
 const anything = fc.anything({
+  key: fc.string().filter((name) => name !== '__proto__'),
   values: [text, fc.double(), fc.date(), fc.uint8Array(), fc.bigInt(0n, 2n ** 63n), fc.constant(undefined)],
 });
 const values = fc.oneof(
