@@ -7,6 +7,7 @@ import { decodeValue } from '../../../src/client/calls/codec.ts';
 import type { ScannedEntry } from '../../../src/client/index.ts';
 import { maxOf } from '../../../src/common/arrays.ts';
 import { toLatin1 } from '../../../src/common/bytes.ts';
+import { isInternalKey } from '../../../src/common/internal-keys.ts';
 import type { SnapshotOperation, SnapshotReply } from '../../../src/wire/protocol/messages.ts';
 import type { World } from '../world.ts';
 import type { ClientChecks } from './client-checks.ts';
@@ -99,6 +100,7 @@ export class SnapshotChecks {
     return [...transactions.currentStates()].flatMap(([name, { kind, codec, content, expiresAt }]) => {
       if (kind === 'absent' || !name.startsWith('\0')) return [];
       const key = Buffer.from(name.slice(1), 'latin1').toString();
+      if (isInternalKey(Buffer.from(key))) return [];
       const value =
         kind === 'counter'
           ? Number(content) + counterChecks.subCounterSum(key)
