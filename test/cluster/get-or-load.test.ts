@@ -71,7 +71,7 @@ describe('values', () => {
     const { here } = open();
     const kinds = recordOperations();
     expect(await here.getOrLoad('k', () => 1, { ttlMs: 600_000 })).toBe(1);
-    expect(kinds.splice(0)).toEqual(['get', 'get', 'get', 'put', 'get', 'transact']);
+    expect(kinds.splice(0)).toEqual(['get', 'get', 'get', 'put', 'get', 'put', 'transact']);
     expect(await here.getOrLoad('k', unused)).toBe(1);
     expect(kinds).toEqual(['get']);
     await cluster.advance(600_001);
@@ -271,7 +271,7 @@ describe('a missing record', () => {
     const { here, there } = open();
     const { runner, readThrough } = there.context;
     const submit: typeof runner.submit = async (spec) => {
-      if (spec.kind === 'put') await here.getOrLoad('k', () => undefined);
+      if (spec.kind === 'put' && spec.condition !== null) await here.getOrLoad('k', () => undefined);
       return runner.submit(spec);
     };
     const context = { ...there.context, runner: { submit, ready: runner.ready.bind(runner) } };
@@ -387,32 +387,30 @@ describe('leases and failures', () => {
     expect([await slow.finish(), await waiting.call]).toEqual([1, 1]);
   });
 
-  it('does not store the value of a loader that has lost its lease, because clear could not have found it', async () => {
+  /** Deletes the leases of a keyspace, as their expiry would, and resolves with their number. */
+  async function loseLeases(keys: Keyspace): Promise<number> {
+    const rows = await collect(keys.keys('@load:'));
+    return (await keys.deleteMany(rows.map(({ key }) => key).filter((key) => /#[0-9]+$/.test(key)))).length;
+  }
+
+  it('stores the value of a loader that has lost its lease, unless another was faster', async () => {
     const { here, there } = open();
     const [alone, overtaken] = [
       await startLoad(here, () => 1, {}, 'a'),
       await startLoad(here, () => 1, {}, 'b'),
     ];
-    expect(await there.clear('@load:')).toBe(2);
+    expect(await loseLeases(there)).toBe(2);
     await there.getOrLoad('b', () => 2);
     expect([await alone.finish(), await overtaken.finish()]).toEqual([1, 2]);
-    expect(await here.getMany(['a', 'b'])).toEqual([undefined, 2]);
+    expect(await here.getMany(['a', 'b'])).toEqual([1, 2]);
   });
 
-  it('gives a longer lease to a loader that has blocked its renewals', async () => {
-    const { here } = open();
-    const leaseMs = async (): Promise<number> => {
-      const [lease] = await collect(here.keys('@load:'));
-      await here.put('now', 1, { ttlMs: LEASE_TTL_MS });
-      return lease!.expiresAt! - (await here.getEntry('now'))!.expiresAt! + LEASE_TTL_MS;
-    };
-    const blocked = await startLoad(here, () => 1);
-    await here.clear('@load:');
-    await cluster.advance(4 * LEASE_TTL_MS);
-    expect([await blocked.finish(), await here.get('k')]).toEqual([1, undefined]);
-    const next = await startLoad(here, () => 2);
-    expect(await leaseMs()).toBeGreaterThan(4 * LEASE_TTL_MS);
-    expect([await next.finish(), await here.get('k')]).toEqual([2, 2]);
+  it('stores nothing after a clear, even if the loader had lost its lease', async () => {
+    const { here, there } = open();
+    const slow = await startLoad(here, () => 1);
+    expect(await loseLeases(there)).toBe(1);
+    await there.clear('k');
+    expect([await slow.finish(), await here.get('k'), await here.count('@load:')]).toEqual([1, undefined, 0]);
   });
 
   it.each(['expires', 'has lost its time to live'])(

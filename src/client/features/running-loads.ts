@@ -1,6 +1,7 @@
 /**
  * Invalidates the running loads of `getOrLoad`, in all clients, for `clear`. The key of a load has no value yet, so
- * only its lease shows it. A loader stores nothing if its key was written or its lease is gone (read-through/load-attempt.ts).
+ * only its lease and its running row show it. A loader stores nothing if its key was written or its running row is gone
+ * (read-through/load-attempt.ts).
  * INVARIANT: a load that began earlier has either stored its value when this ends, or will never store it.
  */
 import { RingkeepError } from '../../common/errors.ts';
@@ -11,22 +12,22 @@ import type { KeyspaceContext } from './context.ts';
 import { isHidden, isWithin, type Range, rangeOf } from './range.ts';
 import { scanQuery, scanRows } from './scan.ts';
 
-/** Resolves with the keys of the leases that may belong to keys with this prefix. */
-async function findLeases(
+/** Resolves with the keys of the rows of loads that may belong to keys with this prefix. */
+async function findLoadRows(
   context: KeyspaceContext,
   prefix: Uint8Array,
   { timeoutMs, signal }: WriteOptions,
 ): Promise<Uint8Array[]> {
   const start = Buffer.concat([Buffer.from(LOAD_LEASE_PREFIX), prefix.subarray(0, LOAD_LEASE_KEPT_BYTES)]);
   const query = scanQuery(context, rangeOf(start, {}), 'SCAN_KEYS', { timeoutMs, signal });
-  const leases: Uint8Array[] = [];
+  const rows: Uint8Array[] = [];
   try {
-    for await (const { key } of scanRows(context, query)) leases.push(key);
+    for await (const { key } of scanRows(context, query)) rows.push(key);
   } catch (error) {
-    // A grant for a prefix does not cover its leases. Only the roles that use getOrLoad have a second grant for them.
+    // A grant for a prefix does not cover these rows. Only the roles that use getOrLoad have a second grant for them.
     if (!(error instanceof RingkeepError && error.code === 'PERMISSION_DENIED')) throw error;
   }
-  return leases;
+  return rows;
 }
 
 /** Keeps the running loads of the keys in `range` from storing their values. It deletes no value. */
@@ -36,11 +37,10 @@ export async function invalidateLoads(
   options: WriteOptions,
 ): Promise<void> {
   const durable = { ...options, ack: 'quorum' } as const;
-  await mapBounded(await findLeases(context, range.prefix, options), async (lease) => {
-    const key = lease.subarray(LOAD_LEASE_PREFIX.length, lease.lastIndexOf('#'.charCodeAt(0)));
-    // The name of the lease has only a hash of the end of a long key.
-    if (key.length > LOAD_LEASE_KEPT_BYTES)
-      await context.runner.submit(specOfDelete(context, lease, durable));
+  await mapBounded(await findLoadRows(context, range.prefix, options), async (row) => {
+    const key = row.subarray(LOAD_LEASE_PREFIX.length, row.lastIndexOf('#'.charCodeAt(0)));
+    // The name of the row has only a hash of the end of a long key.
+    if (key.length > LOAD_LEASE_KEPT_BYTES) await context.runner.submit(specOfDelete(context, row, durable));
     else if (key.length > 0 && isWithin(range, key) && !isHidden(range, key))
       await context.runner.submit(specOfDelete(context, key, { ...durable, ifAbsent: true }));
   });

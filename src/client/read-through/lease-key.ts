@@ -5,7 +5,7 @@
  * change the name, but a load that began before the split cannot store its value anyway.
  */
 
-import { createHash } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { partitionOf } from '../../common/hash.ts';
 import { LOAD_LEASE_KEPT_BYTES, LOAD_LEASE_PREFIX } from '../../common/internal-keys.ts';
 import { type PartitionMap, sliceOfKey } from '../../common/partition-map.ts';
@@ -22,6 +22,11 @@ export function leaseKeyOf(key: Uint8Array, modulus: number): Uint8Array {
 /** Returns `@load:KEY#N:missing`, which never has a value (missing-record.ts). It is no lease, because those end with a digit. */
 export function missingKeyOf(key: Uint8Array, modulus: number): Uint8Array {
   return nameBeside(key, modulus, ':missing');
+}
+
+/** Returns `@load:KEY#N:ID:running`, with a new id. It is the key of the row by which `clear` finds one load. */
+export function newRunningKeyOf(key: Uint8Array, modulus: number): Uint8Array {
+  return nameBeside(key, modulus, `:${randomBytes(8).toString('hex')}:running`);
 }
 
 function nameBeside(key: Uint8Array, modulus: number, suffix: string): Uint8Array {

@@ -1,12 +1,17 @@
 /**
  * Sends the requests of one attempt to load a key. A lease keeps other clients from loading it too. The key is read
  * and written as in a transaction, because a condition could not notice that an absent key was deleted.
- * INVARIANT: a value is stored only if nothing has written or deleted the key since `begin`, and the lease has lasted
- * all that time, because `clear` finds a load by its lease (features/running-loads.ts).
+ * INVARIANT: a value is stored only if nothing has written or deleted the key since `begin`. This does not depend on
+ * the lease, so a loader that has lost its lease may still store its value.
+ * INVARIANT: a value is stored only if the load's *running row* has existed since `begin`, because `clear` finds the
+ * load by it (features/running-loads.ts). Unlike the lease, it needs no renewal, and so outlasts an overload.
  */
 
+import { NO_BYTES } from '../../common/bytes.ts';
+import { REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
+import { sliceOfKey } from '../../common/partition-map.ts';
 import type { TransactionItem, TransactionRead } from '../../wire/protocol/index.ts';
-import { ackName, type StoredEntry } from '../calls/index.ts';
+import { ackName, CODEC_TAGS, putSpec, type StoredEntry, writeSpec } from '../calls/index.ts';
 import {
   acquire,
   admitted,
@@ -16,12 +21,16 @@ import {
   type LeaseTarget,
   leaseTarget,
 } from '../features/index.ts';
+import { newRunningKeyOf } from './lease-key.ts';
 import { getTracked, type LoadTarget, requestsOf } from './load-target.ts';
 import { missingReport } from './missing-record.ts';
 import type { LoadSettings } from './options.ts';
 
 /** An encoded value with its codec tag. */
 export type Encoded = Pick<StoredEntry, 'value' | 'codec'>;
+
+/** The time to live of a running row, in ms. It covers the longest load, and the storing of its value. */
+const RUNNING_TTL_MS = 2 * REQUEST_TIMEOUT_MS_MAX;
 
 /** One attempt to load a key. Always call `end`. */
 export class LoadAttempt {
@@ -30,11 +39,10 @@ export class LoadAttempt {
   #lease: Lease | null = null;
   /** The read that has found the key absent. Null unless the attempt may still store a value. */
   #read: TransactionRead | null = null;
+  /** The key of the running row, from when it may exist. */
+  #runningKey: Uint8Array | null = null;
   #isRefreshing = false;
-  /** The write that takes the place of the lease's removal, given its version. Resolves with whether it was applied. */
-  #commit: ((leaseVersion: number) => Promise<boolean>) | null = null;
-  /** The time of `begin`, in ms on the clock of leases. */
-  #beganAt = 0;
+  #isStored = false;
   /** The log index of the write that has taken the lease. */
   #takenIndex = 0;
 
@@ -50,11 +58,11 @@ export class LoadAttempt {
 
   /** Takes the lease. Resolves with false if another client holds it, or if the key has a value or another lease by now. */
   async begin(): Promise<boolean> {
-    const { context, leaseTerm, timeoutMs } = this.#target;
-    const options = { timeoutMs: timeoutMs(), ttlMs: leaseTerm.take() };
-    this.#beganAt = context.clock().now();
-    this.#lease = await acquire(admitted(context), 'tryLock', options, (ttlMs) => this.#leaseTarget(ttlMs));
-    if (this.#lease !== null) this.#read = await this.#readAbsent();
+    const { context, timeoutMs } = this.#target;
+    this.#lease = await acquire(admitted(context), 'tryLock', { timeoutMs: timeoutMs() }, (ttlMs) =>
+      this.#leaseTarget(ttlMs),
+    );
+    if (this.#lease !== null) [this.#read] = await Promise.all([this.#readAbsent(), this.#markRunning()]);
     // After a split, the other clients may not look at this lease.
     if (this.#target.leaseKey() !== this.#leaseKey) this.#read = null;
     return this.#read !== null;
@@ -62,35 +70,34 @@ export class LoadAttempt {
 
   /**
    * Stores a value, or with null reports that there is none, and removes the lease. Resolves with false if the key may
-   * have been written or cleared since `begin`.
+   * have been written since `begin`.
    */
   async store(encoded: Encoded | null, { ttlMs, ack }: LoadSettings): Promise<boolean> {
-    const { context, key, leaseTerm } = this.#target;
-    const [lease, read] = [this.#lease!, this.#read];
-    const isHeld = lease.held;
-    if (!isHeld) leaseTerm.recordLoss(context.clock().now() - this.#beganAt);
-    if (!isHeld || read === null) return false;
-    this.#read = null;
-    const keyspace = context.name;
-    const write: TransactionItem =
+    if (this.#read === null) return false;
+    const { context, key } = this.#target;
+    const reads = [this.#read];
+    const items: TransactionItem[] = [
       encoded === null
         ? missingReport(this.#target)
-        : { keyspace, key, operation: 'put', put: { ...encoded, ttlMs } };
-    let isStored = false;
-    this.#commit = async (version) => {
-      this.#commit = null;
-      const condition = { kind: 'CONDITION_VERSION', version } as const;
-      const { transaction, conditionFailed } = await requestsOf(this.#target).commit(
-        [write, { keyspace, key: this.#leaseKey, condition, operation: 'delete', delete: {} }],
-        [read],
-        ackName(encoded === null ? 'quorum' : ack),
-      );
-      isStored = !transaction!.conflict && !conditionFailed;
-      return isStored;
-    };
-    // Each renewal changes the lease's version, and only `release` ends the renewals.
-    await lease.release();
-    return isStored;
+        : { keyspace: context.name, key, operation: 'put', put: { ...encoded, ttlMs } },
+      // If the lease has passed to another loader, this write makes that one obsolete.
+      { keyspace: context.name, key: this.#leaseKey, operation: 'delete', delete: {} },
+      {
+        keyspace: context.name,
+        key: this.#runningKey!,
+        condition: { kind: 'CONDITION_EXISTS', version: 0 },
+        operation: 'delete',
+        delete: {},
+      },
+    ];
+    this.#read = null;
+    const { transaction, conditionFailed } = await requestsOf(this.#target).commit(
+      items,
+      reads,
+      ackName(encoded === null ? 'quorum' : ack),
+    );
+    this.#isStored = !transaction!.conflict && !conditionFailed;
+    return this.#isStored;
   }
 
   /** Resolves with true if nothing has written or deleted the key since `begin`. */
@@ -98,10 +105,24 @@ export class LoadAttempt {
     return this.#read !== null && (await requestsOf(this.#target).validate([this.#read])) === null;
   }
 
-  /** Releases the lease. Never rejects, because the lease also expires by itself. */
+  /** Removes the lease and the running row. Never rejects, because both also expire by themselves. */
   async end(): Promise<void> {
     this.#read = null;
-    await this.#lease?.release().catch(ignoreRingkeepError);
+    const removals = [this.#lease?.release(), this.#unmarkRunning()];
+    await Promise.all(removals.map((removal) => removal?.catch(ignoreRingkeepError)));
+  }
+
+  async #markRunning(): Promise<void> {
+    const { context, key, timeoutMs } = this.#target;
+    this.#runningKey = newRunningKeyOf(key, sliceOfKey(key, context.cluster).modulus);
+    const options = { ack: 'quorum', ttlMs: RUNNING_TTL_MS, timeoutMs: timeoutMs() } as const;
+    await context.runner.submit(putSpec(context, this.#runningKey, NO_BYTES, CODEC_TAGS.bytes, options));
+  }
+
+  async #unmarkRunning(): Promise<void> {
+    const { context } = this.#target;
+    if (this.#runningKey === null || this.#isStored) return;
+    await context.runner.submit(writeSpec(context, 'delete', this.#runningKey, { ack: 'quorum' }));
   }
 
   async #readAbsent(): Promise<TransactionRead | null> {
@@ -148,10 +169,7 @@ export class LoadAttempt {
             void this.#refreshRead();
             return row.renew(version, timeoutMs);
           },
-          remove: async (version) => {
-            if (!(await this.#commit?.(version))) await row.remove(version).catch(ignoreRingkeepError);
-            return { applied: true };
-          },
+          remove: async (version) => (this.#isStored ? { applied: true } : row.remove(version)),
         };
       },
     };

@@ -3,7 +3,6 @@
 import { asStored, getSpec, type StoredEntry } from '../calls/index.ts';
 import { CallDeadline, type KeyspaceContext } from '../features/index.ts';
 import { TransactionRequests } from '../transactions/index.ts';
-import type { LeaseTerm } from './lease-terms.ts';
 import type { StepQueue } from './step-queue.ts';
 
 /** The key to be loaded, and the means to reach it. */
@@ -12,7 +11,6 @@ export interface LoadTarget {
   readonly key: Uint8Array;
   /** Returns the current name of the key's lease. */
   readonly leaseKey: () => Uint8Array;
-  readonly leaseTerm: LeaseTerm;
   readonly steps: StepQueue;
   /** Returns the timeout of the next request, in ms, or `undefined` for the client's default. */
   readonly timeoutMs: () => number | undefined;

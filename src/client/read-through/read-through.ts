@@ -11,7 +11,6 @@ import { ownerOf } from '../../common/partition-map.ts';
 import { decodeValue, encodeKey, invalid, type Key, type ReadOptions, timeoutOf } from '../calls/index.ts';
 import { AbortListeners, warnOnce } from '../engine/index.ts';
 import { CallDeadline, type KeyspaceContext } from '../features/index.ts';
-import { LeaseTerms } from './lease-terms.ts';
 import type { Encoded } from './load-attempt.ts';
 import { LoaderScope } from './loader-scope.ts';
 import { type Loader, type LoadOptions, splitArguments } from './options.ts';
@@ -66,7 +65,6 @@ export class ReadThrough {
   readonly #firstGets = new Map<string, FirstGets>();
   /** The queue of each partition. */
   readonly #steps: StepQueue[] = [];
-  readonly #leaseTerms = new LeaseTerms();
   readonly #scope = new LoaderScope<SharedLoad>();
   readonly #stops = new Set<Stop>();
   readonly #aborts = new AbortListeners<Stop>((stop) => stop('CANCELLED'));
@@ -129,10 +127,7 @@ export class ReadThrough {
     if (running !== undefined) return this.#wait(call, running);
     const partition = ownerOf(key, context.cluster);
     this.#steps[partition] ??= new StepQueue();
-    const load = new SharedLoad(
-      { context, key, leaseTerm: this.#leaseTerms.of(name), steps: this.#steps[partition] },
-      this.#scope,
-    );
+    const load = new SharedLoad(context, key, this.#steps[partition], this.#scope);
     this.#loads.set(name, load);
     const result = this.#wait(call, load);
     const onMissing = (asOf: number): void => {

@@ -18,6 +18,7 @@ import type { LoadTarget } from './load-target.ts';
 import type { LoaderRun, LoaderScope } from './loader-scope.ts';
 import { isReportedMissing, type LeaseReading, readLease } from './missing-record.ts';
 import type { LoadSettings } from './options.ts';
+import type { StepQueue } from './step-queue.ts';
 
 /** The bounds of the pause between polls while another client loads the key, in ms. */
 const PAUSE_MS_MIN = 10;
@@ -64,22 +65,12 @@ export class SharedLoad {
   #awaited: LeaseReading | null = null;
   #lastCalledAt = 0;
 
-  constructor(
-    { context, key, leaseTerm, steps }: Omit<LoadTarget, 'leaseKey' | 'timeoutMs'>,
-    scope: LoaderScope<SharedLoad>,
-  ) {
+  constructor(context: KeyspaceContext, key: Uint8Array, steps: StepQueue, scope: LoaderScope<SharedLoad>) {
     const timeoutMs = (): number | undefined => {
       const remainingMs = this.remainingMs;
       return remainingMs > context.requestTimeoutMs ? remainingMs : undefined;
     };
-    this.#target = {
-      context,
-      key,
-      leaseKey: trackLeaseKey(key, context.cluster),
-      leaseTerm,
-      steps,
-      timeoutMs,
-    };
+    this.#target = { context, key, leaseKey: trackLeaseKey(key, context.cluster), steps, timeoutMs };
     this.#scope = scope;
   }
 
