@@ -41,7 +41,7 @@ import {
   checkPut,
   refuseLeaderAck,
 } from './specs.ts';
-import { checkCondition, fenceOf, ttlOf } from './write-options.ts';
+import { checkCondition, checkFence, ttlOf } from './write-options.ts';
 
 /** The conditions of one batch operation. At most one may be set. */
 export type BatchConditions = Pick<ConditionalOptions, 'ifAbsent' | 'ifExists' | 'ifVersion'>;
@@ -115,7 +115,7 @@ export function batchSpec(
   checkOptionNames('batch', options, OPTION_NAMES.batch);
   if (operations === null || typeof operations !== 'object' || !(Symbol.iterator in operations))
     throw invalid('batch takes a list of operations');
-  const fence = fenceOf(options);
+  const fence = checkFence(options);
   const batch = encodeItems(defaults, operations, fence);
   const idempotencyKey = checkIdempotencyKey(options.idempotencyKey);
   const ack = checkAck(options.ack, defaults.ack);

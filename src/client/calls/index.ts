@@ -105,4 +105,4 @@ export {
   writeSpec,
 } from './specs.ts';
 export { decodeToken, encodeToken } from './tokens.ts';
-export { checkCondition, checkFlag, checkTtl, fenceOf, pickExpiry, ttlOf } from './write-options.ts';
+export { checkCondition, checkFence, checkFlag, checkTtl, pickExpiry, ttlOf } from './write-options.ts';

@@ -50,7 +50,7 @@ import { copyBytes } from './realms.ts';
 import type { CounterReceipt, Entry, Receipt, StoredEntry } from './results.ts';
 import { Session } from './session.ts';
 import { checkSignal } from './signals.ts';
-import { checkCondition, checkFlag, checkTouchCondition, fenceOf, ttlOf } from './write-options.ts';
+import { checkCondition, checkFence, checkFlag, checkTouchCondition, ttlOf } from './write-options.ts';
 
 /** The settings that calls on one keyspace use unless their options override them. */
 export interface CallDefaults {
@@ -185,7 +185,7 @@ export function writeSpec(
   const condition = kind === 'touch' ? checkTouchCondition(options) : checkCondition(options);
   const ack = checkAck(options.ack, defaults.ack);
   const idempotencyKey = checkIdempotencyKey(options.idempotencyKey);
-  const ifFence = fenceOf(options);
+  const ifFence = checkFence(options);
   const isConditional =
     condition !== null || kind === 'increment' || kind === 'touch' || ifFence !== undefined;
   if (isConditional || fields.put?.keepTtl || idempotencyKey.length > 0) refuseLeaderAck(ack);

@@ -46,7 +46,7 @@ export function pickExpiry(options: ExpiryOptions): ExpiryOptions {
 }
 
 /** Returns the `ifFence` of a write, or undefined if the option is omitted. `lockChecks` validates its fields. */
-export function fenceOf(options: Pick<FencedOptions, 'ifFence'>): Fence | undefined {
+export function checkFence(options: Pick<FencedOptions, 'ifFence'>): Fence | undefined {
   if (!('ifFence' in options)) return undefined;
   const advice = 'check that tryLock has returned a lock, or omit the option to write without one';
   refuseMissing('ifFence', options.ifFence, advice);

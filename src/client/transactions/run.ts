@@ -13,9 +13,9 @@ import {
   ackName,
   type CallOptions,
   checkAck,
+  checkFence,
   checkOptionNames,
   type Fence,
-  fenceOf,
   invalid,
   lockChecks,
   OPTION_NAMES,
@@ -99,7 +99,7 @@ class Run<R> {
   ) {
     checkOptionNames('transaction', options, OPTION_NAMES.transaction);
     const { ack, idempotencyKey, coalesce = false } = options;
-    const fence = fenceOf(options);
+    const fence = checkFence(options);
     if (typeof coalesce !== 'boolean') throw invalid('coalesce must be true or false');
     if (ack === 'leader')
       throw new RingkeepError('CONDITION_UNSUPPORTED', 'a transaction requires ack: quorum or ack: all');
