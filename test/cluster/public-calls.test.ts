@@ -19,8 +19,8 @@ const DOUBTFUL: Readonly<Record<string, (correct: unknown) => unknown>> = {
   empty: () => '',
   unknown: (correct) => (isLiteral(correct) ? { ...correct, ...UNKNOWN } : UNKNOWN),
 };
-/** The calls that wait but take no `timeoutMs` and `signal`: Keyv has no options, and `graceMs` limits a handler. */
-const WITHOUT_LIMITS = /^KeyvRingkeep\.|^(Worker|Consumer)\.close$/;
+/** The calls that wait but take no `timeoutMs` and `signal`: Keyv and Level define their own options, and `graceMs` limits a handler. */
+const WITHOUT_LIMITS = /^(KeyvRingkeep|RingkeepLevel)\.|^(Worker|Consumer)\.close$/;
 
 let home: World;
 beforeAll(async () => {

@@ -63,7 +63,7 @@ export const HARMLESS: readonly (readonly [
     'undefined empty',
     'all keys, as a default argument',
   ],
-  ['*.clear *.consume', 'prefix', 'empty', 'all keys; the prefix cannot be omitted'],
+  ['*.clear *.consume *.setAt', 'prefix', 'empty', 'all keys; the prefix cannot be omitted'],
 
   // Data.
   ['*', 'value *.value entries[0][1]', 'null empty unknown', 'a value'],
@@ -73,6 +73,13 @@ export const HARMLESS: readonly (readonly [
   ['*.putMany', 'entries[0][2]', 'undefined', 'no options for the entry'],
   ['KeyvRingkeep.set*', 'ttl *.ttl', 'undefined', 'no expiry, which Keyv passes so'],
   ['KeyvRingkeep.iterator', 'namespace', '*', "the store's own namespace, which Keyv passes"],
+  [
+    'new-RingkeepLevel RingkeepLevel.clear',
+    'options',
+    'unknown',
+    'abstract-level passes it on to hooks and wrappers',
+  ],
+  ['RingkeepLevel.clear', '*.lte', 'empty', 'no key'],
 
   // Surplus arguments of callbacks.
   ['*.close *.release', 'options', 'null empty', "a listener's argument, which must not keep anything open"],

@@ -85,8 +85,9 @@ function parametersOf(form: ts.SignatureDeclaration): (ts.ParameterDeclaration |
 }
 
 function toCall(owner: string, name: string, declarations: readonly ts.Declaration[]): PublicCall[] {
-  const forms = declarations.filter(ts.isFunctionLike).filter((form) => !ts.isAccessor(form));
-  if (forms.length === 0 || !forms.every(isPublic) || !/^[a-z]/i.test(name)) return [];
+  // A getter counts if it returns a function.
+  const forms = declarations.map((one) => (ts.isAccessor(one) ? one.type : one)).filter(ts.isFunctionLike);
+  if (forms.length === 0 || !declarations.every(isPublic) || !/^[a-z]/i.test(name)) return [];
   // The longest form names the parameters, and all forms with those names contribute their options.
   const lists = forms.map(parametersOf);
   const names = lists

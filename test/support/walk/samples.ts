@@ -281,6 +281,14 @@ export const SUBJECTS: Readonly<Record<string, Subject>> = {
     }),
     prepare: ({ db }) => new KeyvRingkeep(db).set('a', 'old'),
   },
+  RingkeepLevel: opened(
+    async ({ db }) => {
+      const level = new RingkeepLevel(db, { name: 'level' });
+      await level.put('a', 'old');
+      return level;
+    },
+    { clear: [{ gte: 'a', lte: 'b', limit: 1 }] },
+  ),
   // This comes last, because a split cannot be undone.
   ClientAdmin: of(({ db }) => db.admin, {
     health: [],
