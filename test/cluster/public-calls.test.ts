@@ -214,5 +214,6 @@ describe.each(Object.entries(SUBJECTS))('%s', (owner, subject) => {
 
 it('has no needless row among the harmless values', () => {
   const isWalkComplete = walked.size === PUBLIC_CALLS.length;
-  expect(HARMLESS.filter((row) => isWalkComplete && !usedRows.has(row))).toEqual([]);
+  const needless = HARMLESS.filter((row) => isWalkComplete && !usedRows.has(row));
+  expect(needless, needless.join('; ')).toEqual([]);
 });

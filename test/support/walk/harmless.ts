@@ -68,7 +68,6 @@ export const HARMLESS: readonly (readonly [
   // Data.
   ['*', 'value *.value entries[0][1]', 'null empty unknown', 'a value'],
   ['Collection.putMany', 'entries[0][1].*', '*', "a document's field"],
-  ['Collection*.find*', 'query range.gt* range.lt* range.prefix', 'empty', 'the empty string as a field'],
   ['SharedSet.*', 'member', 'empty', 'a member'],
   ['*.putMany', 'entries[0][2]', 'undefined', 'no options for the entry'],
   ['KeyvRingkeep.set*', 'ttl *.ttl', 'undefined', 'no expiry, which Keyv passes so'],
@@ -80,6 +79,7 @@ export const HARMLESS: readonly (readonly [
     'abstract-level passes it on to hooks and wrappers',
   ],
   ['RingkeepLevel.clear', '*.lte', 'empty', 'no key'],
+  ['RingkeepLevel.clear', '*.gte *.lte', 'unknown', "a key, which the database's key encoding converts"],
 
   // Surplus arguments of callbacks.
   ['*.close *.release', 'options', 'null empty', "a listener's argument, which must not keep anything open"],

@@ -116,7 +116,7 @@ const DOCUMENTS: Samples = {
   delete: ['a'],
   findOne: ['email', 'ada@example.com'],
   find: ['age', 36],
-  findRange: ['age', { gte: 1, lte: 99, limit: 5 }],
+  findRange: ['age', { gte: 1, lte: 99, limit: 5, reverse: false, after: null }],
 };
 const SHARED: Samples = {
   get: ['a'],
