@@ -23,13 +23,17 @@ export class HandlerSlots {
     else this.#onIdle.push(listener);
   }
 
+  /** Takes a slot without waiting. Returns false if none is free. */
+  takeIfFree(): boolean {
+    if (this.#free === 0) return false;
+    this.#free--;
+    return true;
+  }
+
   /** Takes a slot as soon as one is free. Resolves with false, and takes none, if `signal` is aborted first. */
   async take(signal: AbortSignal): Promise<boolean> {
     if (signal.aborted) return false;
-    if (this.#free > 0) {
-      this.#free--;
-      return true;
-    }
+    if (this.takeIfFree()) return true;
     return new Promise((resolve) => {
       const wake = (abortEvent?: Event): void => {
         this.#waiting.delete(wake);

@@ -204,10 +204,14 @@ export class PartitionReader {
       if (before.retryAt > 0) await this.#waitUntil(ownership, before.retryAt);
       const { slots, crashSlot } = this.#scope;
       const signal = this.#signal;
-      const attempt = (): Promise<boolean> =>
-        this.#turn.run(() => slots.run(() => this.#attempt(ownership, item, before), signal), signal);
-      const isHandled = await (before.error === UNFINISHED ? crashSlot.run(attempt, signal) : attempt());
-      if (isHandled || signal.aborted) return isHandled;
+      const attempt = (): Promise<boolean> => slots.run(() => this.#attempt(ownership, item, before), signal);
+      if (!this.#turn.takeIfFree() && !(await this.#turn.take(signal))) return false;
+      try {
+        const isHandled = await (before.error === UNFINISHED ? crashSlot.run(attempt, signal) : attempt());
+        if (isHandled || signal.aborted) return isHandled;
+      } finally {
+        this.#turn.free();
+      }
     }
   }
 
