@@ -20,7 +20,16 @@ import { soon } from '../support/wait.ts';
  * The facts of the last release that this build drops on purpose, by their kind. Each has its upgrade step in the changelog.
  * Empty the lists when the next release is packed.
  */
-const BREAKS: Readonly<Record<string, readonly string[]>> = {};
+const BREAKS: Readonly<Record<string, readonly string[]>> = {
+  'exported types': [
+    // `findRange` takes ranges, so that an object from a request cannot become a query.
+    ...['prefix', 'gt', 'gte', 'lt', 'lte', 'limit', 'after'].map((name) => `ringkeep IndexQuery.${name}`),
+    // This option let a write be dropped.
+    'ringkeep KeyReuseOptions',
+    'ringkeep KeyReuseOptions.skipReusedKeys',
+    'ringkeep KeyReuseOptions requires {}',
+  ],
+};
 
 function expectKept(kind: string, present: readonly string[], released: readonly string[]): void {
   expect(new Set(missingFrom(present, released))).toEqual(new Set(BREAKS[kind]));
