@@ -200,7 +200,7 @@ export const PURE = [
   '^src/tools/doctor/(findings|[a-z]+-checks)\\.ts$',
   '^src/client/engine/(retry-policy|circuits|dedup|cluster-view|routes)\\.ts$',
   '^src/client/features/cache-state\\.ts$',
-  '^src/common/(arrays|backoff|buckets|byte-buffer|bytes|certificate-warnings|cluster-event|cluster-role|crc32c|damage|errors|fifo|format|hash|history|json-shape|limits|link-history|link-position|local-faults|managed-keyspaces|native-hash|network-splits|packed-entries|partition-map|protocol-versions|random|replica-choice|replica-id|row-batch|text|text-table|ticks|topology|topology-cache|trace-parent|units|user-shares)\\.ts$',
+  '^src/common/(arrays|backoff|buckets|byte-buffer|bytes|certificate-warnings|cluster-event|cluster-role|crc32c|damage|errors|fifo|format|hash|history|internal-keys|json-shape|limits|link-history|link-position|local-faults|managed-keyspaces|native-hash|network-splits|packed-entries|partition-map|protocol-versions|random|replica-choice|replica-id|row-batch|text|text-table|ticks|topology|topology-cache|trace-parent|units|user-shares)\\.ts$',
   '^src/link/stream/sequencer\\.ts$',
   '^src/common/latency/',
   '^src/admin/(health|model|reports|samples)/',

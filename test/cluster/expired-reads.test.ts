@@ -135,3 +135,20 @@ it('a standby whose link is down hides expired values, and still gets the renewa
   await link.settle();
   expect(await copy.getEntry('session')).toMatchObject({ value: 2, expiresAt: null });
 });
+
+it.each(['all nodes', 'the followers'])(
+  'reads go on while the disks of %s have no room for a removal',
+  async (full) => {
+    const cluster = await openCluster({ partitions: 1 });
+    const db = cluster.connect();
+    await db.put('live', 1);
+    await db.put('code', 1, { ttlMs: 60_000 });
+    const leader = cluster.leaderOf('code');
+    for (const node of cluster.nodes)
+      if (full === 'all nodes' || node !== leader) await node.fillDisk({ includingReserve: true });
+    await expect(db.delete('other')).rejects.toMatchObject({ code: 'DISK_FULL' });
+    await cluster.advance(60_000);
+    expect(await db.get('code')).toBeUndefined();
+    expect(await keysOf(db.scan())).toEqual(['live']);
+  },
+);

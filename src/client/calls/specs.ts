@@ -237,7 +237,7 @@ export function asStored(reply: Reply, operation: AnsweredOperation): StoredEntr
   return { ...stored, value: detachBytes(stored.value) };
 }
 
-/** Works like `asStored`, but keeps a value that a standby has marked as expired. */
+/** Works like `asStored`, but keeps a value that a read-only cluster has marked as expired. */
 export function asStoredEvenIfExpired(reply: Reply, operation: AnsweredOperation): StoredEntry {
   return asStored({ ...reply, value: reply.value ? { ...reply.value, expired: false } : null }, operation);
 }

@@ -4,7 +4,6 @@
  */
 
 import { pause, splitName } from '../../backup/index.ts';
-import { getStored } from '../../client/features/index.ts';
 import { toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { hashTag } from '../../common/hash.ts';
@@ -12,7 +11,15 @@ import { LEASE_TTL_MS_MAX } from '../../common/limits.ts';
 import { hasPassed, type LinkPosition } from '../../common/link-position.ts';
 import { type LostOrigin, promotionId } from '../../common/lost-origin.ts';
 import { ACQUIRED, type BackupRow, EXPIRED } from '../../wire/protocol/index.ts';
-import { checkMarks, isCopied, isRecord, LogSource, type Member, READS_AT_A_TIME } from '../stream/index.ts';
+import {
+  checkMarks,
+  isCopied,
+  isRecord,
+  LogSource,
+  type Member,
+  READS_AT_A_TIME,
+  readStored,
+} from '../stream/index.ts';
 
 const POLL_MS = 20;
 /** The reading fails when it has made no progress for this long. */
@@ -98,8 +105,7 @@ async function resolveRow(former: Member, row: LoggedRow, signal: AbortSignal): 
   // Nobody has asked for this deletion, and the new primary may have renewed the value.
   if (row.fingerprint === EXPIRED) return null;
   if (row.kind !== 'touch') return row;
-  const { keyspace: name, key } = splitName(row.name);
-  const { found, version, codec, value } = await getStored({ ...former.context, name }, key, { signal });
+  const { found, version, codec, value } = await readStored(former.context, row.name, signal);
   return found && version === row.version ? { ...row, codec, value } : null;
 }
 

@@ -15,6 +15,7 @@ export {
   putOf,
   type Row,
   readRow,
+  readStored,
   readUndoingRow,
   rowName,
 } from './rows.ts';

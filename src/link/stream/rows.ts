@@ -1,6 +1,6 @@
 /** Converts between the names of log rows and the keyspaces and keys of requests, and reads single rows. */
 import { splitName } from '../../backup/index.ts';
-import { asStoredEvenIfExpired, getSpec, type ScanRow } from '../../client/calls/index.ts';
+import { asStoredEvenIfExpired, getSpec, type ScanRow, type StoredEntry } from '../../client/calls/index.ts';
 import type { KeyspaceContext } from '../../client/features/index.ts';
 import { fromLatin1, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { STANDBY_KEYSPACE } from '../../common/link-position.ts';
@@ -50,13 +50,23 @@ export function deleteOf(name: string): Row {
 }
 
 /**
- * Resolves with the put or the deletion that gives a key its current state. The read waits for locks. It also returns
- * a value that has expired on a standby, because the primary's log may still renew that.
+ * Resolves with a row's stored value. The read waits for locks. A read-only cluster also returns an expired value, because
+ * a log may still renew it.
  */
-export async function readRow(context: KeyspaceContext, name: string, signal: AbortSignal): Promise<Row> {
+export function readStored(
+  context: KeyspaceContext,
+  name: string,
+  signal: AbortSignal,
+): Promise<StoredEntry> {
   const { keyspace, key } = splitName(name);
-  const spec = getSpec({ ...context, name: keyspace }, asStoredEvenIfExpired, key, { signal });
-  const { found, codec, value, expiresAt } = await context.runner.submit(spec);
+  return context.runner.submit(
+    getSpec({ ...context, name: keyspace }, asStoredEvenIfExpired, key, { signal }),
+  );
+}
+
+/** Resolves with the put or the deletion that gives a key its current state. */
+export async function readRow(context: KeyspaceContext, name: string, signal: AbortSignal): Promise<Row> {
+  const { found, codec, value, expiresAt } = await readStored(context, name, signal);
   return found ? { kind: 'put', name, codec, value, expiresAt } : deleteOf(name);
 }
 

@@ -386,7 +386,7 @@ export interface Value {
   seenIndex: number; // Index of the committed log entry as of which the key was read. Nodes of earlier Ringkeep builds send only an upper bound of that index.
   stalenessMs: number; // For READ_STALE: the read reflects every write that was acknowledged more than this many ms ago.
   salts?: Salts | null; // The partitions with the key's copies or sub-counters. Set only if the key is salted.
-  expired?: boolean; // Only on request streams of a standby: the value has expired there, so the key counts as absent. Its link still needs it, because the primary may have renewed it.
+  expired?: boolean; // Only on request streams of a read-only cluster: the value has expired, so the key counts as absent. A link still needs it, because the primary may have renewed it.
 }
 export interface Receipt {
   partition: number;

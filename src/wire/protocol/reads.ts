@@ -19,7 +19,7 @@ export function replicaGetOf({ get, gets }: Pick<Request, 'get' | 'gets'>): GetO
   return operation && operation.level !== 'READ_LINEARIZABLE' ? operation : null;
 }
 
-/** Returns the result of a get as applications see it: a value that a standby has marked as expired is absent. */
+/** Returns the result of a get as applications see it: a value that a read-only cluster has marked as expired is absent. */
 export function visibleValue(value: Value): Value {
   if (!value.expired) return value;
   return {

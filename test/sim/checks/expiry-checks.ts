@@ -27,6 +27,10 @@ function timeAt(core: NodeCore, partition: number): number {
   return replica === undefined || isStandby ? core.wallMs : replica.logTime.read();
 }
 
+function removesNothing(core: NodeCore, partition: number): boolean {
+  return isReadOnly(core.role) || core.leadershipOf(partition)?.leader.lacksRoomForRemovals === true;
+}
+
 function isStale({ get, gets }: Request): boolean {
   return (get ?? gets?.get)?.level === 'READ_STALE';
 }
@@ -66,9 +70,8 @@ export class ExpiryChecks {
     const now = timeAt(core, arrival.partition);
     // The node's clock may have been set back in the meantime.
     const time = Math.min(arrival.time, now);
-    const removesNothing = isReadOnly(core.role) || core.disk.isExhausted;
-    this.hidesAtAllLevels ||= removesNothing;
-    const hides = isStale(request) || removesNothing;
+    this.hidesAtAllLevels ||= removesNothing(core, arrival.partition);
+    const hides = isStale(request) || removesNothing(core, arrival.partition);
     if (request.scan) return this.#checkPage(core, request, reply, time, now);
     // Writes already treat more values as absent if the leader's clock is ahead of this node's.
     const writeTime = Math.min(arrival.committedTime, time + CLOCK_DIFFERENCE_WARNING_MS);
@@ -91,7 +94,7 @@ export class ExpiryChecks {
     // A view shows an earlier moment, which is no earlier than its last entry.
     const viewTime = Math.min(time, this.#ghosts[partition]!.at(index)?.entry.timestamp ?? 0);
     for (const row of page.rows) this.#checkAlive(core, toLatin1(row.key), row, view ? viewTime : time);
-    if (!view && viewUse !== 'VIEW_OPEN' && !isReadOnly(core.role) && !core.disk.isExhausted) return;
+    if (!view && viewUse !== 'VIEW_OPEN' && !removesNothing(core, partition)) return;
     this.#hidingPages.push({ partition, index, time: now });
   }
 

@@ -18,19 +18,15 @@ import { buildGetReply, type DueKey, isExpired, mayHaveExpired, type StoredValue
  */
 export type ExpiryVerdict = 'live' | 'hidden' | 'due';
 
-/** Returns the reply to a get whose value, `found`, is hidden. A link may still have to renew that of a standby. */
+/** Returns the reply to a get whose value, `found`, is hidden. In a read-only cluster, a link may still need it. */
 export function hide({ host }: Replica, found: Value): Value {
-  if (isCopy(host)) return { ...found, expired: true };
+  if (isReadOnly(host.role)) return { ...found, expired: true };
   return buildGetReply(null, found.partition, found.seenIndex);
-}
-
-function isCopy({ role }: Host): boolean {
-  return role.kind === 'standby' || role.kind === 'promoting';
 }
 
 /** Returns the time with which a replica compares expiry times. Those of a standby are not in its own log time. */
 function expiryTimeOf({ host, logTime }: Replica): number {
-  return isCopy(host) ? host.wallMs : logTime.read();
+  return host.role.kind === 'standby' || host.role.kind === 'promoting' ? host.wallMs : logTime.read();
 }
 
 /** Returns `StateView.expiredAt` for a view of a leader's decided state that is opened now. */
@@ -73,9 +69,12 @@ export function waitsForRemovals(
 }
 
 /**
- * Returns true if a replica has no room for a removal, and the value has expired by every clock that agrees with its own.
+ * Returns true if a leader has no room for a removal, and the value has expired by every clock that agrees with its own.
  * Reads must go on while a disk is full.
  */
-function isHiddenOnFullDisk({ host, logTime }: Replica, expiresAt: number): boolean {
-  return host.disk.isExhausted && isExpired(expiresAt, logTime.read() - CLOCK_DIFFERENCE_WARNING_MS);
+function isHiddenOnFullDisk({ leaderRole, logTime }: Replica, expiresAt: number): boolean {
+  return (
+    leaderRole?.lacksRoomForRemovals === true &&
+    isExpired(expiresAt, logTime.read() - CLOCK_DIFFERENCE_WARNING_MS)
+  );
 }

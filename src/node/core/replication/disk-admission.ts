@@ -61,6 +61,11 @@ export function checkDiskSpace(leader: Leader, command: Command): string | null 
   );
 }
 
+/** Returns true if the leader's disk, or those of too many followers, have no room even for deletes. */
+export function lacksRoomForRemovals(leader: Leader): boolean {
+  return leader.replica.host.disk.isExhausted || findFullQuorum(leader, false) !== null;
+}
+
 /** Returns true if `checkDiskSpace` and `DiskStatus.admitsWrite` would admit any command. */
 export function hasAmpleSpace(leader: Leader): boolean {
   return leader.replica.host.disk.admitsAnyWrite && findFullQuorum(leader, true) === null;

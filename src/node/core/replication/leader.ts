@@ -42,7 +42,7 @@ import {
   setsExpiry,
 } from '../state/index.ts';
 import { LeaderArchive } from './archive-retention.ts';
-import { diskStateOf } from './disk-admission.ts';
+import { diskStateOf, lacksRoomForRemovals } from './disk-admission.ts';
 import { EntryTraces } from './entry-traces.ts';
 import { Gates } from './gates.ts';
 import { LogSender } from './log-sender.ts';
@@ -181,6 +181,10 @@ export class Leader {
    */
   get mayAppend(): boolean {
     return !this.isPaused && !this.#host.disk.isExhausted;
+  }
+
+  get lacksRoomForRemovals(): boolean {
+    return lacksRoomForRemovals(this);
   }
 
   /** The timestamp for an entry appended now (log-time.ts). */

@@ -59,6 +59,8 @@ export interface ReplicaEvents {
 
 /** The part of `Leader` that a replica needs while it is the leader. */
 export interface LeaderRole {
+  /** True if full disks keep the removal of an expired value from being committed. */
+  readonly lacksRoomForRemovals: boolean;
   readonly epoch: number;
   readonly requests: number;
   readonly child: ChildPartition | null;

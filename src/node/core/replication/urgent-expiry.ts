@@ -54,11 +54,11 @@ export class UrgentExpiry {
     for (const { resume } of this.#appended.splice(0)) resume();
     const reads = this.#queued.splice(0).filter((read) => this.#admit(read));
     const removals = new Map<string, DueKey>();
-    const { clock, gates, mayAppend } = leader;
+    const { clock, gates, lacksRoomForRemovals } = leader;
     for (const read of reads) {
       // The clock may have been set back. The repeated read then finds the value alive.
       const due = read.due.filter(({ expiresAt }) => expiresAt <= clock);
-      const removable = due.filter(({ key }) => mayAppend && gates.mayExpire(key));
+      const removable = due.filter(({ key }) => !lacksRoomForRemovals && gates.mayExpire(key));
       if (removable.length < due.length) this.#blocked.push(read);
       else if (due.length === 0) read.resume();
       else {
@@ -98,7 +98,9 @@ export class UrgentExpiry {
     );
     this.#appended = keepInTime(this.#appended, uncommitted);
     this.#queued = keepInTime(this.#queued, uncommitted);
-    for (const { resume } of blocked) resume();
+    // The followers' disks may have filled up after a removal was appended.
+    const stuck = this.#leader.lacksRoomForRemovals ? [this.#appended.splice(0), this.#queued.splice(0)] : [];
+    for (const { resume } of [blocked, ...stuck].flat()) resume();
     replica.markDirty();
   }
 
