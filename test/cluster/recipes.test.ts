@@ -519,14 +519,14 @@ describe('the fan-out', () => {
     expect(valuesOf(await take(await other.subscribe('news', { from: first!.token }), 2))).toEqual([2, 3]);
   });
 
-  it('removes old messages, and does not deliver them or their removal', async () => {
+  it('removes old messages, and gives a slow subscriber its backlog without the removals', async () => {
     const one = await start();
     const subscription = await one.subscribe('news');
     await one.publish('news', 'old');
     await cluster.advance(10 * MINUTE_MS);
     await one.publish('news', 'new');
     expect(await minutesLeft(one.db, 'messages')).toEqual([10]);
-    expect(valuesOf(await take(subscription, 1))).toEqual(['new']);
+    expect(valuesOf(await take(subscription, 2))).toEqual(['old', 'new']);
   });
 
   it('fails a subscriber that is behind the log, which then gets the unexpired messages', async () => {
