@@ -31,7 +31,7 @@ function unused(): never {
 }
 
 /** Starts a call, and resolves once its loader runs. That ends like `produce` when the test calls `finish`. */
-async function startLoad(keys: Keyspace, produce: () => unknown, options = {}, key = 'k') {
+async function startLoad(keys: Pick<Keyspace, 'getOrLoad'>, produce: () => unknown, options = {}, key = 'k') {
   const [started, finished] = [gate(), gate()];
   let signal!: AbortSignal;
   const load: Loader<unknown> = (context) => {
@@ -464,5 +464,11 @@ describe('leases and failures', () => {
     for (const key of ['eu/a', 'eu/{b}']) expect(await full.getOrLoad(key, () => 1)).toBe(1);
     expect(await partial.getOrLoad('eu/a', unused)).toBe(1);
     expect([await full.clear('eu/a'), await partial.clear('eu/')]).toEqual([1, 1]);
+    // The rows of long keys are deleted themselves, in one coalesced request.
+    const keys = ['eu/c', ...['1', '2'].map((end) => `eu/{a}${'x'.repeat(1_100)}${end}`)];
+    const loads = await Promise.all(keys.map((key) => startLoad(full, () => 'old', {}, key)));
+    await partial.clear('eu/');
+    await Promise.all(loads.map(({ finish }) => finish()));
+    expect(await full.count('eu/')).toBe(0);
   });
 });

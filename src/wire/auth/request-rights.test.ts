@@ -162,3 +162,31 @@ it('gives a page for a backup only to a user who may read all keys', () => {
   expect(missingRight(only(['read'], '', null), page)).toBeNull();
   expect(missingRight(only(ALL, ''), page)).toBe('read');
 });
+
+it('lets a role that may clear a prefix list and delete its `@load:` keys, and nothing more', () => {
+  const rights = only(['read', 'write']);
+  const key = Buffer.from('@load:a/1#3:id:running');
+  const scan = { from: Buffer.from('@load:a/'), to: Buffer.from('@load:a0'), content: 'SCAN_KEYS' };
+  const deletes = { key, batch: { items: [{ key, delete: {} }], probe: true }, operation: 'batch' };
+  for (const fields of [{ scan }, { delete: {}, key }, deletes]) {
+    expect(missingRight(rights, request(fields))).toBeNull();
+    for (const others of [only(['read']), only(ALL, 'b/'), only(ALL, 'a/', 'other'), only(ALL, 'a/1#')])
+      expect(missingRight(others, request(fields))).not.toBeNull();
+  }
+  expect(missingRight(only(['write']), request({ scan }))).toBe('read');
+  for (const fields of [
+    { get: {}, key },
+    { put, key },
+    { delete: {}, put, key },
+    { delete: {}, key, condition: { kind: 'CONDITION_VERSION' } },
+    { delete: {}, key: Buffer.from('@lock:a/1#3') },
+    ...[
+      { content: 'SCAN_ROWS' },
+      { backup: true },
+      { allKeyspaces: true },
+      { from: Buffer.from('@load:') },
+      { to: Buffer.from('@load;') },
+    ].map((change) => ({ scan: { ...scan, ...change } })),
+  ])
+    expect(missingRight(rights, request(fields))).not.toBeNull();
+});

@@ -26,11 +26,13 @@ export const REQUEST_RIGHTS: Readonly<Record<Operation, string>> = {
   scan:
     '`read` on the whole range, from a single grant; to open, renew or close a read view, `read` on any ' +
     'key of the keyspace; a list of keyspaces needs no right, and shows those with a `read` grant; ' +
-    'for idempotency records, also `administer` on the cluster',
+    'for idempotency records, also `administer` on the cluster; ' +
+    '`read` and `write` on a range also allow listing its `@load:` keys, without values',
   watch:
     '`watch` on the whole range, or on each one of a subscription, from a single grant; for a backup, also `administer` on the cluster',
   put: '`write` on the key; also `read` if the request has a condition',
-  delete: '`write` on the key; also `read` if the request has a condition',
+  delete:
+    '`write` on the key; also `read` if the request has a condition; `write` on a key also allows deleting its `@load:` keys',
   increment: '`write` and `read` on the key',
   touch: '`write` and `read` on the key',
   batch:
@@ -59,10 +61,39 @@ function needsRead({ condition, increment, touch, check }: Write): boolean {
   return isConditional || Boolean(touch ?? check ?? increment);
 }
 
+/** Returns what follows `@load:` in a key or a bound, or null if it begins otherwise. */
+function afterLoadPrefix(key: Uint8Array = NO_BYTES): Uint8Array | null {
+  const { length } = LOAD_LEASE_PREFIX;
+  return toLatin1(key.subarray(0, length)) === LOAD_LEASE_PREFIX ? key.subarray(length) : null;
+}
+
+/** Returns whether `row` is `@load:KEY#...` of a key that the caller may write. `clear` deletes such rows. */
+function mayEndLoad(rights: Rights, keyspace: string, row: Uint8Array): boolean {
+  const name = afterLoadPrefix(row);
+  const end = name?.lastIndexOf('#'.charCodeAt(0)) ?? -1;
+  return end > 0 && rights.roleForKey('write', keyspace, name!, 0, end) !== undefined;
+}
+
+/** Returns whether a scan lists only the `@load:` keys of a range that the caller may clear, without their values. */
+function mayListLoads(rights: Rights, keyspace: string, scan: ScanOperation): boolean {
+  const [from, to] = [afterLoadPrefix(scan.from), afterLoadPrefix(scan.to)];
+  if (!from || !to || scan.content !== 'SCAN_KEYS' || scan.allKeyspaces || scan.backup) return false;
+  return (['read', 'write'] as const).every((right) => rights.roleForRange(right, keyspace, from, to));
+}
+
+function mayWrite(rights: Rights, keyspace: string, key: Uint8Array, write: Write): boolean {
+  if (rights.roleForKey('write', keyspace, key)) return true;
+  return (
+    Boolean(write.delete) &&
+    !(write.put ?? write.increment ?? write.touch) &&
+    mayEndLoad(rights, keyspace, key)
+  );
+}
+
 function missingWriteRight(rights: Rights, keyspace: string, key: Uint8Array, write: Write): Right | null {
   if (
     (write.put ?? write.delete ?? write.increment ?? write.touch) &&
-    !rights.roleForKey('write', keyspace, key)
+    !mayWrite(rights, keyspace, key, write)
   )
     return 'write';
   return needsRead(write) && !rights.roleForKey('read', keyspace, key) ? 'read' : null;
@@ -102,7 +133,8 @@ function missingRangeRight(rights: Rights, { keyspace, scan, watch }: Request): 
   if ((watch?.archive || watch?.archiveTarget || scan?.records) && !rights.isAdmin) return 'administer';
   if (!scan) return null;
   if (scan.keyspacesOnly) return isFilterAllowed(rights, scan) ? null : 'read';
-  return (readsNoKeys(scan) ? rights.roleForAnyKey('read', keyspace) : covered('read', scan)) ? null : 'read';
+  if (readsNoKeys(scan)) return rights.roleForAnyKey('read', keyspace) ? null : 'read';
+  return covered('read', scan) || mayListLoads(rights, keyspace, scan) ? null : 'read';
 }
 
 /**
@@ -153,8 +185,8 @@ function findTransactionRefusal(
  * request is allowed only if all its items are checks.
  */
 export function isReadOnlyBatch(rights: Rights, { keyspace, batch, transact }: Request): boolean {
-  if (transact) return transact.items.every((item) => !rights.roleForKey('write', item.keyspace, item.key));
-  return batch?.items.every(({ key }) => !rights.roleForKey('write', keyspace, key)) ?? false;
+  if (transact) return transact.items.every((item) => !mayWrite(rights, item.keyspace, item.key, item));
+  return batch?.items.every((item) => !mayWrite(rights, keyspace, item.key, item)) ?? false;
 }
 
 /**
@@ -232,7 +264,11 @@ export function missingRight(rights: Rights, request: Request): Right | null {
       const missing = missingWriteRight(rights, keyspace, item.key, item);
       if (missing !== null) return missing;
     }
-    if (!rights.roleForKey('write', keyspace, key) && !rights.roleForKey('read', keyspace, key))
+    if (
+      !rights.roleForKey('write', keyspace, key) &&
+      !rights.roleForKey('read', keyspace, key) &&
+      !mayEndLoad(rights, keyspace, key)
+    )
       return 'write';
     if (request.idempotencyKey?.length && !mayStoreRecord(rights, request)) return 'write';
     // A read-only batch gets a deduplication session of its own (authorized-stream.ts). A probe would not
