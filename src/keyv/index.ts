@@ -136,8 +136,12 @@ export class KeyvRingkeep extends EventEmitter {
   readonly #options: KeyvRingkeepOptions;
   /** How many instances of Keyv 6 have been given this store. */
   #keyv6Count = 0;
-  /** The number of `error` listeners when a Keyv first set the namespace. Each Keyv 5 adds one before it does so. */
-  #firstListenerCount = 0;
+  /** How many instances of Keyv 5 have been given this store. Each adds an `error` listener, sets the namespace and takes `iterator`. */
+  #keyv5Count = 0;
+  /** The newest `error` listener when the namespace was last set. */
+  #lastListener: unknown;
+  /** The namespace before the last one was set, if a new listener had preceded that. */
+  #displaced: { readonly namespace: string | undefined } | null = null;
   readonly #namespaces = new Namespaces();
   /** The keyspace of the latest namespace. */
   #keyspace: Keyspace;
@@ -195,14 +199,33 @@ export class KeyvRingkeep extends EventEmitter {
    * not tell the keys of the instances apart
    */
   set namespace(namespace: string | undefined) {
+    const previous = this.namespace;
+    this.#useNamespace(namespace, this.#keyv5Count + this.#keyv6Count > 1);
+    const listener = this.rawListeners('error').at(-1);
+    this.#displaced = listener === this.#lastListener || this.#servesKeyv6 ? null : { namespace: previous };
+    this.#lastListener = listener;
+  }
+
+  /**
+   * Counts a Keyv 5 that is taking `iterator`. Only that step tells it from a program that has added a listener and then
+   * changed the namespace, so the namespace of the first instance must be brought back.
+   */
+  #noteKeyv5(): void {
+    const displaced = this.#displaced;
+    if (displaced === null) return;
+    this.#displaced = null;
+    if (this.#keyv5Count === 1) {
+      const { namespace } = this;
+      this.#useNamespace(displaced.namespace, false);
+      this.#useNamespace(namespace, true);
+    }
+    this.#keyv5Count++;
+  }
+
+  #useNamespace(namespace: string | undefined, isShared: boolean): void {
     const keyspace = this.#keyspaceOf(namespace);
-    const listeners = this.listenerCount('error');
-    const isShared = this.#servesKeyv6
-      ? this.#keyv6Count > 1 || this.#namespaces.areSeveral
-      : listeners > (this.#firstListenerCount || listeners);
     if (isShared) this.#namespaces.add(namespace, !this.#servesKeyv6);
     else this.#namespaces.replace(namespace);
-    this.#firstListenerCount ||= listeners;
     this.#keyspace = keyspace;
   }
 
@@ -341,6 +364,7 @@ export class KeyvRingkeep extends EventEmitter {
    * thrown, never emitted, because a partial result would look complete.
    */
   get iterator(): <Value>(namespace?: string) => AsyncGenerator<[string, Value], void> {
+    this.#noteKeyv5();
     // Keyv 5 takes this function right after it has set its namespace, but calls it with the latest one.
     const takenFor = this.namespace;
     return <Value>(namespace = this.namespace) =>

@@ -64,6 +64,23 @@ describe('a Keyv', () => {
 });
 
 describe('a store', () => {
+  it.each(['renamed', 'keyv:inner'])(
+    'follows one Keyv 5 to the namespace %s after a further listener',
+    async (namespace) => {
+      const store = new KeyvRingkeep(db, { throwOnErrors: true });
+      const keyv = new Keyv({ store, throwOnErrors: true });
+      store.on('error', () => {});
+      keyv.namespace = namespace;
+      await keyv.set('a', 1);
+      expect(await store.iterator().next()).toMatchObject({ done: false });
+      await keyv.clear();
+      expect(await keyv.get('a')).toBeUndefined();
+      await expect(new Keyv({ store, namespace: 'second', throwOnErrors: true }).clear()).rejects.toThrow(
+        'share this store',
+      );
+    },
+  );
+
   it('keeps apart the namespaces of two instances of Keyv 5, and refuses calls that name neither', async () => {
     const store = new KeyvRingkeep(db, { throwOnErrors: true });
     const sessions = new Keyv({ store, namespace: 'sessions', throwOnErrors: true });
