@@ -21,7 +21,9 @@ it("keeps the numbers of another program's JSON in an update, or refuses it", as
   const posts = db.keyspace('posts', { codec: 'json' });
   const fields = '"id":1234567890123456789,"price":0.12345678901234567890123,"far":1e400';
   await posts.putEncoded('a', Buffer.from(`{${fields},"likes":0}`), CODEC_TAGS.json);
-  await expect(db.keyspace('posts').update('a', like)).rejects.toThrow('use the codec json');
+  await expect(db.keyspace('posts').update('a', like)).rejects.toThrow(
+    "pass { codec: 'json' } to keyspace()",
+  );
   await posts.update('a', like);
   expect(encodeValue('json', await posts.get('a')).toString()).toBe(`{${fields},"likes":1}`);
 });

@@ -14,6 +14,7 @@ import {
   lossOfClass,
   lossOfType,
   lossWithin,
+  useCodec,
 } from './losses.ts';
 import { isPlain } from './realms.ts';
 
@@ -47,7 +48,7 @@ function findLossInInstance(value: object): Loss | null {
   return hasGetters(value) ? loss('an object that has only getters and no toJSON', 'add a toJSON') : null;
 }
 
-const USE_NULL = 'write null, or use the codec msgpack';
+const USE_NULL = `write null, or ${useCodec('msgpack')}`;
 
 /**
  * Returns the loss of one part of a value, apart from that of its members. `name` is its name or index in its parent, and

@@ -12,6 +12,11 @@ export interface Loss {
   readonly path: string;
 }
 
+/** Advises another codec, and says where to choose it, because a write has no such option. */
+export function useCodec(codec: 'json' | 'msgpack'): string {
+  return `pass { codec: '${codec}' } to keyspace(), collection(), queue() or connect()`;
+}
+
 /** Returns a loss whose path is still empty. */
 export function loss(description: string, advice: string): Loss {
   return { description, advice, path: '' };

@@ -10,6 +10,7 @@ import {
   lossOfClass,
   lossOfType,
   lossWithin,
+  useCodec,
 } from './losses.ts';
 import { endOfToken, isMapMarker, itemsAfter } from './msgpack-tokens.ts';
 import { isBytesOrDate, isForeign, isPlain } from './realms.ts';
@@ -34,7 +35,7 @@ export function findLossInMsgpack(value: unknown, needs: PackingNeeds): Loss | n
       return null;
     case 'bigint':
       if (value >= -(2n ** 63n) && value < 2n ** 64n) return null;
-      return loss('a bigint beyond 64 bits', 'use a string, or the codec json');
+      return loss('a bigint beyond 64 bits', `use a string, or ${useCodec('json')}`);
     case 'function':
     case 'symbol':
       return lossOfType(value);
@@ -48,7 +49,7 @@ export function findLossInMsgpack(value: unknown, needs: PackingNeeds): Loss | n
 
 /** Returns the loss of a property's name. */
 export function findLossInName(name: string): Loss | null {
-  if (name === '__proto__') return loss('a property named __proto__', 'rename it, or use the codec json');
+  if (name === '__proto__') return loss('a property named __proto__', `rename it, or ${useCodec('json')}`);
   return name.isWellFormed() ? null : loss('a name with a lone surrogate', 'use toWellFormed()');
 }
 
@@ -70,7 +71,7 @@ function findInObject(object: object, needs: PackingNeeds): Loss | null {
     return null;
   }
   if (prototype === null && isRawJson(object))
-    return loss('a number that only JSON can hold', 'use the codec json, or convert its rawJSON');
+    return loss('a number that only JSON can hold', `convert its rawJSON, or ${useCodec('json')}`);
   const names = Object.keys(object);
   if (names.length > 0xffff) needs.hasLargeObject = true;
   for (const name of names) {

@@ -7,7 +7,6 @@ import {
   type CodecName,
   checkFlag,
   checkOptionNames,
-  checkOptionsObject,
   getSpec,
   invalid,
   isCodecName,
@@ -71,6 +70,16 @@ export interface DocumentPutOptions extends TransactionOptions {
 const OPTION_NAMES: ReadonlySet<string> = new Set(['indexes', 'codec']);
 const PUT_NAMES: ReadonlySet<string> = new Set([...CALL_OPTION_NAMES.transaction, 'ifAbsent']);
 const VERIFY_NAMES: ReadonlySet<string> = new Set([...CALL_NAMES, 'repair']);
+
+/** Checks the options of a write under its own name, before they reach its transaction. */
+function checkWriteOptions(callName: string, options: TransactionOptions, names: ReadonlySet<string>): void {
+  refuseTtl(options);
+  if ('ifVersion' in Object(options))
+    throw invalid(
+      `${callName}: a collection has no option "ifVersion"; use put with ifAbsent: true to create a document, update to change it, or a transaction`,
+    );
+  checkOptionNames(callName, options, names);
+}
 
 /**
  * Documents with secondary indexes (docs/develop/collections.md). Each write updates the document and its index entries in
@@ -145,7 +154,7 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
   put(key: Key, value: T, options?: DocumentPutOptions): Promise<void>;
   async put(key: Key, value: T, options: DocumentPutOptions = {}): Promise<unknown> {
     const write = encodePut(this.#context, this.#definitions, encodeId(key), value);
-    checkOptionsObject('put', options);
+    checkWriteOptions('put', options, PUT_NAMES);
     if (!('ifAbsent' in options)) return this.#write(write, options);
     const { ifAbsent, ...others } = pickOptions(options, PUT_NAMES);
     if (checkFlag('ifAbsent', ifAbsent)) return { applied: await this.#putIfAbsent(write, others) };
@@ -154,7 +163,6 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
   }
 
   #putIfAbsent(write: DocumentWrite, options: TransactionOptions): Promise<boolean> {
-    refuseTtl(options);
     return this.#commit(
       'put',
       write.id,
@@ -193,11 +201,11 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
 
   /** Deletes a document, if there is one, and its index entries. Errors are those of `put`. */
   async delete(key: Key, options: TransactionOptions = {}): Promise<void> {
+    checkWriteOptions('delete', options, CALL_OPTION_NAMES.transaction);
     await this.#write({ id: encodeId(key), content: null }, options);
   }
 
   #write(write: DocumentWrite, options: TransactionOptions): Promise<void> {
-    refuseTtl(options);
     const identity = options?.idempotencyKey === undefined ? null : identifyWrite(this.#context, write);
     return this.#commit(
       write.content === null ? 'delete' : 'put',
@@ -225,7 +233,7 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
     compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
     options: TransactionOptions = {},
   ): Promise<T | undefined> {
-    refuseTtl(options);
+    checkWriteOptions('update', options, CALL_OPTION_NAMES.transaction);
     const id = encodeId(key);
     return this.#commit(
       'update',

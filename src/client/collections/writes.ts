@@ -122,7 +122,7 @@ export function encodePut(
     if (definitions.length > 0 && isOpaque(value, content))
       throw invalid(
         'a document that is a string or bytes has no fields, so no index could hold it; ' +
-          'put the object itself, without JSON.stringify, and use the codec msgpack or json',
+          'put the object itself, without JSON.stringify, and give collection() the codec msgpack or json',
       );
     return { id, content };
   } catch (error) {

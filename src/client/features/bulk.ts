@@ -76,6 +76,11 @@ function isKey(value: unknown): boolean {
 }
 
 function checkKeyList(callName: string, keys: Iterable<Key>): void {
+  if (typeof keys === 'object' && keys !== null && Symbol.asyncIterator in keys && !(Symbol.iterator in keys))
+    throw invalid(
+      `${callName} takes a list of keys, not an async iterator; for a scan, pass await Array.fromAsync(scan, (entry) => entry.keyBytes)` +
+        (callName === 'deleteMany' ? ', or use clear(prefix)' : ''),
+    );
   if (isKey(keys) || isStringObject(keys) || typeof keys?.[Symbol.iterator] !== 'function')
     throw invalid(`${callName} takes a list of keys; for one key, write [key]`);
 }

@@ -75,14 +75,17 @@ export function rangeOf(prefix: Key, options: RangeOptions): Range {
   checkOptionsObject('key range', options);
   const { gt, gte, lt, lte } = options;
   const cursorName = (options as { reverse?: boolean }).reverse === true ? 'lt' : 'gt';
-  for (const name of RANGE_NAMES)
+  for (const name of RANGE_NAMES) {
+    if (isEmptyKey(options[name]))
+      throw invalid(`${name} is empty, but a bound must be a key; omit the property to leave the range open`);
     if (name in options && options[name] === undefined && name !== cursorName)
       throw invalid(
         `${name} is undefined, which would leave the range open; give it a key, or omit the property`,
       );
+  }
   if ((gt !== undefined && gte !== undefined) || (lt !== undefined && lte !== undefined))
     throw invalid('gt and gte are mutually exclusive, as are lt and lte');
-  const begin = isEmptyPrefix(prefix) ? NO_BYTES : encodeKey(prefix);
+  const begin = isEmptyKey(prefix) ? NO_BYTES : encodeKey(prefix);
   let from = begin;
   let to = prefixEnd(begin);
   if (gte !== undefined) from = maxKey(from, encodeKey(gte));
@@ -146,6 +149,6 @@ export function hasOneTag({ prefix }: Range): boolean {
   return hashTag(prefix).length < prefix.length;
 }
 
-function isEmptyPrefix(prefix: Key): boolean {
-  return prefix === '' || (isUint8Array(prefix) && prefix.length === 0);
+function isEmptyKey(key: Key | undefined): boolean {
+  return key === '' || (isUint8Array(key) && key.length === 0);
 }
