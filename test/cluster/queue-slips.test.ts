@@ -220,10 +220,41 @@ describe('a wrong argument', () => {
     expect(await stored()).toEqual(before);
   });
 
-  it('is not assumed for the arguments that `then` or a retry helper passes to stats', async () => {
-    for (const extra of [undefined, 1])
-      for (const owner of [queue(), group()])
-        expect(await Reflect.apply(owner.stats, owner, [extra])).toMatchObject({ dead: 1 });
+  it('is assumed for a number as the argument of stats, but not for undefined', async () => {
+    for (const owner of [queue(), group()]) {
+      expect(await owner.stats(undefined)).toMatchObject({ dead: 1 });
+      await expect(owner.stats(7 as never)).rejects.toThrow('stats takes no argument but');
+    }
+  });
+
+  it('is refused after the options', async () => {
+    const { deadLetters, schedules } = queue();
+    const calls: [object, string, ...unknown[]][] = [
+      [queue(), 'send', 1],
+      [queue(), 'cancel', { key: 'a' }],
+      [queue(), 'consume', handle],
+      [queue(), 'stats'],
+      [deadLetters, 'list'],
+      [deadLetters, 'retry', 'a'],
+      [deadLetters, 'delete', 'a'],
+      [schedules, 'set', 'a', 1],
+      [schedules, 'delete', 'a'],
+      [schedules, 'list'],
+      [group(), 'stats'],
+      [group(), 'reset'],
+      [db, 'consume', 'a', handle],
+    ];
+    const refusal = 'takes no argument after its options';
+    for (const [owner, method, ...values] of calls)
+      await expect(async () => Reflect.get(owner, method).call(owner, ...values, {}, {})).rejects.toThrow(
+        refusal,
+      );
+    const sending = db.transaction((tx) => {
+      const within = queue().within(tx);
+      Reflect.apply(within.send, within, [1, {}, {}]);
+    });
+    await expect(sending).rejects.toThrow(refusal);
+    expect(await stored()).toEqual(before);
   });
 
   it('matches no dead letter by the beginning of its id', async () => {

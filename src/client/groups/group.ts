@@ -1,8 +1,17 @@
 /** Inspects and administers a consumer group from outside its members. */
 
+// biome-ignore-all lint/complexity/noArguments: counting them refuses surplus ones, which no signature should show
+
 import { asBuffer } from '../../common/bytes.ts';
 import { GROUP_LAG_COUNTED_MAX } from '../../common/limits.ts';
-import { checkOptionNames, invalid, type Key, type WriteOptions, writeSpec } from '../calls/index.ts';
+import {
+  checkOptionNames,
+  extraArgument,
+  invalid,
+  type Key,
+  type WriteOptions,
+  writeSpec,
+} from '../calls/index.ts';
 import { warnOnce } from '../engine/index.ts';
 import {
   clearPrefix,
@@ -105,6 +114,7 @@ export class ConsumerGroup {
    * watch the group's keys. `options` limit the wait.
    */
   async stats(options: WaitOptions = {}): Promise<GroupStats | null> {
+    if (arguments.length > 1) throw extraArgument('stats');
     return this.#run('stats', checkNoFilter(options, 'describes the whole group'), async (context) => {
       const definition = await readDefinition(context);
       if (definition === null) return null;
@@ -160,6 +170,7 @@ export class ConsumerGroup {
    * Resolves with false if the group does not exist.
    */
   async reset(options: GroupResetOptions = {}): Promise<boolean> {
+    if (arguments.length > 1) throw extraArgument('reset');
     checkOptionNames('reset', options, RESET_NAMES);
     const meansFalse = FALSE_SPELLINGS.has(options.snapshot);
     if (meansFalse) warnOnce(this.#context, 'reset takes a snapshot that is not a boolean for false');

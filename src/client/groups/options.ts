@@ -7,7 +7,14 @@ import {
   LEASE_TTL_MS_MIN,
 } from '../../common/limits.ts';
 import { managedIn } from '../../common/managed-keyspaces.ts';
-import { checkNumber, checkOptionNames, encodeKey, invalid, type Key } from '../calls/index.ts';
+import {
+  checkNumber,
+  checkOptionNames,
+  encodeKey,
+  extraArgument,
+  invalid,
+  type Key,
+} from '../calls/index.ts';
 import { bindContext } from '../engine/index.ts';
 import {
   type Change,
@@ -129,11 +136,12 @@ export function checkInitialScanOption(snapshot = false): boolean {
 export function checkConsumer<T>(
   source: KeyspaceContext,
   prefix: Key,
-  [first, second]: ConsumeArguments<T>,
+  [first, second, ...extra]: ConsumeArguments<T>,
 ): ConsumerSettings {
   const ordered = typeof first === 'function' ? [first, second] : [second, first];
   const [handler, options] = ordered as [ChangeHandler<T>, ConsumeOptions<T>];
   checkHandler(handler, USAGE);
+  if (extra.length > 0) throw extraArgument('consume');
   if (options === undefined) throw invalid(`consume takes ${USAGE}`);
   checkOptionNames('consume', options, CONSUME_NAMES);
   const { group, onGap } = options;

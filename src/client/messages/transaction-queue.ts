@@ -1,8 +1,10 @@
 /** Implements `tx.queue(name)`, which sends and cancels messages in the same commit as a transaction's other writes. */
 
+// biome-ignore-all lint/complexity/noArguments: counting them refuses surplus ones, which no signature should show
+
 import { QUEUE_SHARDS } from '../../common/limits.ts';
 import { ownerOf } from '../../common/partition-map.ts';
-import { type CodecName, checkOptionNames, invalid, isCodecName } from '../calls/index.ts';
+import { type CodecName, checkOptionNames, extraArgument, invalid, isCodecName } from '../calls/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import { cancelMessage, checkSelector, type MessageSelector, sendOrReplaceStep } from './cancel.ts';
 import { keyspaceOf, partitionOfShard } from './layout.ts';
@@ -63,6 +65,7 @@ export class TransactionQueue<T = unknown> {
    * await db.transaction((tx) => tx.queue('reminders').send({ user: 1 }, { delayMs: 60_000 }));
    */
   send(value: T, options: SendOptions = {}): void {
+    if (arguments.length > 2) throw extraArgument('send');
     const context = this.#context;
     const message = prepareMessage(context, value, options);
     this.#transaction.deferredBytes += message.body.value.length;

@@ -23,9 +23,7 @@ export function checkNoSelector(given: readonly unknown[], method: string, scope
   throw invalid(`${method} takes no argument but { timeoutMs, signal }, because it ${scope}`);
 }
 
-/** Checks the argument of `stats` likewise. It changes nothing, so it ignores what `then` or a retry helper passes. */
+/** Checks the argument of `stats` likewise. It changes nothing, so it accepts `undefined`. */
 export function checkNoFilter(options: unknown, scope: string): WaitOptions {
-  return options === undefined || typeof options === 'number'
-    ? {}
-    : checkNoSelector([options], 'stats', scope);
+  return options === undefined ? {} : checkNoSelector([options], 'stats', scope);
 }

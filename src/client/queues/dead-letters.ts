@@ -1,9 +1,11 @@
 /** Lists, retries and deletes the dead letters of a queue or a consumer group. */
 
+// biome-ignore-all lint/complexity/noArguments: counting them refuses surplus ones, which no signature should show
+
 import { asBuffer } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { DEAD_PREFIX } from '../../common/managed-keyspaces.ts';
-import { checkOptionNames, copyOptions, decodeOrBytes, invalid } from '../calls/index.ts';
+import { checkOptionNames, copyOptions, decodeOrBytes, extraArgument, invalid } from '../calls/index.ts';
 import {
   type CallLimit,
   interruptible,
@@ -109,6 +111,7 @@ export class DeadLetters<T = unknown> {
 
   /** Yields the dead letters in the order of their ids, which is the order in which messages were sent. */
   list(options: DeadLetterListOptions = {}): AsyncGenerator<DeadLetter<T>, void, undefined> {
+    if (arguments.length > 1) throw extraArgument('list');
     return interruptible(this.#listDecoded(copyOptions(options)));
   }
 
@@ -164,11 +167,13 @@ export class DeadLetters<T = unknown> {
    * this `id`. `options` limit the wait.
    */
   async retry(id: string, options: WaitOptions = {}): Promise<boolean> {
+    if (arguments.length > 2) throw extraArgument('retry');
     return (await this.#apply('retry', `${DEAD_PREFIX}${checkId(id)}:`, options)) > 0;
   }
 
   /** Deletes a dead letter. Resolves with false if there is none with this `id`. `options` limit the wait. */
   async delete(id: string, options: WaitOptions = {}): Promise<boolean> {
+    if (arguments.length > 2) throw extraArgument('delete');
     return (await this.#apply('delete', `${DEAD_PREFIX}${checkId(id)}:`, options)) > 0;
   }
 

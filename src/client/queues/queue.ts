@@ -1,7 +1,9 @@
 /** Defines the methods of a queue and documents their guarantees. */
 
+// biome-ignore-all lint/complexity/noArguments: counting them refuses surplus ones, which no signature should show
+
 import { CLAIM_MS, CLAIM_MS_MAX, CLAIM_MS_MIN, QUEUE_SHARDS } from '../../common/limits.ts';
-import { checkNumber, checkOptionNames, decodeOrBytes } from '../calls/index.ts';
+import { checkNumber, checkOptionNames, decodeOrBytes, extraArgument } from '../calls/index.ts';
 import { bindContext } from '../engine/index.ts';
 import {
   CallLimit,
@@ -123,6 +125,7 @@ export class Queue<T = unknown> {
    * await db.queue('reminders').send({ user: 1 }, { delayMs: 60_000, idempotencyKey: 'welcome:1' });
    */
   send(value: T, options: SendOptions & WaitOptions = {}): Promise<SendReceipt> {
+    if (arguments.length > 2) return Promise.reject(extraArgument('send'));
     const context = this.#context;
     return context.calls.run(
       () => {
@@ -161,6 +164,7 @@ export class Queue<T = unknown> {
    * await db.queue('reminders').cancel({ key: 'user:1' });
    */
   cancel(selector: MessageSelector, options: WaitOptions = {}): Promise<boolean> {
+    if (arguments.length > 2) return Promise.reject(extraArgument('cancel'));
     const context = this.#context;
     return context.calls.run(
       () => {
@@ -189,6 +193,7 @@ export class Queue<T = unknown> {
    * await worker.close();
    */
   consume(handler: (message: Message<T>) => unknown, options: WorkerOptions<T> = {}): Worker {
+    if (arguments.length > 2) throw extraArgument('consume');
     checkHandler(handler, 'a function, and then the options');
     checkOptionNames('consume', options, WORKER_NAMES);
     this.#context.calls.checkCaller(false);
@@ -221,6 +226,7 @@ export class Queue<T = unknown> {
    * const { ready, delayed, active, dead } = await db.queue('invoices').stats();
    */
   async stats(options: WaitOptions = {}): Promise<QueueStatus> {
+    if (arguments.length > 1) throw extraArgument('stats');
     const checked = checkNoFilter(options, 'counts the whole queue');
     const read = (context: KeyspaceContext) =>
       Promise.all([readStats(context, QUEUE_SHARDS), readPaused(context)]);

@@ -4,8 +4,10 @@
  * is due and that its `catchUp` would send.
  */
 
+// biome-ignore-all lint/complexity/noArguments: counting them refuses surplus ones, which no signature should show
+
 import { CRON_BYTES_MAX, SCHEDULE_NAME_BYTES_MAX, SCHEDULES_MAX } from '../../common/limits.ts';
-import { checkOptionNames, copyOptions, decodeOrBytes, invalid } from '../calls/index.ts';
+import { checkOptionNames, copyOptions, decodeOrBytes, extraArgument, invalid } from '../calls/index.ts';
 import { warnOnce } from '../engine/index.ts';
 import {
   countRows,
@@ -134,6 +136,7 @@ export class Schedules<T = unknown> {
    * const { nextAt } = await db.queue('chores').schedules.set('sweep', null, { cron: '@hourly', catchUp: 'latest' });
    */
   set(name: string, value: T, options: ScheduleOptions): Promise<Schedule<T>> {
+    if (arguments.length > 3) return Promise.reject(extraArgument('set'));
     return this.setAndWarn(name, value, options, (text) => warnOnce(this.#context, text));
   }
 
@@ -220,6 +223,7 @@ export class Schedules<T = unknown> {
    * `options` limit the wait.
    */
   delete(name: string, options: WaitOptions = {}): Promise<boolean> {
+    if (arguments.length > 2) return Promise.reject(extraArgument('delete'));
     const context = this.#context;
     return context.calls.run(
       () => {
@@ -242,6 +246,7 @@ export class Schedules<T = unknown> {
 
   /** Yields the schedules in the order of their names. */
   list(options: ScheduleListOptions = {}): AsyncGenerator<Schedule<T>, void, undefined> {
+    if (arguments.length > 1) throw extraArgument('list');
     return interruptible(this.#listDecoded(copyOptions(options)));
   }
 
