@@ -370,16 +370,17 @@ describe('close', () => {
   it.each(['queue', 'group'])('waits for complete, but not for the handler of a %s', async (kind) => {
     const db = cluster.connect(PATIENT);
     const name = newName();
-    const closed = gate();
-    const handler = async ({ complete }: Completable): Promise<void> => {
+    const started = gate();
+    const closed = started.opened.then(() => db.close());
+    const handler = ({ complete }: Completable): Promise<never> => {
       void complete((tx) => tx.increment(`count:${name}`));
-      await db.close();
-      closed.open();
+      started.open();
+      return new Promise(() => {});
     };
     if (kind === 'queue') db.queue(name).consume(handler);
     else await db.consume(name, { group: name }, handler).ready();
     await (kind === 'queue' ? other.queue(name).send(1) : other.put(name, 1));
-    await closed.opened;
+    await closed;
     expect(await other.get(`count:${name}`)).toBe(1);
     await statsReach(other.queue(name));
   });

@@ -115,3 +115,19 @@ it('lets onGap close its consumer', async () => {
   const consumer: Consumer = db.consume('{gap}', { group: 'gap', onGap: () => consumer.close() }, () => {});
   await consumer.done;
 });
+
+it('lets onGap close its client', async () => {
+  const client = cluster.connect();
+  const first = client.consume('{end}', { group: 'end' }, () => {});
+  await first.ready();
+  await first.close();
+  await db.keyspace('@group:end').clear('offset:');
+  const errors: unknown[] = [];
+  const options = {
+    group: 'end',
+    onGap: () => client.close(),
+    onError: (error: unknown) => errors.push(error),
+  };
+  await client.consume('{end}', options, () => {}).done;
+  expect(errors).toEqual([]);
+});

@@ -97,6 +97,28 @@ describe('a closing member', () => {
 });
 
 describe('a handler', () => {
+  it.each([false, true])(
+    'that closes its client has its change acknowledged (retried: %s)',
+    async (isRetried) => {
+      const [db, other] = [connect(), connect()];
+      await db.put('{a}', 1);
+      const { calls, handler } = recorded(async ({ late }) => {
+        if (late !== isRetried) throw new PermanentError('failed');
+        await db.close();
+        await db.put('after', 1);
+      });
+      const consumer = db.consume('{a}', handler, OPTIONS);
+      if (isRetried) {
+        await statsMatch(other, { dead: 1 });
+        await other.group(group).deadLetters.retryAll();
+      }
+      await consumer.done;
+      await db.close();
+      expect(await other.group(group).stats()).toMatchObject({ lag: 0, dead: 0, retried: 0, members: [] });
+      expect([await other.get('after'), calls.at(-1)!.signal.aborted]).toEqual([1, false]);
+    },
+  );
+
   it('fails after its timeout and frees its slot, also for a retried dead letter', async () => {
     const db = connect();
     await db.put('{a}1', 'hang');

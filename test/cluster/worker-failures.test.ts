@@ -81,8 +81,59 @@ describe.each(['worker', 'client'])('closing the %s', (closed) => {
       closed === 'worker' ? run.worker.close({ graceMs: 0 }) : db.close(),
     );
     await run.worker.done;
-    if (closed === 'worker') await statsReach(run.queue);
-    else await run.expectGivenBack();
+    await statsReach(run.queue);
+  });
+});
+
+describe('a handler that closes its client', () => {
+  it.each(['returns', 'completes', 'throws'])('has its result stored if it then %s', async (end) => {
+    const run = await start(async ({ signal, complete }, db) => {
+      await run.worker.close();
+      await db.close();
+      await db.put(end, signal.aborted);
+      if (end === 'completes') await complete();
+      if (end === 'throws') throw new Error('failed');
+    });
+    await run.started();
+    await run.worker.done;
+    await run.db.close();
+    const dead = Number(end === 'throws');
+    expect(await run.queue.stats()).toMatchObject({ ready: 0, active: 0, dead });
+    expect([await connect().get(end), run.errors.length]).toEqual([false, dead]);
+  });
+
+  it('aborts the other handlers, and is the only caller that the client still serves', async () => {
+    const [closed, finished] = [gate(), gate()];
+    const run = await start(
+      ({ value }, db) =>
+        value === 1
+          ? hang()
+          : db
+              .close()
+              .then(closed.open)
+              .then(() => finished.opened),
+      { concurrency: 2 },
+    );
+    await run.started();
+    await run.queue.send(2);
+    await closed.opened;
+    expect(run.seen.map(({ signal }) => signal.aborted)).toEqual([true, false]);
+    await expect(run.db.get('a')).rejects.toMatchObject({ code: 'CLOSED' });
+    const closing = run.db.close();
+    await statsReach(run.queue, { ready: 1, active: 1 });
+    finished.open();
+    await closing;
+    await run.expectGivenBack();
+  });
+
+  it.each(['destroy', 'a grace period'])('is still aborted by %s', async (how) => {
+    const { opened, open } = gate();
+    const run = await start((_, db) => db.close().then(open).then(hang));
+    await opened;
+    if (how === 'destroy') run.db.destroy();
+    else void run.worker.close({ graceMs: 0 });
+    await run.worker.done;
+    expect(run.seen[0]!.signal.reason).toMatchObject({ code: 'CLOSED' });
   });
 });
 

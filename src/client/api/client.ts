@@ -488,7 +488,8 @@ export class RingkeepClient extends DefaultKeyspace {
    * closes all connections. It ends watches, workers, consumers and waits for a lock, and does not wait for handlers:
    * it aborts them, and gives their messages back without counting the attempt.
    * It waits for the function of a transaction or an update only until that call's timeout. Inside such a function,
-   * which would wait for itself, it resolves at once, and the client closes afterwards.
+   * which would wait for itself, it resolves at once, and the client closes afterwards. The same holds inside a handler,
+   * which is not aborted: the client closes once it has ended and its message or change is acknowledged.
    *
    * After `timeoutMs` in `options`, or when their `signal` is aborted, it stops waiting and calls `destroy`. Rejects only
    * with INVALID_ARGUMENT.
@@ -500,9 +501,8 @@ export class RingkeepClient extends DefaultKeyspace {
     const limits = checkClosingOptions('close', options);
     this.context.calls.drain(() => this.#runner.close());
     this.#closeController.abort();
-    const isNested = isInsideFunction(this.#runner.cluster) || this.context.readThrough.isInsideLoader;
     const closed = limitWait(this.#runner.whenClosed(), limits).catch(() => this.destroy());
-    if (!isNested) await closed;
+    if (!this.context.calls.isNested) await closed;
   }
 
   /**

@@ -4,6 +4,7 @@
  * The gate also refuses the calls that the function of a transaction or an update must not make (engine/function-scope.ts).
  * INVARIANT: a call that was made before `close` finds the runner open.
  * INVARIANT: draining ends, because no further call is counted meanwhile, and none waits for other code without a limit.
+ * The exception is a handler that has itself closed the client.
  */
 
 import { isUint8Array } from 'node:util/types';
@@ -59,6 +60,14 @@ export function closedError(): RingkeepError {
   return new RingkeepError('CLOSED', 'the client is closed');
 }
 
+/** A handler of a worker or a consumer that has closed its own client. */
+export interface ClosingHandler {
+  /** Returns whether the caller is a part of the handler, while that runs. */
+  isCaller(): boolean;
+  /** Aborts the handler, because the client is destroyed. */
+  abort(): void;
+}
+
 /** The gate through which the calls of one client pass. */
 export class PendingCalls {
   #state: 'open' | 'draining' | 'drained' = 'open';
@@ -66,6 +75,7 @@ export class PendingCalls {
   readonly #isNested: () => boolean;
   readonly #cluster: ClusterInfo | null;
   #onDrained = (): void => {};
+  #closingHandler: ClosingHandler | null = null;
 
   /**
    * `isNested` tells whether its caller is the function of a pending call, whose own calls are steps of that one.
@@ -93,7 +103,17 @@ export class PendingCalls {
 
   /** True if a call that is made here and now may begin. */
   get admitsCall(): boolean {
-    return !this.isClosed || (this.isDraining && this.#isNested());
+    return !this.isClosed || (this.isDraining && this.isNested);
+  }
+
+  /** True if the caller is a part of something that `close` waits for. */
+  get isNested(): boolean {
+    return this.#isNested() || this.#closingHandler?.isCaller() === true;
+  }
+
+  /** Treats `handler` like the function of a pending call. Its worker or consumer must `hold` the client. */
+  admitHandler(handler: ClosingHandler): void {
+    this.#closingHandler = handler;
   }
 
   /**
@@ -196,6 +216,7 @@ export class PendingCalls {
   /** Refuses new calls, and stops waiting for the pending ones. */
   abandon(): void {
     this.#state = 'drained';
+    this.#closingHandler?.abort();
   }
 
   #finishIfIdle(): void {

@@ -18,9 +18,9 @@ import {
   awaitEnd,
   type CloseOptions,
   type Completion,
+  callingHandler,
   checkClosing,
   GracePeriod,
-  isInsideHandler,
   pause,
   RETRY_PAUSE_MS,
   reportError,
@@ -67,12 +67,7 @@ export class Consumer {
   readonly #created: Promise<Definition>;
   readonly #owned = new OwnedPartitions();
   readonly #running = new Map<object, Completion | null>();
-  readonly #grace = new GracePeriod(
-    (reason) => {
-      for (const completion of this.#running.values()) completion?.interrupt(reason);
-    },
-    () => this.#abandon(),
-  );
+  readonly #grace = new GracePeriod(this.#running, () => this.#abandon());
   /** Resolves when `done` settles, without marking its rejection as handled. */
   readonly #ended: Promise<void>;
   #finish = (): void => {};
@@ -136,8 +131,12 @@ export class Consumer {
       void this.#worker?.close({ graceMs });
       this.#stop();
     });
-    if (!isInsideHandler(this.#running) && !this.#worker?.isCalledByHandler) await awaitEnd(this.done, wait);
+    if (this.#findCaller() === undefined) await awaitEnd(this.done, wait);
   }
+
+  /** Returns the running handler that the caller is a part of, null inside `onGap`, and otherwise undefined. */
+  readonly #findCaller = (): Completion | null | undefined =>
+    this.#worker?.callingHandler ?? callingHandler(this.#running);
 
   /** Calls `close`, to support `await using`. */
   [Symbol.asyncDispose](): Promise<void> {
@@ -151,9 +150,10 @@ export class Consumer {
   };
 
   readonly #onClientClosed = (): void => {
-    this.#releaseClient = this.#settings.context.calls.hold();
+    const { calls } = this.#settings.context;
+    this.#releaseClient = calls.hold();
     this.#stop();
-    this.#grace.end(closedError());
+    this.#grace.endWithClient(calls, this.#findCaller);
   };
 
   readonly #fail = (error: unknown): void => {

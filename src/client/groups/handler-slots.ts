@@ -47,15 +47,14 @@ export class HandlerSlots {
 
   /** Gives back a slot that `take` has taken. */
   free(): void {
-    const [next] = this.#waiting;
-    if (next === undefined) this.#free++;
-    else next();
-    if (this.isIdle) for (const listener of this.#onIdle.splice(0)) listener();
+    if (this.#waiting.size === 0) this.#free++;
+    else this.#waiting.values().next().value!();
+    if (this.#onIdle.length > 0 && this.isIdle) for (const listener of this.#onIdle.splice(0)) listener();
   }
 
   /** Runs `job` in a slot, and resolves with its result, or with false if `signal` is aborted first. */
   async run(job: () => Promise<boolean>, signal: AbortSignal): Promise<boolean> {
-    if (!(await this.take(signal))) return false;
+    if (signal.aborted || !(this.takeIfFree() || (await this.take(signal)))) return false;
     try {
       return await job();
     } finally {

@@ -52,15 +52,15 @@ export class Membership {
   readonly #context: KeyspaceContext;
   readonly #lease: Lease;
   #closingLease: Lease | null = null;
-  readonly #lostController = new AbortController();
-  readonly #onLost = (): void => this.#lostController.abort(this.#lease.signal.reason ?? closedError());
+  readonly #endController = new AbortController();
+  readonly #onEnd = (): void => this.#endController.abort(this.#lease.signal.reason ?? closedError());
 
   private constructor(context: KeyspaceContext, id: string, lease: Lease) {
     this.id = id;
     this.#context = context;
     this.#lease = lease;
-    allowManyListeners(this.lostSignal);
-    for (const signal of [lease.signal, context.closeSignal]) signal.addEventListener('abort', this.#onLost);
+    allowManyListeners(lease.signal);
+    for (const signal of [lease.signal, context.closeSignal]) signal.addEventListener('abort', this.#onEnd);
   }
 
   static async join(context: KeyspaceContext, leaseMs: number): Promise<Membership> {
@@ -69,14 +69,19 @@ export class Membership {
     return new Membership(context, id, lease);
   }
 
-  /** Aborted when the lease is lost or the client closes. */
+  /** Aborted when the lease is lost. */
   get lostSignal(): AbortSignal {
-    return this.#lostController.signal;
+    return this.#lease.signal;
+  }
+
+  /** Aborted when the lease is lost or the client closes. */
+  get #endSignal(): AbortSignal {
+    return this.#endController.signal;
   }
 
   /** Yields the group's members, now and whenever they may have changed, until this one is not among them. */
   async *members(signal: AbortSignal): AsyncGenerator<Member[]> {
-    for (; !signal.aborted && !this.lostSignal.aborted; await pause(RETRY_PAUSE_MS, signal)) {
+    for (; !signal.aborted && !this.#endSignal.aborted; await pause(RETRY_PAUSE_MS, signal)) {
       try {
         return yield* this.#watchMembers(signal);
       } catch (error) {
@@ -89,11 +94,11 @@ export class Membership {
   async *#watchMembers(signal: AbortSignal): AsyncGenerator<Member[]> {
     const watch = new Watch(this.#context, GROUP_TAG, { keysOnly: true, signal });
     const close = (): void => watch.close();
-    this.lostSignal.addEventListener('abort', close);
+    this.#endSignal.addEventListener('abort', close);
     try {
       await watch.ready();
       const changes = watch[Symbol.asyncIterator]();
-      while (!this.lostSignal.aborted) {
+      while (!this.#endSignal.aborted) {
         const members = await readMembers(this.#context);
         if (!members.some(({ id }) => id === this.id)) return;
         yield members;
@@ -103,9 +108,9 @@ export class Membership {
       }
     } catch (error) {
       // The loss of the lease cancels the watch, whose error would hide that cause.
-      throw this.lostSignal.aborted ? this.lostSignal.reason : error;
+      throw this.#endSignal.aborted ? this.#endSignal.reason : error;
     } finally {
-      this.lostSignal.removeEventListener('abort', close);
+      this.#endSignal.removeEventListener('abort', close);
       watch.close();
     }
   }
@@ -118,7 +123,7 @@ export class Membership {
 
   /** Ends the leases. Never rejects, because a lease that cannot be released expires. */
   async leave(): Promise<void> {
-    this.#context.closeSignal.removeEventListener('abort', this.#onLost);
+    this.#context.closeSignal.removeEventListener('abort', this.#onEnd);
     await Promise.all([this.#lease, this.#closingLease].map((lease) => lease?.[Symbol.asyncDispose]()));
   }
 }

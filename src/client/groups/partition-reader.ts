@@ -48,7 +48,7 @@ export interface ReaderScope {
   readonly running: Map<object, Completion | null>;
   /** The id of this process in the group. */
   readonly member: string;
-  /** Aborted when the membership's lease is lost, or the client closes. */
+  /** Aborted when the membership's lease is lost. */
   readonly lostSignal: AbortSignal;
   /** Aborted when the membership is ending, after which the others take its partitions without their release. */
   readonly leaveSignal: AbortSignal;

@@ -104,6 +104,8 @@ export class Completion {
   #rejectBody: ((reason: unknown) => void) | null = null;
   #endHandler: ((failure: Failure | null) => void) | null = null;
   #timer: NodeJS.Timeout | undefined;
+  /** Set if the handler has closed the client. Resolved at the end of `run`. */
+  #spared: PromiseWithResolvers<void> | null = null;
 
   /** `onAbort` must abort the handler's signal. It is called after a timeout or an interruption. */
   constructor(
@@ -177,6 +179,7 @@ export class Completion {
     await this.#pending;
     assert(this.#pending === null, "a handler's run ends only after its commit");
     clearTimeout(this.#timer);
+    this.#spared?.resolve();
     return thrown ?? (this.isInterrupted ? null : this.#failure);
   }
 
@@ -192,8 +195,15 @@ export class Completion {
   #end(failure: Failure | null): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
-    this.isInterrupted ||= this.#context.calls.isClosed;
+    this.isInterrupted ||= this.#context.calls.isClosed && this.#spared === null;
     this.#endHandler?.(failure);
+  }
+
+  /** Lets the handler's result count although its client is closing. Resolves when `run` ends. Null if the handler has ended. */
+  spare(): Promise<void> | null {
+    if (this.#hasEnded) return null;
+    this.#spared ??= Promise.withResolvers();
+    return this.#spared.promise;
   }
 
   /** Aborts the running handler without a failure. Unless `isCompleted` after `run`, its work must be given back. */

@@ -4,7 +4,15 @@ import { RingkeepError } from '../../common/errors.ts';
 import { GIVE_BACK_MS, HANDLER_WAIT_MS_MAX } from '../../common/limits.ts';
 import { checkNumber, checkOptionNames, isPlain } from '../calls/index.ts';
 import { type WarningSource, warnOnce } from '../engine/index.ts';
-import { checkWaitOptions, limitWait, WAIT_NAMES, type WaitOptions } from '../features/index.ts';
+import {
+  checkWaitOptions,
+  closedError,
+  limitWait,
+  type PendingCalls,
+  WAIT_NAMES,
+  type WaitOptions,
+} from '../features/index.ts';
+import type { Completion } from './completion.ts';
 
 /** Options for closing a worker or a consumer. `timeoutMs` and `signal` end only the wait, and the closing continues. */
 export interface CloseOptions extends WaitOptions {
@@ -65,14 +73,14 @@ export function awaitEnd(done: Promise<void>, wait: WaitOptions): Promise<void> 
 export class GracePeriod {
   /** True once the handlers have been interrupted. No further one may start. */
   isOver = false;
-  readonly #interrupt: (reason: RingkeepError) => void;
+  readonly #running: ReadonlyMap<object, Completion | null>;
   readonly #abandon: () => void;
   #endsAt = Number.POSITIVE_INFINITY;
   #timer: NodeJS.Timeout | undefined;
 
-  /** `interrupt` is called when the period ends, and `abandon` if `dispose` has not followed within `GIVE_BACK_MS`. */
-  constructor(interrupt: (reason: RingkeepError) => void, abandon: () => void) {
-    this.#interrupt = interrupt;
+  /** The end of the period interrupts the `running` handlers. `abandon` is called if `dispose` has not followed within `GIVE_BACK_MS`. */
+  constructor(running: ReadonlyMap<object, Completion | null>, abandon: () => void) {
+    this.#running = running;
     this.#abandon = abandon;
   }
 
@@ -88,11 +96,29 @@ export class GracePeriod {
     this.#endsAt = endsAt;
     clearTimeout(this.#timer);
     const text = `the handler did not end within the grace period of ${graceMs} ms`;
-    this.#timer = setTimeout(() => this.end(new RingkeepError('CLOSED', text)), graceMs);
+    this.#timer = setTimeout(() => this.#end(new RingkeepError('CLOSED', text)), graceMs);
   }
 
-  /** Ends the period now. */
-  end(reason: RingkeepError): void {
+  /**
+   * Ends the period, because the client is closing. If one of the handlers is closing it, that one may finish first, or
+   * its work would be repeated after every restart. `findCaller` returns the handler that its caller is a part of.
+   */
+  endWithClient(calls: PendingCalls, findCaller: () => Completion | null | undefined): void {
+    const reason = closedError();
+    const caller = calls.isDraining ? findCaller() : undefined;
+    if (caller !== undefined)
+      calls.admitHandler({ isCaller: () => findCaller() === caller, abort: () => caller?.interrupt(reason) });
+    const ended = caller?.spare();
+    if (!ended) return this.#end(reason);
+    this.#interrupt(reason, caller);
+    void ended.then(() => this.#end(reason));
+  }
+
+  #interrupt(reason: RingkeepError, spared?: Completion | null): void {
+    for (const completion of this.#running.values()) if (completion !== spared) completion?.interrupt(reason);
+  }
+
+  #end(reason: RingkeepError): void {
     if (this.isOver) return;
     this.dispose();
     this.#timer = setTimeout(this.#abandon, GIVE_BACK_MS);

@@ -7,11 +7,15 @@ const currentArgument = new AsyncLocalStorage<object>();
 
 /** Binds a handler like `bindContext`, and lets all code that it starts find its argument. */
 export function bindHandler<Item extends object>(handler: (item: Item) => unknown): (item: Item) => unknown {
-  return bindContext((item: Item) => currentArgument.run(item, handler, item));
+  return bindContext((item: Item) => {
+    // Each call has a context of its own, so `run` would only add the cost of restoring it.
+    currentArgument.enterWith(item);
+    return handler(item);
+  });
 }
 
-/** Returns whether the caller is a part of a handler whose argument is among the `running` ones. */
-export function isInsideHandler(running: { has(item: object): boolean }): boolean {
+/** Returns what `running` has for the argument of the handler that the caller is a part of, or undefined. */
+export function callingHandler<Run>(running: ReadonlyMap<object, Run>): Run | undefined {
   const item = currentArgument.getStore();
-  return item !== undefined && running.has(item);
+  return item && running.get(item);
 }

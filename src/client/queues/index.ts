@@ -16,7 +16,7 @@ export { type DeadLetter, type DeadLetterListOptions, DeadLetters } from './dead
 export { errorLogger, reportError } from './error-report.ts';
 export { errorDetails, errorText } from './error-text.ts';
 export { awaitEnd, type CloseOptions, checkClosing, GracePeriod } from './grace-period.ts';
-export { bindHandler, isInsideHandler } from './handler-context.ts';
+export { bindHandler, callingHandler } from './handler-context.ts';
 export { PermanentError, RetryLaterError } from './handler-errors.ts';
 export { outagesOf } from './outages.ts';
 export { asPartlyApplied } from './partial-failure.ts';

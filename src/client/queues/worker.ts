@@ -16,7 +16,7 @@ import { type Completable, Completion, commitWith, type Failure } from './comple
 import { reportError } from './error-report.ts';
 import { errorDetails, errorText } from './error-text.ts';
 import { awaitEnd, type CloseOptions, checkClosing, GracePeriod } from './grace-period.ts';
-import { isInsideHandler } from './handler-context.ts';
+import { callingHandler } from './handler-context.ts';
 import type { ClaimPolicy, Receiver } from './receiver.ts';
 import { receiverOf } from './registry.ts';
 import { OutageBackoff, type RetryPolicy } from './retry-policy.ts';
@@ -79,12 +79,7 @@ export class Worker {
   readonly #outageBackoff = new OutageBackoff();
   /** Aborted when a write that ends a claim may no longer be repeated. */
   readonly #retryController = new AbortController();
-  readonly #grace = new GracePeriod(
-    (reason) => {
-      for (const completion of this.#running.values()) completion.interrupt(reason);
-    },
-    () => this.#abandon(),
-  );
+  readonly #grace = new GracePeriod(this.#running, () => this.#abandon());
   #isClosing = false;
   /** Lets a closing client continue. */
   #releaseClient = (): void => {};
@@ -135,12 +130,12 @@ export class Worker {
       this.#grace.limit(graceMs);
       this.#stop();
     });
-    if (!this.isCalledByHandler) await awaitEnd(this.done, wait);
+    if (this.callingHandler === undefined) await awaitEnd(this.done, wait);
   }
 
-  /** @internal True if the caller is a part of one of the running handlers. */
-  get isCalledByHandler(): boolean {
-    return isInsideHandler(this.#running);
+  /** @internal The running handler that the caller is a part of, if any. */
+  get callingHandler(): Completion | undefined {
+    return callingHandler(this.#running);
   }
 
   /** Calls `close`, to support `await using`. */
@@ -149,9 +144,10 @@ export class Worker {
   }
 
   readonly #onClientClosed = (): void => {
-    this.#releaseClient = this.#settings.context.calls.hold();
+    const { calls } = this.#settings.context;
+    this.#releaseClient = calls.hold();
     this.#retryController.abort();
-    this.#grace.end(closedError());
+    this.#grace.endWithClient(calls, () => this.callingHandler);
     this.#stop();
   };
 
@@ -257,7 +253,7 @@ export class Worker {
     const keeper = this.#keepers.keep(claim);
     if (!hasSlot) await this.#takeSlot();
     const leave = settings.admit && (await settings.admit(delivery));
-    if (this.#grace.isOver || leave === null) {
+    if (this.#grace.isOver || settings.context.closeSignal.aborted || leave === null) {
       leave?.();
       keeper.stop();
       this.#freeSlot();
