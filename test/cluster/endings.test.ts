@@ -1,6 +1,7 @@
 /** Iterators and waits end when they are told to, even while the cluster is silent. */
 import { getEventListeners, once } from 'node:events';
-import { Readable } from 'node:stream';
+import { PassThrough, Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
 import { ReadableStream } from 'node:stream/web';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { RingkeepClient, Watch } from '../../src/client/index.ts';
@@ -49,6 +50,16 @@ describe('a watch without changes', () => {
         const stream = Readable.from(watch).resume();
         await db.get('a');
         await once(stream.destroy(), 'close');
+      },
+    ],
+    [
+      'the destruction of the sink of its stream',
+      async (watch) => {
+        const [source, sink] = [Readable.from(watch), new PassThrough({ objectMode: true })];
+        const piping = pipeline(source, sink);
+        await db.get('a');
+        sink.destroy();
+        await expect(piping).rejects.toThrow('Premature close');
       },
     ],
     [
