@@ -98,10 +98,18 @@ function isKeptExtension(extension: Buffer): boolean {
   return nanos % NANOS_PER_MS === 0 && seconds >= -DATE_SECONDS_MAX && seconds <= DATE_SECONDS_MAX;
 }
 
+/** Returns whether the bytes from `at` to `end` are ASCII, and do not begin like `__proto__`. It allocates nothing. */
+function isOrdinaryText(buffer: Buffer, at: number, end: number): boolean {
+  if (buffer[at] === 0x5f && buffer[at + 1] === 0x5f) return false;
+  for (let index = at; index < end; index++) if (buffer[index]! >= 0x80) return false;
+  return true;
+}
+
 /** Describes what decoding loses of the token from `at` to `end`, or returns null. */
 function describeLostToken(buffer: Buffer, at: number, end: number, isName: boolean): string | null {
   const marker = buffer[at]!;
   const isShortText = marker >= 0xa0 && marker <= 0xbf;
+  if (isShortText && isOrdinaryText(buffer, at + 1, end)) return null;
   if (isShortText || (marker >= 0xd9 && marker <= 0xdb)) {
     const text = buffer.subarray(at + 1 + (isShortText ? 0 : 1 << (marker - 0xd9)), end);
     if (!isUtf8(text)) return 'text that is not UTF-8';
