@@ -78,7 +78,11 @@ describe('a forgotten await', () => {
     ],
     ['a promise that is used as the value', 'get', (tx) => tx.put('b', tx.get('a') === undefined ? 0 : 1)],
     ['a read that begins later in the turn', 'get', (tx) => void (async () => tx.get(await 'a'))()],
-    ['Promise.all', 'get', (tx) => void Promise.all([tx.get('a'), tx.get('b')])],
+    [
+      'Promise.all that leads to a write',
+      'get',
+      (tx) => void Promise.all([tx.get('a')]).then(() => tx.delete('a')),
+    ],
     ['a read that was started before a pause', 'get', (tx) => nextTurn(void tx.get('a'))],
     [
       'a read with a catch that leads to a write',
@@ -150,6 +154,58 @@ describe('a forgotten await', () => {
     });
     expect(outcome).toMatchObject({ message: expect.stringContaining('its call of update was pending') });
     expect(await state()).toEqual(UNCHANGED);
+  });
+
+  it('is refused before Promise.all', async () => {
+    const call = space.transaction(async (tx) => {
+      void Promise.all([tx.get('a'), tx.get('b')]);
+      tx.put('order', 1);
+    });
+    await expect(call).rejects.toThrow('its call of get was pending');
+    expect(await state()).toEqual(UNCHANGED);
+  });
+
+  it('is not suspected in a function that writes nothing, unless the commit does', async () => {
+    const body = (tx: Transaction<number>): string => {
+      void tx.get('a');
+      return 'done';
+    };
+    expect(await space.transaction(body)).toBe('done');
+    await expect(space.transaction(body, { idempotencyKey: 'request' })).rejects.toThrow('get was pending');
+    const queue = db.queue(space.name);
+    await queue.send(1);
+    const outcome = Promise.withResolvers();
+    await using _worker = queue.consume(({ complete }) =>
+      complete((tx) => void tx.get('a')).then(outcome.resolve, outcome.resolve),
+    );
+    expect(await outcome.promise).toMatchObject({ message: expect.stringContaining('get was pending') });
+  });
+
+  it.each<[string, (tx: Transaction<number>) => void]>([
+    ['a put', (tx) => tx.put('order', 1)],
+    ['a document', (tx) => users.within(tx).put('eve', { credit: 1 })],
+    ['a send', (tx) => tx.queue('mail').send(1)],
+    ['a shared write', (tx) => tx.shared('carts').put('a', 1)],
+  ])('is refused if the only write, before or after the read, is %s', async (_, write) => {
+    for (const body of [
+      (tx) => void [write(tx), tx.get('a')],
+      (tx) => void tx.get('a').then(() => write(tx)),
+    ] as Body[])
+      await expect(space.transaction(body)).rejects.toThrow('its call of get was pending');
+  });
+
+  it.each([0, 1])('is not suspected if Promise.all rejects at once, with the read at %i', async (at) => {
+    const result = await space.transaction(async (tx) => {
+      try {
+        return await Promise.all(
+          [Promise.reject<unknown>(new Error('invalid'))].toSpliced(at, 0, tx.get('a')),
+        );
+      } catch {
+        tx.put('order', 0);
+        return 'invalid';
+      }
+    });
+    expect([result, await space.get('order')]).toEqual(['invalid', 0]);
   });
 
   it('commits the writes that waited for no I/O', async () => {
@@ -230,7 +286,14 @@ describe('an update that changes its argument', () => {
     ['a status', (cart) => ++cart.count && { ok: true }],
     ['a status after a deletion', (cart) => delete cart.note && { ok: true }],
     ['the changed part', ({ owner }) => Object.assign(owner, { name: 'Eve' })],
-    ['a copy from before the change', (cart) => [{ ...cart }, cart.count++][0]],
+    [
+      'a removed part with a field name of the whole',
+      (cart) => Object.assign(cart.items.pop()!, { count: 1 }),
+    ],
+    [
+      'an assigned part with a field name of the whole',
+      ({ items }) => (items[0] = { name: 'oil', count: 1 } as never),
+    ],
     ['a copy with what splice has removed', (cart) => ({ ...cart, items: cart.items.splice(0, 1) })],
   ])('is refused if it returns %s', async (_, change) => {
     for (const update of updates(change))
@@ -249,6 +312,11 @@ describe('an update that changes its argument', () => {
       { count: 3, note: 'y' },
     ],
     [
+      'a copy that undoes the change',
+      (cart) => ++cart.count && { ...cart, count: Math.min(cart.count, 2) },
+      {},
+    ],
+    [
       'a shallow copy',
       (cart) => ({ ...cart, owner: Object.assign(cart.owner, { name: 'Eve' }) }),
       { owner: { name: 'Eve' } },
@@ -261,6 +329,78 @@ describe('an update that changes its argument', () => {
   ])('is stored if it returns %s', async (_, change, fields) => {
     for (const update of updates(change)) await update();
     expect(await stored()).toEqual([0, 1].map(() => ({ ...CART, ...fields })));
+  });
+});
+
+describe('the result of an update', () => {
+  type Account = { used: boolean; name: string; tags: string[]; next: object; absent?: 1 };
+  const ACCOUNT: Account = { used: true, name: 'a', tags: ['a', 'b'], next: { id: 1 } };
+  const updated = async <T>(value: T, compute: (value: T) => unknown): Promise<unknown> => {
+    const values = db.keyspace(space.name);
+    await values.put('value', value);
+    await values.update('value', (current) => compute(current as T));
+    return values.get('value');
+  };
+
+  it.each<(account: Account) => unknown>([
+    (account) => (account.used = true),
+    (account) => delete account.absent,
+    (account) => (account.name ??= 'b'),
+    (account) => account.tags.sort(),
+  ])('is refused if it comes from a change without effect: %s', async (change) => {
+    await expect(updated(ACCOUNT, change)).rejects.toThrow('use put to replace a record');
+    const accounts = db.collection(`accounts-${tests}`);
+    await accounts.put('a', ACCOUNT);
+    await expect(accounts.update('a', change as never)).rejects.toThrow('use put to replace a record');
+    expect([await space.get('value'), await accounts.get('a')]).toEqual([ACCOUNT, ACCOUNT]);
+  });
+
+  it('may replace a record by another primitive, or by a record within it', async () => {
+    expect(await updated(ACCOUNT, () => 'closed')).toBe('closed');
+    expect(await updated(ACCOUNT, ({ next }) => next)).toEqual({ id: 1 });
+  });
+
+  it.each<[unknown[], (list: unknown[]) => unknown]>([
+    [[1, 1, 2, 3], (list) => list.splice(0, 1)],
+    [[1, 2, 1, 3], (list) => list.splice(0, 2)],
+    [[1, 2, 3], (list) => list.splice(1, 1, 9)],
+    [[1, 2, 3], (list) => list.splice(1, 0, 9)],
+    [[[1], [2]], (list) => list.pop()],
+  ])('is refused if it is what was removed from %j by %s', async (list, change) => {
+    await expect(updated(list, change)).rejects.toThrow('changed its argument');
+    await expect(updated({ list }, (old) => ({ list: old.list.splice(0, 1) }))).rejects.toThrow(
+      'changed its',
+    );
+  });
+
+  it.each<[number[], (list: number[]) => unknown, unknown[]]>([
+    [
+      [2, 1],
+      (list) => list.sort().map((id, rank) => ({ id, rank })),
+      [
+        { id: 1, rank: 0 },
+        { id: 2, rank: 1 },
+      ],
+    ],
+    [[1, 2], (list) => list.shift() && list.filter((item) => item > 5), []],
+    [[1, 1], (list) => list.shift() && [...list], [1]],
+    [[1, 2], (list) => list.push(3) && list.slice(0, 2), [1, 2]],
+    [[1, 2], (list) => list.push(3) && [], []],
+  ])('is stored if it is another new array, made from %j by %s', async (list, change, expected) => {
+    expect(await updated(list, change)).toEqual(expected);
+  });
+
+  it('stays a counter if it is an integer of 64 bits', async () => {
+    const counters = db.keyspace<number | bigint>(space.name);
+    await counters.increment('n', 1, { ttlMs: 600_000 });
+    expect((await counters.update('n', (count) => Number(count) + 1)).value).toBe(2);
+    expect((await counters.increment('n')).value).toBe(3);
+    await counters.update('n', () => 2n ** 60n);
+    expect((await counters.increment('n')).exact).toBe(2n ** 60n + 1n);
+    expect((await counters.getEntry('n'))!.expiresAt).toBeTruthy();
+    await counters.update('n', () => 0.5);
+    await counters.update('n', () => 1);
+    await expect(counters.increment('n')).rejects.toMatchObject({ code: 'NOT_A_COUNTER' });
   });
 });
 
@@ -343,6 +483,30 @@ describe('a call through the same client', () => {
     await space.update('b', () => Promise.try(call).then(() => 0));
     await users.update('ada', (user) => Promise.try(call).then(() => debit(user)));
     expect(await state()).toEqual([undefined, 100, 0, { credit: 90 }]);
+  });
+
+  it.each([false, true])('fails only the update whose loader makes it (caught: %s)', async (isCaught) => {
+    const [started, joined] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const load = async (): Promise<number> => {
+      started.resolve();
+      await joined.promise;
+      const write = space.put('order', 1).then(() => 7);
+      return isCaught ? write.catch(() => 0) : write;
+    };
+    const update = space.update('b', () => space.getOrLoad('rate', load)).catch((error) => error);
+    await started.promise;
+    const plain = space.getOrLoad('rate', load);
+    await space.get('rate');
+    joined.resolve();
+    expect(await plain).toBe(7);
+    expect(await update).toMatchObject(REFUSED);
+  });
+
+  it('leaves a lock held if it is its release', async () => {
+    const lock = await space.lock('lock');
+    await expect(ordering(() => lock.release())).rejects.toMatchObject(REFUSED);
+    expect(lock.held).toBe(true);
+    expect(await lock.release()).toBe(true);
   });
 
   it('is refused if the near cache has the value', async () => {
@@ -466,6 +630,14 @@ describe.each<[string, (body: () => User) => Promise<unknown>]>([
       outcome: 'not_applied',
     });
   });
+});
+
+// The SDK sees only the text of a function, so it takes the second call for a retry.
+it.fails('refuses one function with other variables under the same idempotency key', async () => {
+  const add = (key: string, delta: number): Promise<void> =>
+    space.transaction((tx) => tx.increment(key, delta), { idempotencyKey: 'request' });
+  await add('from', -5);
+  await expect(add('to', 5)).rejects.toMatchObject({ code: 'IDEMPOTENCY_CONFLICT' });
 });
 
 it('takes any function for a repeat if the marker has only the hash of an exact text', async () => {

@@ -353,11 +353,11 @@ export class Keyspace<T = unknown> {
    * Performs an atomic read-modify-write. Calls `compute` with the `current` value (`undefined` if the key is
    * absent) and writes the result. The key keeps its expiry, unless you pass `ttlMs` or `keepTtl: false`.
    * If the key was changed or has expired in between, `compute` is called again with the newer value, so it must be
-   * free of side effects. If `compute` returns `undefined`, nothing is written.
+   * free of side effects. If `compute` returns `undefined`, nothing is written. A counter stays one if the result is an integer.
    *
    * Rejects with the error that `compute` throws, or with RingkeepError: the same errors as `put`;
-   * INVALID_ARGUMENT if `compute` writes through this client, or changes its argument and returns something without
-   * that change; and DEADLINE_EXCEEDED (`not_applied`) if every attempt conflicted with another write. A write with
+   * INVALID_ARGUMENT if `compute` writes through this client, changes its argument and returns no new version of it,
+   * or returns a boolean or the value of a field for a record; and DEADLINE_EXCEEDED (`not_applied`) if every attempt conflicted with another write. A write with
    * an `unknown` outcome is not retried.
    *
    * @example

@@ -137,7 +137,7 @@ export class SharedKeyspace<T = unknown> {
    * pass `ttlMs` or `keepTtl: false`. Resolves with the new value as it reads back, or else with the current one.
    *
    * It is atomic within this region only. `compute` may be called again, so it must be free of side effects. Rejects with
-   * INVALID_ARGUMENT if `compute` writes through this client, or changes the value and returns something without that change, or with
+   * INVALID_ARGUMENT if `compute` writes through this client, or changes the value and returns no new version of it, or with
    * the errors of `put`.
    */
   async update(

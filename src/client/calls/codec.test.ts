@@ -39,6 +39,13 @@ describe('codecs', () => {
     expect(unpacked.admin).toBeUndefined();
   });
 
+  // A get reads the name as `__proto_`, and a put cannot tell that from the application's own name.
+  it.fails("keep the name __proto__ of another program's MessagePack through a get and a put", () => {
+    const stored = Buffer.from('\x81\xa9__proto__\x01', 'latin1');
+    const written = encodeValue('msgpack', decodeValue(CODEC_TAGS.msgpack, stored));
+    expect(Buffer.from(written).includes('__proto__')).toBe(true);
+  });
+
   it.each(['json', 'msgpack'] as const)('keep every finite number in %s', async (codec) => {
     const edges = [-0, 1e20, 2 ** 53, 2 ** 60, -(2 ** 64), Number.MAX_VALUE, Number.MIN_VALUE];
     expect(roundTrip(codec, edges)).toEqual(edges);

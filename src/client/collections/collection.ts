@@ -223,7 +223,7 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
    * Performs an atomic read-modify-write. Calls `compute` with the `current` document (`undefined` if there is
    * none) and writes the result, unless that is `undefined`. Resolves with the new document as it reads back, or else
    * with the current one. After a conflict, `compute` is called again, so it must be free of side effects. Rejects with
-   * INVALID_ARGUMENT if `compute` changes its argument and returns something without that change, or with the errors of `put`.
+   * INVALID_ARGUMENT if `compute` changes its argument and returns no new version of it, or with the errors of `put`.
    *
    * @example
    * await db.collection<{ visits: number }>('pages').update('home', (page) => ({ visits: (page?.visits ?? 0) + 1 }));

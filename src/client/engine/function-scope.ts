@@ -88,6 +88,13 @@ export function isInsideFunction(cluster?: ClusterInfo): boolean {
   return false;
 }
 
+/** Returns the error of a call that was refused in a running function of which the caller is a part, or null. */
+export function enclosingRefusal(): RingkeepError | null {
+  for (let run = currentRun.getStore(); run !== undefined; run = run.outer)
+    if (run.owner !== null && run.refusal !== null) return run.refusal;
+  return null;
+}
+
 /** Returns the call whose function the caller is a part of, if that began while it was queued. Nothing limits their number. */
 export function enclosingQueuedCall(): QueuedCall | null {
   return currentRun.getStore()?.owner?.queuedCall ?? null;

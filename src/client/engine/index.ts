@@ -19,6 +19,7 @@ export { type CircuitEvent, type ClientEvents, type ClientLogger, ClientReporter
 export {
   checkOutsideFunction,
   enclosingQueuedCall,
+  enclosingRefusal,
   type FunctionKind,
   FunctionRun,
   isInsideFunction,

@@ -117,13 +117,15 @@ export class Lease<F extends Fence | null = null> {
   /**
    * Releases the lease and resolves with whether it was still held. If it had been lost, resolves with false
    * and leaves any new holder unaffected. Rejects with the same errors as `delete`; the lease then expires by
-   * itself. It is safe to call this again. `timeoutMs` and `signal` in `options` end the wait, but the release goes on.
+   * itself. Inside the function of a transaction or an update, it is refused, and the lease stays held.
+   * It is safe to call this again. `timeoutMs` and `signal` in `options` end the wait, but the release goes on.
    */
   release(options: WaitOptions | undefined): Promise<boolean>;
   /** Releases with the client's timeout. This form can serve as any listener or callback. */
   release(): Promise<boolean>;
   async release(options?: WaitOptions): Promise<boolean> {
     const limits = checkClosingOptions('release', options);
+    this.#calls.checkCaller(false);
     this.#isReleased = true;
     this.#cancelTimers();
     if (this.#isRowGone) return false;

@@ -7,6 +7,7 @@
 
 import { backoff } from '../../common/backoff.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import { CODEC_COUNTER, isInt64 } from '../../common/text.ts';
 import {
   asStored,
   CODEC_TAGS,
@@ -20,7 +21,6 @@ import {
   encodeValue,
   getSpec,
   invalid,
-  isRecord,
   type Key,
   type LivingOptions,
   OPTION_NAMES,
@@ -32,7 +32,7 @@ import {
 } from '../calls/index.ts';
 import { FunctionRun, keepOrigin } from '../engine/index.ts';
 import { type TurnKeys, WHOLE_RUN } from './call-turns.ts';
-import { hasChanges } from './changed-argument.ts';
+import { checkResult, partsOf } from './changed-argument.ts';
 import type { KeyspaceContext } from './context.ts';
 import { nameOf } from './key-name.ts';
 import { ScheduledCall } from './scheduled-call.ts';
@@ -81,9 +81,8 @@ export function storedValue<T>({ found, codec, value }: StoredEntry): T | undefi
 }
 
 /**
- * Calls `compute` with a stored value, and resolves with its result. Rejects with INVALID_ARGUMENT if it changes that
- * value in place and returns something without the change, like `(user) => user.visits++`, or if writing
- * its result would damage the stored value.
+ * Calls `compute` with a stored value, and resolves with its result. Rejects with INVALID_ARGUMENT if that is the value
+ * of a change in place, like `(user) => user.visits++`, or if writing it would damage the stored value.
  */
 export function computeValue<T>(stored: StoredEntry, compute: Compute<T>): Promise<T | undefined> {
   return computeFrom(stored.found ? stored : null, () => storedValue<T>(stored), compute);
@@ -96,7 +95,7 @@ export async function computeFrom<T>(
   compute: Compute<T>,
 ): Promise<T | undefined> {
   const current = decode();
-  const fields = isRecord(current) ? Object.values(current) : null;
+  const parts = partsOf(current);
   let value: T | undefined;
   try {
     value = await compute(current);
@@ -104,14 +103,14 @@ export async function computeFrom<T>(
     throw keepOrigin(error);
   }
   if (stored !== null && value !== undefined) checkRewritable(stored);
-  if (value === current || typeof current !== 'object') return value;
-  // An assignment such as `user.tags = []` may leave the argument equal to what it was.
-  const isAssigned = fields !== null && !fields.includes(value) && Object.values(current!).includes(value);
-  if (!isAssigned && hasChanges(value, decode(), current)) return value;
-  throw invalid(
-    `the function of update changed its argument but returned ${value === undefined ? 'nothing' : 'something else'}, ` +
-      'so nothing was written; return the changed argument, or change a copy of it',
-  );
+  if (value !== current && typeof current === 'object' && current !== null)
+    checkResult(value, current, parts, decode);
+  return value;
+}
+
+/** Returns whether a counter can hold `value`. */
+function fitsCounter(value: unknown): boolean {
+  return typeof value === 'bigint' ? isInt64(value) : Number.isSafeInteger(value);
 }
 
 /**
@@ -149,7 +148,6 @@ export async function runUpdate<T>(
   const call = new ScheduledCall(context, options, () => (isComputing ? null : 0));
   const { deadline } = call;
   const key = encodeKey(given);
-  const codec = CODEC_TAGS[context.codec];
   const turnKeys = (): TurnKeys => ({
     level: WHOLE_RUN,
     keys: new Map([[nameOf(context.name, key), { keyspace: context.name, key }]]),
@@ -164,7 +162,9 @@ export async function runUpdate<T>(
     isComputing = false;
     if (value === undefined) return { value: storedValue<T>(stored), receipt: null, calls };
     if (call.mustTakeTurn(() => [turnKeys()])) return null;
-    const bytes = encodeValue(context.codec, value);
+    const isCounter = stored.found && stored.codec === CODEC_COUNTER && fitsCounter(value);
+    const codec = isCounter ? CODEC_COUNTER : CODEC_TAGS[context.codec];
+    const bytes = isCounter ? Buffer.from(String(value)) : encodeValue(context.codec, value);
     const condition = stored.found ? { ifVersion: stored.version } : { ifAbsent: true };
     const receipt = await call.send(() =>
       target.putEncoded(key, bytes, codec, {

@@ -63,6 +63,7 @@ export async function commitWith(
   lost: string,
 ): Promise<unknown> {
   const run = async (attempt: Attempt): Promise<unknown> => {
+    attempt.calls.noteWrite();
     const value = await attempt.runFunction(body, new Transaction(context, attempt));
     // The caller's first write stays the first, because its partition commits without locks.
     attempt.defer(() => finish(attempt));

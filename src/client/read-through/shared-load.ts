@@ -10,7 +10,7 @@ import type { AsyncResource } from 'node:async_hooks';
 import { backoff } from '../../common/backoff.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { asStored, CODEC_TAGS, checkSize, encodeValue, getSpec } from '../calls/index.ts';
-import { keepOrigin } from '../engine/index.ts';
+import { enclosingRefusal, keepOrigin } from '../engine/index.ts';
 import type { KeyspaceContext } from '../features/index.ts';
 import { trackLeaseKey } from './lease-key.ts';
 import { type Encoded, LoadAttempt } from './load-attempt.ts';
@@ -42,8 +42,8 @@ export interface Waiter {
   reject(error: unknown): void;
 }
 
-/** The result of a round. It applies to the calls that were made up to the time `asOf`. */
-type RoundResult = { readonly asOf: number } & (
+/** The result of a round. It applies to the calls that were made up to the time `asOf`, or `only` to one. */
+type RoundResult = { readonly asOf: number; readonly only?: Waiter } & (
   | { readonly value: Encoded | null }
   | { readonly error: unknown }
 );
@@ -139,9 +139,9 @@ export class SharedLoad {
   }
 
   #deliver(result: RoundResult): void {
-    for (const waiter of this.#waiters) {
+    for (const waiter of result.only ? [result.only] : this.#waiters) {
       if (waiter.calledAt > result.asOf) continue;
-      this.#waiters.delete(waiter);
+      if (!this.#waiters.delete(waiter)) continue;
       if ('error' in result) waiter.reject(result.error);
       else waiter.resolve(result.value);
     }
@@ -173,6 +173,9 @@ export class SharedLoad {
     if (owner === undefined) return null;
     const beganAt = performance.now();
     const loaded = await this.#runLoader(owner);
+    // The loader ran inside an update's function, which must not write. The loaders of other calls may.
+    const refusal = owner.resource.runInAsyncScope(enclosingRefusal);
+    if (refusal !== null) return { error: refusal, asOf: performance.now(), only: owner };
     if (loaded === null) return null;
     const { context, settings } = owner;
     const bytes =
@@ -240,7 +243,7 @@ export class SharedLoad {
       );
     } catch (error) {
       // The loader of a call that has ended may have failed for that reason, as when it uses the call's own signal.
-      if (!this.#waiters.has(owner)) return null;
+      if (!this.#waiters.has(owner) || owner.resource.runInAsyncScope(enclosingRefusal)) return null;
       throw keepOrigin(error);
     } finally {
       clearTimeout(timer);

@@ -2,6 +2,7 @@
  * Finds a forgotten `await` in a transaction's function, by the calls that are pending when the function returns.
  * A correct function leaves two kinds of reads pending: those with a `catch`, and the losers of `Promise.race` and its
  * relatives. These, and the calls of other clients, count as forgotten only if they lead to a write.
+ * So does any read of a transaction that writes nothing.
  * A *turn* is a stretch of promise callbacks, within which no I/O or timer can complete.
  */
 
@@ -17,12 +18,10 @@ const WRITING_CALLS: ReadonlySet<string> = new Set(['update', 'cancel']);
 interface OpenCall {
   /** The name of the method. */
   readonly name: string;
-  /** The turn in which the call was made. */
-  readonly turn: number;
   /** True if `catch` was called on its result, or on a promise that `then` has derived from that. */
   hasCatch: boolean;
-  /** True if `then` has given it a rejection handler, as `Promise.race` and `Promise.all` do. */
-  hasHandler: boolean;
+  /** True if it was given a rejection handler, as by `Promise.race` or `Promise.all`, long enough ago to have lost. */
+  mayHaveLost: boolean;
 }
 
 /** The result of a call, which records in that call how its rejection is handled. */
@@ -46,7 +45,12 @@ class CallResult<R> extends Promise<R> {
   ): Promise<A | B> {
     const next = super.then(onValue, onError);
     if (!onError) return new CallResult(this.#call, (resolve) => resolve(next));
-    this.#call.hasHandler = true;
+    // An awaited combinator takes two promise callbacks: one settles it, and one resumes the function.
+    queueMicrotask(() =>
+      queueMicrotask(() => {
+        this.#call.mayHaveLost = true;
+      }),
+    );
     return next;
   }
 
@@ -74,6 +78,8 @@ export class OpenCalls {
   #clientCalls = 0;
   /** True if something was written since the end of the turn in which the function returned. */
   #hasWritten = false;
+  /** True if the commit has anything to write. */
+  #isWriting = false;
   #onSettled = (): void => {};
 
   /** Returns a number that identifies the present turn. */
@@ -89,7 +95,7 @@ export class OpenCalls {
 
   /** Counts a call of the method `name` as pending until its `result` settles, and settles like that. */
   track<R>(name: string, result: Promise<R>): Promise<R> {
-    const call = { name, turn: this.currentTurn(), hasCatch: false, hasHandler: false };
+    const call = { name, hasCatch: false, mayHaveLost: false };
     const end = (): void => {
       this.#calls.delete(call);
       this.#onSettled();
@@ -116,23 +122,22 @@ export class OpenCalls {
     return items;
   }
 
-  /** Records that the function has buffered a write. */
+  /** Records that the function has buffered a write, or that the SDK will add one to the commit. */
   noteWrite(): void {
     this.#hasWritten = true;
+    this.#isWriting = true;
   }
 
   /** Resolves at the end of the turn in which the function has returned. Work that waits for no I/O ends by then, and belongs to it. */
   async endTurn(): Promise<void> {
-    const lastTurn = this.#turn;
     const leftOver = [...this.#calls];
+    const losers = leftOver.filter((call) => call.mayHaveLost);
     this.#leftOver = leftOver;
     await new Promise<void>(afterTurn);
     this.#leftOver = null;
     this.#hasWritten = false;
-    // A function that has not waited since a read began has not raced it against anything.
     this.#forgotten = leftOver.find(
-      ({ name, turn, hasCatch, hasHandler }) =>
-        WRITING_CALLS.has(name) || !(hasCatch || (hasHandler && turn < lastTurn)),
+      (call) => WRITING_CALLS.has(call.name) || (this.#isWriting && !call.hasCatch && !losers.includes(call)),
     );
   }
 

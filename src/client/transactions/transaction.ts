@@ -274,7 +274,11 @@ export async function runTransaction<T, R>(
   if (typeof body !== 'function') throw invalid('transaction takes a function');
   return runToCommit(
     context,
-    (attempt) => attempt.runFunction(body, new Transaction<T>(context, attempt)),
+    (attempt) => {
+      // The stored result would keep a repeat from making the writes that this run has forgotten.
+      if (options.idempotencyKey !== undefined) attempt.calls.noteWrite();
+      return attempt.runFunction(body, new Transaction<T>(context, attempt));
+    },
     options,
     { identity: identifyFunction(body), startsAtOnce: canStartAtOnce(context) },
   );
