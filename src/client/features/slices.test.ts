@@ -20,6 +20,8 @@ async function submit({ modulus, scan, watch }: OperationSpec): Promise<unknown>
   if (watch !== null && watch.after < 9) return { changes: [], index: 9, more: true };
   if (modulus === 1) throw SPLIT;
   if (scan!.cursor.length === 0) return { rows: [], count: 0, cursor: Buffer.from('\0a') };
+  // A count asks for the ranges between the internal keys separately. Only the last has the row.
+  if (scan!.to?.length) return { rows: [], count: 0, cursor: NO_BYTES };
   return { rows: [{ keyspace: '', key: Buffer.from(`b${scan!.partition}`) }], count: 1, cursor: NO_BYTES };
 }
 
