@@ -375,12 +375,10 @@ describe('a schedule', () => {
   const set = (cron: string, timeZone?: string) =>
     db.queue(space.name).schedules.set('job', null, { cron, timeZone });
 
-  it('warns of an ambiguous time zone', async () => {
-    for (const zone of ['UTC', 'Europe/London', 'BST', 'BST', 'Etc/GMT+5']) await set('0 9 1 * MON', zone);
-    expect(warnings).toEqual([
-      expect.stringContaining('BST of a schedule is read as Asia/Dhaka'),
-      expect.stringContaining('GMT-05:00'),
-    ]);
+  it('refuses an ambiguous time zone, and warns of an inverted offset', async () => {
+    await expect(set('0 9 1 * MON', 'BST')).rejects.toThrow('BST of a schedule is read as Asia/Dhaka');
+    for (const zone of ['UTC', 'Europe/London', 'Etc/GMT+5', 'Etc/GMT+5']) await set('0 9 1 * MON', zone);
+    expect(warnings).toEqual([expect.stringContaining('GMT-05:00')]);
   });
 
   it('needs both the day and the weekday after a step, as in Vixie cron', async () => {

@@ -233,7 +233,10 @@ describe('an edited file', () => {
       await putAll(eu, ['b', 'c'], 2);
       await eu.batch(['{t}1', '{t}2'].map((key) => ({ type: 'put', key, value: 3 })));
       await eu.keyspace('other').put('d', 4);
-      await eu.transact(['', 'other'].map((keyspace) => ({ type: 'put', keyspace, key: 'e', value: 5 })));
+      await eu.transact([
+        { type: 'put', key: 'e', value: 5 },
+        { type: 'put', keyspace: 'other', key: 'e', value: 5 },
+      ]);
     });
   const without = (lines: readonly string[], text: string): string[] =>
     lines.filter((line) => !line.includes(text));

@@ -9,6 +9,7 @@ import { NO_BYTES } from '../../common/bytes.ts';
 import { assert } from '../../common/errors.ts';
 import { modulusOf, ownerOf } from '../../common/partition-map.ts';
 import {
+  absentValue,
   batchBytes,
   checkTransactionLimits,
   dependsOnValue,
@@ -45,17 +46,7 @@ const HELD_BYTES_MIN = 12 * 1024;
 
 const TRACKED: TransactionalFields = { tracked: true };
 
-const ABSENT: StoredEntry = {
-  found: false,
-  value: NO_BYTES,
-  codec: 0,
-  version: 0,
-  epoch: 0,
-  expiresAt: 0,
-  partition: 0,
-  seenIndex: 0,
-  stalenessMs: 0,
-};
+const ABSENT: StoredEntry = absentValue(0, 0);
 
 /** A phase of an earlier attempt (contended-keys.ts), which the function will probably go through again. */
 export interface ExpectedPhase {

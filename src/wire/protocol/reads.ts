@@ -19,17 +19,24 @@ export function replicaGetOf({ get, gets }: Pick<Request, 'get' | 'gets'>): GetO
   return operation && operation.level !== 'READ_LINEARIZABLE' ? operation : null;
 }
 
-/** Returns the result of a get as applications see it: a value that a read-only cluster has marked as expired is absent. */
-export function visibleValue(value: Value): Value {
-  if (!value.expired) return value;
+/** Returns the result of a get of a key that is absent after the entry at `seenIndex`. */
+export function absentValue(partition: number, seenIndex: number): Value {
   return {
-    ...value,
     found: false,
     value: NO_BYTES,
     codec: 0,
     version: 0,
     epoch: 0,
     expiresAt: 0,
-    expired: false,
+    stalenessMs: 0,
+    partition,
+    seenIndex,
   };
+}
+
+/** Returns the result of a get as applications see it: a value that a read-only cluster has marked as expired is absent. */
+export function visibleValue(value: Value): Value {
+  return value.expired
+    ? { ...absentValue(value.partition, value.seenIndex), stalenessMs: value.stalenessMs }
+    : value;
 }

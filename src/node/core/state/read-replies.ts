@@ -1,10 +1,9 @@
 /** Builds the replies that clients receive for successful and failed reads. */
 
-import { NO_BYTES } from '../../../common/bytes.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import { CODEC_COUNTER } from '../../../common/text.ts';
 import type { DiskError } from '../../../disk/disk.ts';
-import type { Value } from '../../../wire/protocol/index.ts';
+import { absentValue, type Value } from '../../../wire/protocol/index.ts';
 import { readCounter } from './apply.ts';
 import type { StoredValue } from './layout.ts';
 import { LostKeyError, lostKeyError } from './lost-keys.ts';
@@ -15,19 +14,9 @@ export function toClientValue(stored: StoredValue): { value: Uint8Array; codec: 
   return { value: Buffer.from(String(readCounter(stored))), codec: CODEC_COUNTER };
 }
 
-const ABSENT = {
-  found: false,
-  value: NO_BYTES,
-  codec: 0,
-  version: 0,
-  epoch: 0,
-  expiresAt: 0,
-  stalenessMs: 0,
-};
-
 /** Builds the reply to a get. `stored` must be the key's state after exactly the entry at `seenIndex`, as `Machine.read` reports them. */
 export function buildGetReply(stored: StoredValue | null, partition: number, seenIndex: number): Value {
-  if (stored === null) return { ...ABSENT, partition, seenIndex };
+  if (stored === null) return absentValue(partition, seenIndex);
   const { version, epoch, expiresAt } = stored;
   const { value, codec } = toClientValue(stored);
   return { found: true, value, codec, version, epoch, partition, expiresAt, seenIndex, stalenessMs: 0 };
