@@ -1,4 +1,4 @@
-/** Calls with arguments that may be a mistake, but with which version 0.2.0 gave the intended result, still give it. */
+/** Arguments that may be a mistake are refused, unless the call does what is meant. */
 import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
@@ -26,28 +26,27 @@ beforeEach(async () => {
   return () => spy.mockRestore();
 });
 
-it.each<[string, () => unknown, unknown]>([
-  ['each character', () => db.transaction((tx) => tx.getMany('az')), [1, undefined]],
-  [
-    'update in a transaction',
-    () => db.transaction((tx) => call(people().within(tx), 'update', 'ada', () => ({ age: 1 }), { signal })),
-    { age: 1 },
-  ],
-  ['not a boolean', () => call(db.group('absent'), 'reset', { snapshot: 0 }), false],
-])('a call succeeds, and warns once with "%s"', async (text, run, result) => {
-  expect([await run(), await run()]).toEqual([result, result]);
-  expect(warnings).toEqual([expect.stringContaining(text)]);
+it('reset takes 0 for false, and warns once', async () => {
+  const reset = (): unknown => call(db.group('absent'), 'reset', { snapshot: 0 });
+  expect([await reset(), await reset()]).toEqual([false, false]);
+  expect(warnings).toEqual([expect.stringContaining('not a boolean')]);
 });
 
-it("a transaction's delete takes the arguments of forEach, and options that change nothing", async () => {
-  await Promise.all([db.put('b', 1), db.put('c', 1)]);
-  await db.transaction(async (tx) => {
-    call(tx, 'delete', 'a', { ifVersion: (await tx.getEntry('a'))!.version });
+it.each<[string, Parameters<RingkeepClient['transaction']>[0]]>([
+  ['a string as a list of keys', (tx) => tx.getMany('az')],
+  [
+    'options of an update',
+    (tx) => call(people().within(tx), 'update', 'ada', () => ({ age: 1 }), { signal }),
+  ],
+  ['a condition of a delete', (tx) => call(tx, 'delete', 'a', { ifExists: true })],
+  ['options of a delete', (tx) => call(tx, 'delete', 'a', { signal })],
+])('a transaction refuses %s, and writes nothing', async (_name, body) => {
+  await expect(db.transaction(body)).rejects.toMatchObject({
+    code: 'INVALID_ARGUMENT',
+    outcome: 'not_applied',
   });
-  await db.transaction((tx) => new Map([['name', 'b']]).forEach(tx.delete, tx));
-  await db.transaction((tx) => call(tx, 'delete', 'c', { signal, ttlMs: 1, ifExists: true }));
-  expect(await db.getMany(['a', 'b', 'c'])).toEqual([undefined, undefined, undefined]);
-  expect(warnings).toEqual([expect.stringContaining('delete in a transaction ignores')]);
+  expect([await db.get('a'), await people().get('ada')]).toEqual([1, { age: 36 }]);
+  expect(warnings).toEqual([]);
 });
 
 it('refuses a condition that does not hold for what the transaction has read, and a lock as options', async () => {

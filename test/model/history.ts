@@ -136,6 +136,11 @@ export function sawEntry(slot: Slot, seen: Seen | undefined): Read {
   };
 }
 
+/** Returns the claim of a read that hides an expired value without removing it: a stale read, a view or a snapshot. */
+export function hidingExpired(read: Read): Read {
+  return { ...read, accepts: (state) => seenByWrites(state).some(read.accepts) };
+}
+
 /** Returns the claim of a read that has returned a value, or undefined. */
 export function sawValue(slot: Slot, value: unknown): Read {
   return sawEntry(slot, value === undefined ? undefined : { value });

@@ -1,7 +1,7 @@
 /** Reads of the current state: gets at every level, the near cache, scans and counts. */
 import type { Actor } from '../actor.ts';
 import { recordWrite } from '../calls.ts';
-import { type Read, sawEntry, sawValue, seenByWrites } from '../history.ts';
+import { hidingExpired, type Read, sawEntry, sawValue, seenByWrites } from '../history.ts';
 import { lifeOf, PLAIN_SPACES, SPACES, TAGS } from '../keys.ts';
 import { putOf } from '../operations.ts';
 import { drawQuery, optionsOf, type Query, sawRows, wholeOf } from '../ranges.ts';
@@ -58,7 +58,10 @@ function gets({ history }: World): Record<string, Action> {
         );
         const own = sawEntry(slot, await keyspace.getEntry(slot.key, { session, read: 'session' }));
         const stale = sawEntry(slot, await keyspace.getEntry(slot.key, { read: 'stale' }));
-        history.add('lagging get', -Infinity, { reads: [notBefore(own, version), stale], mayLag: true });
+        history.add('lagging get', -Infinity, {
+          reads: [notBefore(own, version), hidingExpired(stale)],
+          mayLag: true,
+        });
       },
     },
     'near cache': {

@@ -1,5 +1,5 @@
 /** Reads of one moment: read views and snapshots of the cluster. Both end when one of their nodes stops. */
-import { sawEntry, sawValue } from '../history.ts';
+import { hidingExpired, sawEntry, sawValue } from '../history.ts';
 import { SPACES } from '../keys.ts';
 import { drawQuery, optionsOf, sawRows } from '../ranges.ts';
 import { collect, type Feature, type World } from '../world.ts';
@@ -24,7 +24,7 @@ export function views({ faults, history }: World): Feature {
               await collect(view.scan(query.prefix, optionsOf(query))),
             );
             reads.push(sawEntry(slot, await view.getEntry(slot.key)));
-            history.steps.push({ label: 'view', began, ended, reads });
+            history.steps.push({ label: 'view', began, ended, reads: reads.map(hidingExpired) });
           } finally {
             await view.close();
           }
@@ -55,7 +55,7 @@ export function views({ faults, history }: World): Feature {
               );
               reads.push(sawValue(slot, await keyspace.get(slot.key)));
             }
-            history.steps.push({ label: 'snapshot', began, ended, reads });
+            history.steps.push({ label: 'snapshot', began, ended, reads: reads.map(hidingExpired) });
           } finally {
             await snapshot.close();
           }

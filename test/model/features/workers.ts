@@ -2,6 +2,7 @@
  * Workers whose first delivery of a message ends early: by closing, by a timeout, or by an error that controls the retry.
  * The message must then return with the right attempt, and only its second delivery may take effect.
  */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Message } from '../../../src/client/index.ts';
 import type { Actor } from '../actor.ts';
 import type { Feature, World } from '../world.ts';
@@ -17,10 +18,13 @@ const WORKER = { backoffMs: 0, claimMs: 12 * 3_600_000, onError: () => {} };
 async function deliverAndEnd(world: World, ending: Ending): Promise<Message> {
   const { PermanentError, RetryLaterError } = world.build.sdk;
   const db = world.connect();
+  const closeFromOutside = AsyncLocalStorage.bind(() => db.close());
   let first: Message | undefined;
   const handler = (message: Message): Promise<never> => {
     first = message;
-    void (ending === 'client' ? db.close() : worker.close(ending === 'grace' ? { graceMs: 5 } : {}));
+    // A handler that itself closes its client is not aborted.
+    if (ending === 'client') void closeFromOutside();
+    else void worker.close(ending === 'grace' ? { graceMs: 5 } : {});
     if (ending === 'permanent') throw new PermanentError('the handler gives up');
     if (ending === 'later') throw new RetryLaterError('the handler is busy', { delayMs: 20 });
     return new Promise(() => {});
