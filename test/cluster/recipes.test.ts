@@ -186,7 +186,7 @@ describe('sessions', () => {
     const { cookie } = await one.request('/login');
     for (const node of cluster.nodes) await node.fillDisk({ includingReserve: true });
     await cluster.advance(30 * MINUTE_MS);
-    expect(await one.db.keyspaces(), 'the session is still stored').toContain('sessions');
+    await expect(one.db.delete('any'), 'nothing can be removed').rejects.toMatchObject({ code: 'DISK_FULL' });
     expect(await minutesLeft(one.db, 'sessions')).toEqual([]);
     expect(await userAt(one, cookie)).toBe('nobody');
   });

@@ -42,6 +42,8 @@ function outcomeOf(results: readonly BulkResult[]): Outcome {
  * same (ACK_NOT_REACHED), and otherwise `unknown`.
  *
  * @example
+ * import { BulkError } from 'ringkeep';
+ *
  * try {
  *   await db.putMany([['user:1', { name: 'Ada' }], ['user:2', { name: 'Alan' }]]);
  * } catch (error) {

@@ -1,7 +1,7 @@
 /** Reads of the current state: gets at every level, the near cache, scans and counts. */
 import type { Actor } from '../actor.ts';
 import { recordWrite } from '../calls.ts';
-import { hidingExpired, type Read, sawEntry, sawValue, seenByWrites } from '../history.ts';
+import { hidingExpired, type Read, sawEntry, sawValue } from '../history.ts';
 import { lifeOf, PLAIN_SPACES, SPACES, TAGS } from '../keys.ts';
 import { putOf } from '../operations.ts';
 import { drawQuery, optionsOf, type Query, sawRows, wholeOf } from '../ranges.ts';
@@ -138,7 +138,7 @@ export function reads(world: World): Feature {
           wholeOf(space),
           rows.map((row) => ({ ...row, version: 0 })),
         ))
-          all.push({ ...read, accepts: (state) => seenByWrites(state).some(read.accepts) });
+          all.push(hidingExpired(read));
       }
       for (const reads of isMoment ? [all] : all.map((read) => [read]))
         history.steps.push({ label, began, ended, reads });
