@@ -34,6 +34,19 @@ it('removes a herd of expired values, and fails no other write', { timeout: 300_
   const batches = Array.from({ length: VALUES / KEYS_PER_CALL }, (_, batch) =>
     Array.from({ length: KEYS_PER_CALL }, (_, at) => `herd-${batch}-${at}`),
   );
+  // A read would itself remove the expired values that it meets, so only a watch shows that expiry does.
+  const watch = client.watch('herd-', { keysOnly: true });
+  await watch.ready();
+  const remaining = new Set(batches.flat());
+  let watchError: unknown = null;
+  (async () => {
+    for await (const { type, key } of watch) {
+      if (type === 'delete') remaining.delete(key);
+      if (remaining.size === 0) return;
+    }
+  })().catch((error) => {
+    watchError = error;
+  });
   const dueAt = performance.now() + TTL_MS;
   for (const keys of batches) {
     // Later batches get a shorter time to live. On a slow machine the last ones expire at once.
@@ -45,16 +58,13 @@ it('removes a herd of expired values, and fails no other write', { timeout: 300_
   }
   await delay(Math.max(0, dueAt - performance.now()));
 
-  const whenGone = (keys: readonly string[]) =>
-    eventually('the removal of expired values', async (missing) => {
-      const left = (await client.getMany(keys)).filter((value) => value !== undefined);
-      return left.length === 0 || missing(`${left.length} are left`);
-    });
   const stop = new AbortController();
   const writes = writeMeanwhile(client, stop.signal);
   try {
-    // One batch at a time: polling all keys would be a heavier load than their expiry.
-    for (const keys of batches.toReversed()) await whenGone(keys);
+    await eventually('the removal of expired values', (missing) => {
+      if (watchError !== null) throw watchError;
+      return remaining.size === 0 || missing(`${remaining.size} are left`);
+    });
   } finally {
     stop.abort();
   }

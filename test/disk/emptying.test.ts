@@ -44,12 +44,12 @@ async function startAlone(): ReturnType<typeof startOnDisks> {
 }
 
 /** Waits until each disk has at least this much free space above its reserve. */
-async function whenFreed(disks: TmpfsDisk[], bytes: number): Promise<void> {
+async function whenFreed(disks: TmpfsDisk[], bytes: number, timeoutMs = 120_000): Promise<void> {
   const roomOf = (): number[] => disks.map((disk) => freeBytesOf(disk) - DISK_RESERVE_BYTES);
   await eventually(
     `${bytes} free bytes`,
     (say) => Math.min(...roomOf()) >= bytes || say(`there are ${roomOf()}`),
-    120_000,
+    timeoutMs,
   );
 }
 
@@ -107,12 +107,13 @@ for (const valueBytes of sample([900, MIB / 4], 2))
       await cluster.nodes[0]!.kill('SIGTERM');
       leaveFree(disks[0]!, DISK_RESERVE_BYTES - 16 * MIB);
       await cluster.nodes[0]!.start();
+      // This comes first, because a count would itself remove the expired values that it meets.
+      await whenFreed(disks, 16 * MIB, 240_000);
       await eventually(
         'the expiry',
         async (say) => (await db.values.count('data:')) === 0 || say('values remain'),
         120_000,
       );
-      await whenFreed(disks, 16 * MIB);
       await whenWritable(db);
     },
     TEST_MS,

@@ -20,6 +20,7 @@ const say = (event) => process.stdout.write(`${event}\n`);
 let completeMs = 40;
 let pauseIn = null;
 let isDeploymentDue = false;
+const deployment = Promise.withResolvers();
 createInterface({ input: process.stdin }).on('line', (kind) => {
   if (kind === 'deploy') isDeploymentDue = true;
   else pauseIn = kind;
@@ -95,9 +96,7 @@ async function disturb({ value: { lane, position, poison }, attempt, signal }) {
   if (isDeploymentDue) {
     isDeploymentDue = false;
     await db.close();
-    say('message closed its client');
-    // Only this signal makes the test restart the process.
-    process.kill(process.pid, 'SIGKILL');
+    deployment.resolve();
   } else if (draw < 6 && Math.random() < 0.7) {
     await once(signal, 'abort');
     if (signal.reason.code === 'DEADLINE_EXCEEDED') say('message timed out');
@@ -147,3 +146,10 @@ db.queue(receipts).consume(({ value }) => db.put(`receipt:${value}`, true), {
 db.consume('receipt:', { ...untilDone, group: receipts, snapshot: true, leaseMs: claimMs }, ({ key }) =>
   db.put(`seen:${key}`, true),
 );
+
+// Inside a handler, `close` returns at once. Here it waits until that handler's result is stored, and the others are given back.
+await deployment.promise;
+await db.close();
+say('message closed its client');
+// Only this signal makes the test restart the process.
+process.kill(process.pid, 'SIGKILL');
