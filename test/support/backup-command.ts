@@ -1,9 +1,11 @@
 /** Runs `ringkeep backup` in the test's own process, which saves the start of a process for each call. */
+
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
+import { scanEverything } from './all-keys.ts';
 import type { CommandResult } from './command.ts';
 import type { GoldenEntry } from './golden.ts';
 import { runInProcess } from './in-process-command.ts';
@@ -54,8 +56,7 @@ export async function backupJson(...args: string[]) {
 /** Resolves with all values of a cluster, by keyspace and key. */
 export async function contentOf(db: RingkeepClient): Promise<Record<string, Record<string, unknown>>> {
   const content: Record<string, Record<string, unknown>> = {};
-  for (const name of ['', ...(await db.keyspaces())])
-    for await (const { key, value } of (name === '' ? db : db.keyspace(name)).scan())
-      content[name] = { ...content[name], [String(key)]: value };
+  for await (const { keyspace, key, value } of scanEverything(db))
+    content[keyspace] = { ...content[keyspace], [key]: value };
   return content;
 }

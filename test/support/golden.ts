@@ -2,6 +2,7 @@
  * Unpacks a golden data directory of test/golden (scripts/golden/) for a cluster that listens on other
  * addresses than the original, and compares its contents with its manifest.
  */
+
 import { readdirSync, readFileSync } from 'node:fs';
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
@@ -9,6 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { gunzipSync } from 'node:zlib';
 import { expect } from 'vitest';
 import type { Entry, ReadLevel, RingkeepClient } from '../../src/client/index.ts';
+import { scanEverything } from './all-keys.ts';
 import { soon } from './wait.ts';
 
 const FOLDER = fileURLToPath(new URL('../golden', import.meta.url));
@@ -121,12 +123,8 @@ export async function expectRestored(client: RingkeepClient, entries: readonly G
     ({ absent, expiresAt = Number.POSITIVE_INFINITY }) => !absent && Date.now() < expiresAt,
   );
   const found: Record<string, unknown> = {};
-  for (const keyspace of ['', ...(await client.keyspaces())])
-    for await (const { key, value, expiresAt } of (keyspace === ''
-      ? client
-      : client.keyspace(keyspace)
-    ).scan())
-      found[`${keyspace}/${key}`] = [abbreviate(value), expiresAt];
+  for await (const { keyspace, key, value, expiresAt } of scanEverything(client))
+    found[`${keyspace}/${key}`] = [abbreviate(value), expiresAt];
   const wanted = live.map((entry) => [
     `${entry.keyspace}/${entry.key}`,
     [abbreviate(expected(entry)), entry.expiresAt === undefined ? null : expect.closeTo(entry.expiresAt, -5)],

@@ -26,8 +26,18 @@ export type PutResult = PutSuccess | { readonly key: Key; readonly ok: false; re
 
 /** What the results of all bulk calls have in common. */
 export type BulkResult =
-  | { readonly ok: true; readonly receipt?: Pick<Receipt, 'applied'> }
-  | { readonly ok: false; readonly error: RingkeepError };
+  | {
+      /** True, because the item's write has ended without an error. */
+      readonly ok: true;
+      /** The receipt of the write, if the call has receipts. */
+      readonly receipt?: Pick<Receipt, 'applied'>;
+    }
+  | {
+      /** False, because the item has failed. */
+      readonly ok: false;
+      /** Why the item has failed. */
+      readonly error: RingkeepError;
+    };
 
 function outcomeOf(results: readonly BulkResult[]): Outcome {
   const wroteNothing = (result: BulkResult): boolean =>

@@ -71,8 +71,14 @@ const OPTION_NAMES: ReadonlySet<string> = new Set(['indexes', 'codec']);
 const PUT_NAMES: ReadonlySet<string> = new Set([...CALL_OPTION_NAMES.transaction, 'ifAbsent']);
 const VERIFY_NAMES: ReadonlySet<string> = new Set([...CALL_NAMES, 'repair']);
 
-/** Checks the options of a write under its own name, before they reach its transaction. */
-function checkWriteOptions(callName: string, options: TransactionOptions, names: ReadonlySet<string>): void {
+/** Checks the caller and the options of a write under its own name, before they reach its transaction. */
+function checkWrite(
+  { calls }: KeyspaceContext,
+  callName: string,
+  options: TransactionOptions,
+  names: ReadonlySet<string>,
+): void {
+  calls.checkCaller(false);
   refuseTtl(options);
   if ('ifVersion' in Object(options))
     throw invalid(
@@ -154,7 +160,7 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
   put(key: Key, value: T, options?: DocumentPutOptions): Promise<void>;
   async put(key: Key, value: T, options: DocumentPutOptions = {}): Promise<unknown> {
     const write = encodePut(this.#context, this.#definitions, encodeId(key), value);
-    checkWriteOptions('put', options, PUT_NAMES);
+    checkWrite(this.#context, 'put', options, PUT_NAMES);
     if (!('ifAbsent' in options)) return this.#write(write, options);
     const { ifAbsent, ...others } = pickOptions(options, PUT_NAMES);
     if (checkFlag('ifAbsent', ifAbsent)) return { applied: await this.#putIfAbsent(write, others) };
@@ -201,7 +207,7 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
 
   /** Deletes a document, if there is one, and its index entries. Errors are those of `put`. */
   async delete(key: Key, options: TransactionOptions = {}): Promise<void> {
-    checkWriteOptions('delete', options, CALL_OPTION_NAMES.transaction);
+    checkWrite(this.#context, 'delete', options, CALL_OPTION_NAMES.transaction);
     await this.#write({ id: encodeId(key), content: null }, options);
   }
 
@@ -233,7 +239,7 @@ export class Collection<T = unknown, I = Indexes, L extends Lookups = LookupsOf<
     compute: (current: T | undefined) => T | undefined | Promise<T | undefined>,
     options: TransactionOptions = {},
   ): Promise<T | undefined> {
-    checkWriteOptions('update', options, CALL_OPTION_NAMES.transaction);
+    checkWrite(this.#context, 'update', options, CALL_OPTION_NAMES.transaction);
     const id = encodeId(key);
     return this.#commit(
       'update',

@@ -48,11 +48,17 @@ export type DocumentEntry<T> = readonly [Key, T, (Pick<PutManyOptions, 'ifAbsent
  * `receipt` if `ok` is true, and an `error` otherwise.
  */
 export type DocumentResult =
-  | { readonly key: Key; readonly ok: true; readonly receipt: DocumentReceipt }
-  | { readonly key: Key; readonly ok: false; readonly error: RingkeepError };
+  WrittenDocument | { readonly key: Key; readonly ok: false; readonly error: RingkeepError };
 
 /** The result for an entry that was stored, or that `ifAbsent` has skipped. */
-export type WrittenDocument = Extract<DocumentResult, Record<'ok', true>>;
+export interface WrittenDocument {
+  /** The key as the caller passed it. */
+  readonly key: Key;
+  /** Always true. It tells the results of a `BulkError` apart. */
+  readonly ok: true;
+  /** The receipt of the write. */
+  readonly receipt: DocumentReceipt;
+}
 
 /** The error of a collection's `putMany` that has stopped before the end of a generator or a stream. */
 export interface PutManyError extends RingkeepError {
