@@ -19,6 +19,11 @@ import { drawQuery, sawRows } from '../ranges.ts';
 import { type Feature, type RealWorld, TIMEOUT_MS } from '../world.ts';
 import { single } from './writes.ts';
 
+/** Returns the parameter that selects a keyspace. The default keyspace has none. */
+function keyspaceParameter({ keyspace }: Slot['space']): { keyspace?: string } {
+  return keyspace === '' ? {} : { keyspace };
+}
+
 export function http(world: RealWorld): Feature {
   let gateways: TestGateway[] = [];
 
@@ -45,7 +50,7 @@ export function http(world: RealWorld): Feature {
     const { status, json } = await send(
       actor,
       `${value ? 'PUT' : 'DELETE'} keys/${Buffer.from(key).toString('base64url')}`,
-      { ...query, keyspace: space.keyspace, encoding: 'base64url' },
+      { ...query, ...keyspaceParameter(space), encoding: 'base64url' },
       value
         ? { body: encodeValue('msgpack', value), headers: { 'content-type': 'application/msgpack' } }
         : {},
@@ -77,7 +82,7 @@ export function http(world: RealWorld): Feature {
     const { reverse = false } = query.paging;
     const parameters = {
       ...query.bounds,
-      keyspace: space.keyspace,
+      ...keyspaceParameter(space),
       prefix: query.prefix,
       reverse,
       values: false,
