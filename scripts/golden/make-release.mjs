@@ -15,7 +15,8 @@
  * The kinds `split`, `encrypted` and `schedules` (features.mjs), and `standby` and `regions` (links.mjs), need protocol 8. Each
  * includes the release's export of all keyspaces. The second cluster of a link is COMMIT-KIND-peer.
  *
- * The kinds `application` (application.mjs) and `promoted` (links.mjs) need protocol 9.
+ * The kinds `application` (application.mjs) and `promoted` (links.mjs) need protocol 9. `application` needs version 0.4.0,
+ * because it holds data that later SDKs refuse to create.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';

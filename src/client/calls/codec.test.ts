@@ -35,15 +35,16 @@ describe('codecs', () => {
     expect(roundTrip('json', value)).toEqual(value);
     const stored = Buffer.from('\x81\xa9__proto__\x81\xa5admin\xc3', 'latin1');
     const unpacked = decodeValue(CODEC_TAGS.msgpack, stored) as { admin?: boolean };
-    expect(Object.keys(unpacked)).toEqual(['__proto_']);
+    expect(Object.keys(unpacked)).toEqual(['__proto__']);
+    expect(Object.getPrototypeOf(unpacked)).toBe(Object.prototype);
     expect(unpacked.admin).toBeUndefined();
   });
 
-  // A get reads the name as `__proto_`, and a put cannot tell that from the application's own name.
-  it.fails("keep the name __proto__ of another program's MessagePack through a get and a put", () => {
-    const stored = Buffer.from('\x81\xa9__proto__\x01', 'latin1');
-    const written = encodeValue('msgpack', decodeValue(CODEC_TAGS.msgpack, stored));
-    expect(Buffer.from(written).includes('__proto__')).toBe(true);
+  it("never rename the __proto__ of another program's MessagePack through a get and a put", () => {
+    const stored = Buffer.from('\x91\x82\xa9__proto__\x01\xa8__proto_\x02', 'latin1');
+    const value = decodeValue(CODEC_TAGS.msgpack, stored);
+    expect(JSON.stringify(value)).toBe('[{"__proto__":1,"__proto_":2}]');
+    expect(codeOf(() => encodeValue('msgpack', value))).toBe(REFUSED);
   });
 
   it.each(['json', 'msgpack'] as const)('keep every finite number in %s', async (codec) => {

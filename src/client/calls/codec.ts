@@ -7,8 +7,7 @@
  *   tag 1  bytes     the bytes themselves
  *   tag 2  string    UTF-8
  *   tag 3  json      UTF-8 of JSON text
- *   tag 4  msgpack   MessagePack without library-specific extensions; a property named `__proto__` is read
- *                    back as `__proto_`, so that stored bytes cannot replace a prototype
+ *   tag 4  msgpack   MessagePack without library-specific extensions
  *   tag 5  counter   decimal digits of a 64-bit integer, written by the servers; read as a number, or as a
  *                    bigint outside the safe integer range
  *
@@ -30,7 +29,8 @@ import { invalid } from './invalid.ts';
 import { findLossInJson } from './json-losses.ts';
 import { parseJsonExactly } from './json-numbers.ts';
 import { refusalOf } from './losses.ts';
-import { describeLossInPacked, findLossInMsgpack } from './msgpack-losses.ts';
+import { describeLossInPacked, findLossInMsgpack, hasProtoProperty } from './msgpack-losses.ts';
+import { isContainerMarker } from './msgpack-tokens.ts';
 import { copyBytes, toOwnRealm } from './realms.ts';
 
 /** A key, given as a string or as bytes. Strings are encoded as UTF-8. */
@@ -208,6 +208,8 @@ function packAtAnyDepth(value: unknown): Uint8Array {
 }
 
 function unpackAtAnyDepth(bytes: Uint8Array): unknown {
+  // msgpackr would rename that property.
+  if (hasProtoProperty(bytes)) return unpackDeep(bytes, unpack);
   try {
     return unpack(bytes);
   } catch (error) {
@@ -310,8 +312,7 @@ export function checkRewritable({
 export function mayKeepBytes(tag: number, bytes: Uint8Array): boolean {
   if (tag !== CODEC_TAGS.msgpack) return false;
   const type = bytes[0] ?? 0;
-  const isContainer = (type >= 0x80 && type <= 0x9f) || (type >= 0xdc && type <= 0xdf);
-  return isContainer || (type >= 0xc7 && type <= 0xc9) || (type >= 0xd4 && type <= 0xd8);
+  return isContainerMarker(type) || (type >= 0xc7 && type <= 0xc9) || (type >= 0xd4 && type <= 0xd8);
 }
 
 /**

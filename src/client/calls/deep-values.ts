@@ -1,7 +1,7 @@
 /**
  * Encodes and decodes values without recursion. The recursive functions can overflow the stack after a few thousand
  * levels, and the exact number depends on the caller and the compiler. The codecs then fall back on these slower functions,
- * as they do for numbers that `JSON.stringify` or msgpackr cannot write.
+ * as they do for numbers and names that `JSON.stringify` or msgpackr would change.
  * INVARIANT: the results equal those of the recursive functions, for every value within VALUE_NESTING_MAX.
  */
 import { asBuffer } from '../../common/bytes.ts';
@@ -149,13 +149,14 @@ export function packDeep(root: unknown, packScalar: (value: unknown) => Uint8Arr
 }
 
 function objectOf(items: readonly unknown[]): object {
-  const object: Record<string, unknown> = {};
+  const entries: [string, unknown][] = [];
   for (let index = 0; index < items.length; index += 2) {
     const name = items[index];
     if (typeof name === 'object' && name !== null) throw new TypeError('a name in a map is no scalar');
-    object[name === '__proto__' ? '__proto_' : String(name)] = items[index + 1];
+    entries.push([String(name), items[index + 1]]);
   }
-  return object;
+  // Unlike an assignment, this makes `__proto__` an ordinary property.
+  return Object.fromEntries(entries);
 }
 
 /**

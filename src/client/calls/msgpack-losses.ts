@@ -12,7 +12,7 @@ import {
   lossWithin,
   useCodec,
 } from './losses.ts';
-import { endOfToken, isMapMarker, itemsAfter } from './msgpack-tokens.ts';
+import { endOfToken, isContainerMarker, isMapMarker, itemsAfter } from './msgpack-tokens.ts';
 import { isBytesOrDate, isForeign, isPlain } from './realms.ts';
 
 /** What `findLossInMsgpack` notes about the parts that msgpackr keeps only with help. */
@@ -47,9 +47,12 @@ export function findLossInMsgpack(value: unknown, needs: PackingNeeds): Loss | n
   }
 }
 
+const PROTO_NAME = Buffer.from('__proto__');
+const PROTO_PROPERTY = 'a property named __proto__';
+
 /** Returns the loss of a property's name. */
 export function findLossInName(name: string): Loss | null {
-  if (name === '__proto__') return loss('a property named __proto__', `rename it, or ${useCodec('json')}`);
+  if (name === '__proto__') return loss(PROTO_PROPERTY, `rename it, or ${useCodec('json')}`);
   return name.isWellFormed() ? null : loss('a name with a lone surrogate', 'use toWellFormed()');
 }
 
@@ -113,9 +116,7 @@ function describeLostToken(buffer: Buffer, at: number, end: number, isName: bool
   if (isShortText || (marker >= 0xd9 && marker <= 0xdb)) {
     const text = buffer.subarray(at + 1 + (isShortText ? 0 : 1 << (marker - 0xd9)), end);
     if (!isUtf8(text)) return 'text that is not UTF-8';
-    return isName && text.length === 9 && text.toString() === '__proto__'
-      ? 'a property named __proto__'
-      : null;
+    return isName && text.equals(PROTO_NAME) ? PROTO_PROPERTY : null;
   }
   if (isName) return 'a map with a key that is not a string';
   const hasLength = marker >= 0xc7 && marker <= 0xc9;
@@ -145,4 +146,10 @@ export function describeLossInPacked(bytes: Uint8Array): string | null {
     at = end;
   }
   return null;
+}
+
+/** Returns whether the first part of MessagePack that msgpackr would change is a property named `__proto__`. */
+export function hasProtoProperty(bytes: Uint8Array): boolean {
+  if (bytes.length <= PROTO_NAME.length || !isContainerMarker(bytes[0]!)) return false;
+  return asBuffer(bytes).includes(PROTO_NAME) && describeLossInPacked(bytes) === PROTO_PROPERTY;
 }

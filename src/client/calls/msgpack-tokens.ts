@@ -30,6 +30,11 @@ export function isMapMarker(marker: number): boolean {
   return (marker >= 0x80 && marker <= 0x8f) || marker === 0xde || marker === 0xdf;
 }
 
+/** Returns whether a marker begins a map or an array. */
+export function isContainerMarker(marker: number): boolean {
+  return (marker >= 0x80 && marker <= 0x9f) || (marker >= 0xdc && marker <= 0xdf);
+}
+
 /** Returns how many items follow the complete token at `at`, counting the names in a map, or -1 for a scalar. */
 export function itemsAfter(buffer: Buffer, at: number): number {
   const marker = buffer[at]!;
