@@ -122,7 +122,7 @@ it('charges each key of a commit, validation or reservation to its own keyspace,
     ...deletes('free', 1),
     ...deletes('little', 1),
     ...deletes('much', 500),
-    ...deletes('', 500),
+    ...deletes('', 500).map(({ type, key }) => ({ type, key })),
   ]);
   const step = { partition: 0, reservation: 'r' };
   // These requests have the default keyspace in their own field, whose limit is now exceeded.
