@@ -25,6 +25,7 @@ export {
   printJson,
   printNote,
   printResult,
+  printWarning,
   releaseExitOne,
   reserveExitOne,
   showStatusLine,
