@@ -22,6 +22,7 @@ import {
   interruptibly,
   omitUndefined,
   printResult,
+  printWarning,
   type SetStatus,
   WRITES,
 } from '../shared/index.ts';
@@ -33,10 +34,26 @@ interface CreateFlags extends CaptureFlags {
   readonly full: boolean;
 }
 
+/** Prints each warning at once, so that a failure loses none, and keeps it for the result. */
+class Warnings {
+  readonly messages: string[] = [];
+  readonly #flags: CreateFlags;
+
+  constructor(flags: CreateFlags) {
+    this.#flags = flags;
+  }
+
+  add(message: string): void {
+    this.messages.push(message);
+    printWarning(this.#flags, message);
+  }
+}
+
 async function takeBackup(
   client: RingkeepClient,
   repository: Repository,
   flags: CreateFlags,
+  warnings: Warnings,
   signal: AbortSignal,
 ): Promise<Manifest> {
   let progress = (): BackupProgress => ({ keys: 0, total: null });
@@ -52,7 +69,7 @@ async function takeBackup(
       progress = current;
     },
     onArchiveUnused: (reason) => note(flags, `comparing all keys, because ${reason}`),
-    onNote: (text) => note(flags, text),
+    onNote: (text) => warnings.add(text),
   });
   return withProgress(
     flags,
@@ -66,10 +83,11 @@ async function create(
   repository: Repository,
   id: string,
   flags: CreateFlags,
+  warnings: Warnings,
 ): Promise<number> {
   let backup: Manifest;
   try {
-    backup = await interruptibly((signal) => takeBackup(client, repository, flags, signal));
+    backup = await interruptibly((signal) => takeBackup(client, repository, flags, warnings, signal));
   } catch (error) {
     if (!(error instanceof RingkeepError)) throw error;
     if (error.code === 'CANCELLED') {
@@ -86,24 +104,27 @@ async function create(
       { timeoutMs: CONNECT_TIMEOUT_MS },
     )
     .catch((error: Error) =>
-      note(flags, `warning: \`ringkeep status\` will not show this backup (${error.message})`),
+      warnings.add(`\`ringkeep status\` will not show this backup (${error.message})`),
     );
   const text =
     `Stored the ${summary.kind} backup ${summary.id} in ${escapeText(location)}: ` +
     `${formatKeys(summary.keys)} as of ${summary.time}${summary.standbyTime ? ' on the primary' : ''}, ${formatBytes(summary.addedBytes)}.`;
   const lagMs = backup.time - (backup.primaryTime ?? backup.time);
   if (lagMs > BACKUP_STANDBY_LAG_MS)
-    note(flags, `warning: this standby is ${durationText(lagMs)} behind its primary, and so is the backup`);
+    warnings.add(`this standby is ${durationText(lagMs)} behind its primary, and so is the backup`);
   const role = await readCluster(client).then(
     ({ topology }) => topology.role,
     () => null,
   );
   if (role?.kind === 'deposed')
-    note(
-      flags,
-      `warning: ${escapeText(role.primary!.name)} has replaced this cluster as the primary, and the backup lacks the writes since`,
+    warnings.add(
+      `${escapeText(role.primary!.name)} has replaced this cluster as the primary, and the backup lacks the writes since`,
     );
-  await printResult(flags, { ...summary, location, encrypted: repository.isEncrypted }, text);
+  await printResult(
+    flags,
+    { ...summary, location, encrypted: repository.isEncrypted, warnings: warnings.messages },
+    text,
+  );
   return EXIT.OK;
 }
 
@@ -128,13 +149,15 @@ export function addCreateCommand(backup: Command, setStatus: SetStatus): void {
       ),
     )
     .action(async (flags: CreateFlags) => {
+      const warnings = new Warnings(flags);
       const warn = {
         ofRetry: (problem: string) => note(flags, `retrying: ${problem}`),
-        ofNewTarget: (text: string) => note(flags, `warning: ${escapeText(text)}`),
-        ofUnencryptedUsers: () => note(flags, `warning: ${UNENCRYPTED_USERS}`),
+        ofUnencryptedUsers: () => warnings.add(UNENCRYPTED_USERS),
       };
       setStatus(
-        await capturing(flags, warn, (client, repository, id) => create(client, repository, id, flags)),
+        await capturing(flags, warn, (client, repository, id) =>
+          create(client, repository, id, flags, warnings),
+        ),
       );
     });
 }

@@ -56,7 +56,6 @@ function serve(flags: RunFlags, command: Command): Promise<void> {
   ignoreClosedOutput();
   const warn = {
     ofRetry: (problem: string) => log.warn('target_retry', { problem }),
-    ofNewTarget: (reason: string) => log.warn('target_is_new', { reason }),
     ofUnencryptedUsers: () => log.warn('backups_not_encrypted', { reason: UNENCRYPTED_USERS }),
     ofFailure: (client: RingkeepClient, error: unknown) => reportStartFailure(client, flags.to!, error),
   };
