@@ -26,6 +26,7 @@ import {
   omitUndefined,
   printNote,
   printResult,
+  printWarning,
   READS,
   REMOVES_LOCALLY,
   readConfig,
@@ -117,8 +118,8 @@ async function set(name: string, flags: SetFlags, command: Command): Promise<voi
   writeConfig({ current, contexts: new Map(contexts).set(name, context) });
   const next = name === current ? '' : ` \`ringkeep context use ${name}\` makes it the current one.`;
   await printResult(flags, summarizeContext(name, context), `Context ${name} is ${url}.${next}`);
-  if (!flags.json && !isSameCluster && !hasIdentity(credentialUpdates) && hasIdentity(tokens))
-    printNote('warning: the token of the context was for other addresses and was removed: log in again');
+  if (!isSameCluster && !hasIdentity(credentialUpdates) && hasIdentity(tokens))
+    printWarning(flags, 'the token of the context was for other addresses and was removed: log in again');
 }
 
 async function use(
@@ -136,8 +137,7 @@ async function use(
   writeConfig({ ...config, current: name ?? null });
   await printResult(flags, { current: name ?? null }, text);
   const overriding = ['RINGKEEP_URL', 'RINGKEEP_CONTEXT'].find((variable) => process.env[variable]);
-  if (overriding !== undefined && !flags.json)
-    printNote(`warning: ${overriding} is set and overrides the current context`);
+  if (overriding !== undefined) printWarning(flags, `${overriding} is set and overrides the current context`);
 }
 
 function remove(name: string, flags: JsonFlags): Promise<void> {

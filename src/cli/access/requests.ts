@@ -21,8 +21,8 @@ import {
   formatHelp,
   formatTable,
   invalidArgument,
-  printNote,
   printResult,
+  printWarning,
   resolveCluster,
   withCluster,
 } from '../shared/index.ts';
@@ -81,16 +81,19 @@ export async function sendPolicyRequest<Name extends PolicyRequestName>(
   return send(address, flags.timeout, connector);
 }
 
-/**
- * Warns about the nodes and routers that have not confirmed a change of the access policy (`behind`). With
- * `--json` it prints nothing, because the JSON result already lists them.
- */
-export function warnIfUnconfirmed({ json }: ClusterOptions, { behind }: ChangeResult): void {
-  if (json || behind.length === 0) return;
+/** Warns about the nodes and routers that have not confirmed a change of the access policy (`behind`). */
+export function warnOfServersBehind(flags: ClusterOptions, { behind }: ChangeResult): void {
+  if (behind.length === 0) return;
   const names = escapeText(behind.join(', '));
-  printNote(
-    `warning: not confirmed by ${names}: the earlier users and rights apply there until the change arrives`,
+  printWarning(
+    flags,
+    `not confirmed by ${names}: the earlier users and rights apply there until the change arrives`,
   );
+}
+
+/** Works like `warnOfServersBehind`, for a command whose JSON result already lists them. */
+export function warnIfUnconfirmed(flags: ClusterOptions, result: ChangeResult): void {
+  if (!flags.json) warnOfServersBehind(flags, result);
 }
 
 /**

@@ -23,8 +23,8 @@ import {
   EXIT,
   escapeText,
   formatHelp,
-  printNote,
   printResult,
+  printWarning,
   READS,
   REMOVES,
   reserveExitOne,
@@ -102,9 +102,10 @@ function addGrantCommand(command: Command, action: 'allow' | 'disallow'): void {
         { order: action, role, ...grant },
         `Role ${role} ${verb} ${rights.join(', ')} ${keysText(grant)}.`,
       );
-      if (action === 'allow' && !flags.json && [keyspace, prefix].some((text) => text.endsWith('*')))
-        printNote(
-          'warning: * is not a wildcard: omit it from a prefix, and use --all-keyspaces for all keyspaces',
+      if (action === 'allow' && [keyspace, prefix].some((text) => text.endsWith('*')))
+        printWarning(
+          flags,
+          '* is not a wildcard: omit it from a prefix, and use --all-keyspaces for all keyspaces',
         );
     });
 }

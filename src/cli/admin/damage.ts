@@ -22,6 +22,7 @@ import {
   plural,
   printNote,
   printResult,
+  printWarning,
   removesIf,
   reserveExitOne,
   resolveCluster,
@@ -123,8 +124,8 @@ export function addDamageCommand(program: Command, setStatus: SetStatus): void {
         command.error("error: options '--partition' and '--yes' require '--give-up'");
       const nodes = await fetchDamage(flags);
       const unresponsive = nodes.filter(({ damage }) => damage === null).map(({ id }) => id);
-      if (unresponsive.length > 0 && !flags.json)
-        printNote(`No report from ${unresponsive.join(', ')}: down, or running an older version.`);
+      if (unresponsive.length > 0)
+        printWarning(flags, `no report from ${unresponsive.join(', ')}: down, or running an older version.`);
       if (!(await (flags.giveUp ? giveUp : printDamage)(nodes, flags))) setStatus(EXIT.FAILED);
       else setStatus(unresponsive.length > 0 ? EXIT.UNDECIDED : EXIT.OK);
     });

@@ -14,6 +14,7 @@ import {
   formatHelp,
   print,
   printNote,
+  printWarning,
   READS,
   REMOVES,
   type SetStatus,
@@ -69,7 +70,7 @@ async function set(queue: string, name: string, text: string, flags: SetFlags): 
         name,
         new EncodedValue(codec, bytes),
         { cron, timeZone, catchUp, group },
-        (warning) => printNote(`warning: ${escapeText(warning)}`),
+        (warning) => printWarning(flags, escapeText(warning)),
       ),
   );
   await printOutcome(
