@@ -55,7 +55,12 @@ function optionsToContinue(options, moment) {
     encoding: 'utf8',
   });
   // The latest state moves on if the old cluster's backup service still runs.
-  return momentIn(plan.stdout) === moment ? continuing : [...continuing, `--until=${moment}`];
+  if (momentIn(plan.stdout) === moment) return continuing;
+  // A relative --until moves on as well, and the option may be given only once.
+  const others = continuing.filter(
+    (word, at) => !/^--until(=|$)/.test(word) && continuing[at - 1] !== '--until',
+  );
+  return [...others, `--until=${moment}`];
 }
 
 /** Returns the moment that the text of a plan names. */

@@ -75,8 +75,8 @@ describe('a backup of all keyspaces', () => {
 
   it.each([
     [['--from-keyspace', 'orders'], { orders: CONTENT.orders }],
-    [['--from-keyspace', 'orders', '--keyspace', ''], { '': CONTENT.orders }],
-    [['--from-keyspace', '', '--keyspace', 'copy'], { copy: CONTENT[''] }],
+    [['--from-keyspace', 'orders', '--default-keyspace'], { '': CONTENT.orders }],
+    [['--from-default-keyspace', '--keyspace', 'copy'], { copy: CONTENT[''] }],
   ])('restores one keyspace with %j', async (flags, expected) => {
     const target = await openCluster({ nodes: 1 });
     const { status, stdout, stderr } = await target.run(['import', FORMAT_3, '--no-resume', ...flags]);

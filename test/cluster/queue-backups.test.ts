@@ -210,7 +210,7 @@ it('warns before a restore that can break a queue, a group or a collection', asy
     ['--overwrite', all('merges the backup into the existing keys of')],
     ['--partitions 1 --overwrite', all(PARTIAL)],
     ['--keyspace @queue:jobs --prefix schedule: --clean', [`${PARTIAL} the queue "jobs"`]],
-    ['--keyspace= --as-keyspace @collection:new', [`${PARTIAL} the collection "new"`]],
+    ['--default-keyspace --as-keyspace @collection:new', [`${PARTIAL} the collection "new"`]],
     ['--keyspace @queue:jobs --clean', ['restores, without the other keyspaces, the queue "jobs"']],
     ['--clean --salvage', ['restores the group "totals"']],
     ['--keyspace @collection:users --as-keyspace @collection:before', []],

@@ -36,6 +36,7 @@ import {
   priorityOption,
   type SetStatus,
   withClient,
+  withFlagForEmpty,
   withKeyspace,
 } from '../shared/index.ts';
 import { dryRun, dryRunLost } from './dry-run.ts';
@@ -221,7 +222,9 @@ export function addImportCommand(program: Command, setStatus: SetStatus): void {
   withKeyspace(command, TIMEOUT_MS)
     .argument('<file>', 'JSON Lines, a JSON array, CSV or TSV; - reads stdin')
     .option('--key <field>', 'column, field or path such as user.id that is the key; an export needs none')
-    .option('--from-keyspace <name>', "restore only this keyspace of the export ('' is the default one)")
+    .option('--from-keyspace <name>', 'restore only this keyspace of the export');
+  withFlagForEmpty(command, 'keyspace', '--default-keyspace', 'write to the default keyspace');
+  withFlagForEmpty(command, 'from-keyspace', '--from-default-keyspace', 'restore only the default keyspace')
     .option('--dry-run', 'show the first records as they would be stored, and write nothing')
     .addOption(
       new Option('--old-export', 'restore rows that have key, value and version only').conflicts('key'),
@@ -266,7 +269,7 @@ export function addImportCommand(program: Command, setStatus: SetStatus): void {
     .option('--no-resume', 'start from the beginning and keep no checkpoint')
     .addHelpText('after', HELP)
     .action(async (file: string, flags: ImportFlags) => {
-      const target = command.getOptionValueSource('keyspace') === 'cli' && { toKeyspace: flags.keyspace };
+      const target = command.getOptionValueSource('keyspace') !== 'default' && { toKeyspace: flags.keyspace };
       setStatus(await runImport(file, { ...flags, ...target, warn: createWarnOnce(flags.json) }, command));
     });
 }

@@ -97,7 +97,10 @@ interface RouterFlags
 function collectPeer(text: string, earlier: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
   const equals = text.indexOf('=');
   if (equals < 1 || equals === text.length - 1) throw new InvalidArgumentError('Write ID=HOST:PORT.');
-  return new Map(earlier).set(text.slice(0, equals), text.slice(equals + 1));
+  const [id, address] = [text.slice(0, equals), text.slice(equals + 1)];
+  if ((earlier.get(id) ?? address) !== address)
+    throw new InvalidArgumentError(`${id} already has another address. Give each peer once.`);
+  return new Map(earlier).set(id, address);
 }
 
 function parseRouterUrl(url: string): readonly string[] {

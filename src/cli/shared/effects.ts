@@ -1,5 +1,5 @@
 /**
- * Lets each command declare what it does to a cluster or to files. changing-commands.ts and empty-selectors.ts act on
+ * Lets each command declare what it does to a cluster or to files. changing-commands.ts acts on
  * these declarations.
  * INVARIANT: Every command that has an action is created by `declareCommand`. changing-commands.test.ts checks this.
  */
@@ -12,7 +12,7 @@ export type Rule = boolean | ((flags: Readonly<Record<string, unknown>>, args: r
 export interface Effects {
   /** It changes the cluster that `--url` or `--context` selects, and so names that cluster first. */
   readonly changesCluster: Rule;
-  /** It removes data or state, in a cluster or in files, and so refuses empty values. */
+  /** It removes data or state, in a cluster or in files. */
   readonly removes: Rule;
 }
 

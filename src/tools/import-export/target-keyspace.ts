@@ -38,7 +38,7 @@ export function retarget(row: Row, { toKeyspace, fromKeyspace }: TargetFlags): R
     const content = row.lost === undefined ? 'is an export' : 'has the lost writes';
     throw new KeyspaceMismatchError(
       `the input ${content} of all keyspaces, which --keyspace would merge; omit --keyspace to restore ` +
-        "them all, or choose one with --from-keyspace NAME ('' is the default keyspace)",
+        'them all, or choose one with --from-keyspace NAME or --from-default-keyspace',
     );
   }
   if (row.keyspace === undefined)

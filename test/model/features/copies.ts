@@ -11,6 +11,8 @@ import { PLAIN_SPACES, slotsOf } from '../keys.ts';
 import { putOf } from '../operations.ts';
 import { type Feature, type RealWorld, TIMEOUT_MS } from '../world.ts';
 
+const keyspaceFlags = (name: string): string[] => (name === '' ? [] : ['--keyspace', name]);
+
 const LINK_DELAY_MS = 60;
 
 /** A way to copy a cluster. */
@@ -105,14 +107,23 @@ async function load(world: RealWorld, actor: Actor): Promise<void> {
   const [space, began] = [actor.pick(PLAIN_SPACES), performance.now()];
   const records = actor.slots(30, [space]).map((slot) => ({ slot, value: actor.document(slot) }));
   const input = records.map(({ value }) => `${JSON.stringify(value)}\n`).join('');
-  await run(world, world.cluster.url, ['import', '-', '--key', 'key', '--keyspace', space.keyspace], input);
+  await run(
+    world,
+    world.cluster.url,
+    ['import', '-', '--key', 'key', ...keyspaceFlags(space.keyspace)],
+    input,
+  );
   for (const { slot, value } of records) world.history.add('import', began, { writes: [putOf(slot, value)] });
 }
 
 /** Exports one keyspace, which needs no snapshot. */
 async function dump(world: RealWorld, actor: Actor): Promise<void> {
   const [space, began] = [actor.pick(PLAIN_SPACES), performance.now()];
-  const output = await run(world, world.cluster.url, ['export', '--with-keys', '--keyspace', space.keyspace]);
+  const output = await run(world, world.cluster.url, [
+    'export',
+    '--with-keys',
+    ...keyspaceFlags(space.keyspace),
+  ]);
   const rows: (Seen & { key: string })[] = output!
     .split('\n')
     .filter(Boolean)
