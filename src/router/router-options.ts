@@ -58,6 +58,8 @@ export interface RouterOptions {
   readonly expectBackups?: boolean;
   /** The address of the HTTP server for metrics and health. If absent, no HTTP server is started. */
   readonly httpListen?: string;
+  /** Further host names under which `httpListen` is reached. */
+  readonly allowHost?: readonly string[];
   /** Overrides, by node or router id, the address at which this process reaches that peer. */
   readonly peers?: ReadonlyMap<string, string>;
   /** The duration in ms from which a request enters the slow-request log. Defaults to SLOW_REQUEST_MS. */

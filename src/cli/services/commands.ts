@@ -24,6 +24,7 @@ import type { RouterOptions } from '../../router/index.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
 import {
   byteRateParser,
+  collect,
   declareCommand,
   durationIn,
   integerParser,
@@ -57,6 +58,7 @@ type CommonName =
   | 'id'
   | 'listen'
   | 'httpListen'
+  | 'allowHost'
   | 'advertise'
   | 'advertiseClient'
   | 'zone'
@@ -124,6 +126,12 @@ function withService(command: Command, listen: string): Command {
       withMasterKey(withSecurity(command))
         .option('--listen <host:port>', 'address to listen on; port 0 selects a free port', listen)
         .option('--http-listen <host:port>', 'serve /metrics and health checks on this address')
+        .option(
+          '--allow-host <name>',
+          'a further name under which --http-listen is reached; repeatable',
+          collect,
+          [],
+        )
         .option('--advertise <host:port>', 'address advertised to nodes and routers')
         .option('--advertise-client <host:port>', 'address advertised to clients')
         .option(

@@ -14,7 +14,7 @@ import { parsePrivateKey, pemSource } from '../../access/credentials/index.ts';
 import { maxOf } from '../../common/arrays.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { type CertificateRole, certificateFiles } from '../../disk/certificate-files.ts';
-import { PRIVATE_MODE, replaceFile } from '../shared/index.ts';
+import { hideFromGit, PRIVATE_MODE, replaceFile } from '../shared/index.ts';
 import { certificateHosts } from './hosts.ts';
 import { readCertificates } from './listing.ts';
 import { recordCertificate } from './record.ts';
@@ -51,7 +51,9 @@ const LEAF_DAYS = 365;
 /** How far a certificate's start of validity is set into the past, to tolerate clock skew. */
 const BACKDATE_MS = 3_600_000;
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
-const LEAF_FILE = /^(node|router|gateway|user|etcd)-.+\.crt$/;
+const LEAF_ROLES: readonly CertificateRole[] = ['node', 'router', 'gateway', 'user', 'etcd'];
+const KEY_FILES = ['ca.key', ...LEAF_ROLES.map((role) => `${role}-*.key`)];
+const LEAF_FILE = new RegExp(`^(${LEAF_ROLES.join('|')})-.+\\.crt$`);
 
 /** Loads the X.509 library on demand, because loading it takes longer than starting a cluster. */
 function loadX509(): Promise<typeof import('./x509.ts')> {
@@ -157,6 +159,7 @@ export async function initCa(directory: string, days = CA_DAYS): Promise<IssuedC
   const [file, keyFile] = [join(directory, 'ca.crt'), join(directory, 'ca.key')];
   if (existsSync(file) || existsSync(keyFile)) throw invalidArgument(`${directory} already contains a CA`);
   mkdirSync(directory, { recursive: true, mode: 0o700 });
+  hideFromGit(directory, KEY_FILES);
   const key = newKey();
   writeFileSync(keyFile, pemOf(key), { mode: 0o600, flag: 'wx', flush: true });
   const subject = `CN=Ringkeep authority ${randomBytes(4).toString('hex')}`;
@@ -186,6 +189,8 @@ export async function issue(
   );
   const [x509, ca] = [await loadX509(), await openCa(directory)];
   const files = certificateFiles(directory, role, name);
+  // The CA may have been copied here, or made by an earlier version.
+  hideFromGit(directory, KEY_FILES);
   const key = keepKey ? readKey(files.key) : newKey();
   const publicKey = exportPublicKey(key);
   const { serverAuth, clientAuth } = x509.ExtendedKeyUsage;
@@ -249,6 +254,7 @@ export async function renew(
   { days = LEAF_DAYS, withinDays, shouldRenew = () => true }: RenewOptions = {},
 ): Promise<IssuedCertificate[]> {
   const [x509, ca] = [await loadX509(), await openCa(directory)];
+  hideFromGit(directory, KEY_FILES);
   const contentOf = ({ subjectName, publicKey, extensions }: X509Certificate) => ({
     subject: subjectName,
     publicKey,
