@@ -128,7 +128,7 @@ function linkSteps({ description: { link }, changes }: Rendered, context: string
   return [
     ...userSteps,
     `If ${link.name} is to become the standby, run this as root on ${host.name}:`,
-    `  RINGKEEP_CONFIG=${SETTINGS}/link/${CONTEXTS_FILE} ringkeep standby add ${link.name} --of ${link.peers[0]!.name}`,
+    `  RINGKEEP_CONFIG=${SETTINGS}/link/${CONTEXTS_FILE} ringkeep standby add ${link.name} --of ${link.peers[0]!.name}${link.allowUnencrypted ? ' --allow-unencrypted' : ''}`,
   ];
 }
 

@@ -34,7 +34,15 @@ import {
   withClient,
   withCluster,
 } from '../shared/index.ts';
-import { endpointOf, logLevelOption, memberAt, type ServiceFlags, serve, using } from './clusters.ts';
+import {
+  allowUnencryptedOption,
+  endpointOf,
+  logLevelOption,
+  memberAt,
+  type ServiceFlags,
+  serve,
+  using,
+} from './clusters.ts';
 
 interface PeerFlags extends ClusterOptions {
   readonly peer: readonly string[];
@@ -94,6 +102,7 @@ function run(flags: RunFlags): Promise<void> {
     runRegionService(local!, peers, {
       cleanEveryMs: flags.cleanEvery,
       discardsWrites: flags.yes,
+      allowUnencrypted: flags.allowUnencrypted,
       onUnshared,
       log,
       signal,
@@ -194,6 +203,7 @@ export function addRegionCommand(program: Command, setStatus: SetStatus): void {
         .default(60_000, '1m'),
     )
     .option('--yes', 'under a new name, discard the writes that the other regions lack', false)
+    .addOption(allowUnencryptedOption())
     .addOption(logLevelOption())
     .addHelpText('after', formatHelp([RUN_EXAMPLE], 'Run it in every region, with all others as peers.'))
     .action(run);

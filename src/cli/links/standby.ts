@@ -10,7 +10,7 @@ import {
   READS,
   type SetStatus,
 } from '../shared/index.ts';
-import { type LinkFlags, logLevelOption, withLinkFlags } from './clusters.ts';
+import { allowUnencryptedOption, type LinkFlags, logLevelOption, withLinkFlags } from './clusters.ts';
 import { add, promoteStandby, rejoinPrimary, remove, run, status, switchRoles } from './standby-actions.ts';
 
 const EXAMPLES = ['standby add us --of eu', 'standby run eu us', 'standby status eu us'];
@@ -50,11 +50,13 @@ function addRoutineCommands(standby: Command, setStatus: SetStatus): void {
     .requiredOption('--of <primary>', 'the cluster to copy')
     .option('--copy-again', 'begin a new copy into an existing standby, as is needed after a gap', false)
     .option('--yes', 'do not ask if the standby may have the only copy of some writes', false)
+    .addOption(allowUnencryptedOption())
     .action(repeatable(add, setStatus));
 
   const runHelp = 'It follows in the direction that the roles say. A second service stands by.';
   withPair(declare(standby, 'run', 'copy all writes to the standby continuously', 'eu us', runHelp))
     .option('--copy-again', 'begin a new copy after every gap; the standby is unusable during a copy', false)
+    .addOption(allowUnencryptedOption())
     .addOption(logLevelOption())
     .action(run);
 
@@ -72,6 +74,7 @@ function addRoleCommands(standby: Command, setStatus: SetStatus): void {
     .argument('<primary>', 'the current primary')
     .argument('<standby>', 'the cluster that takes over')
     .option('--yes', 'do not ask before a consumer group that cannot drain gets a gap', false)
+    .addOption(allowUnencryptedOption())
     .action(repeatable(switchRoles, setStatus));
 
   const promoteHelp =
@@ -89,6 +92,7 @@ function addRoleCommands(standby: Command, setStatus: SetStatus): void {
     .requiredOption('--of <primary>', 'the cluster that was promoted')
     .requiredOption('--lost <file>', 'a new file for the lost writes, which `ringkeep import` reads')
     .option('--yes', 'replace all data without asking if the lost writes cannot be listed', false)
+    .addOption(allowUnencryptedOption())
     .action(repeatable(rejoinPrimary, setStatus));
 
   const removeHelp =

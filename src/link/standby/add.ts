@@ -5,8 +5,10 @@ import { readOwnMembership } from '../../client/shared/index.ts';
 import { isLinked, isReadOnly, type LinkedCluster } from '../../common/cluster-role.ts';
 import {
   beginCopy,
+  checkEncryption,
   compareHistories,
   compareValueLimits,
+  type EncryptionOptions,
   type Member,
   orderCopy,
   STANDBY_SCOPE,
@@ -73,7 +75,7 @@ async function link(primary: Member, standby: Member, signal: AbortSignal): Prom
   }
 }
 
-interface AddOptions extends CommandOptions {
+interface AddOptions extends CommandOptions, EncryptionOptions {
   readonly copyAgain?: boolean;
   /** Is called before a new copy that would erase writes if the primary has been rolled back unnoticed. */
   readonly warn?: (warning: string) => void;
@@ -117,6 +119,7 @@ export async function addStandby(primary: Member, standby: Member, options: AddO
   const { signal } = options;
   await readRoles(primary, standby);
   await checkPair(primary, standby);
+  await checkEncryption(primary, standby, options);
   if (isSuccessor(standby, primary)) return addAgain(primary, standby, options);
   await link(primary, standby, signal);
   await beginCopy(primary, new Target(standby), await primary.awaitRole(signal), signal);

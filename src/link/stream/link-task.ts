@@ -2,6 +2,7 @@
  * Keeps one link running through errors, stands by while another service runs it, and reports its state to both clusters.
  * INVARIANT: after a gap, a consistent target is left as it is unless `copiesAgain` is set. No copy begins by itself if the
  * histories show that the source may have lost writes.
+ * INVARIANT: no run begins that would copy an encrypted cluster to a plain one, unless `allowUnencrypted` is set.
  */
 import type { LinkState } from '../../admin/health/index.ts';
 import { HistoryLostError, pause } from '../../backup/index.ts';
@@ -12,6 +13,7 @@ import { describeLogBreak, findBreak, type HistoryRelation } from '../../common/
 import type { LinkPosition } from '../../common/link-position.ts';
 import type { Log } from '../../common/log.ts';
 import { beginCopy, copyUntil, describeCopy } from './copy.ts';
+import { type EncryptionOptions, findPlainCopy } from './encryption.ts';
 import { compareHistories, historyOf } from './histories.ts';
 import { isGap, Link } from './link.ts';
 import type { Member } from './member.ts';
@@ -23,9 +25,11 @@ const TAKE_OVER_MS = 3_000;
 /** The time between two readings of a history. With many partitions, they stay below 200 requests a second. */
 const HISTORY_MS = 1_000;
 const HISTORY_MS_PER_PARTITION = 10;
+/** The time between two checks of the encryption, which can be turned on or off while a link runs. */
+const ENCRYPTION_MS = 5_000;
 
 /** How a link runs. */
-export interface LinkTaskOptions {
+export interface LinkTaskOptions extends EncryptionOptions {
   readonly source: Member;
   readonly target: Target;
   /** Begins a new copy after a gap. */
@@ -193,11 +197,20 @@ export class LinkTask {
 
   async #follow(signal: AbortSignal): Promise<string> {
     const { source, target } = this;
+    const refusal = await findPlainCopy(source, target.member, this.#options);
+    if (refusal !== null) return refusal;
     if (target.position!.copy !== undefined) await this.#options.beforeCopying?.(signal);
     const ending = new AbortController();
     const running = AbortSignal.any([signal, ending.signal]);
     const link = new Link(source, target, running);
     this.#link = link;
+    // It is not awaited, so that a cluster which does not answer cannot delay a stop.
+    this.#watchEncryption(running).then(
+      () => ending.abort(),
+      (bug: unknown) => {
+        this.#failure = bug;
+      },
+    );
     const [error, broken] = await Promise.all(
       [link.run().catch((thrown: unknown) => thrown), this.#watchTarget(link, running)].map((work) =>
         work.finally(() => ending.abort()),
@@ -216,6 +229,19 @@ export class LinkTask {
       ? gap
       : (await compareHistories(new Target(target.member, target.scope), source, signal)).loss;
     return this.#recordGap({ gap: loss ?? gap, isRolledBack: loss !== null }, signal);
+  }
+
+  /** Resolves once the copy would be unencrypted, or at the end. The next run states the reason. */
+  async #watchEncryption(signal: AbortSignal): Promise<void> {
+    for (await pause(ENCRYPTION_MS, signal); !signal.aborted; await pause(ENCRYPTION_MS, signal)) {
+      const refusal = await findPlainCopy(this.source, this.target.member, this.#options).catch(
+        (error: unknown) => {
+          if (error instanceof RingkeepError) return null;
+          throw error;
+        },
+      );
+      if (refusal !== null) return;
+    }
   }
 
   /** Makes the steps record the target's own history, until that breaks. Resolves with the cause, or with null at the end. */
