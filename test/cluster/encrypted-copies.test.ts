@@ -1,7 +1,10 @@
 /** No backup, standby or region of an encrypted cluster is plain, unless the operator allows it. */
+import { existsSync, readdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { createLog, type Log } from '../../src/common/log.ts';
 import { Member, runRegionService, runStandbyService } from '../../src/link/index.ts';
+import { temporaryFolder } from '../support/backup-command.ts';
 import { masterKeysOf } from '../support/encryption.ts';
 import { InProcessCluster } from '../support/in-process-cluster.ts';
 import { runInProcess } from '../support/in-process-command.ts';
@@ -88,4 +91,29 @@ it('copies an encrypted region to a plain one only if the service of that allows
   await expect.poll(refusing.logged, POLL).toMatch(REFUSAL);
   await refusing.stop();
   await expect.poll(region(us, eu, true).logged, POLL).toContain('"state":"following"');
+});
+
+it('backs up an encrypted cluster only with a key, or if plain backups are allowed', async () => {
+  const { url } = await startSite('eu', ENCRYPTED);
+  const folder = temporaryFolder();
+  const backUp = (command: string, name: string, ...flags: string[]) =>
+    runInProcess('backup', command, '--to', join(folder, name), '--url', url, '--json', ...flags);
+  for (const command of ['create', 'run'])
+    await expect(backUp(command, 'plain')).rejects.toThrow(/encrypts at rest; add --key-file/);
+  expect(existsSync(join(folder, 'plain'))).toBe(false);
+  writeFileSync(join(folder, 'key'), 'k'.repeat(32), { mode: 0o600 });
+  expect((await backUp('create', 'sealed', '--key-file', join(folder, 'key'))).stdout).toContain(
+    '"encrypted":true',
+  );
+  expect((await backUp('create', 'plain', '--allow-unencrypted')).stdout).toContain('"encrypted":false');
+});
+
+it('stops a backup service without a key when its cluster becomes encrypted', async () => {
+  const { site, url } = await startSite('eu');
+  const target = temporaryFolder();
+  const running = runInProcess('backup', 'run', '--to', target, '--url', url);
+  const refused = expect(running).rejects.toThrow(/encrypts at rest; add --key-file/);
+  await expect.poll(() => readdirSync(target), POLL).not.toEqual([]);
+  await site.startNodes(['r1'], ['n2'], ENCRYPTED);
+  await refused;
 });

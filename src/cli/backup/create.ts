@@ -26,7 +26,7 @@ import {
   type SetStatus,
   WRITES,
 } from '../shared/index.ts';
-import { type CaptureFlags, capturing, UNENCRYPTED_USERS, withAdvice, withCapture } from './capturing.ts';
+import { type CaptureFlags, capturing, withAdvice, withCapture } from './capturing.ts';
 import { formatKeys, summarizeBackup, withProgress } from './format.ts';
 import { note } from './options.ts';
 
@@ -152,7 +152,6 @@ export function addCreateCommand(backup: Command, setStatus: SetStatus): void {
       const warnings = new Warnings(flags);
       const warn = {
         ofRetry: (problem: string) => note(flags, `retrying: ${problem}`),
-        ofUnencryptedUsers: () => warnings.add(UNENCRYPTED_USERS),
       };
       setStatus(
         await capturing(flags, warn, (client, repository, id) =>

@@ -77,6 +77,11 @@ function parseKey(label: string, content: string | Uint8Array): string {
   );
 }
 
+/** Returns whether a key is given. It reads none, because a key may come from a pipe. */
+export function hasKey({ keyFile }: TargetFlags): boolean {
+  return (keyFile ?? process.env.RINGKEEP_BACKUP_KEY) !== undefined;
+}
+
 function readKey({ keyFile }: TargetFlags): string | null {
   if (keyFile !== undefined) {
     const source = secretFile('key', keyFile);

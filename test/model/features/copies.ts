@@ -45,7 +45,7 @@ function methodsIn(directory: string): Method[] {
     {
       label: 'backup',
       isMoment: true,
-      save: ['backup', 'create', '--to', target],
+      save: ['backup', 'create', '--to', target, '--allow-unencrypted'],
       restore: ['backup', 'restore', '--from', target, '--yes'],
     },
   ];
