@@ -166,6 +166,10 @@ describe('readSettings', () => {
     expect(read(...`${line} ${remedy}`.split(' ')).warnings).toEqual([]);
   });
 
+  it('refuses two values for one parameter', () => {
+    expect(() => read('-p', 'recordcount=1', '-p', 'recordcount=2')).toThrow('give it once');
+  });
+
   it('warns about options that are overridden, empty or of no use', () => {
     for (const [args, text] of [
       [['--seconds', '5', '--maxexecutiontime', '6'], '--seconds overrides it'],

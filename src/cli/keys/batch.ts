@@ -3,13 +3,13 @@
  * the same hash tag or, as a transaction, to any keys. Values are stored with the `json` codec, and their
  * numbers are kept exactly as written.
  */
-import { readFile } from 'node:fs/promises';
-import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { JsonText } from '../../client/calls/index.ts';
 import type { BatchReceipt, TransactOperation, TransactReceipt } from '../../client/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { compactJson, fieldSource, parseExact, parseJson } from '../../common/json-source.ts';
+import { BATCH_BYTES_MAX } from '../../common/limits.ts';
+import { readBounded } from '../../common/read-bounded.ts';
 import { toJson } from '../../common/text.ts';
 import { decodeText } from '../../common/text-encoding.ts';
 import {
@@ -32,6 +32,9 @@ import { DURABILITY_TEXT, formatKeyState, type WriteFlags, withWrite, writeOptio
 interface BatchFlags extends WriteFlags {
   readonly transaction: boolean;
 }
+
+/** Has room for the largest batch in UTF-16, with as many bytes again for field names, escapes and spaces. */
+const INPUT_BYTES_MAX = 4 * BATCH_BYTES_MAX;
 
 const HELP = `
 Each line is one operation: put (value, ttlMs, keepTtl), delete, increment (delta, ttlMs) or check, with a key.
@@ -109,12 +112,19 @@ function throwWithAdvice(error: unknown): never {
   });
 }
 
-async function batch(file: string, flags: BatchFlags): Promise<number> {
+function readInput(file: string): Uint8Array {
   if (file !== '-') requireFile(file);
-  const operations = parseOperations(
-    file === '-' ? await buffer(process.stdin) : await readFile(file),
-    flags,
+  const input = readBounded(file, INPUT_BYTES_MAX);
+  if (input !== null) return input;
+  throw new RingkeepError(
+    'BATCH_TOO_LARGE',
+    `the input is larger than ${INPUT_BYTES_MAX / 2 ** 20} MiB, and a batch may have ${BATCH_BYTES_MAX / 2 ** 20} MiB of keys and values; ` +
+      'split it, or load records with `ringkeep import`',
   );
+}
+
+async function batch(file: string, flags: BatchFlags): Promise<number> {
+  const operations = parseOperations(readInput(file), flags);
   return inKeyspace(
     flags,
     async (keys, client) => {
