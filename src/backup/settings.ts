@@ -231,9 +231,14 @@ function planMoves(
   }
 }
 
-async function planAccess(draft: Draft, saved: Policy): Promise<void> {
+async function planAccess(draft: Draft, saved: Policy, isSameCluster: boolean): Promise<void> {
   const { client, overwrite } = draft;
-  const options = { overwrite, caller: await requestAccess(client, { order: 'whoami' }), now: Date.now() };
+  const options = {
+    overwrite,
+    isSameCluster,
+    caller: await requestAccess(client, { order: 'whoami' }),
+    now: Date.now(),
+  };
   const merge = async (): Promise<MergedPolicy & { readonly basedOn: number }> => {
     const { policy, revision } = await requestAccess(client, { order: 'exportPolicy' });
     const merged = mergePolicy(policy, saved, options);
@@ -268,13 +273,14 @@ async function planAccess(draft: Draft, saved: Policy): Promise<void> {
 
 /**
  * Plans the restore of `saved`, an untrusted result of `readSettings`. Without `overwrite`, the plan only adds what
- * the cluster lacks, and changes only settings that still have their defaults. It removes nothing. Rejects with
+ * the cluster lacks and has not removed, and changes only settings that still have their defaults. It removes nothing.
+ * `clusterId` is the id of the cluster that was saved. Rejects with
  * RingkeepError: INVALID_ARGUMENT if `saved` is malformed, or the errors of `readSettings`.
  */
 export async function planSettings(
   client: RingkeepClient,
   saved: unknown,
-  { overwrite }: { readonly overwrite: boolean },
+  { overwrite, clusterId }: { readonly overwrite: boolean; readonly clusterId?: string },
 ): Promise<SettingsPlan> {
   const defect = findDefect(saved);
   if (defect !== null)
@@ -288,7 +294,7 @@ export async function planSettings(
     );
   planAcks(draft, topology.acks ?? ACK_DEFAULTS, acks);
   planMoves(draft, topology, movesOf(moves));
-  if (access !== null && isSecure) await planAccess(draft, access);
+  if (access !== null && isSecure) await planAccess(draft, access, clusterId === topology.clusterId);
   else if (access !== null)
     draft.lines.push(
       'Skip users, roles and tokens: this cluster is open, so everybody can read the restored data.',

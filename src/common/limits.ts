@@ -876,6 +876,11 @@ export const POLICY_BYTES_MAX = 256 * 1024;
  * of an administrator's certificate could prevent its revocation by filling the policy.
  */
 export const REVOCATION_RESERVE_BYTES = 16 * 1024;
+/**
+ * The number of removed users that the access policy remembers by name, and likewise of roles, providers and tokens.
+ * They do not count towards POLICY_BYTES_MAX, so that a full policy never prevents a removal.
+ */
+export const REMOVALS_MAX = 128;
 /** The length of a password, in bytes. */
 export const PASSWORD_LENGTH = { min: 8, max: 1_024 };
 /** Maximum length of the name of a user who has a password. */

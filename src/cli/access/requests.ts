@@ -111,6 +111,20 @@ export async function changePolicy(
 }
 
 /**
+ * Refuses to replace `subject`, such as "provider corp", if that would drop restrictions. `options` would keep them.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function refuseDropped(subject: string, options: readonly string[]): void {
+  if (options.length === 0) return;
+  throw invalidArgument(
+    escapeText(
+      `${subject} was not changed, because it would lose ${options.join(' ')}: ` +
+        'repeat what you want to keep, or add --replace to drop it',
+    ),
+  );
+}
+
+/**
  * Prints `value` with `--json`, and otherwise a table with escaped cells. Prints `emptyText` if the table has
  * no rows.
  */

@@ -190,7 +190,7 @@ async function restoreState(
   const overwrite = flags.overwriteSettings === true;
   const settings =
     flags.settings && selection.isEverything
-      ? await planSettings(client, state.settings, { overwrite })
+      ? await planSettings(client, state.settings, { overwrite, clusterId: state.point.backup.clusterId })
       : null;
   const cluster = `${maskUrl(resolveCluster(flags).url)} (cluster ${client.context.cluster.clusterId})`;
   const hasLosses = state.losses.length > 0;
