@@ -20,6 +20,7 @@ import {
   invalidArgument,
   printNote,
   printResult,
+  printWarning,
   READS,
   REMOVES,
   WRITES,
@@ -150,13 +151,13 @@ async function set(name: string, flags: SetFlags, command: Command): Promise<voi
     if (!isFromOldRouter(error, provider)) throw error;
     throw new RingkeepError('VERSION_MISMATCH', 'the router is too old for these options: upgrade it first');
   }
-  if (flags.json) return;
   if (EMAIL_CLAIM.test(userClaim) || MUTABLE_NAME_CLAIM.test(userClaim))
-    printNote(
-      `warning: a value of the claim ${escapeText(userClaim)} can pass to another person, who then gets ` +
+    printWarning(
+      flags,
+      `a value of the claim ${escapeText(userClaim)} can pass to another person, who then gets ` +
         "that user's roles: prefer --user-claim sub",
     );
-  if (groups.length === 0 && !provider.allowUnknownUsers)
+  if (!flags.json && groups.length === 0 && !provider.allowUnknownUsers)
     printNote(`Only users whom you add with \`ringkeep user add ${name}:USER\` can log in.`);
 }
 
