@@ -50,7 +50,7 @@ async function saveRecord(data) {
 
 /** Returns the options that complete an interrupted restore with the state that it began with. */
 function optionsToContinue(options, moment) {
-  const continuing = [...options, '--keep-existing'];
+  const continuing = [...options, '--keep-existing', '--merge-managed'];
   const plan = spawnSync(process.execPath, [RINGKEEP, 'backup', 'restore', ...continuing, '--dry-run'], {
     encoding: 'utf8',
   });

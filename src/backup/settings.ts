@@ -40,6 +40,8 @@ export interface ClusterSettings {
   readonly moves: Required<MoveSettings>;
   /** The access policy, with its password and token hashes. Null for an open cluster. */
   readonly access: Policy | null;
+  /** Only for a former primary: the name of the cluster that has replaced it. A restore warns of that. */
+  readonly replacedBy?: string;
 }
 
 /** What restoring the settings would do. */
@@ -124,6 +126,7 @@ export async function readSettings(
     acks: { cluster, keyspaces: keyspaces.map(({ keyspace, ack }) => ({ keyspace, ack })) },
     moves: movesOf(topology.moves),
     access: exported && withoutCopyRecord(exported.policy),
+    ...(topology.role?.kind === 'deposed' && { replacedBy: topology.role.primary?.name }),
     revisions: { topology: topology.revision, ...(exported && { access: exported.revision }) },
   };
 }

@@ -135,7 +135,8 @@ it('refuses a location that is missing, is empty, or belongs to another cluster'
 it('warns if the archive that continued the latest backup is missing', async () => {
   const from = copyGoldenBackup('plain');
   rmSync(join(from, 'archive'), { recursive: true });
-  const { warnings, backup: id } = await restore(from, '--dry-run');
+  const { warnings, backup: id, ...result } = await restore(from, '--dry-run');
+  expect(result).toMatchObject({ status: 3, complete: false });
   expect(warnings).toEqual([expect.stringContaining('the archive that continued this backup is missing')]);
   expect((await restore(from, '--dry-run', '--backup', id)).warnings).toEqual([]);
 });

@@ -183,21 +183,3 @@ describe('an export without a snapshot completes, and warns', () => {
     });
   });
 });
-
-it('warns of an import into a queue that has keys, and of records for a collection', async () => {
-  const cluster = await openCluster(ONE_NODE);
-  await cluster.connect().queue('sample').send('waiting');
-  const merged = await cluster.run(['import', SAMPLE, '--no-resume']);
-  expect(merged).toMatchObject({
-    status: 0,
-    stderr: expect.stringMatching(
-      /^warning: this merges .* the queue "sample"\. Messages may be lost[^\n]*\n$/,
-    ),
-  });
-  expect(
-    await cluster.run(['import', '-', '--key', 'id', '--keyspace', '@collection:items'], '{"id":1}'),
-  ).toMatchObject({
-    status: 0,
-    stderr: expect.stringContaining('the collection "items" does not recognize'),
-  });
-});

@@ -33,6 +33,11 @@ const VERSIONS_TEXT: Readonly<Record<RestorePlan['versions'], string[]>> = {
   ],
 };
 
+/** Returns the warning about a plan's versions, if it has one. `describePlan` includes it. */
+export function versionWarnings({ versions }: RestorePlan): string[] {
+  return versions === 'lower' ? VERSIONS_TEXT.lower : [];
+}
+
 function describePlace({ keyspace, prefix }: Destination): string {
   const name = keyspace === '' ? 'the default keyspace' : `keyspace ${escapeText(keyspace)}`;
   return prefix === '' ? name : `the prefix "${escapeText(prefix)}" of ${name}`;

@@ -41,7 +41,7 @@ function summaryText(summary: ImportSummary, isTable: boolean, isResumable: bool
   if (importedEarlier !== undefined)
     text += `, ${importedEarlier.toLocaleString('en')} were imported earlier`;
   if (withheld !== undefined)
-    text += `, ${withheld.toLocaleString('en')}${leftOut ? '' : ' of locks, queues or groups'} left out`;
+    text += `, ${withheld.toLocaleString('en')}${leftOut ? '' : ' lost writes'} left out`;
   if (linkRows !== undefined) text += `, ${linkRows.toLocaleString('en')} of standbys or regions left out`;
   if (expired !== undefined) text += `, ${expired} left out because they have expired`;
   if (excluded !== undefined) text += `, ${excluded.toLocaleString('en')} of other keyspaces left out`;

@@ -17,7 +17,8 @@ import { firstLines, type Input, isInputFile, openInput, skipTo } from '../../to
 import { refuseLinkedKeyspace } from '../../tools/import-export/link-state.ts';
 import { lostFormatOf, replayable } from '../../tools/import-export/lost-input.ts';
 import { LostRun } from '../../tools/import-export/lost-run.ts';
-import { withMergeWarnings } from '../../tools/import-export/merge-warnings.ts';
+import { guardingMerges, refuseLostMerge, refuseRecords } from '../../tools/import-export/merge-guard.ts';
+import { MERGE_MANAGED_HELP } from '../../tools/import-export/merge-rules.ts';
 import { ImportRun, type ImportStart, type RunFlags } from '../../tools/import-export/run.ts';
 import { fieldNamesOf, formatNames } from '../../tools/import-export/table.ts';
 import { findOmissions, withLostWrites } from '../../tools/import-export/withheld-rows.ts';
@@ -148,13 +149,15 @@ async function importRows(input: Input, flags: ImportFlags): Promise<number> {
     async (keys) => {
       const { context } = keys;
       await refuseLinkedKeyspace(context, flags.toKeyspace ?? flags.fromKeyspace ?? flags.keyspace);
-      const put = withMergeWarnings(
-        withLostWrites(createWriter(keys, flags), context, flags),
-        context,
-        flags,
-      );
+      const put = withLostWrites(createWriter(keys, flags), context, flags);
       const reporter = createImportReporter(flags.json, input.header !== null);
-      return STATUSES[await new ImportRun(put, context, start, flags, reporter).run()];
+      return guardingMerges(
+        put,
+        context,
+        start,
+        flags,
+        async (guarded) => STATUSES[await new ImportRun(guarded, context, start, flags, reporter).run()],
+      );
     },
     { priority: flags.priority },
   );
@@ -176,6 +179,7 @@ async function runImport(file: string, flags: ImportFlags, command: Command): Pr
   const { key, oldExport, rejected, warn } = flags;
   if (flags.escapes && flags.quotes)
     command.error('error: --escapes reads quotes as text, so it cannot be used with --quotes');
+  refuseRecords(flags);
   const input = await (key === undefined && !oldExport
     ? openExport(file, flags, command)
     : openInput(file, flags));
@@ -188,6 +192,7 @@ async function runImport(file: string, flags: ImportFlags, command: Command): Pr
   const lostFormat = lostFormatOf(lines);
   if (lostFormat === null) return importRows(whole, flags);
   const open = await replayable(whole, flags);
+  refuseLostMerge(flags);
   if (lostFormat === LOST_FORMAT) return importTransactions(open, flags);
   const omissions = await findOmissions(await open(), flags);
   return importRows(await open(), { ...flags, omissions });
@@ -225,6 +230,8 @@ export function addImportCommand(program: Command, setStatus: SetStatus): void {
     .option('--from-keyspace <name>', 'restore only this keyspace of the export');
   withFlagForEmpty(command, 'keyspace', '--default-keyspace', 'write to the default keyspace');
   withFlagForEmpty(command, 'from-keyspace', '--from-default-keyspace', 'restore only the default keyspace')
+    .option('--merge-managed', MERGE_MANAGED_HELP)
+    .option('--overwrite', 'let lost writes replace plain values that are newer')
     .option('--dry-run', 'show the first records as they would be stored, and write nothing')
     .addOption(
       new Option('--old-export', 'restore rows that have key, value and version only').conflicts('key'),

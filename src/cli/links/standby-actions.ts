@@ -249,7 +249,7 @@ export async function rejoinPrimary(
     saved:
       found.count === 0
         ? 'No write was lost.'
-        : `Saved ${plural(found.count, 'lost write')} in ${file}. Review the file before you import it, which overwrites newer values:\n` +
+        : `Saved ${plural(found.count, 'lost write')} in ${file}. Review the file, and import it. Newer values stay:\n` +
           `  ringkeep import ${file} ${target}`,
     earlier:
       'No file was written. If an earlier rejoin has saved lost writes, they are in the file that it named.',

@@ -215,7 +215,7 @@ export class ImportRun {
     if (this.#flags.key === undefined && !this.#flags.oldExport && !this.#hasLostWrites)
       this.#warnIfIncomplete();
     this.#requireSourceKeyspace();
-    return this.#importer.counts.bad > 0 ? 'partial' : 'complete';
+    return this.#importer.counts.bad + this.#withheld > 0 ? 'partial' : 'complete';
   }
 
   /** Throws INVALID_ARGUMENT if `--from-keyspace` has excluded every row, as a misspelt name does. */
