@@ -207,7 +207,8 @@ describe.each(Object.keys(HARMS))('a file that %s', (harm) => {
     'is avoided with an older backup and the archive if it holds %s',
     async (_, pattern) => {
       const { from, file, verdict } = await damage(pattern);
-      const used = { status: 0, backup: verdict.backups[0].id, lost: [], avoided: [{ file }] };
+      // The archive of this sample lacks the adds of its salted counter.
+      const used = { status: 3, backup: verdict.backups[0].id, lost: [], avoided: [{ file }] };
       for (const flags of [[], ['--salvage'], ['--until', verdict.periods[0].until]]) {
         const { warnings, ...result } = await restore(from, '--clean', ...flags);
         expect(result).toMatchObject(used);

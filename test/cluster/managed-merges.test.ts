@@ -97,7 +97,7 @@ it('imports a named keyspace only into an empty one of its kind', async () => {
   expect(await db.queue('copy').stats()).toMatchObject({ ready: 1 });
 
   await run(`export --keyspace plain --with-keys ${path}`);
-  await expect(run(`import ${path} --keyspace @collection:c`)).rejects.toThrow('another kind');
+  await expect(run(`import ${path} --keyspace @collection:c`)).rejects.toThrow(/another kind|plain keys/);
 });
 
 it.each(['@collection:users', '@queue:pay', '@group:audit', '@region:eu'])(

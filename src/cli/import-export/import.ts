@@ -11,15 +11,21 @@ import { isJson } from '../../common/json-source.ts';
 import { Checkpoint, NO_PROGRESS } from '../../tools/import-export/checkpoint.ts';
 import { isEncoding } from '../../tools/import-export/decoding.ts';
 import { EXPORT_MARKER, LOST_FORMAT } from '../../tools/import-export/export-row.ts';
-import { FORMATS, type ReaderOptions } from '../../tools/import-export/formats.ts';
+import { FORMATS } from '../../tools/import-export/formats.ts';
 import type { ImporterOptions } from '../../tools/import-export/importer.ts';
 import { firstLines, type Input, isInputFile, openInput, skipTo } from '../../tools/import-export/input.ts';
 import { refuseLinkedKeyspace } from '../../tools/import-export/link-state.ts';
 import { lostFormatOf, replayable } from '../../tools/import-export/lost-input.ts';
 import { LostRun } from '../../tools/import-export/lost-run.ts';
-import { guardingMerges, refuseLostMerge, refuseRecords } from '../../tools/import-export/merge-guard.ts';
+import {
+  guardingMerges,
+  keyspaceNamedIn,
+  type MergeFlags,
+  refuseLostMerge,
+  refuseRecords,
+} from '../../tools/import-export/merge-guard.ts';
 import { MERGE_MANAGED_HELP } from '../../tools/import-export/merge-rules.ts';
-import { ImportRun, type ImportStart, type RunFlags } from '../../tools/import-export/run.ts';
+import { ImportRun, type ImportStart } from '../../tools/import-export/run.ts';
 import { fieldNamesOf, formatNames } from '../../tools/import-export/table.ts';
 import { findOmissions, withLostWrites } from '../../tools/import-export/withheld-rows.ts';
 import {
@@ -43,7 +49,7 @@ import {
 import { dryRun, dryRunLost } from './dry-run.ts';
 import { createImportReporter, createWarnOnce } from './import-report.ts';
 
-interface ImportFlags extends PriorityFlags, KeyspaceFlags, Omit<ReaderOptions, 'warn'>, RunFlags {
+interface ImportFlags extends PriorityFlags, KeyspaceFlags, MergeFlags {
   readonly ack?: Ack;
   readonly dryRun?: boolean;
 }
@@ -190,7 +196,7 @@ async function runImport(file: string, flags: ImportFlags, command: Command): Pr
   if (key !== undefined || oldExport) return importRows(input, flags);
   const [lines, whole] = await firstLines(input);
   const lostFormat = lostFormatOf(lines);
-  if (lostFormat === null) return importRows(whole, flags);
+  if (lostFormat === null) return importRows(whole, { ...flags, source: keyspaceNamedIn(lines) });
   const open = await replayable(whole, flags);
   refuseLostMerge(flags);
   if (lostFormat === LOST_FORMAT) return importTransactions(open, flags);

@@ -6,8 +6,10 @@
  */
 
 import { type KeyspaceContext, listKeyspaces } from '../../client/features/index.ts';
-import { asBuffer } from '../../common/bytes.ts';
+import { asBuffer, toLatin1 } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import { isFields } from '../../common/json-shape.ts';
+import { parseJson } from '../../common/json-source.ts';
 import { belongsToRegions, managedIn } from '../../common/managed-keyspaces.ts';
 import { invalidArgument } from '../shared/index.ts';
 import type { ReaderOptions } from './formats.ts';
@@ -26,6 +28,8 @@ export interface MergeFlags extends RunFlags, ReaderOptions {
   readonly keyspace: string;
   /** True if the input is declared to be a part of an export. */
   readonly partial?: boolean;
+  /** The keyspace that the first row of the input names. */
+  readonly source?: string | undefined;
 }
 
 const ADVICE: Readonly<Record<Hazard, string>> = {
@@ -40,13 +44,27 @@ const ADVICE: Readonly<Record<Hazard, string>> = {
 
 class MergeRefusal extends KeyspaceMismatchError {}
 
+function describeRecords(keyspace: string): string {
+  return `${describeGuarded(keyspace)} does not recognize plain keys; write the records with the SDK, or import them into an ordinary keyspace`;
+}
+
+function isForeignToCollection(keyspace: string, key: Uint8Array): boolean {
+  return (
+    managedIn(keyspace)?.kind === 'collection' && !/^(indexes$|doc:|index:|build:|@)/.test(toLatin1(key))
+  );
+}
+
+/** Returns the keyspace that the first lines of an export name, if they name one. */
+export function keyspaceNamedIn(firstLines: readonly string[]): string | undefined {
+  for (const fields of firstLines.map((line) => parseJson(line)))
+    if (isFields(fields) && typeof fields.keyspace === 'string') return fields.keyspace;
+  return undefined;
+}
+
 /** Throws INVALID_ARGUMENT if the user's own records would go to a keyspace whose keys the SDK lays out. */
 export function refuseRecords({ key, oldExport, keyspace }: MergeFlags): void {
   if ((key === undefined && !oldExport) || !isGuarded(keyspace)) return;
-  throw invalidArgument(
-    `${describeGuarded(keyspace)} does not recognize plain keys, so nothing was imported; ` +
-      'write the records with the SDK, or import them into an ordinary keyspace',
-  );
+  throw invalidArgument(`nothing was imported, because ${describeRecords(keyspace)}`);
 }
 
 /** Throws INVALID_ARGUMENT if the options direct lost writes to a keyspace that they can break. */
@@ -109,7 +127,7 @@ export async function guardingMerges<R>(
     if (!isGuarded(keyspace) || accepted.has(keyspace)) return undefined;
     const arrival = {
       keyspace,
-      source: fromKeyspace ?? keyspace,
+      source: named === undefined ? keyspace : (fromKeyspace ?? flags.source ?? keyspace),
       isPart: partial,
       isNamed: named !== undefined,
     };
@@ -136,7 +154,11 @@ export async function guardingMerges<R>(
       }
     }
     return await run((row, ttlMs, onDone) => {
-      const refusal = refusalOf(row.keyspace ?? context.name, 'the import has stopped');
+      const { keyspace = context.name } = row;
+      // An older export does not name its keyspace, so only its keys show that it is not of a collection.
+      if (row.keyspace === undefined && !mergeManaged && isForeignToCollection(keyspace, row.key))
+        return onDone(new MergeRefusal(`the import has stopped, because ${describeRecords(keyspace)}`));
+      const refusal = refusalOf(keyspace, 'the import has stopped');
       if (refusal === undefined) put(row, ttlMs, onDone);
       else onDone(refusal);
     });
