@@ -41,7 +41,7 @@ export interface ClusterSettings {
   /** The access policy, with its password and token hashes. Null for an open cluster. */
   readonly access: Policy | null;
   /** Only for a former primary: the name of the cluster that has replaced it. A restore warns of that. */
-  readonly replacedBy?: string;
+  readonly replacedBy?: string | undefined;
 }
 
 /** What restoring the settings would do. */
