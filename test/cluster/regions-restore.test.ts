@@ -53,7 +53,7 @@ it('leaves the shared data and the links of a region as they are', async () => {
   await links.settle();
   for (const cluster of [eu, us]) {
     const db = cluster.connect();
-    for (const line of [load, `${restore} --overwrite`, `${restore} --clean`]) {
+    for (const line of [`${load} --partial`, `${restore} --overwrite`, `${restore} --clean`]) {
       await db.put('plain', 'new');
       const { status, stdout, stderr } = await run(cluster, line);
       if (line !== load) expect(status, line).toBe(3);
@@ -61,7 +61,8 @@ it('leaves the shared data and the links of a region as they are', async () => {
       expect([await db.get('plain'), await stateOf(cluster)], line).toEqual(['old', ['new', 3]]);
     }
   }
-  expect(JSON.parse((await run(us, `${load} --json`)).stdout)).toMatchObject({ imported: 1, linkRows: 5 });
+  const { status, stdout } = await run(us, `${load} --json`);
+  expect([status, JSON.parse(stdout)]).toMatchObject([1, { imported: 1, linkRows: 5 }]);
   for (const keyspace of ['@regions', '@region:eu', '@region:us'])
     for (const line of [
       'clear --all --keyspace',

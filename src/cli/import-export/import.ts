@@ -25,6 +25,7 @@ import {
   refuseRecords,
 } from '../../tools/import-export/merge-guard.ts';
 import { MERGE_MANAGED_HELP } from '../../tools/import-export/merge-rules.ts';
+import { RowTally } from '../../tools/import-export/row-tally.ts';
 import { ImportRun, type ImportStart } from '../../tools/import-export/run.ts';
 import { fieldNamesOf, formatNames } from '../../tools/import-export/table.ts';
 import { findOmissions, withLostWrites } from '../../tools/import-export/withheld-rows.ts';
@@ -65,15 +66,16 @@ const HELP = `
 Format, gzip, UTF-16, delimiter and header are detected from the content. Cells of a table are stored as text.
 A key is text or a whole number below 2^53 in plain digits. The last record of a key wins.
 To resume an interrupted import of a file, run the same command again.
-The status is 1 if any line was left out as bad, by this run or an earlier one of the same import.
+The status is 1 if any line was left out as bad, by this run or an earlier one of the same import,
+or if rows of an export are missing.
 
 Examples:
   ringkeep import users.jsonl.gz --key id --keyspace users
   ringkeep import customers.csv --key email --encoding windows-1252 --dry-run
   ringkeep import mongoexport.json --key '_id.$oid'
   ringkeep import copy.tsv --key id --columns id,name --escapes
-  ringkeep import backup.jsonl --keyspace users      # output of export --with-keys
-  ringkeep import backup.jsonl                       # output of export --all-keyspaces
+  ringkeep import users.jsonl --keyspace copy        # an export of one keyspace, under another name
+  ringkeep import backup.jsonl                       # an export, into the keyspaces that it came from
   ringkeep import lost.jsonl --context us            # output of standby rejoin
 `;
 
@@ -122,7 +124,8 @@ async function openCheckpoint(input: Input, flags: ImportFlags): Promise<Checkpo
   const table = [delimiter, quotes, headerLine, flags.escapes ? 'escapes' : '', flags.columns];
   const source =
     flags.fromKeyspace === undefined ? '' : JSON.stringify([flags.fromKeyspace, flags.toKeyspace]);
-  const reading = [format, ...table, oldExport && 'old', source].join('');
+  const target = flags.toKeyspace === '' ? 'default' : '';
+  const reading = [format, ...table, oldExport && 'old', source, target].join('');
   const path = resume === true ? `${input.name}.ringkeep-import` : resume;
   return new Checkpoint(path, { cluster, keyspace, key, codec, reading });
 }
@@ -130,11 +133,12 @@ async function openCheckpoint(input: Input, flags: ImportFlags): Promise<Checkpo
 async function findStart(input: Input, flags: ImportFlags): Promise<ImportStart> {
   const checkpoint = await openCheckpoint(input, flags);
   const done = checkpoint?.read() ?? NO_PROGRESS;
-  if (done.end === 0) return { input, done, checkpoint };
-  if (await skipTo(input, done)) {
+  const tally = new RowTally(input, flags);
+  if (done.end === 0) return { input, done, checkpoint, tally };
+  if (await skipTo(input, done, (line) => tally.skip(line))) {
     const bad = done.bad === 0 ? '' : `, ${done.bad + (done.furtherLines ?? 0)} bad lines left out so far`;
     if (!flags.json) printNote(`resuming after line ${done.number} (${checkpoint?.path})${bad}`);
-    return { input, done, checkpoint };
+    return { input, done, checkpoint, tally };
   }
   input.close();
   if (input.size === null) {
@@ -144,7 +148,8 @@ async function findStart(input: Input, flags: ImportFlags): Promise<ImportStart>
     throw invalidArgument(text);
   }
   if (!flags.json) printNote(`${input.name} has changed; starting from its beginning`);
-  return { input: await openInput(input.name, flags), done: NO_PROGRESS, checkpoint };
+  const reopened = await openInput(input.name, flags);
+  return { input: reopened, done: NO_PROGRESS, checkpoint, tally: new RowTally(reopened, flags) };
 }
 
 async function importRows(input: Input, flags: ImportFlags): Promise<number> {
@@ -236,6 +241,7 @@ export function addImportCommand(program: Command, setStatus: SetStatus): void {
     .option('--from-keyspace <name>', 'restore only this keyspace of the export');
   withFlagForEmpty(command, 'keyspace', '--default-keyspace', 'write to the default keyspace');
   withFlagForEmpty(command, 'from-keyspace', '--from-default-keyspace', 'restore only the default keyspace')
+    .option('--partial', 'accept that only a part of an export is restored, such as rows selected with grep')
     .option('--merge-managed', MERGE_MANAGED_HELP)
     .option('--overwrite', 'let lost writes replace plain values that are newer')
     .option('--dry-run', 'show the first records as they would be stored, and write nothing')

@@ -31,15 +31,15 @@ function methodsIn(directory: string): Method[] {
   ];
   return [
     {
-      label: 'export',
+      label: 'export --no-snapshot',
       isMoment: false,
-      save: ['export', file, '--all-keyspaces'],
+      save: ['export', file, '--all-keyspaces', '--no-snapshot'],
       restore: ['import', file],
     },
     {
-      label: 'export --snapshot',
+      label: 'export',
       isMoment: true,
-      save: ['export', snapshot, '--all-keyspaces', '--snapshot'],
+      save: ['export', snapshot, '--all-keyspaces'],
       restore: ['import', snapshot],
     },
     {
@@ -59,8 +59,7 @@ async function run(
   input?: string,
 ): Promise<string | null> {
   const { status, stdout, stderr } = await build.run(url, [...args, '--connect-timeout', '60000'], input);
-  // An export that took the snapshot automatically continues without it, and warns.
-  if (stderr.includes('VIEW_GONE') || (args[0] === 'export' && /warning/i.test(stderr))) return null;
+  if (stderr.includes('VIEW_GONE')) return null;
   if (status !== 0) throw new Error(`ringkeep ${args.join(' ')}: status ${status}: ${stderr}`);
   return stdout;
 }
@@ -121,7 +120,7 @@ async function dump(world: RealWorld, actor: Actor): Promise<void> {
   const [space, began] = [actor.pick(PLAIN_SPACES), performance.now()];
   const output = await run(world, world.cluster.url, [
     'export',
-    '--with-keys',
+    '--no-snapshot',
     ...keyspaceFlags(space.keyspace),
   ]);
   const rows: (Seen & { key: string })[] = output!
