@@ -148,7 +148,7 @@ describe('an export that cannot show one moment', () => {
     const serve = core.requests.receive.bind(core.requests);
     let pages = 0;
     const stall = vi.spyOn(core.requests, 'receive').mockImplementation((...args) => {
-      if (!args[1].scan || args[1].scan.keysOnly || ++pages <= 4) serve(...args);
+      if (!args[1].scan || args[1].scan.keyspacesOnly || ++pages <= 4) serve(...args);
     });
     const child = startExport(cluster, file, '--all-keyspaces', '--no-snapshot');
     await soon(() =>

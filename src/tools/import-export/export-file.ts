@@ -8,9 +8,14 @@
 import { existsSync, rmSync } from 'node:fs';
 import { crc32c } from '../../common/crc32c.ts';
 import { isCount, parseFields } from '../../common/json-shape.ts';
-import { TEXT_FILE_BYTES_MAX } from '../../common/limits.ts';
 import { readBounded } from '../../common/read-bounded.ts';
-import { invalidArgument, nullIfMissing, PRIVATE_MODE, replaceFile } from '../shared/index.ts';
+import {
+  invalidArgument,
+  nullIfMissing,
+  PRIVATE_MODE,
+  replaceFile,
+  TEXT_FILE_BYTES_MAX,
+} from '../shared/index.ts';
 import { EXPORT_START, type ExportChunk, type ExportOptions, type ExportPosition } from './export-pages.ts';
 import { PartialFile } from './partial-file.ts';
 
@@ -66,7 +71,9 @@ export class ExportFile {
    * INVALID_ARGUMENT if the export cannot be resumed.
    */
   async resume(identity: ExportIdentity): Promise<void> {
-    const text = nullIfMissing(() => readBounded(this.#checkpointPath, TEXT_FILE_BYTES_MAX)?.toString() ?? '');
+    const text = nullIfMissing(
+      () => readBounded(this.#checkpointPath, TEXT_FILE_BYTES_MAX)?.toString() ?? '',
+    );
     if (text === null || !this.isResumable) return this.begin();
     const refuse = (reason: string) => invalidArgument(`${reason}; without --resume the export starts over`);
     const { crc, ...saved } = parseFields(text) ?? {};
