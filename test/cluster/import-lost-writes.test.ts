@@ -76,9 +76,9 @@ it('shows in a dry run what it would delete and leave out', async () => {
   expect(JSON.parse(stdout)).toEqual({ line: 1, keyspace: '', key: 'b', deleted: true });
 });
 
-it('accepts an empty file', async () => {
+it('fails for an empty file, which may be an export that was cut off', async () => {
   expect(await runImport('')).toMatchObject({
-    status: 0,
+    status: 1,
     stderr: expect.stringContaining('is empty, so nothing'),
   });
 });

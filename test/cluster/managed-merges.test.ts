@@ -8,6 +8,9 @@ import { openCluster } from '../support/cluster.ts';
 import { numbers, statsReach } from '../support/consumers.ts';
 import { runInProcess } from '../support/in-process-command.ts';
 
+/** An export of an ordinary keyspace, which it does not name. */
+const OLDER_EXPORT = join(import.meta.dirname, '../golden/exports/0287fcc9.jsonl');
+
 const usersOf = (db: RingkeepClient) =>
   db.collection('users', { indexes: { email: { on: 'email', unique: true } } });
 
@@ -69,6 +72,16 @@ it('resumes an import in the middle of a collection', async () => {
   expect(await usersOf(db).verify()).toMatchObject({ ok: true, documents: 5 });
 });
 
+it('accepts --partial for a collection only if the export is whole', async () => {
+  const [source, { db, run, path }] = [await start(), await start()];
+  await usersOf(source.db).put('ada', { email: 'a' });
+  await source.run(`export --keyspace @collection:users ${path}`);
+  writeFileSync(`${path}.part`, readFileSync(path, 'utf8').replace(/^.*"key":"index:.*\n/m, ''));
+  await expect(run(`import ${path}.part --partial`)).rejects.toThrow(/nothing was imported.*a part of/);
+  expect(await run(`import ${path} --partial`)).toMatchObject({ status: 0 });
+  expect(await usersOf(db).verify()).toMatchObject({ ok: true, documents: 1 });
+});
+
 it('stops a pipe at a collection that has keys, and leaves no checkpoint to pass it with', async () => {
   const { cluster, db, run, path } = await start();
   await db.put('plain', 1);
@@ -96,8 +109,11 @@ it('imports a named keyspace only into an empty one of its kind', async () => {
     expect(await run(`import ${path} --from-keyspace ${flags}`)).toMatchObject({ status: 0 });
   expect(await db.queue('copy').stats()).toMatchObject({ ready: 1 });
 
-  await run(`export --keyspace plain --with-keys ${path}`);
-  await expect(run(`import ${path} --keyspace @collection:c`)).rejects.toThrow(/another kind|plain keys/);
+  await run(`export --keyspace plain ${path}`);
+  await expect(run(`import ${path} --keyspace @collection:c`)).rejects.toThrow('another kind');
+  await expect(run(`import ${OLDER_EXPORT} --no-resume --keyspace @collection:c`)).rejects.toThrow(
+    'plain keys',
+  );
 });
 
 it.each(['@collection:users', '@queue:pay', '@group:audit', '@region:eu'])(

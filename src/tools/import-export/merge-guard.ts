@@ -14,9 +14,10 @@ import { belongsToRegions, managedIn } from '../../common/managed-keyspaces.ts';
 import { invalidArgument } from '../shared/index.ts';
 import type { ReaderOptions } from './formats.ts';
 import type { ImporterOptions } from './importer.ts';
-import { openInput } from './input.ts';
+import { type Input, openInput } from './input.ts';
 import { whyRegionsAreKept } from './link-state.ts';
 import { describeGuarded, describeHazard, type Hazard, hazardOf, isGuarded } from './merge-rules.ts';
+import { RowTally } from './row-tally.ts';
 import type { ImportStart, RunFlags } from './run.ts';
 import { KeyspaceMismatchError } from './target-keyspace.ts';
 
@@ -26,8 +27,6 @@ type Put = ImporterOptions['put'];
 export interface MergeFlags extends RunFlags, ReaderOptions {
   readonly warn: RunFlags['warn'];
   readonly keyspace: string;
-  /** True if the input is declared to be a part of an export. */
-  readonly partial?: boolean;
   /** The keyspace that the first row of the input names. */
   readonly source?: string | undefined;
 }
@@ -106,6 +105,19 @@ async function* guardedKeyspacesIn(
   }
 }
 
+/** Resolves with whether an input may lack rows of its export. A pipe cannot be checked in advance. */
+async function mayLackRows({ name, size }: Input, flags: MergeFlags): Promise<boolean> {
+  if (size === null) return true;
+  const input = await openInput(name, flags);
+  const tally = new RowTally(input, flags);
+  try {
+    for await (const line of input.lines) tally.skip(line);
+  } finally {
+    input.close();
+  }
+  return tally.findIncomplete() !== null;
+}
+
 /**
  * Calls `run` with a function that writes rows with `put`, and resolves with its result.
  * @throws RingkeepError INVALID_ARGUMENT if the import would break a keyspace, and the errors of a scan
@@ -117,18 +129,20 @@ export async function guardingMerges<R>(
   flags: MergeFlags,
   run: (put: Put) => Promise<R>,
 ): Promise<R> {
-  const { fromKeyspace, partial = false, mergeManaged } = flags;
+  const { fromKeyspace, mergeManaged } = flags;
   const named = flags.toKeyspace ?? fromKeyspace;
   const isExport = flags.key === undefined && !flags.oldExport && flags.omissions === undefined;
   if (!isExport || (named !== undefined && !isGuarded(named))) return run(put);
   const occupied = new Set(done.end > 0 ? [] : await listKeyspaces(context, {}));
+  // An import into a region needs --partial for a whole export too.
+  const isPart = flags.partial === true && (await mayLackRows(input, flags));
   const accepted = new Set<string>();
   const refusalOf = (keyspace: string, outcome: string): MergeRefusal | undefined => {
     if (!isGuarded(keyspace) || accepted.has(keyspace)) return undefined;
     const arrival = {
       keyspace,
       source: named === undefined ? keyspace : (fromKeyspace ?? flags.source ?? keyspace),
-      isPart: partial,
+      isPart,
       isNamed: named !== undefined,
     };
     const hazard = hazardOf(arrival, occupied);
@@ -146,7 +160,7 @@ export async function guardingMerges<R>(
   };
   try {
     if (named !== undefined) check(named);
-    else if (input.size !== null && !mergeManaged && (partial || occupied.size > 0)) {
+    else if (input.size !== null && !mergeManaged && (isPart || occupied.size > 0)) {
       let keepsRegions: boolean | undefined;
       for await (const keyspace of guardedKeyspacesIn(input.name, context.name, flags)) {
         if (belongsToRegions(keyspace)) keepsRegions ??= (await whyRegionsAreKept(context)) !== null;
