@@ -30,6 +30,8 @@ export const VALUE_NESTING_MAX = 16_384;
  */
 export const BATCH_OPERATIONS_MAX = 1_024;
 export const BATCH_BYTES_MAX = 8 * 1024 * 1024;
+/** Maximum size of the input of `ringkeep batch`, which has room for the largest batch in UTF-16 and with escapes. */
+export const BATCH_INPUT_BYTES_MAX = 4 * BATCH_BYTES_MAX;
 /**
  * Maximum number of operations in a batch that depend on the key's current value: increments, conditional
  * operations and puts with `keepTtl`. For each one, every replica must read that value before it can compute the batch's result.
@@ -892,6 +894,8 @@ export const LOGINS_MAX = 16;
  * has less than 1 MiB, even in UTF-16.
  */
 export const CREDENTIAL_BYTES_MAX = 4 * 1024 * 1024;
+/** Maximum size of a file with contexts, a key set, the description of a deployment or a checkpoint. */
+export const TEXT_FILE_BYTES_MAX = 16 * 1024 * 1024;
 /** Maximum number of master keys that a process is given. A rotation needs two. */
 export const MASTER_KEYS_MAX = 64;
 /** Time for which a starting process waits for its `--master-key-command`. */

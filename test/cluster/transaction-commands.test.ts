@@ -31,6 +31,15 @@ const lines = (operations: object[]): string =>
 const transact = (operations: object[], ...flags: string[]) =>
   cluster.run(['batch', '--transaction', '-', ...flags], lines(operations));
 
+it('does not count the checks of a batch as writes', async () => {
+  const check = { type: 'check', key: '{a}absent', ifAbsent: true };
+  const { stdout } = await cluster.run(
+    ['batch', '-'],
+    lines([check, { type: 'put', key: '{a}k', value: 1 }]),
+  );
+  expect(stdout).toMatch(/^wrote 1 key \(/);
+});
+
 describe('batch --transaction', () => {
   const ORDER = [
     { type: 'increment', key: X, delta: -2 },

@@ -8,7 +8,7 @@ import { JsonText } from '../../client/calls/index.ts';
 import type { BatchReceipt, TransactOperation, TransactReceipt } from '../../client/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { compactJson, fieldSource, parseExact, parseJson } from '../../common/json-source.ts';
-import { BATCH_BYTES_MAX } from '../../common/limits.ts';
+import { BATCH_BYTES_MAX, BATCH_INPUT_BYTES_MAX } from '../../common/limits.ts';
 import { readBounded } from '../../common/read-bounded.ts';
 import { toJson } from '../../common/text.ts';
 import { decodeText } from '../../common/text-encoding.ts';
@@ -32,9 +32,6 @@ import { DURABILITY_TEXT, formatKeyState, type WriteFlags, withWrite, writeOptio
 interface BatchFlags extends WriteFlags {
   readonly transaction: boolean;
 }
-
-/** Has room for the largest batch in UTF-16, with as many bytes again for field names, escapes and spaces. */
-const INPUT_BYTES_MAX = 4 * BATCH_BYTES_MAX;
 
 const HELP = `
 Each line is one operation: put (value, ttlMs, keepTtl), delete, increment (delta, ttlMs) or check, with a key.
@@ -81,10 +78,11 @@ function formatSummary(
   operations: readonly TransactOperation[],
   receipt: BatchReceipt | TransactReceipt,
 ): string {
-  if ('durability' in receipt)
-    return `wrote ${operations.length} keys (version ${receipt.version}, on ${DURABILITY_TEXT[receipt.durability]})`;
-  if (receipt.repeated) return 'repeated request: the transaction has already been applied';
   const writes = operations.filter(({ type }) => type !== 'check').length;
+  if ('durability' in receipt && writes > 0)
+    return `wrote ${plural(writes, 'key')} (version ${receipt.version}, on ${DURABILITY_TEXT[receipt.durability]})`;
+  if ('durability' in receipt) return 'all conditions hold';
+  if (receipt.repeated) return 'repeated request: the transaction has already been applied';
   return writes === 0 ? 'all conditions hold' : `wrote ${plural(writes, 'key')} (transaction ${receipt.id})`;
 }
 
@@ -114,11 +112,11 @@ function throwWithAdvice(error: unknown): never {
 
 function readInput(file: string): Uint8Array {
   if (file !== '-') requireFile(file);
-  const input = readBounded(file, INPUT_BYTES_MAX);
+  const input = readBounded(file, BATCH_INPUT_BYTES_MAX);
   if (input !== null) return input;
   throw new RingkeepError(
     'BATCH_TOO_LARGE',
-    `the input is larger than ${INPUT_BYTES_MAX / 2 ** 20} MiB, and a batch may have ${BATCH_BYTES_MAX / 2 ** 20} MiB of keys and values; ` +
+    `the input is larger than ${BATCH_INPUT_BYTES_MAX / 2 ** 20} MiB, and a batch may have ${BATCH_BYTES_MAX / 2 ** 20} MiB of keys and values; ` +
       'split it, or load records with `ringkeep import`',
   );
 }

@@ -64,7 +64,7 @@ function parseDelta(text: string): bigint {
 }
 
 async function put(key: string, text: string, flags: PutFlags): Promise<number> {
-  const { bytes, codec } = await encodeArgument(text, flags);
+  const { bytes, codec } = encodeArgument(text, flags);
   return writeKey('wrote', key, flags, (keys, options) => keys.putEncoded(key, bytes, codec, options));
 }
 

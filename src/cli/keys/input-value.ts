@@ -10,7 +10,7 @@ import { VALUE_BYTES_CEILING } from '../../common/limits.ts';
 import { readBounded } from '../../common/read-bounded.ts';
 import { textOf } from '../../common/text.ts';
 import { decodeText, encodingFromBom } from '../../common/text-encoding.ts';
-import { invalidArgument, printNote } from '../shared/index.ts';
+import { invalidArgument, printWarning } from '../shared/index.ts';
 
 /** A value in its stored form: the encoded bytes and the tag of their codec. */
 export interface EncodedValue {
@@ -67,15 +67,16 @@ function readInput(): Uint8Array {
   );
 }
 
-/** Encodes a command's argument, or stdin if the argument is `-`. Rejects with the errors of `encodeInput`. */
-export async function encodeArgument(
+/** Encodes a command's argument, or stdin if the argument is `-`. Throws VALUE_TOO_LARGE, or like `encodeInput`. */
+export function encodeArgument(
   text: string,
   flags: { readonly json: boolean; readonly codec?: CodecName },
-): Promise<EncodedValue> {
+): EncodedValue {
   const input = text === '-' ? readInput() : Buffer.from(text, 'utf8');
   const { bytes, codec } = encodeInput(input, flags.codec ?? 'auto');
-  if (!flags.json && !flags.codec && bytes === input && encodingFromBom(input)?.startsWith('utf-16'))
-    printNote(
+  if (!flags.codec && bytes === input && encodingFromBom(input)?.startsWith('utf-16'))
+    printWarning(
+      flags,
       'the value looks like UTF-16 and is not JSON: it is stored as bytes; --codec string stores it as text',
     );
   return { bytes, codec };

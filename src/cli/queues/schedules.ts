@@ -61,7 +61,7 @@ function list(queue: string, flags: ClusterOptions): Promise<number> {
 }
 
 async function set(queue: string, name: string, text: string, flags: SetFlags): Promise<void> {
-  const { codec, bytes } = await encodeArgument(text, flags);
+  const { codec, bytes } = encodeArgument(text, flags);
   const { cron, timeZone, catchUp, group } = flags;
   const { value: _, ...schedule } = await withClient(flags, (client) =>
     client

@@ -10,6 +10,7 @@ import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { parseSecret, secretFile } from '../../access/credentials/index.ts';
 import { messageWithoutCode, type RingkeepError } from '../../common/errors.ts';
 import { parseJson } from '../../common/json-source.ts';
+import { TEXT_FILE_BYTES_MAX } from '../../common/limits.ts';
 import { readBounded } from '../../common/read-bounded.ts';
 import { decodeText } from '../../common/text-encoding.ts';
 import { parseClusterUrl } from '../../wire/dial/index.ts';
@@ -60,9 +61,6 @@ function homeOfAccount(): string {
     return '/nonexistent';
   }
 }
-
-/** Maximum size of a configuration, description, key set or checkpoint. Real ones have a few kilobytes. */
-export const TEXT_FILE_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
  * Reads a UTF-8 or UTF-16 text file, or stdin if `file` is `-`. `label` names the input in error messages.
