@@ -95,3 +95,10 @@ it.each([
   expect([result.status, JSON.parse(result.stdout).revoked]).toEqual([status, false]);
   expect(JSON.parse(result.stderr)).toEqual(warning('not revoked'));
 });
+
+it('ends a rebalance with status 3 if a replica has nowhere to go', async () => {
+  expect((await run('rebalance')).status).toBe(0);
+  expect((await run('drain n1')).status).toBe(3);
+  onTestFinished(async () => void (await run('drain n1 --undo')));
+  expect(await run('rebalance')).toMatchObject({ status: 3, stdout: expect.stringContaining('should move') });
+});

@@ -17,6 +17,7 @@ import {
   formatTime,
   invalidArgument,
   printNote,
+  printWarning,
   READS,
   REMOVES,
   resolveCluster,
@@ -54,7 +55,7 @@ async function revoke(argument: string, flags: RevokeFlags): Promise<void> {
     { order: 'revokeCertificate', fingerprint, holder, note, force },
     `Revoked the ${describe(key)}, with all its certificates.`,
   );
-  if (objection !== null) printNote(`warning: ${escapeText(objection.text)}.`);
+  if (objection !== null) printWarning(flags, `${escapeText(objection.text)}.`);
   if (flags.json) return;
   if (holder.startsWith('gateway '))
     printNote('The cluster refuses this gateway, but HTTP clients trust its certificate until it expires.');
