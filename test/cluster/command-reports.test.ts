@@ -96,9 +96,21 @@ it.each([
   expect(JSON.parse(result.stderr)).toEqual(warning('not revoked'));
 });
 
-it('ends a rebalance with status 3 if a replica has nowhere to go', async () => {
-  expect((await run('rebalance')).status).toBe(0);
-  expect((await run('drain n1')).status).toBe(3);
+it('does not call the last node drained', async () => {
   onTestFinished(async () => void (await run('drain n1 --undo')));
-  expect(await run('rebalance')).toMatchObject({ status: 3, stdout: expect.stringContaining('should move') });
+  expect(await run('drain n1')).toMatchObject({ status: 3, stdout: expect.stringContaining('stay on n1') });
+});
+
+it('ends a rebalance with status 3 if a replica has nowhere to go, and a salt if copies are missing', async () => {
+  const three = await sharedCluster({ nodes: 3, partitions: 3 });
+  onTestFinished(() => three.close());
+  const statusOf = async (line: string) =>
+    (await runInProcess(...line.split(' '), '--url', three.url)).status;
+  expect(await statusOf('salt k --copies 3')).toBe(3);
+  expect((await runInProcess('unsalt', 'other', '--url', three.url)).stdout).toMatch(
+    /^other is an ordinary key now/,
+  );
+  expect(await statusOf('rebalance')).toBe(0);
+  expect(await statusOf('drain n1')).toBe(3);
+  expect(await statusOf('rebalance')).toBe(3);
 });
