@@ -1,5 +1,5 @@
 /** Commands report only what has happened, and `--json` drops no warning. */
-import { writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { freePort } from '../../lab/chaos/cluster/ports.ts';
@@ -71,11 +71,24 @@ describe('del', () => {
   });
 });
 
-it('prints warnings as JSON, and lists those of a backup in its result', async () => {
-  const { run: asAdmin, directory } = await startWithUsers();
-  const { stdout, stderr } = await asAdmin(`backup create --to ${join(directory, 'backups')} --json`);
-  expect(JSON.parse(stdout).warnings).toEqual([expect.stringContaining('not encrypted')]);
-  expect(JSON.parse(stderr)).toEqual(warning('not encrypted'));
+it('lists the warnings of a backup in its JSON result', async () => {
+  const target = temporaryFolder();
+  await db.put('saved', 1);
+  const { id, warnings } = await json(`backup create --to ${target}`);
+  expect(warnings).toEqual([]);
+  rmSync(join(target, 'data', id), { recursive: true });
+  const { stdout, stderr } = await run(`backup create --to ${target} --json`);
+  expect(JSON.parse(stdout).warnings).toContainEqual(expect.stringContaining('copied in full'));
+  expect(
+    stderr
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line)),
+  ).toContainEqual(warning('copied in full'));
+});
+
+it('prints a warning as JSON with --json', async () => {
+  const { run: asAdmin } = await startWithUsers();
   await asAdmin('role add shop');
   expect(JSON.parse((await asAdmin('role allow shop read --prefix a* --json')).stderr)).toEqual(
     warning('wildcard'),

@@ -43,8 +43,8 @@ const POLL_MS = 200;
 async function countVoters(flags: ClusterOptions, node: string): Promise<number> {
   const deadline = performance.now() + TOPOLOGY_LAG_MS;
   for (;;) {
-    const { partitions = [] } = (await clusterStatus(flags)).topology ?? {};
-    const count = partitions.filter(({ voters }) => voters.some((voter) => voter.node === node)).length;
+    const { records = [] } = (await clusterStatus(flags)).topology ?? {};
+    const count = records.filter(({ voters }) => voters.some((voter) => voter.node === node)).length;
     if (count === 0 || performance.now() >= deadline) return count;
     await delay(POLL_MS);
   }
