@@ -73,10 +73,8 @@ function variablesOf(command: Command): string[] {
     'RINGKEEP_CONFIG',
     ...when(hasOption(command, '--context') && hasNoUrl && !context, 'RINGKEEP_CONTEXT'),
     ...when(logsIn && !tlsCa, 'RINGKEEP_CA'),
-    ...when(
-      logsIn && !tlsCert && !tokenFile,
-      ...['CERT', 'KEY', 'TOKEN', 'USERNAME', 'PASSWORD'].map((name) => `RINGKEEP_${name}`),
-    ),
+    ...when(logsIn && !tlsCert && !tokenFile, 'RINGKEEP_CERT', 'RINGKEEP_KEY', 'RINGKEEP_TOKEN'),
+    ...when(logsIn && !tlsCert && !tokenFile, 'RINGKEEP_USERNAME', 'RINGKEEP_PASSWORD'),
     ...when(hasOption(command, '--etcd-user'), 'RINGKEEP_ETCD_PASSWORD'),
     ...when(usesS3 && !s3Endpoint, 'AWS_ENDPOINT_URL', 'AWS_ENDPOINT_URL_S3'),
     ...when(usesS3 && !s3Profile, 'AWS_PROFILE'),
@@ -110,10 +108,8 @@ function refuseEmpty(command: Command, uses: readonly Use[]): void {
 
 /** The values are not shown, because they may hold credentials. Repeating the same value loses nothing. */
 function refuseRepeated(command: Command, uses: readonly Use[]): void {
-  const firstUses = new Map<string, Use>();
-  for (const use of uses) {
-    const { option, value } = use;
-    const first = firstUses.getOrInsert(option.attributeName(), use);
+  for (const { option, value } of uses) {
+    const first = uses.find((use) => use.option.attributeName() === option.attributeName())!;
     if (first.option !== option)
       command.error(`error: option '${option.long}' cannot be used with option '${first.option.long}'`);
     if (first.value !== value && !isRepeatable(option))

@@ -14,14 +14,9 @@ import { crc32c } from '../../common/crc32c.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { isCount } from '../../common/json-shape.ts';
 import { parseJson } from '../../common/json-source.ts';
+import { TEXT_FILE_BYTES_MAX } from '../../common/limits.ts';
 import { readBounded } from '../../common/read-bounded.ts';
-import {
-  invalidArgument,
-  nullIfMissing,
-  PRIVATE_MODE,
-  replaceFile,
-  TEXT_FILE_BYTES_MAX,
-} from '../shared/index.ts';
+import { invalidArgument, nullIfMissing, PRIVATE_MODE, replaceFile } from '../shared/index.ts';
 import { type BadLine, countFurtherLines } from './bad-line.ts';
 import { type Line, type Position, START } from './line-splitter.ts';
 import type { RecordCodec } from './records.ts';

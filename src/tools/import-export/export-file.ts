@@ -8,14 +8,9 @@
 import { existsSync, rmSync } from 'node:fs';
 import { crc32c } from '../../common/crc32c.ts';
 import { isCount, parseFields } from '../../common/json-shape.ts';
+import { TEXT_FILE_BYTES_MAX } from '../../common/limits.ts';
 import { readBounded } from '../../common/read-bounded.ts';
-import {
-  invalidArgument,
-  nullIfMissing,
-  PRIVATE_MODE,
-  replaceFile,
-  TEXT_FILE_BYTES_MAX,
-} from '../shared/index.ts';
+import { invalidArgument, nullIfMissing, PRIVATE_MODE, replaceFile } from '../shared/index.ts';
 import { EXPORT_START, type ExportChunk, type ExportOptions, type ExportPosition } from './export-pages.ts';
 import { PartialFile } from './partial-file.ts';
 
