@@ -186,6 +186,8 @@ export class ArchivedChanges {
   async #add(segment: ReadSegment, indexes: readonly number[], signal: AbortSignal): Promise<void> {
     checkSignal(signal);
     checkClocks(segment);
+    if (!segment.hasRecords)
+      throw new UnusableArchiveError('an older version has left the idempotency keys out');
     const imageMap = mapOfList(this.base, this.base.images);
     for (const [partition, entries] of segment.entries.entries()) {
       const image = ancestorIn(imageMap, partition);

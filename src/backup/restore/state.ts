@@ -18,11 +18,13 @@ import {
   ChangeSorter,
   type Chunk,
   DamagedFileError,
+  isInternalName,
   mapOfList,
   mergeRows,
   type PartitionCut,
   type Period,
   parseSegmentName,
+  type RowSource,
   readLayer,
   sourceOf,
 } from '../files/index.ts';
@@ -31,6 +33,7 @@ import { Frontier } from './frontier.ts';
 import { PositionFinder } from './held-moment.ts';
 import { notRestorable, type RestorePoint } from './point.ts';
 import type { Selection } from './selection.ts';
+import { isRecord } from './step-items.ts';
 
 /** What a salvage could not read. */
 export interface Loss {
@@ -58,6 +61,11 @@ interface SubCounters {
 
 function patchesOf({ patches }: PartitionCut): BackupRow[] {
   return unpackBackupRows(Buffer.from(patches, 'base64'));
+}
+
+/** Returns the number under which the changes of an image's idempotency records are sorted, apart from those of its keys. */
+function recordsOf(image: number): number {
+  return -1 - image;
 }
 
 /** The state of a cluster at a restore point. Close it when done. */
@@ -165,8 +173,10 @@ export class RestoredState {
     const image = ancestorIn(this.#imageMap, partition);
     if (!selection.hasImage(image, this.#imageMap)) return;
     // A version identifies an entry only together with its partition. Changes have no fingerprint, so that field carries it.
-    for (const row of rows)
-      if (selection.has(row.name)) this.#sorter.add(image, { ...row, fingerprint: partition });
+    for (const row of rows) {
+      if (isRecord(row)) this.#sorter.add(recordsOf(image), { ...row, fingerprint: partition });
+      else if (selection.has(row.name)) this.#sorter.add(image, { ...row, fingerprint: partition });
+    }
   }
 
   #subCountersOf(partition: number): Map<string, SubCounters> {
@@ -273,23 +283,35 @@ export class RestoredState {
     if (subCounters !== undefined) subCounters.fold ??= { partition, index: entry.index };
   }
 
+  #layers(partition: number, isWanted: (chunk: Chunk) => boolean): RowSource[] {
+    return this.point.backup.images[partition]!.layers.map((layer, age) =>
+      readLayer(this.#inspection.repository, layer.filter(isWanted), 'rows', (error, chunk) => {
+        this.#inspection.note(error);
+        this.#lose({ error, rows: { partition, chunk, hasOlder: age > 0 } });
+      }),
+    );
+  }
+
+  #changes(group: number): RowSource[] {
+    return this.#sorter.sources(group, ({ fingerprint: writer, version }) =>
+      this.#frontier.includes(writer, version),
+    );
+  }
+
+  /** Yields all idempotency records of one of `partitions` in batches, whatever the selection. Throws like `load`. */
+  records(partition: number): AsyncGenerator<BackupRow[]> {
+    const layers = this.#layers(partition, ({ first }) => isInternalName(first));
+    return mergeRows([...layers, ...this.#changes(recordsOf(partition))]);
+  }
+
   /** Yields the selected keys of one of `partitions` in batches, sorted by name. Throws like `load`. */
   async *rows(partition: number): AsyncGenerator<BackupRow[]> {
     const { selection } = this.#options;
-    const layers = this.point.backup.images[partition]!.layers.map((layer, age) =>
-      readLayer(
-        this.#inspection.repository,
-        layer.filter(({ first, last }) => selection.overlaps(first, last)),
-        'rows',
-        (error, chunk) => {
-          this.#inspection.note(error);
-          this.#lose({ error, rows: { partition, chunk, hasOlder: age > 0 } });
-        },
-      ),
+    const layers = this.#layers(
+      partition,
+      ({ first, last }) => !isInternalName(first) && selection.overlaps(first, last),
     );
-    const changes = this.#sorter.sources(partition, ({ fingerprint: writer, version }) =>
-      this.#frontier.includes(writer, version),
-    );
+    const changes = this.#changes(partition);
     const subCounters = [...this.#subCounters[partition]!.values()]
       .filter(({ fold }) => fold === null || !this.#frontier.includes(fold.partition, fold.index))
       .map(({ row }) => row);

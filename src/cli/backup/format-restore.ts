@@ -3,6 +3,7 @@
 import {
   type Destination,
   type ExistingKeys,
+  isRecord,
   type Loss,
   type RestoredState,
   type RestorePlan,
@@ -64,6 +65,8 @@ export function describeLoss({ error: { file, problem }, rows, period }: Loss): 
   const cause = `The file ${file} ${problem}`;
   if (rows !== undefined) {
     const { partition, chunk, hasOlder } = rows;
+    if (isRecord({ name: chunk.first }))
+      return `${cause}: idempotency keys of partition ${partition} may be missing, so repeated writes may take effect again.`;
     const effect = hasOlder
       ? 'may be missing, outdated, or present although they were deleted'
       : 'may be missing';
