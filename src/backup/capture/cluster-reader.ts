@@ -37,7 +37,7 @@ export interface PageOptions extends RequestOptions {
 type LogOptions = Pick<RequestOptions, 'timeoutMs'> & Partial<RequestOptions>;
 
 /** The internal rows that a reader asks the logs for. */
-type InternalRows = Pick<WatchOperation, 'records'>;
+type InternalRows = Pick<WatchOperation, 'records' | 'adds'>;
 
 /** A piece of one partition's log. */
 export interface LogPage {
@@ -77,7 +77,11 @@ export class ClusterReader {
   pagesWithoutRecords = 0;
 
   /** With `keyspace`, log entries have only the rows of that keyspace. By default, they have all that a backup needs. */
-  constructor(context: KeyspaceContext, keyspace?: string, internal: InternalRows = { records: true }) {
+  constructor(
+    context: KeyspaceContext,
+    keyspace?: string,
+    internal: InternalRows = { records: true, adds: true },
+  ) {
     this.#internal = internal;
     this.#context = context;
     this.#keyspace = keyspace;

@@ -1,5 +1,5 @@
 /**
- * Tells the *internal rows* from the rows of keys. They are idempotency records, and sort after all keys.
+ * Tells the *internal rows* from the rows of keys. They are idempotency records and changes of sub-counters, and sort after all keys.
  * INVARIANT: a segment with an internal row has format 3, and so has a manifest or a record of progress whose images have one.
  * A release that would take them for keys therefore refuses them.
  */

@@ -599,9 +599,10 @@ function writeWatchOperation(writer: ProtoWriter, message: wire.WatchOperation, 
   if (message.records) writer.bool(14, message.records);
   if (message.recordsExpiredAt) writer.uint(15, message.recordsExpiredAt);
   if (message.subscription) { const max = bytesMax, mark = writer.begin(16, max); writeWatchSubscription(writer, message.subscription, max); writer.end(mark); }
+  if (message.adds) writer.bool(17, message.adds);
 }
 function readWatchOperation(reader: ProtoReader, outer: number): wire.WatchOperation {
-  const message: Writable<wire.WatchOperation> = { partition: 0, after: 0, now: false, from: EMPTY_BYTES, to: EMPTY_BYTES, allKeyspaces: false, keysOnly: false, bytesMax: 0, waitMs: 0, archive: false, archiveTarget: '', archivedIndex: 0, oneEntry: false, records: false, recordsExpiredAt: 0, subscription: null };
+  const message: Writable<wire.WatchOperation> = { partition: 0, after: 0, now: false, from: EMPTY_BYTES, to: EMPTY_BYTES, allKeyspaces: false, keysOnly: false, bytesMax: 0, waitMs: 0, archive: false, archiveTarget: '', archivedIndex: 0, oneEntry: false, records: false, recordsExpiredAt: 0, subscription: null, adds: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.partition = reader.uint();
     else if (field === 2) message.after = reader.uint();
@@ -619,6 +620,7 @@ function readWatchOperation(reader: ProtoReader, outer: number): wire.WatchOpera
     else if (field === 14) message.records = reader.bool();
     else if (field === 15) message.recordsExpiredAt = reader.uint();
     else if (field === 16) message.subscription = readWatchSubscription(reader, reader.enter());
+    else if (field === 17) message.adds = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -779,7 +781,7 @@ function writeChanges(writer: ProtoWriter, message: wire.Changes, bytesMax: numb
   if (message.archive) writer.bytes(4, message.archive);
   if (message.time) writer.uint(5, message.time);
   if (message.clock) { const max = 24, mark = writer.begin(6, max); writeLeaderClock(writer, message.clock); writer.end(mark); }
-  if (message.stamp) { const max = 84, mark = writer.begin(7, max); writeLogStamp(writer, message.stamp); writer.end(mark); }
+  if (message.stamp) { const max = 96, mark = writer.begin(7, max); writeLogStamp(writer, message.stamp); writer.end(mark); }
   if (message.node) writer.text(8, message.node);
   if (message.news) { const max = bytesMax, mark = writer.begin(9, max); writeWatchNews(writer, message.news); writer.end(mark); }
 }
@@ -1511,9 +1513,10 @@ function writeLogStamp(writer: ProtoWriter, message: wire.LogStamp): void {
   if (message.hasRecords) writer.bool(5, message.hasRecords);
   if (message.earliestTime) writer.uint(6, message.earliestTime);
   if (message.latestTime) writer.uint(7, message.latestTime);
+  if (message.hasAdds) writer.bool(8, message.hasAdds);
 }
 function readLogStamp(reader: ProtoReader, outer: number): wire.LogStamp {
-  const message: Writable<wire.LogStamp> = { entryTime: 0, leadership: 0, fence: 0, oldestLock: 0, hasRecords: false, earliestTime: 0, latestTime: 0 };
+  const message: Writable<wire.LogStamp> = { entryTime: 0, leadership: 0, fence: 0, oldestLock: 0, hasRecords: false, earliestTime: 0, latestTime: 0, hasAdds: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.entryTime = reader.uint();
     else if (field === 2) message.leadership = reader.uint();
@@ -1522,6 +1525,7 @@ function readLogStamp(reader: ProtoReader, outer: number): wire.LogStamp {
     else if (field === 5) message.hasRecords = reader.bool();
     else if (field === 6) message.earliestTime = reader.uint();
     else if (field === 7) message.latestTime = reader.uint();
+    else if (field === 8) message.hasAdds = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;

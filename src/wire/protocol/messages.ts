@@ -314,6 +314,7 @@ export interface WatchOperation {
   records?: boolean; // With `archive`: the entries also have the idempotency records that they have stored. Since protocol 9; see LogStamp.has_records.
   recordsExpiredAt?: number; // With `archive`, on a standby: the primary's time in ms since 1970. The leader removes the idempotency records that have expired by then. Since protocol 9.
   subscription?: WatchSubscription | null; // Asks where any of many ranges has changed, and not for the changes. The reply has Changes.news. With `wait_ms`, the request covers all its logs, and a cancel ends its wait with a normal reply. Without, it has one log, and reads that like any watch, from `after`. Since protocol 9.
+  adds?: boolean; // With `archive`: the entries also have the increments of sub-counters, and a fold names its set. Servers up to version 0.4.0 ignore it; see LogStamp.has_adds.
 }
 /** The idle watches of one client at one node. */
 export interface WatchSubscription {
@@ -462,6 +463,7 @@ export interface LogStamp {
   hasRecords?: boolean; // True if all nodes can send and store idempotency records. Since protocol 9.
   earliestTime?: number; // With WatchOperation.now and `after`: the first timestamp in the epoch of the entry at `after`, even if that is discarded. 0 if it is unknown. Since protocol 9.
   latestTime?: number; // With the same fields: the timestamp of that entry or a later one. Since protocol 9.
+  hasAdds?: boolean; // True unless WatchOperation.adds was unset, or an older server has ignored it.
 }
 /** The clock of a partition's leader when a request arrived. */
 export interface LeaderClock {
