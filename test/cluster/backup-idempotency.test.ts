@@ -3,8 +3,9 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { decodeSegment, encodeSegment, sourceOf } from '../../src/backup/files/index.ts';
-import { findState, openForReading, Restore, Selection } from '../../src/backup/index.ts';
+import { ClusterReader, findState, openForReading, Restore, Selection } from '../../src/backup/index.ts';
 import type { Keyspace, RingkeepClient } from '../../src/client/index.ts';
+import { RingkeepError } from '../../src/common/errors.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import type { BackupRow } from '../../src/wire/protocol/index.ts';
 import { backup, backupJson, temporaryFolder } from '../support/backup-command.ts';
@@ -112,6 +113,17 @@ describe('a restore', () => {
     expect([await transfer(db), await pay(db, 'in-image')]).toEqual([5, 100]);
     expect(await pay(db.keyspace('other'), 'in-image')).toBe(100);
     expect(await pay(db.keyspace('copy'), 'in-image')).toBe(200);
+  });
+
+  it('writes nothing if the user may not write them, unless the keys get another name', async () => {
+    const { db, url } = await openForTest(1);
+    const refusal = new RingkeepError('PERMISSION_DENIED', 'the user is no administrator');
+    const logEnds = vi.spyOn(ClusterReader.prototype, 'logEnds').mockRejectedValue(refusal);
+    onTestFinished(() => logEnds.mockRestore());
+    await expect(restore(url, '--keyspace', 'other')).rejects.toThrow('only an administrator');
+    expect(await db.keyspace('other').count()).toBe(0);
+    await restore(url, '--keyspace', 'other', '--as-keyspace', 'copy', '--clean');
+    expect(await db.keyspace('copy').get('in-image')).toBe(100);
   });
 
   it('keeps those that the cluster has, if it keeps the keys', async () => {
