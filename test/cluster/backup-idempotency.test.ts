@@ -171,7 +171,8 @@ it('restores the golden sample, whose files with records have a format that earl
   const { state } = await findState(inspection, {}, { selection }, async () => {});
   onTestFinished(() => state.close());
   // The sample's records have expired long ago.
-  const records = (await Array.fromAsync(state.records(0))).flat();
+  const records: BackupRow[] = [];
+  for await (const rows of state.records(0)) records.push(...rows);
   vi.spyOn(state, 'records').mockImplementation(
     () =>
       sourceOf(records.map((row) => ({ ...row, expiresAt: Date.now() + 600_000 }))) as AsyncGenerator<

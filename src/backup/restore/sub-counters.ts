@@ -18,7 +18,7 @@ interface Pending {
 /** The included increments of one set. `since` is the timestamp of one of the first. */
 interface Added {
   readonly since: number;
-  sum: bigint;
+  readonly sum: bigint;
 }
 
 /** Receives the sub-counters of a cut, and then the entries after it. */
@@ -55,7 +55,8 @@ export class SubCounters {
   }
 
   #add(set: string, delta: bigint, timestamp: number): void {
-    this.#added.getOrInsert(set, { since: timestamp, sum: 0n }).sum += delta;
+    const { since = timestamp, sum = 0n } = this.#added.get(set) ?? {};
+    this.#added.set(set, { since, sum: sum + delta });
   }
 
   #fold(counter: string, set: string | undefined, timestamp: number): void {
