@@ -127,3 +127,10 @@ it('ends a rebalance with status 3 if a replica has nowhere to go, and a salt if
   expect(await statusOf('drain n1')).toBe(3);
   expect(await statusOf('rebalance')).toBe(3);
 });
+
+// While no node can hold replicas, the controller plans nothing, and lists no voter as stuck.
+it.fails('ends a rebalance with status 3 while the last node is leaving', async () => {
+  await run('drain n1 --no-wait');
+  onTestFinished(async () => void (await run('drain n1 --undo')));
+  expect((await run('rebalance')).status).toBe(3);
+});
