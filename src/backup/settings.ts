@@ -29,6 +29,7 @@ import {
 } from '../common/topology.ts';
 import { readCluster } from './capture/index.ts';
 import type { SettingsRevisions } from './files/index.ts';
+import { withLaterRevocations, withoutWithdrawn } from './later-withdrawals.ts';
 import { type MergedPolicy, mergePolicy } from './policy-merge.ts';
 
 /** A cluster's users and settings, as plain JSON data. The same settings always give the same JSON text, apart from `revisions`. */
@@ -52,6 +53,15 @@ export interface SettingsPlan {
   readonly changes: number;
   /** Carries out the plan. Rejects with RingkeepError; a new plan then covers what is left. */
   apply(): Promise<void>;
+}
+
+/** How to restore settings. */
+export interface PlanOptions {
+  readonly overwrite: boolean;
+  /** The id of the cluster whose settings were saved. */
+  readonly clusterId?: string;
+  /** Resolves with the newest settings of that cluster, if some are known that are later than the saved ones. */
+  readonly readLater?: () => Promise<unknown>;
 }
 
 /** The lines and the calls of a plan under construction. */
@@ -234,6 +244,18 @@ function planMoves(
   }
 }
 
+/** Returns the saved policy without what the `later` settings have withdrawn. An overwrite takes only their revocations. */
+function applyLater(draft: Draft, saved: Policy, later: unknown): Policy {
+  if (!isFields(later) || findPolicyDefect(later.access) !== null) return saved;
+  const policy = later.access as Policy;
+  const remaining = draft.overwrite ? saved : withoutWithdrawn(saved, policy);
+  if (!isDeepStrictEqual(remaining, saved))
+    draft.lines.push(
+      'Skip the users, passwords, tokens and rights that were withdrawn after this moment. --overwrite-settings restores them.',
+    );
+  return withLaterRevocations(remaining, policy);
+}
+
 async function planAccess(draft: Draft, saved: Policy, isSameCluster: boolean): Promise<void> {
   const { client, overwrite } = draft;
   const options = {
@@ -277,13 +299,12 @@ async function planAccess(draft: Draft, saved: Policy, isSameCluster: boolean): 
 /**
  * Plans the restore of `saved`, an untrusted result of `readSettings`. Without `overwrite`, the plan only adds what
  * the cluster lacks and has not removed, and changes only settings that still have their defaults. It removes nothing.
- * `clusterId` is the id of the cluster that was saved. Rejects with
- * RingkeepError: INVALID_ARGUMENT if `saved` is malformed, or the errors of `readSettings`.
+ * Rejects with RingkeepError: INVALID_ARGUMENT if `saved` is malformed, or the errors of `readSettings`.
  */
 export async function planSettings(
   client: RingkeepClient,
   saved: unknown,
-  { overwrite, clusterId }: { readonly overwrite: boolean; readonly clusterId?: string },
+  { overwrite, clusterId, readLater }: PlanOptions,
 ): Promise<SettingsPlan> {
   const defect = findDefect(saved);
   if (defect !== null)
@@ -297,7 +318,8 @@ export async function planSettings(
     );
   planAcks(draft, topology.acks ?? ACK_DEFAULTS, acks);
   planMoves(draft, topology, movesOf(moves));
-  if (access !== null && isSecure) await planAccess(draft, access, clusterId === topology.clusterId);
+  if (access !== null && isSecure)
+    await planAccess(draft, applyLater(draft, access, await readLater?.()), clusterId === topology.clusterId);
   else if (access !== null)
     draft.lines.push(
       'Skip users, roles and tokens: this cluster is open, so everybody can read the restored data.',

@@ -55,6 +55,34 @@ it.each(GOLDEN_BACKUPS)(
   },
 );
 
+it('revives no revoked token, in the same cluster or from an earlier backup into a new one', async () => {
+  const source = await SecureCluster.start();
+  const kept = await source.user('app', { rights: ['read'], keyspace: null, prefix: '' });
+  const { token } = await source.accessCommand({ order: 'createToken', user: 'app', ttlMs: null, note: '' });
+  const admin = userOf(source);
+  await admin.ok('backup create --to bk --allow-unencrypted');
+  const [{ id }] = (await admin.json('backup list --from bk')).backups;
+  await source.accessCommand({ order: 'revokeToken', id: token!.id });
+  const readAs = (cluster: SecureCluster, credentials: object) =>
+    outcomeOf(cluster.client('r1', credentials).get('k'));
+  expect(await admin.ok('backup restore --from bk --yes --clean')).toContain(`Skip token ${token!.id}`);
+  expect(await readAs(source, { token: token!.secret })).toMatch(/^UNAUTHENTICATED/);
+
+  await admin.ok('backup create --to bk --allow-unencrypted');
+  const target = await SecureCluster.start();
+  Object.assign(
+    admin.env,
+    ...['URL', 'CA', 'CERT', 'KEY'].map((name) => ({
+      [`RINGKEEP_${name}`]: userOf(target).env[`RINGKEEP_${name}`],
+    })),
+  );
+  expect(await admin.ok(`backup restore --from bk --backup ${id} --yes`)).toContain(
+    'withdrawn after this moment',
+  );
+  expect(await readAs(target, kept)).toBe('allowed');
+  expect(await readAs(target, { token: token!.secret })).toMatch(/^UNAUTHENTICATED/);
+});
+
 it('keeps archiving with a new certificate after the one that it started with is revoked', async () => {
   const cluster = await SecureCluster.start();
   await cluster.accessCommand({ order: 'addUser', name: 'backup', password: null, roles: ['admin'] });

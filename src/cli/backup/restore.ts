@@ -14,6 +14,7 @@ import {
   type RestorePlan,
   type RestorePoint,
   readCatalog,
+  readLaterSettings,
   Selection,
   type SelectionOptions,
   type SettingsPlan,
@@ -203,7 +204,11 @@ async function restoreState(
   const overwrite = flags.overwriteSettings === true;
   const settings =
     flags.settings && selection.isEverything
-      ? await planSettings(client, state.settings, { overwrite, clusterId: state.point.backup.clusterId })
+      ? await planSettings(client, state.settings, {
+          overwrite,
+          clusterId: state.point.backup.clusterId,
+          readLater: () => readLaterSettings(inspection.repository, inspection.catalog, state.point),
+        })
       : null;
   const cluster = `${maskUrl(resolveCluster(flags).url)} (cluster ${client.context.cluster.clusterId})`;
   const tooOld = await shortfallWarnings(client, inspection, state);
