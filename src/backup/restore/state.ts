@@ -173,9 +173,9 @@ export class RestoredState {
     if (!selection.hasImage(image, this.#imageMap)) return;
     // A version identifies an entry only together with its partition. Changes have no fingerprint, so that field carries it.
     for (const row of rows) {
-      if (isRecord(row)) this.#sorter.add(recordsOf(image), { ...row, fingerprint: partition });
-      else if (!isInternalName(row.name) && selection.has(row.name))
-        this.#sorter.add(image, { ...row, fingerprint: partition });
+      const isSelected = isInternalName(row.name) ? isRecord(row) : selection.has(row.name);
+      const group = isInternalName(row.name) ? recordsOf(image) : image;
+      if (isSelected) this.#sorter.add(group, { ...row, fingerprint: partition });
     }
   }
 
