@@ -56,7 +56,7 @@ it('leaves the shared data and the links of a region as they are', async () => {
     for (const line of [`${load} --partial`, `${restore} --overwrite`, `${restore} --clean`]) {
       await db.put('plain', 'new');
       const { status, stdout, stderr } = await run(cluster, line);
-      if (line !== load) expect(status, line).toBe(3);
+      expect(status, line).toBe(line.startsWith(load) ? 0 : 3);
       expect(stdout + stderr, line).toContain('stay as they are, because this cluster is region');
       expect([await db.get('plain'), await stateOf(cluster)], line).toEqual(['old', ['new', 3]]);
     }
