@@ -274,7 +274,11 @@ describe('a stopping service', () => {
     expect(await archive.restored()).toEqual({ [x]: 1 });
   });
 
-  it('takes a backup for the additions to a salted counter', async () => {
+  it('takes a backup for the additions to a salted counter, which an older server leaves out of its log', async () => {
+    const log = archive.reader.log.bind(archive.reader);
+    vi.spyOn(archive.reader, 'log').mockImplementation((watch, options) =>
+      log({ ...watch, adds: false }, options),
+    );
     await db.increment(x, 100);
     await db.admin.saltCounter(x, { copies: 2, timeoutMs: 60_000 });
     onTestFinished(async () => void (await db.admin.unsalt(x, { timeoutMs: 60_000 })));
