@@ -269,7 +269,7 @@ export function addRouterCommand(program: Command, setStatus: SetStatus): void {
     .option('--partitions <n>', 'partitions of a new cluster', integerParser(1, PARTITIONS_MAX))
     .option(
       '--replication-factor <n>',
-      'nodes that hold each partition',
+      'nodes that hold each partition (default: 3, or as many as there are)',
       integerParser(1, REPLICATION_FACTOR_MAX),
     )
     .addOption(newClusterAckOption())
