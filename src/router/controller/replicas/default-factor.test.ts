@@ -48,6 +48,6 @@ it.each([
   Reflect.deleteProperty(value as object, 'isFactorChosen');
   cluster.isFactorDefault = true;
   cluster.instances.length = 0;
-  cluster.start();
+  cluster.start({}, 2);
   expect(votersAfterJoining(cluster, 'n3', 'n4')).toEqual([factor, factor, factor]);
 });
