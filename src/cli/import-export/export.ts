@@ -36,7 +36,9 @@ import {
 } from '../shared/index.ts';
 import { openSink, type Sink } from './export-sink.ts';
 
-interface ExportFlags extends PriorityFlags, KeyspaceFlags, SinkFlags {}
+interface ExportFlags extends PriorityFlags, KeyspaceFlags, SinkFlags {
+  readonly salvage: boolean;
+}
 
 /** The options as the user gave them. */
 interface ParsedFlags extends Omit<ExportFlags, 'snapshot' | 'withKeys'> {
@@ -105,6 +107,8 @@ async function writeExport(
   const reader = new ExportReader(client, flags);
   let position = EXPORT_START;
   let hide = (): void => {};
+  let standbyWarning: string | undefined;
+  const checkStandby = await watchStandby(client, flags.salvage);
   async function* chunks(start: ExportPosition, signal?: AbortSignal): AsyncGenerator<ExportChunk> {
     position = start;
     // Show no progress bar if the exported lines are printed to the terminal, where the bar would garble
@@ -115,11 +119,11 @@ async function writeExport(
       yield chunk;
       position = chunk.position;
     }
+    standbyWarning = await checkStandby();
   }
   try {
-    const findStandbyWarning = await watchStandby(client);
     const outcome = await sink.write(chunks, client.context.cluster.clusterId);
-    const warning = [await findStandbyWarning(), reader.warning].filter(Boolean).join('; ') || undefined;
+    const warning = [standbyWarning, reader.warning].filter(Boolean).join('; ') || undefined;
     return { outcome, rows: position.rows, warning };
   } catch (error) {
     const advice = rightsAdvice(flags);
@@ -231,6 +235,7 @@ export function addExportCommand(program: Command, setStatus: SetStatus): void {
     )
     .option('--snapshot', 'export one moment (the default); needs the right administer')
     .option('--no-snapshot', 'needs only the right to read, but may export a part of a transaction')
+    .option('--salvage', 'export what a deposed primary or an incomplete standby has', false)
     .option('--gzip', 'compress the output', false)
     .option('--allow-empty', 'replace an existing file even if there are no keys to export', false)
     .option('--resume', 'continue an export with --no-snapshot that was interrupted by Ctrl-C', false)

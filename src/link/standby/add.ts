@@ -62,7 +62,7 @@ async function link(primary: Member, standby: Member, signal: AbortSignal): Prom
   await checkEmpty(standby, signal);
   await register(primary, standby);
   try {
-    await becomeStandby(standby, primary);
+    await becomeStandby(standby, primary, true);
     // A program may have written before the leaders learned their role.
     await standby.fencedEnds(signal);
     await checkEmpty(standby, signal);
@@ -107,6 +107,7 @@ async function addAgain(primary: Member, standby: Member, options: AddOptions): 
   if (doubt !== null) options.warn?.(doubt);
   await register(primary, standby);
   await orderCopy(primary, target, source.logEnds, signal);
+  await standby.changeRole({ isIncomplete: true });
   return true;
 }
 

@@ -187,6 +187,8 @@ export async function rejoin(former: Member, primary: Member, options: RejoinOpt
     if (!isStandby) await clearGroups(former, signal);
     await orderCopy(primary, target, comparison.source.logEnds, signal);
   }
-  if (!isStandby) await becomeStandby(former, primary);
+  const isIncomplete = target.position!.copy !== undefined;
+  if (!isStandby) await becomeStandby(former, primary, isIncomplete);
+  else if (isIncomplete) await former.changeRole({ isIncomplete });
   return { lostWrites, copiesEverything: target.position!.copy?.ends === null };
 }

@@ -12,6 +12,7 @@ import { LINK_SILENT_MS } from '../../common/limits.ts';
 import { describeLogBreak, findBreak, type HistoryRelation } from '../../common/link-history.ts';
 import type { LinkPosition } from '../../common/link-position.ts';
 import type { Log } from '../../common/log.ts';
+import type { LinkReport } from '../../wire/protocol/index.ts';
 import { beginCopy, copyUntil, describeCopy } from './copy.ts';
 import { type EncryptionOptions, findPlainCopy } from './encryption.ts';
 import { compareHistories, historyOf } from './histories.ts';
@@ -27,6 +28,8 @@ const HISTORY_MS = 1_000;
 const HISTORY_MS_PER_PARTITION = 10;
 /** The time between two checks of the encryption, which can be turned on or off while a link runs. */
 const ENCRYPTION_MS = 5_000;
+
+type LinkDescription = Omit<LinkReport, 'direction' | 'peerId'>;
 
 /** How a link runs. */
 export interface LinkTaskOptions extends EncryptionOptions {
@@ -116,9 +119,13 @@ export class LinkTask {
   }
 
   /** Resolves when no request is pending. */
-  stop(): Promise<void> {
+  async stop(): Promise<void> {
     this.#stopping.abort();
-    return this.#ended;
+    await this.#ended;
+    // A standby whose copy has just become complete must not wait for the next service to serve reads.
+    const { member, position } = this.target;
+    if (member.role.isIncomplete && this.#link !== null && position?.copy === undefined && !this.isOutdated)
+      await this.#tellTarget(this.#describe());
   }
 
   async #keepRunning(signal: AbortSignal): Promise<void> {
@@ -199,7 +206,11 @@ export class LinkTask {
     const { source, target } = this;
     const refusal = await findPlainCopy(source, target.member, this.#options);
     if (refusal !== null) return refusal;
-    if (target.position!.copy !== undefined) await this.#options.beforeCopying?.(signal);
+    if (target.position!.copy !== undefined) {
+      // A standby refuses reads from this report on.
+      if (target.member.role.kind === 'standby') await this.#tellTarget(this.#describe());
+      await this.#options.beforeCopying?.(signal);
+    }
     const ending = new AbortController();
     const running = AbortSignal.any([signal, ending.signal]);
     const link = new Link(source, target, running);
@@ -286,36 +297,58 @@ export class LinkTask {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
+  get #writtenAt(): number {
+    return this.#link?.steps.writtenAt ?? Number.NEGATIVE_INFINITY;
+  }
+
+  /** What keeps the link from running, or an empty string. */
+  get #trouble(): string {
+    return (
+      this.target.position?.gap ||
+      (this.#problem.at > this.#writtenAt && this.#problem.text) ||
+      this.#link?.logs.waitingFor ||
+      this.#targetTrouble
+    );
+  }
+
+  #describe(note = ''): LinkDescription {
+    const { source } = this;
+    const { position } = this.target;
+    const link = this.#link;
+    const state = position === null || position.promotion || position.rejoin ? 'unknown' : stateOf(position);
+    const time = Math.max(position?.time ?? 0, link?.time ?? 0);
+    return {
+      state,
+      ...(state !== 'unknown' && { relation: relationOf(position!) }),
+      isIncomplete: position?.copy !== undefined,
+      isSourceReadOnly: isReadOnly(source.role),
+      lagMs: Math.max(0, Math.round((link?.logs.clusterTime ?? Date.now()) - time)),
+      waitingFor: this.#trouble || (position && describeCopy(position)) || note,
+      isAdvancing: performance.now() - this.#writtenAt < LINK_SILENT_MS,
+    };
+  }
+
+  #tellTarget(report: LinkDescription): Promise<void> {
+    const { member, position } = this.target;
+    return member.report({ ...report, direction: 'in', peerId: this.source.id || (position?.source ?? '') });
+  }
+
   /** Logs the link's state if it has changed, and tells both clusters. `note` is shown if the link itself waits for nothing. */
   report(note = ''): void {
     this.check();
     if (this.isSpare) return;
-    const { source, target } = this;
-    const { position, member } = target;
-    const link = this.#link;
-    const writtenAt = link?.steps.writtenAt ?? Number.NEGATIVE_INFINITY;
-    const state = position === null || position.promotion || position.rejoin ? 'unknown' : stateOf(position);
-    const problem =
-      position?.gap ||
-      (this.#problem.at > writtenAt && this.#problem.text) ||
-      link?.logs.waitingFor ||
-      this.#targetTrouble;
-    const time = Math.max(position?.time ?? 0, link?.time ?? 0);
-    const report = {
-      state,
-      ...(state !== 'unknown' && { relation: relationOf(position!) }),
-      isSourceReadOnly: isReadOnly(source.role),
-      lagMs: Math.max(0, Math.round((link?.logs.clusterTime ?? Date.now()) - time)),
-      waitingFor: problem || (position && describeCopy(position)) || note,
-      isAdvancing: performance.now() - writtenAt < LINK_SILENT_MS,
-    };
+    const report = this.#describe(note);
+    const { state } = report;
     // The texts of errors differ in their numbers from one attempt to the next.
     const summary = `${state} ${report.waitingFor.replace(/\d+/g, '')}`;
     if (summary !== this.#logged)
-      this.#log[problem === '' ? 'info' : 'warn']('link_state', { state, waitingFor: report.waitingFor });
+      this.#log[this.#trouble === '' ? 'info' : 'warn']('link_state', {
+        state,
+        waitingFor: report.waitingFor,
+      });
     this.#logged = summary;
     // A cluster that does not answer must not delay the reports to the other one.
-    void source.report({ ...report, direction: 'out', peerId: member.id });
-    void member.report({ ...report, direction: 'in', peerId: source.id || (position?.source ?? '') });
+    void this.source.report({ ...report, direction: 'out', peerId: this.target.member.id });
+    void this.#tellTarget(report);
   }
 }

@@ -8,7 +8,7 @@ import {
   readCluster,
 } from '../../backup/index.ts';
 import { displayText, isControllerChange } from '../../client/api/index.ts';
-import type { KeyspaceContext } from '../../client/features/index.ts';
+import { forSalvage, type KeyspaceContext } from '../../client/features/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import { type ClusterRole, followersOf, type LinkedCluster, NO_ROLE } from '../../common/cluster-role.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
@@ -53,13 +53,14 @@ export class Member {
     this.client = connect();
   }
 
+  /** Links judge the histories themselves, so they also read a cluster that is deposed or incomplete. */
   get context(): KeyspaceContext {
-    return this.client.context;
+    return forSalvage(this.client.context);
   }
 
   /** Empty until the cluster has answered. */
   get id(): string {
-    return this.context.cluster.clusterId;
+    return this.client.context.cluster.clusterId;
   }
 
   /** How the roles of other clusters name this one. */
@@ -147,7 +148,7 @@ export class Member {
 
   /** Changes the role. Rejects with CONFLICT if somebody has made a different change since it was last read. */
   async changeRole(change: Partial<Omit<ClusterRole, 'revision'>>): Promise<void> {
-    const role = { ...this.role, ...change };
+    const role = { ...this.role, isIncomplete: false, ...change };
     await this.#call({ role }, this.context.requestTimeoutMs);
     if (this.role.revision > role.revision && meaningOf(this.role) === meaningOf(role)) return;
     const text = `the role of ${this.name} has changed meanwhile, and is now ${this.role.kind}; repeat the command`;

@@ -211,6 +211,7 @@ function writeRequest(writer: ProtoWriter, message: wire.Request, bytesMax: numb
   if (message.tracked) writer.bool(31, message.tracked);
   if (message.modulus) writer.uint(36, message.modulus);
   if (message.lowPriority) writer.bool(37, message.lowPriority);
+  if (message.salvage) writer.bool(38, message.salvage);
   if (message.idempotencyKey) writer.bytes(20, message.idempotencyKey);
   if (message.sharedReads) writer.uint(21, message.sharedReads);
   if (message.saltIn) writer.uint(22, message.saltIn);
@@ -221,7 +222,7 @@ function writeRequest(writer: ProtoWriter, message: wire.Request, bytesMax: numb
   if (message.userId) writer.uint(28, message.userId);
 }
 function readRequest(reader: ProtoReader, outer: number, before?: wire.Request): wire.Request {
-  const message: Writable<wire.Request> = { id: 0, timeLeftMs: 0, keyspace: '', key: EMPTY_BYTES, clientId: EMPTY_BYTES, sequence: 0, lowWater: 0, sessionTime: 0, attempt: 0, ack: 'ACK_QUORUM', traceParent: '', condition: null, operation: undefined as never, get: null, put: null, delete: null, increment: null, scan: null, touch: null, batch: null, salt: null, watch: null, gets: null, transact: null, validate: null, reserve: null, snapshot: null, sharedReads: 0, idempotencyKey: EMPTY_BYTES, saltIn: 0, saltSet: 0, beside: 0, userId: 0, timed: false, traceLinks: '', tracked: false, modulus: 0, lowPriority: false };
+  const message: Writable<wire.Request> = { id: 0, timeLeftMs: 0, keyspace: '', key: EMPTY_BYTES, clientId: EMPTY_BYTES, sequence: 0, lowWater: 0, sessionTime: 0, attempt: 0, ack: 'ACK_QUORUM', traceParent: '', condition: null, operation: undefined as never, get: null, put: null, delete: null, increment: null, scan: null, touch: null, batch: null, salt: null, watch: null, gets: null, transact: null, validate: null, reserve: null, snapshot: null, sharedReads: 0, idempotencyKey: EMPTY_BYTES, saltIn: 0, saltSet: 0, beside: 0, userId: 0, timed: false, traceLinks: '', tracked: false, modulus: 0, lowPriority: false, salvage: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.id = reader.uint();
     else if (field === 2) message.timeLeftMs = reader.uint();
@@ -260,6 +261,7 @@ function readRequest(reader: ProtoReader, outer: number, before?: wire.Request):
     else if (field === 31) message.tracked = reader.bool();
     else if (field === 36) message.modulus = reader.uint();
     else if (field === 37) message.lowPriority = reader.bool();
+    else if (field === 38) message.salvage = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;

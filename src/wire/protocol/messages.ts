@@ -114,6 +114,7 @@ export interface Request {
   tracked?: boolean; // For a linearizable get, gets or scan of a transaction: makes the leader keep a list of recent writes, against which the read can be validated later. Such a get may be outdated, so rely on it only after a commit or a validation has listed it. Since protocol 7.
   modulus?: number; // The modulus that the sender assumes for the partition: the request belongs to partition `hash(key) % modulus`, unless it names one. 0 means the count with which the cluster was created. Servers fill it in for unary calls. Since protocol 8.
   lowPriority?: boolean; // For bulk work: the request yields to all others, and is refused first under overload. Since protocol 9; older servers ignore it.
+  salvage?: boolean; // For reads: accepts the data of a deposed cluster or an incomplete standby, which refuse other reads. Older servers ignore it.
 }
 /** The condition that a key must meet for a put or delete to take effect. An unmet condition is not an error: nothing is written, and the receipt has `condition_failed` set. */
 export type ConditionKind = 'CONDITION_NONE' | 'CONDITION_ABSENT' | 'CONDITION_EXISTS' | 'CONDITION_VERSION';
@@ -1000,6 +1001,7 @@ export interface LinkReport {
   isAdvancing: boolean; // True if the link has written a step in the last seconds.
   relation?: string; // How the target's history relates to the source's, such as "behind". Since protocol 9.
   isSourceReadOnly?: boolean; // True if the source's role refuses writes. Since protocol 9.
+  isIncomplete?: boolean; // True if the target must refuse reads. It has no meaning in the state "unknown".
 }
 export interface LinksReply {
   role: ClusterRole | null; // The stored role.
