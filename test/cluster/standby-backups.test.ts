@@ -65,7 +65,7 @@ it('refuses an incomplete copy, and dates a complete one by its primary', async 
   await expect(backup('create', '--to', to, '--url', url)).rejects.toThrow(
     /this standby.*would be incomplete/,
   );
-  expect(await exportNotes()).toContain('the export may lack any key');
+  await expect(exportNotes()).rejects.toThrow('the export may lack any key');
 
   await (await pair.follow())();
   expect(await exportNotes()).not.toContain('may lack');
