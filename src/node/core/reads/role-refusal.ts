@@ -6,6 +6,7 @@ import type { ClusterRole } from '../../../common/cluster-role.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import { STANDBY_KEYSPACE } from '../../../common/link-position.ts';
 import type { Request } from '../../../wire/protocol/index.ts';
+import { isInGroup } from '../replication/index.ts';
 
 const SALVAGE = "read: 'stale' and `ringkeep export --salvage` return what it has";
 
@@ -34,6 +35,8 @@ function needsCurrentData({
 /** Returns the error with which a cluster in this role refuses a read, or null for any other request. */
 export function findReadRefusal(role: ClusterRole, request: Request): RingkeepError | null {
   if ((role.kind !== 'deposed' && !role.isIncomplete) || !needsCurrentData(request)) return null;
+  // The command that has deposed a cluster clears its consumer groups, and may be too old to ask for a salvage.
+  if (role.kind === 'deposed' && (request.scan?.keyspacesOnly || isInGroup(request))) return null;
   const advice = `read from the primary, ${role.primary?.name}`;
   return role.kind === 'deposed'
     ? new RingkeepError(
