@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { promote } from '../../src/link/index.ts';
+import { backup, temporaryFolder } from '../support/backup-command.ts';
 import { runInProcess } from '../support/in-process-command.ts';
 import { signal, startPair } from '../support/linked-pair.ts';
 import { soon } from '../support/wait.ts';
@@ -46,6 +47,8 @@ it('refuses the reads of a deposed primary, except those that ask for what it ha
   await expect(Array.fromAsync(eu.watch(''))).rejects.toMatchObject({ code: 'READ_ONLY' });
   await expect(exportOf(clusters[0].url)).rejects.toThrow('--salvage');
   expect((await exportOf(clusters[0].url, '--salvage')).stdout).toContain('"old"');
+  const { stderr } = await backup('create', '--to', temporaryFolder(), '--url', clusters[0].url);
+  expect(stderr).toContain('has replaced this cluster');
 
   await pair.rejoin();
   await pair.caughtUp(pair.eu);

@@ -10,6 +10,7 @@ import {
   readHeldMoment,
   readSettings,
 } from '../../backup/index.ts';
+import { forSalvage } from '../../client/features/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { durationText, formatBytes } from '../../common/format.ts';
@@ -57,7 +58,7 @@ async function takeBackup(
   signal: AbortSignal,
 ): Promise<Manifest> {
   let progress = (): BackupProgress => ({ keys: 0, total: null });
-  const creating = createBackup(new ClusterReader(client.context), repository, {
+  const creating = createBackup(new ClusterReader(forSalvage(client.context)), repository, {
     signal,
     timeoutMs: flags.timeout,
     priority: flags.priority,
