@@ -44,6 +44,7 @@ export class Member {
   /** The role that the cluster has last reported. A rollback can make it an earlier one. */
   role: ClusterRole = NO_ROLE;
   readonly #connect: () => RingkeepClient;
+  #context: KeyspaceContext;
   #valueLimit = { bytes: 0, readAt: Number.NEGATIVE_INFINITY };
   #splitsCheckedAt = Number.NEGATIVE_INFINITY;
 
@@ -51,11 +52,12 @@ export class Member {
     this.name = name;
     this.#connect = connect;
     this.client = connect();
+    this.#context = forSalvage(this.client.context);
   }
 
   /** Links judge the histories themselves, so they also read a cluster that is deposed or incomplete. */
   get context(): KeyspaceContext {
-    return forSalvage(this.client.context);
+    return this.#context;
   }
 
   /** Empty until the cluster has answered. */
@@ -133,6 +135,7 @@ export class Member {
   #reconnect(): void {
     this.client.destroy();
     this.client = this.#connect();
+    this.#context = forSalvage(this.client.context);
   }
 
   async #hasUndoneSplit(): Promise<boolean> {
