@@ -17,7 +17,7 @@ async function expectRefusals(db: RingkeepClient, reason: string): Promise<void>
     session: () => db.get('a', { ...OPTIONS, read: 'session', session: db.session() }),
     bounded: () => db.get('a', { ...OPTIONS, read: 'stale', maxStalenessMs: 1_000 }),
     getMany: () => db.getMany(['a', 'b', 'c', 'd', 'e'], OPTIONS),
-    scan: () => Array.fromAsync(db.scan('', OPTIONS)),
+    scan: () => db.scan('', OPTIONS)[Symbol.asyncIterator]().next(),
     count: () => db.count('', OPTIONS),
     transaction: () => db.transaction((tx) => tx.get('a'), OPTIONS),
     snapshot: () => db.snapshot(OPTIONS),
@@ -44,7 +44,7 @@ it('refuses the reads of a deposed primary, except those that ask for what it ha
     await expectRefusals(db, 'no longer the primary');
     expect(await db.get('a', { read: 'stale' })).toBe('old');
   }
-  await expect(Array.fromAsync(eu.watch(''))).rejects.toMatchObject({ code: 'READ_ONLY' });
+  await expect(eu.watch('')[Symbol.asyncIterator]().next()).rejects.toMatchObject({ code: 'READ_ONLY' });
   await expect(exportOf(clusters[0].url)).rejects.toThrow('--salvage');
   expect((await exportOf(clusters[0].url, '--salvage')).stdout).toContain('"old"');
   const { stderr } = await backup('create', '--to', temporaryFolder(), '--url', clusters[0].url);
