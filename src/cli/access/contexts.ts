@@ -28,7 +28,6 @@ import {
   printResult,
   printWarning,
   READS,
-  REMOVES_LOCALLY,
   readConfig,
   requireContext,
   reserveExitOne,
@@ -191,7 +190,7 @@ export function addContextCommand(program: Command, setStatus: SetStatus): void 
     .option('--user <name>', `the user whose certificate in --certs is used (default: ${ADMIN})`)
     .action(set);
   defineCommand(
-    declareCommand(context, 'remove', REMOVES_LOCALLY),
+    declareCommand(context, 'remove', WRITES_LOCALLY),
     'remove a context, with its login',
     'context remove prod',
   )

@@ -27,7 +27,6 @@ import {
   printResult,
   printWarning,
   READS,
-  REMOVES,
   readConfig,
   readSecret,
   resolveCluster,
@@ -35,6 +34,7 @@ import {
   type SetStatus,
   saveLocalCluster,
   secureUrl,
+  WRITES,
   WRITES_LOCALLY,
   writeConfig,
 } from '../shared/index.ts';
@@ -231,7 +231,7 @@ export function addLoginCommands(program: Command, setStatus: SetStatus): void {
     .addOption(ttl.default(parseTtl(TTL_DEFAULT), TTL_DEFAULT).conflicts('tokenFile'))
     .action(login);
   defineAccessCommand(
-    declareCommand(program, 'logout', REMOVES),
+    declareCommand(program, 'logout', WRITES),
     'log out of a secure cluster',
     ['logout', 'logout --context prod'],
     'Exit status: 1 if the token that `login` created could not be revoked. The saved token is deleted anyway.',

@@ -22,7 +22,6 @@ import {
   printResult,
   printWarning,
   READS,
-  REMOVES,
   WRITES,
 } from '../shared/index.ts';
 import { readKeySet } from './key-set.ts';
@@ -214,7 +213,7 @@ export function addProviderCommand(program: Command): void {
     .option('--allow-unknown-users', 'let in users who have no role and were not added')
     .option('--replace', "drop the existing provider's restrictions that you leave out")
     .action(set);
-  defineAccessCommand(declareCommand(provider, 'remove', REMOVES), 'remove a provider, with its users', [
+  defineAccessCommand(declareCommand(provider, 'remove', WRITES), 'remove a provider, with its users', [
     'provider remove corp',
   ])
     .argument('<name>', 'the provider')

@@ -9,7 +9,6 @@ import {
   integerParser,
   invalidArgument,
   READS,
-  REMOVES,
   WRITES,
   withFlagForEmpty,
 } from '../shared/index.ts';
@@ -112,9 +111,7 @@ export function addRateCommand(program: Command): void {
     .option('--replace', 'drop the existing limit that you leave out')
     .action(set);
   withSubject(
-    defineAccessCommand(declareCommand(rate, 'remove', REMOVES), 'remove a limit', [
-      'rate remove --user app',
-    ]),
+    defineAccessCommand(declareCommand(rate, 'remove', WRITES), 'remove a limit', ['rate remove --user app']),
   ).action(remove);
   defineAccessCommand(declareCommand(rate, 'list', READS), 'list the rate limits', ['rate list']).action(
     list,

@@ -26,7 +26,6 @@ import {
   printResult,
   printWarning,
   READS,
-  REMOVES,
   reserveExitOne,
   type SetStatus,
   WRITES,
@@ -139,11 +138,9 @@ export function addRoleCommand(program: Command): void {
     .action((name: string, flags: RequestFlags) =>
       changePolicy(flags, { order: 'addRole', name }, `Added role ${name}.`),
     );
-  defineAccessCommand(
-    declareCommand(role, 'remove', REMOVES),
-    'remove a role, and revoke it from all users',
-    ['role remove shop'],
-  )
+  defineAccessCommand(declareCommand(role, 'remove', WRITES), 'remove a role, and revoke it from all users', [
+    'role remove shop',
+  ])
     .argument('<name>', 'the role')
     .action((name: string, flags: RequestFlags) =>
       changePolicy(flags, { order: 'removeRole', name }, `Removed role ${name}.`),
@@ -176,7 +173,7 @@ export function addRoleCommand(program: Command): void {
     'Name the keyspace and the prefix as they were allowed. Other grants stay as they are.';
   addGrantCommand(
     defineAccessCommand(
-      declareCommand(role, 'disallow', REMOVES),
+      declareCommand(role, 'disallow', WRITES),
       'revoke rights from a role',
       disallowExamples,
       disallowHelp,

@@ -13,6 +13,7 @@ import { PARTITIONS_MAX } from '../../common/limits.ts';
 import { makeHello } from '../../wire/protocol/index.ts';
 import {
   type ClusterOptions,
+  changesIf,
   clusterStatus,
   confirm,
   declareCommand,
@@ -23,7 +24,6 @@ import {
   printNote,
   printResult,
   printWarning,
-  removesIf,
   reserveExitOne,
   resolveCluster,
   type SetStatus,
@@ -103,7 +103,7 @@ async function giveUp(nodes: readonly NodeDamage[], flags: DamageFlags): Promise
   return true;
 }
 
-const EFFECTS = removesIf(({ giveUp }) => Boolean(giveUp));
+const EFFECTS = changesIf(({ giveUp }) => Boolean(giveUp));
 
 /** Adds the command `damage`. */
 export function addDamageCommand(program: Command, setStatus: SetStatus): void {

@@ -13,8 +13,8 @@ import {
   EXIT,
   plural,
   printResult,
-  REMOVES,
   type SetStatus,
+  WRITES,
   withCluster,
 } from '../shared/index.ts';
 import { moveAll, requestMoves } from './moves.ts';
@@ -109,7 +109,7 @@ Examples:
 /** Adds the command `drain`. */
 export function addDrainCommand(program: Command, setStatus: SetStatus): void {
   withCluster(
-    declareCommand(program, 'drain', REMOVES).description(
+    declareCommand(program, 'drain', WRITES).description(
       'move all replicas off a node, so that it can be stopped',
     ),
   )
@@ -133,7 +133,7 @@ Examples:
 /** Adds the command `forget`. */
 export function addForgetCommand(program: Command): void {
   withCluster(
-    declareCommand(program, 'forget', REMOVES).description(
+    declareCommand(program, 'forget', WRITES).description(
       'remove a drained and stopped node, or a stopped router',
     ),
   )

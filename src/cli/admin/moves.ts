@@ -236,7 +236,7 @@ async function rebalance(flags: RebalanceFlags): Promise<number> {
   return startOrAbort(flags);
 }
 
-const EFFECTS: Effects = { changesCluster: ({ plan, show }) => !plan && !show, removes: true };
+const EFFECTS: Effects = { changesCluster: ({ plan, show }) => !plan && !show };
 
 /** Adds the command `rebalance`. */
 export function addRebalanceCommand(program: Command, setStatus: SetStatus): void {

@@ -12,7 +12,6 @@ import {
   type KeyspaceFlags,
   plural,
   printResult,
-  REMOVES,
   type SetStatus,
   WRITES,
   withClient,
@@ -100,7 +99,7 @@ export function addSaltCommands(program: Command, setStatus: SetStatus): void {
         setStatus(EXIT.UNDECIDED);
     });
   withKeyspace(
-    declareCommand(program, 'unsalt', REMOVES).description(
+    declareCommand(program, 'unsalt', WRITES).description(
       'undo `salt`: serve a key from its own partition only',
     ),
   )

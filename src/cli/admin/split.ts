@@ -167,7 +167,7 @@ function checkUsage(command: Command, flags: SplitFlags): void {
     );
 }
 
-const EFFECTS: Effects = { changesCluster: ({ plan, show }) => !plan && !show, removes: true };
+const EFFECTS: Effects = { changesCluster: ({ plan, show }) => !plan && !show };
 
 /** Adds the command `split`. */
 export function addSplitCommand(program: Command, setStatus: SetStatus): void {

@@ -81,7 +81,7 @@ async function move(flags: MoveFlags): Promise<void> {
   await printResult(flags, reply, formatResult(reply));
 }
 
-const EFFECTS: Effects = { changesCluster: ({ dryRun }) => !dryRun, removes: true };
+const EFFECTS: Effects = { changesCluster: ({ dryRun }) => !dryRun };
 
 /** Adds the command `topology`. */
 export function addTopologyCommand(program: Command): void {

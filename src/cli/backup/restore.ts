@@ -319,7 +319,6 @@ function parsePartitions(text: string): number[] {
 
 const EFFECTS: Effects = {
   changesCluster: ({ dryRun }) => !dryRun,
-  removes: ({ clean, overwrite, overwriteSettings }) => Boolean(clean || overwrite || overwriteSettings),
 };
 
 /** Adds the subcommand `restore` to the command `backup`. */

@@ -107,7 +107,7 @@ function durationOption(flags: string, text: string, fallback: string, max: stri
 }
 
 /** The cluster keeps a record of each backup target. */
-const EFFECTS: Effects = { changesCluster: true, removes: ({ keep }) => keep !== undefined };
+const EFFECTS: Effects = { changesCluster: true };
 
 /** Adds the subcommand `run` to the command `backup`. */
 export function addRunCommand(backup: Command): void {

@@ -40,7 +40,6 @@ import {
   printResult,
   printWarning,
   READS,
-  REMOVES_LOCALLY,
   type SetStatus,
   shellQuote,
   WRITES_LOCALLY,
@@ -326,7 +325,7 @@ export function addCertsCommand(program: Command, setStatus: SetStatus): void {
     .action(init);
   for (const [role, subjectText, name, example] of LEAF_ROLES) {
     const command = defineCommand(
-      declareCommand(certs, role, { changesCluster: false, removes: ({ force }) => Boolean(force) }),
+      declareCommand(certs, role, { changesCluster: false }),
       `create the certificate of ${subjectText}`,
       `certs ${role} ${example}`,
     )
@@ -343,7 +342,7 @@ export function addCertsCommand(program: Command, setStatus: SetStatus): void {
       );
   }
   defineCommand(
-    declareCommand(certs, 'renew', REMOVES_LOCALLY),
+    declareCommand(certs, 'renew', WRITES_LOCALLY),
     'renew the certificates, keeping their keys and hosts',
     'certs renew',
     'certs renew --within-days 60',

@@ -19,8 +19,8 @@ import {
   printNote,
   printWarning,
   READS,
-  REMOVES,
   resolveCluster,
+  WRITES,
 } from '../shared/index.ts';
 import { type Key, objectionTo, resolveKey } from './key-lookup.ts';
 
@@ -82,7 +82,7 @@ export function addRevocationCommands(certs: Command): void {
     'a .crt file, or a fingerprint as shown by `ringkeep certs list`',
   ] as const;
   defineAccessCommand(
-    declareCommand(certs, 'revoke', REMOVES),
+    declareCommand(certs, 'revoke', WRITES),
     "make a cluster refuse a certificate's key, and close its connections",
     ["certs revoke certs/user-ada.crt --note 'lost laptop'", 'certs revoke 5f0c1d2e3a4b69785f0c1d2e3a4b6978'],
   )
@@ -99,7 +99,7 @@ export function addRevocationCommands(certs: Command): void {
     )
     .action(revoke);
   defineAccessCommand(
-    declareCommand(certs, 'unrevoke', REMOVES),
+    declareCommand(certs, 'unrevoke', WRITES),
     'make a cluster accept a revoked key again',
     ['certs unrevoke certs/user-ada.crt'],
   )

@@ -24,7 +24,6 @@ import {
   plural,
   printNote,
   printResult,
-  REMOVES_LOCALLY,
   readConfig,
   shellQuote,
   WRITES_LOCALLY,
@@ -228,7 +227,7 @@ export function addDeployCommand(program: Command): void {
     .addHelpText('after', formatHelp([INIT_EXAMPLE]))
     .action(init);
   withFile(
-    declareCommand(deploy, 'render', REMOVES_LOCALLY).description(
+    declareCommand(deploy, 'render', WRITES_LOCALLY).description(
       "write each host's certificates, units and install script",
     ),
   )

@@ -228,7 +228,7 @@ function parseColumns(text: string): string[] {
   throw new InvalidArgumentError('Give each column a different name, as in id,name,price.');
 }
 
-const EFFECTS: Effects = { changesCluster: ({ dryRun }) => !dryRun, removes: false };
+const EFFECTS: Effects = { changesCluster: ({ dryRun }) => !dryRun };
 
 /** Adds the command `import`. */
 export function addImportCommand(program: Command, setStatus: SetStatus): void {

@@ -21,10 +21,10 @@ import {
   plural,
   print,
   printNote,
-  REMOVES,
   requireFile,
   reserveExitOne,
   type SetStatus,
+  WRITES,
   withKeyspace,
 } from '../shared/index.ts';
 import { DURABILITY_TEXT, formatKeyState, type WriteFlags, withWrite, writeOptions } from './writes.ts';
@@ -139,7 +139,7 @@ async function batch(file: string, flags: BatchFlags): Promise<number> {
 
 /** Adds the command `batch`. */
 export function addBatchCommand(program: Command, setStatus: SetStatus): void {
-  withWrite(withKeyspace(declareCommand(program, 'batch', REMOVES)))
+  withWrite(withKeyspace(declareCommand(program, 'batch', WRITES)))
     .description('atomically write several keys; exit status 1 if a condition fails')
     .argument('<file>', 'lines of JSON; - reads them from stdin')
     .option('--transaction', 'allow keys with any hash tags, in any keyspaces', false)

@@ -32,11 +32,11 @@ import {
   printNote,
   printResult,
   priorityOption,
-  REMOVES,
   resolveCluster,
   type SetStatus,
   showProgress,
   summarizeError,
+  WRITES,
   withKeyspace,
 } from '../shared/index.ts';
 import { countKeys } from './counting.ts';
@@ -210,7 +210,7 @@ function clearKeys(prefix: string, flags: DeletionFlags, command: Command): Prom
 export function addDeleteCommands(program: Command, setStatus: SetStatus): void {
   withWrite(
     withConditions(
-      withKeyspace(declareCommand(program, 'del', REMOVES).alias('delete').description('delete keys')),
+      withKeyspace(declareCommand(program, 'del', WRITES).alias('delete').description('delete keys')),
     ),
   )
     .argument('<key...>')
@@ -218,7 +218,7 @@ export function addDeleteCommands(program: Command, setStatus: SetStatus): void 
     .addHelpText('after', '\nExamples:\n  ringkeep del user:1\n  ringkeep del user:1 user:2 user:3\n')
     .action(async (keys, flags, command) => setStatus(await deleteKeys(keys, flags, command)));
   withKeyspace(
-    declareCommand(program, 'clear', REMOVES).description('delete all keys that begin with a prefix'),
+    declareCommand(program, 'clear', WRITES).description('delete all keys that begin with a prefix'),
   )
     .argument('[prefix]', 'the key prefix', '')
     .option('--all', 'every key of the keyspace, instead of a prefix')

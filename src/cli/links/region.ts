@@ -27,10 +27,10 @@ import {
   isInteractive,
   printResult,
   READS,
-  REMOVES,
   reserveExitOne,
   resolveCluster,
   type SetStatus,
+  WRITES,
   withClient,
   withCluster,
 } from '../shared/index.ts';
@@ -193,7 +193,7 @@ export function addRegionCommand(program: Command, setStatus: SetStatus): void {
     .description('share keyspaces that every region can write')
     .addHelpText('after', formatHelp([RUN_EXAMPLE, 'region status']));
 
-  withCluster(declareCommand(region, 'run', REMOVES))
+  withCluster(declareCommand(region, 'run', WRITES))
     .description("copy the other regions' writes to this cluster continuously")
     .requiredOption('--name <name>', 'the name of this region, which cannot change later')
     .addOption(peerOption('another region'))
@@ -217,7 +217,7 @@ export function addRegionCommand(program: Command, setStatus: SetStatus): void {
 
   const removeHelp =
     'Run it once, in a region that remains. The removed region need not answer.\nIf all regions are lost, name them all, in a cluster that has a restored backup.';
-  withCluster(declareCommand(region, 'remove', REMOVES))
+  withCluster(declareCommand(region, 'remove', WRITES))
     .description('remove regions for good, and keep their writes')
     .argument('<names...>', 'the regions to remove')
     .addOption(peerOption('another region that remains'))

@@ -16,7 +16,7 @@ import { add, promoteStandby, rejoinPrimary, remove, run, status, switchRoles } 
 const EXAMPLES = ['standby add us --of eu', 'standby run eu us', 'standby status eu us'];
 const NAMES_HELP = 'Name each cluster by a context (see `ringkeep context`) or by its URL.';
 /** These commands have no implicit cluster to announce: their arguments name the clusters. */
-const CHANGES: Effects = { changesCluster: false, removes: true };
+const CHANGES: Effects = { changesCluster: false };
 
 function declare(parent: Command, name: string, description: string, example: string, help: string): Command {
   return declareCommand(parent, name, name === 'status' ? READS : CHANGES)

@@ -16,7 +16,6 @@ import {
   printNote,
   printWarning,
   READS,
-  REMOVES,
   type SetStatus,
   WRITES,
   withClient,
@@ -117,7 +116,7 @@ export function addScheduleCommands(parent: Command, setStatus: SetStatus): void
     )
     .action(set);
   defineNamed(
-    declareCommand(parent, 'unschedule', REMOVES),
+    declareCommand(parent, 'unschedule', WRITES),
     'queue',
     'delete a recurring job',
     ['queue unschedule reports daily'],

@@ -72,7 +72,7 @@ export async function scaleTo(directory: string, nodes: number): Promise<MovesSu
 }
 
 /** The command finds its cluster in a data directory, and names it itself. */
-const EFFECTS: Effects = { changesCluster: false, removes: true };
+const EFFECTS: Effects = { changesCluster: false };
 
 /** Adds the command `scale`. */
 export function addScaleCommand(program: Command): void {
