@@ -17,10 +17,8 @@ import { openFilesLimit } from '../disk/host-report.ts';
 import { exposeCertificate } from '../wire/auth/index.ts';
 import {
   type Address,
-  createMonitoringHostCheck,
   formatAddress,
   isLoopback,
-  normalizeHost,
   parseAddress,
   parseClusterUrl,
   parseUrlAccess,
@@ -38,7 +36,7 @@ import {
 } from './http/index.ts';
 import { type Listener, listen } from './listener.ts';
 import { GatewayMetrics } from './metrics.ts';
-import { checkProxy, type GatewayOptions, normalizeOrigin } from './options.ts';
+import { checkProxy, type GatewayOptions, normalizeHost, normalizeOrigin } from './options.ts';
 import { createRoleCheck } from './role-check.ts';
 import { loadClusterTls, loadMonitoringTls, loadServerTls } from './tls.ts';
 import { createUpRelay } from './up-relay.ts';
@@ -183,10 +181,7 @@ export async function startGateway(options: GatewayOptions): Promise<RunningGate
       monitoring = await listen(
         monitoringAddress,
         monitoringTls,
-        await createMonitoringApp(
-          context,
-          monitoringTls === null ? createMonitoringHostCheck(options) : null,
-        ),
+        await createMonitoringApp(context),
         connectionsMax,
       );
   } catch (error) {

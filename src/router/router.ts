@@ -670,16 +670,7 @@ class Router {
     };
     const pages = { '/hot': async () => formatHotJson(toHotFigures(await this.#fetchHotKeys({ limit: 0 }))) };
     const whyNotReady = (): string | null => this.#proxy.whyNotReady();
-    const names = { ...this.#options, id: this.#settings.id };
-    return createHttpServer({
-      listen,
-      names,
-      ...this.#listenerSecurity(),
-      registry,
-      health,
-      whyNotReady,
-      pages,
-    });
+    return createHttpServer({ listen, ...this.#listenerSecurity(), registry, health, whyNotReady, pages });
   }
 
   async #fetchSlowRequests(limit: number, isClusterWide: boolean): Promise<SlowReply> {

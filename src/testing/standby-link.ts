@@ -115,8 +115,7 @@ export class StandbyLink implements TestStandbyLink {
     const ends = indexesOf(await primary.logEnds(signal));
     await this.#services.waitUntil(async () => {
       const position = (await new Target(standby).read(signal))!;
-      const isServing = position.copy === undefined && !(await standby.readRole()).isIncomplete;
-      if (isServing && hasPassed(position, ends)) return raiseVersions(standby, ends);
+      if (position.copy === undefined && hasPassed(position, ends)) return raiseVersions(standby, ends);
       return (await readPairStatus([primary, standby], signal)).waitingFor || 'the standby to catch up';
     });
   }

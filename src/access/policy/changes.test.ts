@@ -79,14 +79,7 @@ describe('a change', () => {
       { order: 'removeProvider', name: 'sso' },
       { order: 'removeRole', name: 'r' },
     ];
-    const { revocations, ...rest } = policyAfter(...all, ...last);
-    expect(rest).toEqual(INITIAL_POLICY);
-    expect(revocations!.map(({ holder }) => holder)).toEqual([
-      'provider sso',
-      'role r',
-      'user ada',
-      'user sso:bob',
-    ]);
+    expect(policyAfter(...all, ...last)).toEqual(INITIAL_POLICY);
   });
 
   it.each<[RegExp, ...PolicyChange[]]>([

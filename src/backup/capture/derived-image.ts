@@ -8,15 +8,7 @@
  */
 
 import { type BackupRow, indexBackupRows } from '../../wire/protocol/index.ts';
-import {
-  type Chunk,
-  fetchFile,
-  type Image,
-  isInternalName,
-  mergeRows,
-  type Repository,
-  readLayer,
-} from '../files/index.ts';
+import { type Chunk, fetchFile, type Image, mergeRows, type Repository, readLayer } from '../files/index.ts';
 import { checkSignal } from '../pacing/index.ts';
 import { deletionOf, type LayerFiles, LayerWriter } from './layer-writer.ts';
 
@@ -73,7 +65,7 @@ export async function deriveImage(
       const { kind, name, value } = change;
       const hadKey = await hasKey(older, name);
       if (!hadKey && kind !== 'put') continue;
-      if (!isInternalName(name)) addedKeys += Number(kind !== 'delete') - Number(hadKey);
+      addedKeys += Number(kind !== 'delete') - Number(hadKey);
       // The copy of the value lets go of the sorter's block.
       const row =
         kind === 'delete' ? deletionOf(name) : { ...change, fingerprint: 0, value: Buffer.from(value) };
@@ -92,7 +84,7 @@ export async function countKeys(
   let count = 0;
   for await (const rows of mergeRows(layers.map((layer) => readLayer(repository, layer, 'keys')))) {
     checkSignal(signal);
-    count += rows.filter(({ name }) => !isInternalName(name)).length;
+    count += rows.length;
   }
   return count;
 }

@@ -15,5 +15,4 @@ export {
   HistoryLostError,
   type LogPosition,
 } from './log-position.ts';
-export { SlicePages } from './slice-pages.ts';
 export { readHeldMoment, readHolding } from './standby.ts';

@@ -12,6 +12,7 @@ import {
   printNote,
   printResult,
   READS,
+  REMOVES,
   WRITES,
 } from '../shared/index.ts';
 import {
@@ -85,7 +86,7 @@ export function addTokenCommand(program: Command): void {
     .argument('[user]', 'only those of this user')
     .action(list);
   defineAccessCommand(
-    declareCommand(token, 'revoke', WRITES),
+    declareCommand(token, 'revoke', REMOVES),
     'revoke a token and close the connections that use it',
     ['token revoke 5f0c1d2e3a4b6978'],
   )

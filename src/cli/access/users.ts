@@ -8,6 +8,7 @@ import {
   formatHelp,
   isInteractive,
   READS,
+  REMOVES,
   resolveEndpoint,
   WRITES,
   writeStderr,
@@ -95,7 +96,7 @@ export function addUserCommand(program: Command): void {
     .argument('<name>', 'the user name; PROVIDER:NAME for a user of an identity provider')
     .option('--role <role>', 'a role of the user; repeatable', collect, [])
     .action(add);
-  defineAccessCommand(declareCommand(user, 'remove', WRITES), 'remove a user, with all tokens', [
+  defineAccessCommand(declareCommand(user, 'remove', REMOVES), 'remove a user, with all tokens', [
     'user remove ada',
   ])
     .argument('<name>', 'the user')
@@ -109,7 +110,7 @@ export function addUserCommand(program: Command): void {
   ];
   withNewPassword(
     defineAccessCommand(
-      declareCommand(user, 'password', WRITES),
+      declareCommand(user, 'password', REMOVES),
       "change a user's password",
       passwordExamples,
     ),
@@ -126,7 +127,7 @@ export function addUserCommand(program: Command): void {
     .action((name: string, role: string, flags: RequestFlags) =>
       changePolicy(flags, { order: 'grantRole', name, role }, `User ${name} has the role ${role}.`),
     );
-  defineAccessCommand(declareCommand(user, 'revoke', WRITES), 'revoke a role from a user', [
+  defineAccessCommand(declareCommand(user, 'revoke', REMOVES), 'revoke a role from a user', [
     'user revoke ada shop',
   ])
     .argument('<name>', 'the user')

@@ -13,7 +13,6 @@ import { PARTITIONS_MAX } from '../../common/limits.ts';
 import { makeHello } from '../../wire/protocol/index.ts';
 import {
   type ClusterOptions,
-  changesIf,
   clusterStatus,
   confirm,
   declareCommand,
@@ -23,7 +22,7 @@ import {
   plural,
   printNote,
   printResult,
-  printWarning,
+  removesIf,
   reserveExitOne,
   resolveCluster,
   type SetStatus,
@@ -103,7 +102,7 @@ async function giveUp(nodes: readonly NodeDamage[], flags: DamageFlags): Promise
   return true;
 }
 
-const EFFECTS = changesIf(({ giveUp }) => Boolean(giveUp));
+const EFFECTS = removesIf(({ giveUp }) => Boolean(giveUp));
 
 /** Adds the command `damage`. */
 export function addDamageCommand(program: Command, setStatus: SetStatus): void {
@@ -124,8 +123,8 @@ export function addDamageCommand(program: Command, setStatus: SetStatus): void {
         command.error("error: options '--partition' and '--yes' require '--give-up'");
       const nodes = await fetchDamage(flags);
       const unresponsive = nodes.filter(({ damage }) => damage === null).map(({ id }) => id);
-      if (unresponsive.length > 0)
-        printWarning(flags, `no report from ${unresponsive.join(', ')}: down, or running an older version.`);
+      if (unresponsive.length > 0 && !flags.json)
+        printNote(`No report from ${unresponsive.join(', ')}: down, or running an older version.`);
       if (!(await (flags.giveUp ? giveUp : printDamage)(nodes, flags))) setStatus(EXIT.FAILED);
       else setStatus(unresponsive.length > 0 ? EXIT.UNDECIDED : EXIT.OK);
     });

@@ -79,7 +79,7 @@ async function recover(
   return EXIT.OK;
 }
 
-const EFFECTS: Effects = { changesCluster: ({ dryRun }) => !dryRun };
+const EFFECTS: Effects = { changesCluster: ({ dryRun }) => !dryRun, removes: true };
 
 /** Adds the command `recover`. */
 export function addRecoverCommand(program: Command, setStatus: SetStatus): void {

@@ -13,7 +13,6 @@ import {
   type Effects,
   printNote,
   printResult,
-  printWarning,
   resolveCluster,
   statusAt,
   withCluster,
@@ -69,8 +68,8 @@ async function move(flags: MoveFlags): Promise<void> {
       .catch((error: RingkeepError) => {
         if (error.code === 'VERSION_MISMATCH')
           throw new RingkeepError(error.code, 'this router is too old to move the topology: upgrade it');
-        if (!onlyCheck && error.outcome === 'unknown')
-          printWarning(flags, 'the move may be unfinished; run the command again to finish it');
+        if (!onlyCheck && error.outcome === 'unknown' && !flags.json)
+          printNote('Run the command again to finish the move.');
         throw error;
       });
   let reply = await requestMove(true);
@@ -81,7 +80,7 @@ async function move(flags: MoveFlags): Promise<void> {
   await printResult(flags, reply, formatResult(reply));
 }
 
-const EFFECTS: Effects = { changesCluster: ({ dryRun }) => !dryRun };
+const EFFECTS: Effects = { changesCluster: ({ dryRun }) => !dryRun, removes: true };
 
 /** Adds the command `topology`. */
 export function addTopologyCommand(program: Command): void {

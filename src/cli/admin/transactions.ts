@@ -10,7 +10,6 @@ import { checkTransactionId, makeHello } from '../../wire/protocol/index.ts';
 import {
   type ClusterOptions,
   callCluster,
-  changesIf,
   confirm,
   declareCommand,
   EXIT,
@@ -21,6 +20,7 @@ import {
   print,
   printNote,
   printResult,
+  removesIf,
   type SetStatus,
   withCluster,
 } from '../shared/index.ts';
@@ -93,7 +93,7 @@ async function settle(id: string, flags: TransactionsFlags): Promise<number> {
   return remaining.length > 0 ? EXIT.UNDECIDED : EXIT.OK;
 }
 
-const EFFECTS = changesIf((_, [action]) => action === 'settle');
+const EFFECTS = removesIf((_, [action]) => action === 'settle');
 
 /** Adds the command `transactions`. */
 export function addTransactionsCommand(program: Command, setStatus: SetStatus): void {

@@ -14,7 +14,6 @@ import {
   type RestorePlan,
   type RestorePoint,
   readCatalog,
-  readLaterSettings,
   Selection,
   type SelectionOptions,
   type SettingsPlan,
@@ -25,7 +24,6 @@ import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { BACKUP_REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
 import { maskUrl } from '../../common/secrets.ts';
 import { refuseLinkedKeyspace, whyRegionsAreKept } from '../../tools/import-export/link-state.ts';
-import { MERGE_MANAGED_HELP } from '../../tools/import-export/merge-rules.ts';
 import {
   type ClusterOptions,
   clusterStatus,
@@ -49,18 +47,12 @@ import {
 } from '../shared/index.ts';
 import { beforeRecovery } from './before-recovery.ts';
 import { formatKeys, formatMoment, summarizeDamage, withProgress } from './format.ts';
-import {
-  describeOccupied,
-  describePlan,
-  describeSource,
-  summarizeLoss,
-  versionWarnings,
-} from './format-restore.ts';
+import { describeOccupied, describePlan, describeSource, summarizeLoss } from './format-restore.ts';
 import { note, rateOption, readingBackups, type TargetFlags, withTarget } from './options.ts';
-import { checkManaged, hasGuardedKeyspace } from './restore-managed.ts';
 import { resolvePartitions } from './restore-partitions.ts';
 import { damageRefusal, shortfallWarnings } from './restore-shortfall.ts';
-import { isBehindMoment, refuseIncomplete, replacedWarnings, standbyWarnings } from './restore-standby.ts';
+import { refuseIncomplete, standbyWarnings } from './restore-standby.ts';
+import { managedKeyspaceWarnings } from './restore-warnings.ts';
 
 interface RestoreFlags extends ClusterOptions, TargetFlags, SelectionOptions {
   readonly until?: number;
@@ -69,7 +61,6 @@ interface RestoreFlags extends ClusterOptions, TargetFlags, SelectionOptions {
   readonly keepExisting?: true;
   readonly overwrite?: true;
   readonly clean?: true;
-  readonly mergeManaged: boolean;
   readonly settings: boolean;
   readonly overwriteSettings?: true;
   readonly salvage: boolean;
@@ -80,11 +71,9 @@ interface RestoreFlags extends ClusterOptions, TargetFlags, SelectionOptions {
 
 const HELP = `The command reads and checks everything before it writes. If a backup is damaged, it uses an older one and the archive.
 It refuses a keyspace or prefix that has keys, unless --keep-existing, --overwrite or --clean says what happens to them.
-It refuses to merge into a queue, a group or a collection, and to restore a part of one.
 Users and settings are part of a whole restore only.
 
-Exit status: 0 if everything is restored; 1 if the restore is refused, declined or has failed; 3 if it has left something out:
-a salvage has losses, the state is older than the one asked for, or a region has kept its shared keyspaces.`;
+Exit status: 0 if everything is restored; 1 if the restore is refused, declined or has failed; 3 if a salvage has lost something.`;
 
 const EXAMPLES = [
   'backup restore --from /mnt/backups',
@@ -120,11 +109,10 @@ function checkPlan(
 }
 
 /** Says how to finish a restore. It names the moment, because "15m ago" and the latest state will have moved on. */
-function describeRepeat({ time }: RestorePoint, plan: RestorePlan, flags: RestoreFlags): string {
+function describeRepeat({ time }: RestorePoint, flags: RestoreFlags): string {
   const options = [
     ...(flags.backup === undefined && !flags.beforeRecovery ? [`--until ${formatMoment(time)}`] : []),
     ...(existingKeysOf(flags) === undefined ? ['--overwrite'] : []),
-    ...(hasGuardedKeyspace(plan) && !flags.clean && !flags.mergeManaged ? ['--merge-managed'] : []),
   ];
   return `to finish, repeat the command${options.length > 0 ? ` with ${options.join(' ')}` : ''}`;
 }
@@ -140,7 +128,7 @@ async function carryOut(
   const total = plan.keyspaces.reduce((sum, { keys }) => sum + keys, 0);
   const { counts } = restore;
   const advice = (): string =>
-    `${formatKeys(counts.restored)} of ${total.toLocaleString('en')} are restored; ${describeRepeat(point, plan, flags)}`;
+    `${formatKeys(counts.restored)} of ${total.toLocaleString('en')} are restored; ${describeRepeat(point, flags)}`;
   try {
     await interruptibly((signal) =>
       withProgress(
@@ -195,27 +183,26 @@ async function restoreState(
   selection: Selection,
   flags: RestoreFlags,
 ): Promise<number> {
-  const { json, yes, dryRun, mergeManaged } = flags;
+  const { json, yes, dryRun } = flags;
   const existing = existingKeysOf(flags);
   if (!flags.salvage) refuseIncomplete(inspection, state);
   checkPlan(plan, state, selection, flags);
-  const hasLosses = state.losses.length > 0;
-  const managed = await checkManaged(client.context, plan, { selection, existing, mergeManaged, hasLosses });
   const overwrite = flags.overwriteSettings === true;
   const settings =
     flags.settings && selection.isEverything
-      ? await planSettings(client, state.settings, {
-          overwrite,
-          clusterId: state.point.backup.clusterId,
-          readLater: () => readLaterSettings(inspection.repository, inspection.catalog, state.point),
-        })
+      ? await planSettings(client, state.settings, { overwrite })
       : null;
   const cluster = `${maskUrl(resolveCluster(flags).url)} (cluster ${client.context.cluster.clusterId})`;
-  const tooOld = await shortfallWarnings(client, inspection, state);
-  const shortfall = [...tooOld, ...standbyWarnings(state), ...replacedWarnings(state), ...selectionWarnings];
-  const warnings = [...shortfall, ...managed];
-  const complete =
-    !hasLosses && tooOld.length === 0 && !isBehindMoment(state) && !selection.options.keepsRegions;
+  const hasLosses = state.losses.length > 0;
+  const shortfall = [
+    ...(await shortfallWarnings(client, inspection, state)),
+    ...standbyWarnings(state),
+    ...selectionWarnings,
+  ];
+  const warnings = [
+    ...shortfall,
+    ...managedKeyspaceWarnings(plan, { selected: selection.options, existing, hasLosses }),
+  ];
   const text = describePlan(plan, {
     state,
     selection,
@@ -248,7 +235,6 @@ async function restoreState(
   const result = {
     ...moment,
     dryRun,
-    complete,
     restored,
     kept,
     expired: dryRun ? plan.expired : expired,
@@ -257,14 +243,14 @@ async function restoreState(
     settings: settings?.lines ?? [],
     lost,
     avoided: summarizeDamage(state.point.avoided),
-    warnings: [...versionWarnings(plan), ...warnings],
+    warnings,
   };
   if (json) await print(escapeJsonControls(JSON.stringify(result)));
   else if (!dryRun)
     await print(
       `Restored ${formatKeys(restored)}${kept > 0 ? `, and kept ${formatKeys(kept)} that existed` : ''}.`,
     );
-  return complete ? EXIT.OK : EXIT.UNDECIDED;
+  return lost.length > 0 || holding?.incomplete ? EXIT.UNDECIDED : EXIT.OK;
 }
 
 async function restoreFrom(repository: Repository, flags: RestoreFlags): Promise<number> {
@@ -319,6 +305,7 @@ function parsePartitions(text: string): number[] {
 
 const EFFECTS: Effects = {
   changesCluster: ({ dryRun }) => !dryRun,
+  removes: ({ clean, overwrite, overwriteSettings }) => Boolean(clean || overwrite || overwriteSettings),
 };
 
 /** Adds the subcommand `restore` to the command `backup`. */
@@ -363,7 +350,6 @@ export function addRestoreCommand(backup: Command, setStatus: SetStatus): void {
       '--clean',
       'first delete all keys of the cluster, or of the keyspace or prefix that is restored into',
     )
-    .option('--merge-managed', MERGE_MANAGED_HELP, false)
     .option('--no-settings', 'restore no users, roles or settings')
     .addOption(
       new Option('--overwrite-settings', 'replace users, roles and settings that exist').conflicts([

@@ -25,8 +25,7 @@ import {
   printResult,
   writeStderr,
 } from '../shared/index.ts';
-import { type CaptureFlags, capturing, withCapture } from './capturing.ts';
-import { awaitRefusal } from './encryption.ts';
+import { type CaptureFlags, capturing, UNENCRYPTED_USERS, withCapture } from './capturing.ts';
 import { displayLocation, parseKeep } from './options.ts';
 
 interface RunFlags extends CaptureFlags {
@@ -57,6 +56,8 @@ function serve(flags: RunFlags, command: Command): Promise<void> {
   ignoreClosedOutput();
   const warn = {
     ofRetry: (problem: string) => log.warn('target_retry', { problem }),
+    ofNewTarget: (reason: string) => log.warn('target_is_new', { reason }),
+    ofUnencryptedUsers: () => log.warn('backups_not_encrypted', { reason: UNENCRYPTED_USERS }),
     ofFailure: (client: RingkeepClient, error: unknown) => reportStartFailure(client, flags.to!, error),
   };
   const giveUp = (): void => {
@@ -75,9 +76,6 @@ function serve(flags: RunFlags, command: Command): Promise<void> {
         { event: 'ready', location, pid: process.pid },
         `backing up to ${escapeText(location)}; stop with Ctrl-C`,
       );
-      const refused = new AbortController();
-      const ended = new AbortController();
-      void awaitRefusal(client, flags, ended.signal).then((refusal) => refusal && refused.abort(refusal));
       await runBackupService(client, repository, {
         targetId,
         everyMs: flags.every,
@@ -91,11 +89,8 @@ function serve(flags: RunFlags, command: Command): Promise<void> {
         ...(flags.verifyEvery !== 'off' && { verifyEveryMs: flags.verifyEvery }),
         ...omitUndefined({ bytesPerSecond: flags.rate, keep: flags.keep }),
         log,
-        signal: AbortSignal.any([signal, refused.signal]),
-      }).finally(() => ended.abort());
-      if (!refused.signal.aborted) return;
-      await reportStartFailure(client, flags.to!, refused.signal.reason);
-      throw refused.signal.reason;
+        signal,
+      });
     });
   });
 }
@@ -107,7 +102,7 @@ function durationOption(flags: string, text: string, fallback: string, max: stri
 }
 
 /** The cluster keeps a record of each backup target. */
-const EFFECTS: Effects = { changesCluster: true };
+const EFFECTS: Effects = { changesCluster: true, removes: ({ keep }) => keep !== undefined };
 
 /** Adds the subcommand `run` to the command `backup`. */
 export function addRunCommand(backup: Command): void {

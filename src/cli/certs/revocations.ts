@@ -17,10 +17,9 @@ import {
   formatTime,
   invalidArgument,
   printNote,
-  printWarning,
   READS,
+  REMOVES,
   resolveCluster,
-  WRITES,
 } from '../shared/index.ts';
 import { type Key, objectionTo, resolveKey } from './key-lookup.ts';
 
@@ -55,7 +54,7 @@ async function revoke(argument: string, flags: RevokeFlags): Promise<void> {
     { order: 'revokeCertificate', fingerprint, holder, note, force },
     `Revoked the ${describe(key)}, with all its certificates.`,
   );
-  if (objection !== null) printWarning(flags, `${escapeText(objection.text)}.`);
+  if (objection !== null) printNote(`warning: ${escapeText(objection.text)}.`);
   if (flags.json) return;
   if (holder.startsWith('gateway '))
     printNote('The cluster refuses this gateway, but HTTP clients trust its certificate until it expires.');
@@ -82,7 +81,7 @@ export function addRevocationCommands(certs: Command): void {
     'a .crt file, or a fingerprint as shown by `ringkeep certs list`',
   ] as const;
   defineAccessCommand(
-    declareCommand(certs, 'revoke', WRITES),
+    declareCommand(certs, 'revoke', REMOVES),
     "make a cluster refuse a certificate's key, and close its connections",
     ["certs revoke certs/user-ada.crt --note 'lost laptop'", 'certs revoke 5f0c1d2e3a4b69785f0c1d2e3a4b6978'],
   )
@@ -99,7 +98,7 @@ export function addRevocationCommands(certs: Command): void {
     )
     .action(revoke);
   defineAccessCommand(
-    declareCommand(certs, 'unrevoke', WRITES),
+    declareCommand(certs, 'unrevoke', REMOVES),
     'make a cluster accept a revoked key again',
     ['certs unrevoke certs/user-ada.crt'],
   )

@@ -36,7 +36,6 @@ export {
 } from './range.ts';
 export { readTopology, recentTopologyOf } from './read-topology.ts';
 export { ReadView } from './read-view.ts';
-export { forSalvage } from './salvage.ts';
 export {
   type CountOptions,
   countPartition,

@@ -62,7 +62,6 @@ const IGNORED = new Set([
   LOCK_NAME,
   `${FORMAT_NAME}.tmp`,
   'lost+found',
-  '.gitignore',
   ...KEYS_NAMES.flatMap((name) => [name, `${name}.tmp`]),
 ]);
 

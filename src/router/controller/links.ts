@@ -7,14 +7,12 @@ import { LINK_STATES, type LinkStatus, type LinksStatus } from '../../admin/heal
 import {
   type ClusterRole,
   followersOf,
-  isLaterRole,
   isLinked,
   isReadOnly,
   type LinkedCluster,
   laterRole,
   NO_ROLE,
   ROLE_KINDS,
-  withVerdict,
 } from '../../common/cluster-role.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { isCount } from '../../common/json-shape.ts';
@@ -77,15 +75,9 @@ function offerRole(context: Context, offered: ClusterRole, now: number, wallMs: 
   const current = laterRole(storedRole(context), pending.role);
   if (offered.revision !== current.revision) return;
   checkRole(context, offered, current);
-  const { isDraining, isIncomplete, judgedAt: _, ...role } = offered;
+  const { isDraining, ...role } = offered;
   const drains = isDraining && role.kind === 'switching' && protocolGate(context) >= DRAIN_PROTOCOL;
-  const staysIncomplete = (isIncomplete || current.isIncomplete) && /^(standby|promoting)$/.test(role.kind);
-  pending.role = {
-    ...role,
-    ...(drains && { isDraining }),
-    ...(staysIncomplete && { isIncomplete: true }),
-    revision: Math.max(current.revision + 1, wallMs),
-  };
+  pending.role = { ...role, ...(drains && { isDraining }), revision: Math.max(current.revision + 1, wallMs) };
   const [before, after] = [linksOf(current).map(keyOf), linksOf(offered).map(keyOf)];
   for (const key of before) if (!after.includes(key)) linkReports.delete(key);
   for (const key of after) if (!before.includes(key)) linkReports.set(key, { at: now, report: null });
@@ -101,11 +93,6 @@ function recordReport(context: Context, report: LinkReport, now: number): void {
     );
   if (!linksOf(storedRole(context)).map(keyOf).includes(keyOf(report))) return;
   context.linkReports.set(keyOf(report), { at: now, report });
-  if (direction === 'in' && state !== 'unknown')
-    context.pending.role = withVerdict(
-      laterRole(storedRole(context), context.pending.role),
-      report.isIncomplete === true,
-    );
   if (direction === 'out' && report.isAdvancing) context.archiveProgressAt.set(peerId, now);
 }
 
@@ -114,7 +101,8 @@ export function stepRole(context: Context): void {
   const { store, pending } = context;
   const cluster = store.cluster();
   if (cluster === null || store.isBusy('cluster')) return;
-  if (isLaterRole(pending.role, storedRole(context))) store.writeCluster({ ...cluster, role: pending.role });
+  if (pending.role.revision > storedRole(context).revision)
+    store.writeCluster({ ...cluster, role: pending.role });
 }
 
 /**
@@ -131,7 +119,7 @@ export function handleLinks(
   if (role) offerRole(context, role, now, wallMs);
   stepRole(context);
   return {
-    isStored: () => !isLaterRole(context.pending.role, storedRole(context)),
+    isStored: () => storedRole(context).revision >= context.pending.role.revision,
     reply: () => ({ role: storedRole(context) }),
   };
 }

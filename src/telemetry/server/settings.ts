@@ -9,10 +9,8 @@
  * value causes a warning instead of an error.
  * Source: opentelemetry.io/docs/specs/otel/configuration/sdk-environment-variables and protocol/exporter.
  */
-import { accessSync, constants, statSync } from 'node:fs';
+import { accessSync, constants, readFileSync, statSync } from 'node:fs';
 import { validateHeaderName, validateHeaderValue } from 'node:http';
-import { CREDENTIAL_BYTES_MAX } from '../../common/limits.ts';
-import { readBounded } from '../../common/read-bounded.ts';
 import type { Sampling } from '../../common/tracer.ts';
 
 /** The options of the batch span processor. */
@@ -158,12 +156,10 @@ function readTlsFiles(variables: Variables): TlsFiles | null {
   for (const [option, suffix] of Object.entries(TLS_VARIABLES) as [keyof TlsFiles, string][]) {
     const name = variables.exporterName(suffix);
     if (variables.text(name) === undefined) continue;
-    const path = variables.untrimmed(name);
-    const problem = fileProblem(path);
-    const bytes = problem === null ? readBounded(path, CREDENTIAL_BYTES_MAX) : null;
-    if (bytes !== null) files[option] = bytes;
-    else variables.invalid(name, `${problem ?? `${path} is too large for a PEM file`}; tracing is off`);
-    isValid &&= bytes !== null;
+    const problem = fileProblem(variables.untrimmed(name));
+    if (problem === null) files[option] = readFileSync(variables.untrimmed(name));
+    else variables.invalid(name, `${problem}; tracing is off`);
+    isValid &&= problem === null;
   }
   return isValid ? files : null;
 }

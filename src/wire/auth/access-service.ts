@@ -10,7 +10,6 @@ import {
   type ExportedPolicy,
   explain,
   type Identity,
-  isRemoval,
   missingRevocations,
   type PolicyChange,
   type PolicyRequest,
@@ -76,7 +75,7 @@ function withoutSecrets(command: PolicyRequest): object {
     roles: names(roles),
     providers: names(providers),
     tokens: tokens.map(({ id }) => id),
-    revocations: revocations?.filter((one) => !isRemoval(one)).map(({ fingerprint }) => fingerprint),
+    revocations: revocations?.map(({ fingerprint }) => fingerprint),
   };
   return { ...command, policy };
 }
@@ -169,7 +168,7 @@ export class AccessService {
     const isRevoke = command.order === 'revokeCertificate';
     const restored =
       command.order === 'replacePolicy' ? missingRevocations(policy, command.policy.revocations) : [];
-    const added = isRevoke ? [command] : restored.filter((one) => !isRemoval(one));
+    const added = isRevoke ? [command] : restored;
     if (added.length === 0) return;
     this.#store.requireRevocationSupport();
     // Sending the current policy changes nothing, but every running server shows its key in the handshake.

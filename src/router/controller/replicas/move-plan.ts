@@ -71,8 +71,7 @@ function inferGoal(context: Context): PlacementGoal {
   return { replicationFactor: store.cluster()!.replicationFactor, nodes };
 }
 
-/** Returns the ids of the nodes that hold a voter of any partition. */
-export function votingNodes({ partitions, moves }: Context): ReadonlySet<string> {
+function votingNodes({ partitions, moves }: Context): ReadonlySet<string> {
   moves.votingNodes ??= new Set(
     [...partitions.values()].flatMap(({ record }) => record?.voters.map(({ node }) => node) ?? []),
   );
