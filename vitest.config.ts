@@ -28,7 +28,7 @@ const EXHAUSTIVE = [
 const SLOW = [
   'test/all/{machine-lock,membership,system}.test.ts',
   'src/backup/prune.test.ts',
-  'src/cli/{usage-errors,backup/changes}.test.ts',
+  'src/cli/{usage-errors,input-limits,backup/changes}.test.ts',
   'src/client/features/{watch,scan}.test.ts',
   'src/node/core/memory.test.ts',
   'src/node/core/replication/{expiry,session-archiver}.test.ts',

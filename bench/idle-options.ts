@@ -10,7 +10,6 @@ import { isTransferWorkload, type Kind, type Workload } from './workload/workloa
 type Rule = readonly [names: readonly string[], isIdle: boolean, reason: string];
 
 const CREDENTIALS = ['--tls-ca', '--tls-cert', '--tls-key', '--tls-servername', '--token-file'];
-const REPEATABLE = ['--property', '--properties', '--prometheus'];
 const GETS: readonly Kind[] = ['READ', 'READ-MODIFY-WRITE'];
 const WRITES: readonly Kind[] = ['UPDATE', 'INSERT', 'READ-MODIFY-WRITE', 'TRANSFER'];
 
@@ -86,8 +85,6 @@ export function idleOptionWarnings(
   const rules = [...optionRules(settings), ...parameterRules(settings, properties)];
   return [...new Set([...options, ...Object.keys(properties)])].flatMap((name) => {
     const reason = rules.find(([names, isIdle]) => isIdle && names.includes(name))?.[2];
-    if (reason !== undefined) return `${name} has no effect ${reason}`;
-    const isRepeated = options.indexOf(name) !== options.lastIndexOf(name) && !REPEATABLE.includes(name);
-    return isRepeated ? `${name} is given several times, and only the last has an effect` : [];
+    return reason === undefined ? [] : `${name} has no effect ${reason}`;
   });
 }

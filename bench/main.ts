@@ -171,7 +171,7 @@ function createPlan(flags: BenchFlags, command: Command): Plan {
 }
 
 /** With --spawn, it uses a temporary cluster. */
-const EFFECTS: Effects = { changesCluster: ({ spawn }) => spawn === undefined, removes: false };
+const EFFECTS: Effects = { changesCluster: ({ spawn }) => spawn === undefined };
 
 /** Registers the `bench` command. `done` receives the command's exit status. */
 export function addBenchCommand(program: Command, done: (status: number) => void): void {

@@ -166,12 +166,15 @@ describe('readSettings', () => {
     expect(read(...`${line} ${remedy}`.split(' ')).warnings).toEqual([]);
   });
 
+  it('refuses two values for one parameter', () => {
+    expect(() => read('-p', 'recordcount=1', '-p', 'recordcount=2')).toThrow('give it once');
+  });
+
   it('warns about options that are overridden, empty or of no use', () => {
     for (const [args, text] of [
-      [['--read', 'stale', '--read', 'quorum'], '--read is given several times'],
       [['--seconds', '5', '--maxexecutiontime', '6'], '--seconds overrides it'],
       [['-p', 'fieldlength=5', '--value-size', '6'], '--value-size overrides it'],
-      [['--target', ''], 'target has no effect'],
+      [['-p', 'target='], 'target has no effect'],
       [['--spawn', '--token-file', 'x'], '--token-file has no effect'],
       [['--threadcount', '1', '--processes', '2'], 'below --processes'],
       [['-P', file('json', '{"recordcount": 5}')], 'sets no parameter'],

@@ -86,8 +86,11 @@ export function collectProperties(flags: PropertyFlags): GivenProperties {
     checkNames(other);
     pushAll(ignored, other);
     for (const [name, value] of Object.entries(known)) {
-      if (setBy.has(name) && properties[name] !== value)
+      if (setBy.has(name) && properties[name] !== value) {
+        if (option.startsWith('-p '))
+          throw new RingkeepError('INVALID_ARGUMENT', `-p sets ${name} to different values; give it once`);
         warnings.push(`${setBy.get(name)} has no effect: ${option} overrides it`);
+      }
       setBy.set(name, option);
       properties[name] = value;
     }

@@ -29,7 +29,8 @@ const FUNCTIONS_SHOWN = 15;
 function runProfiled(folder: string, options: readonly string[]): Promise<BenchmarkDocument> {
   const flags = ['--cpu-prof', '--cpu-prof-dir', folder, '--cpu-prof-interval', `${SAMPLE_US}`];
   const program = join(findRoot(), 'bin/ringkeep.js');
-  const child = spawn(process.execPath, [...flags, program, 'bench', '--spawn', '--json', ...options], {
+  const servers = options.some((word) => /^--spawn(=|$)/.test(word)) ? [] : ['--spawn'];
+  const child = spawn(process.execPath, [...flags, program, 'bench', ...servers, '--json', ...options], {
     stdio: ['ignore', 'pipe', 'inherit'],
     env: { ...process.env, RINGKEEP_UNBUNDLED: '1' },
   });

@@ -10,7 +10,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { EXIT, print, printError, printNote } from '#src/cli/shared/index.ts';
+import { checkGivenValues, EXIT, print, printError, printNote } from '#src/cli/shared/index.ts';
 import { messageWithoutCode, RingkeepError } from '#src/common/errors.ts';
 import { findRoot } from '../servers/machine.ts';
 import { openReport } from './output.ts';
@@ -51,7 +51,7 @@ interface CommonFlags {
 const PATH_FLAGS = ['data', 'output', 'checkout', 'baseline', 'system'];
 
 function parseFlags<F>({ name, command, quick }: Study<F>): F & CommonFlags {
-  const flags = command
+  command
     .name(`bench:${name}`)
     .option('--quick', 'a short run that only shows that the study works', false)
     .option(
@@ -62,8 +62,9 @@ function parseFlags<F>({ name, command, quick }: Study<F>): F & CommonFlags {
       '--output <file>',
       `the JSON result file (default: bench/results/${name}.json); an HTML report is written beside it`,
     )
-    .parse()
-    .opts<F & CommonFlags>();
+    // The values are checked before the action.
+    .action(() => {});
+  const flags = checkGivenValues(command).parse().opts<F & CommonFlags>();
   if (!flags.quick) return flags;
   const notGiven = Object.entries(quick).filter(([flag]) => command.getOptionValueSource(flag) !== 'cli');
   return { ...flags, ...Object.fromEntries(notGiven) };

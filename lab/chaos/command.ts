@@ -115,7 +115,7 @@ function addOptions(command: Command): Command {
 }
 
 /** Without --url, it uses a temporary cluster. */
-const EFFECTS: Effects = { changesCluster: ({ url, list }) => url !== undefined && !list, removes: false };
+const EFFECTS: Effects = { changesCluster: ({ url, list }) => url !== undefined && !list };
 
 /** Adds the `chaos` command to the program. `done` is called with the command's exit status. */
 export function addChaosCommand(program: Command, done: (status: number) => void): void {

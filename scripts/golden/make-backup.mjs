@@ -54,6 +54,7 @@ function flagsOf(direction, target) {
     direction,
     join(cluster.directory, target),
     ...(target === 'encrypted' ? ['--key-file', keyFile] : []),
+    ...(target !== 'encrypted' && direction === '--to' ? ['--allow-unencrypted'] : []),
   ];
 }
 

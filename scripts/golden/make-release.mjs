@@ -140,7 +140,7 @@ async function putExported(db, url) {
   // The manifest cannot express these two; the export does.
   await as('string').put(Uint8Array.of(0, 255), 'binary key');
   await as('msgpack').put('date', { at: new Date(0), id: 2n ** 62n });
-  return cluster.run(['export', '--with-keys', '--keyspace', 'exported', '--url', url]);
+  return cluster.run(['export', '--keyspace', 'exported', '--url', url]);
 }
 
 /** Writes runs, renewals that leave superseded expiry rows, and a lock that is never released. Returns the lock's token. */

@@ -41,6 +41,7 @@ export {
   targetGoneError,
   UnreadableFileError,
 } from './files/index.ts';
+export { readLaterSettings } from './later-withdrawals.ts';
 export { checkSignal, pause } from './pacing/index.ts';
 export { prune } from './prune.ts';
 export { Inspection } from './restorable/index.ts';

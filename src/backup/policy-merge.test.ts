@@ -4,7 +4,9 @@ import {
   type Grant,
   INITIAL_POLICY,
   type Policy,
+  type PolicyChange,
   type Provider,
+  removedAt,
   type Token,
 } from '../access/policy/index.ts';
 import { type MergeOptions, mergePolicy } from './policy-merge.ts';
@@ -52,6 +54,7 @@ function merge(
 ) {
   const merged = mergePolicy(current, saved, {
     overwrite,
+    isSameCluster: false,
     caller: { user: 'admin', by: 'password', roles: ['admin'], ...caller },
     now: 10,
   });
@@ -62,6 +65,59 @@ function merge(
 it('adds everything to a new cluster, and nothing the second time', () => {
   expect(merge(INITIAL_POLICY, SAVED)).toMatchObject({ policy: SAVED, changes: 5 });
   expect(merge(SAVED, SAVED, true)).toEqual({ policy: SAVED, changes: 0, lines: [] });
+});
+
+const after = (policy: Policy, now: number, ...changes: PolicyChange[]): Policy =>
+  changes.reduce((last, change) => applyChange(last, change, now), policy);
+
+it.each<PolicyChange>([
+  { order: 'revokeToken', id: 't1' },
+  { order: 'removeUser', name: 'ada' },
+  { order: 'removeUser', name: 'sso:bob' },
+  { order: 'removeRole', name: 'app' },
+  { order: 'removeProvider', name: 'sso' },
+  { order: 'revokeRole', name: 'ada', role: 'app' },
+  { order: 'disallow', role: 'app', ...READ },
+  { order: 'setPassword', name: 'ada', password: 'later' },
+])('does not undo $order unless it overwrites', (change) => {
+  const current = after(SAVED, 5, change);
+  expect(merge(current, SAVED)).toMatchObject({ policy: current, changes: 0 });
+  expect(merge(current, SAVED, true).changes).toBeGreaterThan(0);
+});
+
+it("gives a namesake none of a removed user's tokens, and restores no login", () => {
+  const current = after(
+    SAVED,
+    5,
+    { order: 'removeUser', name: 'ada' },
+    { order: 'addUser', ...user('ada', 'app') },
+  );
+  expect(merge(current, SAVED).policy.tokens).toEqual([]);
+  const withLogin = { ...SAVED, tokens: [{ ...token('t2', 'ada'), isLogin: true }] };
+  expect(merge(INITIAL_POLICY, withLogin).policy.tokens).toEqual([]);
+});
+
+it("adds nothing to the backup's own cluster or a former standby, even without a record of removals", () => {
+  const caller = { user: 'admin', by: 'certificate', roles: ['admin'] } as const;
+  const saved = { ...SAVED, users: SAVED.users.map((one) => ({ ...one, password: 'earlier' })) };
+  const own = mergePolicy(INITIAL_POLICY, saved, { overwrite: false, isSameCluster: true, caller, now: 10 });
+  expect(own).toMatchObject({ policy: INITIAL_POLICY, changes: 0 });
+  expect(own.lines).toContain(
+    'Skip user ada: it may have been removed here. --overwrite-settings restores it.',
+  );
+  expect(merge({ ...INITIAL_POLICY, copied: { source: 'eu', revision: 1, items: [] } }, SAVED).changes).toBe(
+    0,
+  );
+});
+
+it("brings the backup's removals to a new cluster, and users who were added again after them", () => {
+  const removed = after(SAVED, 5, { order: 'removeUser', name: 'ada' });
+  const first = merge(INITIAL_POLICY, removed).policy;
+  expect(removedAt(first, 'user', 'ada')).toBe(5);
+  expect(merge(first, SAVED).changes).toBe(0);
+  const again = after(removed, 6, { order: 'addUser', ...user('ada') });
+  expect(merge(first, again).lines).toEqual(['Add user ada.']);
+  expect(removedAt(merge(policyOf({ users: [user('ada')] }), removed).policy, 'user', 'ada')).toBe(0);
 });
 
 it('withholds a role that has other rights in the cluster from users and groups, unless it overwrites it', () => {

@@ -5,16 +5,22 @@
  * INVARIANT: the user who restores remains an administrator, and keeps the password or the identity provider with
  * which they signed in.
  * INVARIANT: a certificate that is revoked in the cluster or in the backup is revoked in the result.
+ * INVARIANT: without `overwrite`, nothing returns that the cluster has removed, revoked or changed.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
   ADMIN,
+  boundRemovals,
   EVERY_USER,
+  holderOf,
   type Identity,
   INITIAL_POLICY,
+  isRemoval,
+  isRemovedSince,
   missingRevocations,
   type Policy,
   providerOf,
+  type RemovedKind,
   type Revocation,
   Rights,
   type Role,
@@ -33,6 +39,8 @@ export interface MergedPolicy {
 /** How to merge. `caller` is the user who restores, and `now` is in ms since the Unix epoch. */
 export interface MergeOptions {
   readonly overwrite: boolean;
+  /** True if the backup was taken from the cluster that it is restored into. */
+  readonly isSameCluster: boolean;
   readonly caller: Pick<Identity, 'user' | 'by' | 'roles'>;
   readonly now: number;
 }
@@ -76,9 +84,11 @@ class Merge {
     const users = this.#mergeUsers();
     const tokens = this.#mergeTokens(users);
     const rates = this.#mergeRates(users);
-    const policy = withRevocations(
-      { users: [...users.values()], roles, tokens, providers, rates },
-      this.#mergeRevocations(),
+    const policy = this.#mergeRemovals(
+      withRevocations(
+        { users: [...users.values()], roles, tokens, providers, rates },
+        this.#mergeRevocations(),
+      ),
     );
     return { policy, lines: this.#lines, changes: this.#changes };
   }
@@ -106,6 +116,24 @@ class Merge {
     return true;
   }
 
+  /**
+   * Returns whether the backup has an earlier state of this cluster's own policy, so that whatever the cluster lacks was
+   * removed. That also covers the removals of earlier versions, which kept no record. A standby shares its primary's past.
+   */
+  get #isOwnPast(): boolean {
+    return this.#options.isSameCluster || this.#current.copied !== undefined;
+  }
+
+  /** Returns whether an item that the cluster lacks must stay absent, and says so. */
+  #staysRemoved(label: string, ...items: (readonly [RemovedKind, string])[]): boolean {
+    if (this.#options.overwrite) return false;
+    const isRemoved =
+      this.#isOwnPast || items.some(([kind, name]) => isRemovedSince(this.#current, this.#saved, kind, name));
+    if (isRemoved)
+      this.#lines.push(`Skip ${label}: it may have been removed here. --overwrite-settings restores it.`);
+    return isRemoved;
+  }
+
   #mayAssign(role: string, holder: string): boolean {
     if (this.#faithfulRoles.has(role)) return true;
     this.#lines.push(
@@ -117,6 +145,7 @@ class Merge {
   #mergeRoles(): Role[] {
     const roles = byName(this.#current.roles);
     for (const role of this.#saved.roles) {
+      if (!roles.has(role.name) && this.#staysRemoved(`role ${role.name}`, ['role', role.name])) continue;
       const isSame = isDeepStrictEqual(grantsOf(roles.get(role.name)), grantsOf(role));
       if (isSame || this.#put(roles, role.name, role, `role ${role.name}`))
         this.#faithfulRoles.add(role.name);
@@ -129,6 +158,7 @@ class Merge {
     for (const provider of this.#saved.providers) {
       const { name, issuer } = provider;
       const label = `identity provider ${name}`;
+      if (!providers.has(name) && this.#staysRemoved(label, ['provider', name])) continue;
       const rival = [...providers.values()].find((other) => other.issuer === issuer && other.name !== name);
       if (rival !== undefined) {
         this.#lines.push(`Skip ${label}: provider ${rival.name} has the same issuer.`);
@@ -160,9 +190,10 @@ class Merge {
     const { overwrite } = this.#options;
     const users = byName(this.#current.users);
     // The first user of a new cluster is a default, not somebody's decision.
-    const mayOverwrite = overwrite || isDeepStrictEqual(this.#current, INITIAL_POLICY);
+    const mayOverwrite = overwrite || (!this.#isOwnPast && isDeepStrictEqual(this.#current, INITIAL_POLICY));
     for (const user of this.#saved.users) {
       const label = `user ${user.name}`;
+      if (!users.has(user.name) && this.#staysRemoved(label, ['user', user.name])) continue;
       if (this.#hasForeignProvider(user.name)) {
         this.#lines.push(`Skip ${label}: its identity provider is not restored.`);
         continue;
@@ -198,7 +229,10 @@ class Merge {
         this.#lines.push(`Skip ${label}: the user has other rights here than in the backup.`);
       else if (token.isLogin && user.password !== savedUser.password)
         this.#lines.push(`Skip ${label}: it is a login with another password.`);
-      else this.#put(tokens, token.id, token, label);
+      else if (token.isLogin && !this.#options.overwrite)
+        this.#lines.push(`Skip ${label}: it is a login, which may have ended.`);
+      else if (!this.#staysRemoved(label, ['token', token.id], ['user', token.user]))
+        this.#put(tokens, token.id, token, label);
     }
     return [...tokens.values()];
   }
@@ -218,11 +252,27 @@ class Merge {
   }
 
   #mergeRevocations(): Revocation[] {
-    const added = missingRevocations(this.#current, this.#saved.revocations);
+    const added = missingRevocations(this.#current, this.#saved.revocations).filter((one) => !isRemoval(one));
     for (const { fingerprint, holder } of added)
       this.#lines.push(`Revoke the key ${fingerprint}${holder && ` of ${holder}`}.`);
     this.#changes += added.length;
     return [...(this.#current.revocations ?? []), ...added];
+  }
+
+  /** Adds the backup's record of removals, except those that would end the certificates of the users who are kept. */
+  #mergeRemovals(merged: Policy): Policy {
+    const { overwrite, caller } = this.#options;
+    const kept = overwrite ? [caller.user] : this.#current.users.map(({ name }) => name);
+    const spared = new Set(kept.map((name) => holderOf('user', name)));
+    const saved = missingRevocations(merged, this.#saved.revocations).filter(
+      (one) => isRemoval(one) && !spared.has(one.holder),
+    );
+    const policy = boundRemovals(withRevocations(merged, [...(merged.revocations ?? []), ...saved]));
+    if (missingRevocations(merged, policy.revocations).length > 0) {
+      this.#lines.push('Add the record of removed users, roles, providers and tokens.');
+      this.#changes += 1;
+    }
+    return policy;
   }
 }
 

@@ -29,6 +29,7 @@ import {
 } from '../common/topology.ts';
 import { readCluster } from './capture/index.ts';
 import type { SettingsRevisions } from './files/index.ts';
+import { withLaterRevocations, withoutWithdrawn } from './later-withdrawals.ts';
 import { type MergedPolicy, mergePolicy } from './policy-merge.ts';
 
 /** A cluster's users and settings, as plain JSON data. The same settings always give the same JSON text, apart from `revisions`. */
@@ -40,6 +41,8 @@ export interface ClusterSettings {
   readonly moves: Required<MoveSettings>;
   /** The access policy, with its password and token hashes. Null for an open cluster. */
   readonly access: Policy | null;
+  /** Only for a former primary: the name of the cluster that has replaced it. A restore warns of that. */
+  readonly replacedBy?: string | undefined;
 }
 
 /** What restoring the settings would do. */
@@ -50,6 +53,15 @@ export interface SettingsPlan {
   readonly changes: number;
   /** Carries out the plan. Rejects with RingkeepError; a new plan then covers what is left. */
   apply(): Promise<void>;
+}
+
+/** How to restore settings. */
+export interface PlanOptions {
+  readonly overwrite: boolean;
+  /** The id of the cluster whose settings were saved. */
+  readonly clusterId?: string;
+  /** Resolves with the newest settings of that cluster, if some are known that are later than the saved ones. */
+  readonly readLater?: () => Promise<unknown>;
 }
 
 /** The lines and the calls of a plan under construction. */
@@ -124,6 +136,7 @@ export async function readSettings(
     acks: { cluster, keyspaces: keyspaces.map(({ keyspace, ack }) => ({ keyspace, ack })) },
     moves: movesOf(topology.moves),
     access: exported && withoutCopyRecord(exported.policy),
+    ...(topology.role?.kind === 'deposed' && { replacedBy: topology.role.primary?.name }),
     revisions: { topology: topology.revision, ...(exported && { access: exported.revision }) },
   };
 }
@@ -231,9 +244,26 @@ function planMoves(
   }
 }
 
-async function planAccess(draft: Draft, saved: Policy): Promise<void> {
+/** Returns the saved policy without what the `later` settings have withdrawn. An overwrite takes only their revocations. */
+function applyLater(draft: Draft, saved: Policy, later: unknown): Policy {
+  if (!isFields(later) || findPolicyDefect(later.access) !== null) return saved;
+  const policy = later.access as Policy;
+  const remaining = draft.overwrite ? saved : withoutWithdrawn(saved, policy);
+  if (!isDeepStrictEqual(remaining, saved))
+    draft.lines.push(
+      'Skip the users, passwords, tokens and rights that were withdrawn after this moment. --overwrite-settings restores them.',
+    );
+  return withLaterRevocations(remaining, policy);
+}
+
+async function planAccess(draft: Draft, saved: Policy, isSameCluster: boolean): Promise<void> {
   const { client, overwrite } = draft;
-  const options = { overwrite, caller: await requestAccess(client, { order: 'whoami' }), now: Date.now() };
+  const options = {
+    overwrite,
+    isSameCluster,
+    caller: await requestAccess(client, { order: 'whoami' }),
+    now: Date.now(),
+  };
   const merge = async (): Promise<MergedPolicy & { readonly basedOn: number }> => {
     const { policy, revision } = await requestAccess(client, { order: 'exportPolicy' });
     const merged = mergePolicy(policy, saved, options);
@@ -268,13 +298,13 @@ async function planAccess(draft: Draft, saved: Policy): Promise<void> {
 
 /**
  * Plans the restore of `saved`, an untrusted result of `readSettings`. Without `overwrite`, the plan only adds what
- * the cluster lacks, and changes only settings that still have their defaults. It removes nothing. Rejects with
- * RingkeepError: INVALID_ARGUMENT if `saved` is malformed, or the errors of `readSettings`.
+ * the cluster lacks and has not removed, and changes only settings that still have their defaults. It removes nothing.
+ * Rejects with RingkeepError: INVALID_ARGUMENT if `saved` is malformed, or the errors of `readSettings`.
  */
 export async function planSettings(
   client: RingkeepClient,
   saved: unknown,
-  { overwrite }: { readonly overwrite: boolean },
+  { overwrite, clusterId, readLater }: PlanOptions,
 ): Promise<SettingsPlan> {
   const defect = findDefect(saved);
   if (defect !== null)
@@ -288,7 +318,8 @@ export async function planSettings(
     );
   planAcks(draft, topology.acks ?? ACK_DEFAULTS, acks);
   planMoves(draft, topology, movesOf(moves));
-  if (access !== null && isSecure) await planAccess(draft, access);
+  if (access !== null && isSecure)
+    await planAccess(draft, applyLater(draft, access, await readLater?.()), clusterId === topology.clusterId);
   else if (access !== null)
     draft.lines.push(
       'Skip users, roles and tokens: this cluster is open, so everybody can read the restored data.',

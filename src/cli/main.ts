@@ -10,10 +10,10 @@ import { rowsFor } from './commands.ts';
 import { dashHint } from './dash-hint.ts';
 import {
   announceChanges,
+  checkGivenValues,
   EXIT,
   exitOnClosedOutput,
   printError,
-  refuseEmptySelectors,
   releaseExitOne,
   type SetStatus,
   writeStderr,
@@ -62,11 +62,11 @@ export async function buildProgram(argv: readonly string[], setStatus: SetStatus
       'after',
       '\nExamples:\n  ringkeep up\n  ringkeep put user:1 \'{"name":"Ada"}\'\n  ringkeep get user:1\n  ringkeep status\n',
     );
-  refuseEmptySelectors(program);
-  announceChanges(program);
   const rows = rowsFor(argv.slice(2));
   const loaded = await Promise.all(rows.map(async ({ heading, load }) => ({ heading, add: await load() })));
   for (const { heading, add } of loaded) await add(program.commandsGroup(heading), setStatus);
+  checkGivenValues(program);
+  announceChanges(program);
   // Lists the built-in `help` command in the last group, instead of under a heading of its own.
   program.helpCommand(true);
   for (const command of program.commands) {

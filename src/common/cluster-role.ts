@@ -43,6 +43,12 @@ export interface ClusterRole {
    * changes. The controller clears it for every other kind, and while a node is too old to obey it.
    */
   readonly isDraining?: boolean;
+  /**
+   * True while a standby's copy may lack any key. A change of the role can set it, and the reports of the link's service set and
+   * clear it. Those leave `revision` as it is, so that they disturb neither the link nor a command, and raise `judgedAt` instead.
+   */
+  readonly isIncomplete?: boolean;
+  readonly judgedAt?: number;
 }
 
 /** The role of a cluster that was never linked. */
@@ -70,9 +76,21 @@ export function isLinked(role: ClusterRole | null | undefined): boolean {
   return Boolean(role && (role.kind !== 'none' || role.regions.length > 0));
 }
 
-/** Returns the role with the higher revision. */
+/** Returns whether `role` replaces `known`. */
+export function isLaterRole(role?: ClusterRole | null, known?: ClusterRole | null): boolean {
+  const revisions = (role?.revision ?? 0) - (known?.revision ?? 0);
+  return (revisions || (role?.judgedAt ?? 0) - (known?.judgedAt ?? 0)) > 0;
+}
+
+/** Returns a standby's role with a new verdict on its copy. Any other role is returned as it is. */
+export function withVerdict(role: ClusterRole, isIncomplete: boolean): ClusterRole {
+  if (role.kind !== 'standby' || Boolean(role.isIncomplete) === isIncomplete) return role;
+  return { ...role, isIncomplete, judgedAt: (role.judgedAt ?? 0) + 1 };
+}
+
+/** Returns the later of two roles. */
 export function laterRole(one?: ClusterRole | null, other?: ClusterRole | null): ClusterRole {
-  return ((other?.revision ?? 0) > (one?.revision ?? 0) ? other : one) ?? NO_ROLE;
+  return (isLaterRole(other, one) ? other : one) ?? NO_ROLE;
 }
 
 /** Returns the ids of the clusters that follow the logs of a cluster with this role. */

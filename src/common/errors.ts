@@ -38,7 +38,7 @@ export const ERROR_CODES = {
    */
   DISK_FULL: 'A disk is full. Reads still work, and so do deletes while the disk reserve lasts.',
   /** Connect again, for example with `connectPrimary`. See docs/operate/standby.md. */
-  READ_ONLY: 'The cluster is a standby, or has stopped being the primary; write to the primary.',
+  READ_ONLY: 'The cluster is a standby, or has stopped being the primary; use the primary.',
   /** Treat the error as the write's result: its outcome is `applied`, and it has the new `version`. */
   ACK_NOT_REACHED: 'The write is applied, but the acknowledgement level was not reached in time.',
   /**
@@ -80,7 +80,7 @@ export const ERROR_CODES = {
   /** If the key is lost because its partition's only replica is damaged, the call fails at once. */
   DAMAGED:
     'Stored bytes failed their checksum; the replica is being repaired from the others, if there are any.',
-  NOT_READY: 'The cluster has not been formed yet.',
+  NOT_READY: 'The cluster has not been formed yet, or its copy of another cluster is incomplete.',
   DIRECTORY_IN_USE: 'Another process holds the data directory.',
   ADDRESS_IN_USE: 'The port is already in use.',
   INSECURE_LISTEN: 'A listen address other than loopback needs TLS, or --insecure.',

@@ -30,6 +30,8 @@ export const VALUE_NESTING_MAX = 16_384;
  */
 export const BATCH_OPERATIONS_MAX = 1_024;
 export const BATCH_BYTES_MAX = 8 * 1024 * 1024;
+/** Maximum size of the input of `ringkeep batch`, which has room for the largest batch in UTF-16 and with escapes. */
+export const BATCH_INPUT_BYTES_MAX = 4 * BATCH_BYTES_MAX;
 /**
  * Maximum number of operations in a batch that depend on the key's current value: increments, conditional
  * operations and puts with `keepTtl`. For each one, every replica must read that value before it can compute the batch's result.
@@ -876,6 +878,11 @@ export const POLICY_BYTES_MAX = 256 * 1024;
  * of an administrator's certificate could prevent its revocation by filling the policy.
  */
 export const REVOCATION_RESERVE_BYTES = 16 * 1024;
+/**
+ * The number of removed users that the access policy remembers by name, and likewise of roles, providers and tokens.
+ * They do not count towards POLICY_BYTES_MAX, so that a full policy never prevents a removal.
+ */
+export const REMOVALS_MAX = 128;
 /** The length of a password, in bytes. */
 export const PASSWORD_LENGTH = { min: 8, max: 1_024 };
 /** Maximum length of the name of a user who has a password. */
@@ -887,6 +894,8 @@ export const LOGINS_MAX = 16;
  * has less than 1 MiB, even in UTF-16.
  */
 export const CREDENTIAL_BYTES_MAX = 4 * 1024 * 1024;
+/** Maximum size of a file with contexts, a key set, the description of a deployment or a checkpoint. */
+export const TEXT_FILE_BYTES_MAX = 16 * 1024 * 1024;
 /** Maximum number of master keys that a process is given. A rotation needs two. */
 export const MASTER_KEYS_MAX = 64;
 /** Time for which a starting process waits for its `--master-key-command`. */

@@ -14,6 +14,7 @@ async function serve(healthy = true): Promise<HttpServer> {
   const registry = createRegistry({ process: 'node', node: 'n1' });
   new Counter({ name: 'ringkeep_test_total', help: 'h', registers: [registry] }).inc(3);
   const server = await createHttpServer({
+    names: { id: 'n1' },
     listen: '127.0.0.1:0',
     insecure: false,
     registry,
@@ -53,7 +54,7 @@ describe('the HTTP port', () => {
   it('refuses a port in use, and an address that is open to the network', async () => {
     const server = await serve();
     const registry = createRegistry({ process: 'node', node: 'n2' });
-    const options = { insecure: false, registry, health: () => ({ healthy: true }) };
+    const options = { names: { id: 'n1' }, insecure: false, registry, health: () => ({ healthy: true }) };
     await expect(createHttpServer({ ...options, listen: server.address })).rejects.toMatchObject({
       code: 'ADDRESS_IN_USE',
     });

@@ -354,3 +354,10 @@ export function quorumSize(voters: number): number {
  * then finished its shutdown, failed or was killed.
  */
 export const STOP_ANNOUNCED = 'announced its stop';
+
+/** Returns the ids of the nodes whose data directories are in this state. One that is down counts until it is forgotten. */
+export function nodesWithEncryption({ nodes }: Topology, state: NodeEncryption): string[] {
+  return nodes
+    .filter((node) => node.encryption === state && node.membership !== 'NODE_GONE')
+    .map(({ id }) => id);
+}

@@ -5,6 +5,7 @@
 import type { RequestListener } from 'node:http';
 import type { FastifyInstance, FastifyReply, FastifyRequest, HTTPMethods } from 'fastify';
 import { GATEWAY_HEADER_BYTES_MAX } from '../common/limits.ts';
+import { type HostCheck, UNKNOWN_HOST } from '../wire/dial/index.ts';
 import { addConsoleFiles } from './console-files.ts';
 import {
   addOperations,
@@ -77,10 +78,17 @@ function addCommonRoutes(app: FastifyInstance, monitored: Monitored): void {
   addMonitoring(app, monitored);
 }
 
-/** Returns the function that answers the requests at `--http-listen`. Like a node, it accepts any `Host`. */
-export async function createMonitoringApp(monitored: Monitored): Promise<RequestListener> {
+/** Returns the function that answers the requests at `--http-listen`. `isOwnHost` is null with TLS, where `/metrics` needs credentials. */
+export async function createMonitoringApp(
+  monitored: Monitored,
+  isOwnHost: HostCheck | null,
+): Promise<RequestListener> {
   const app = (await import('fastify')).fastify({ exposeHeadRoutes: false });
   addCommonRoutes(app, monitored);
+  app.addHook('onRequest', (request, reply, done) => {
+    if (isOwnHost === null || isOwnHost(request.raw)) done();
+    else sendProblem(reply, new Problem(403, 'PERMISSION_DENIED', UNKNOWN_HOST));
+  });
   await app.ready();
   return app.routing;
 }

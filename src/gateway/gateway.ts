@@ -17,8 +17,10 @@ import { openFilesLimit } from '../disk/host-report.ts';
 import { exposeCertificate } from '../wire/auth/index.ts';
 import {
   type Address,
+  createMonitoringHostCheck,
   formatAddress,
   isLoopback,
+  normalizeHost,
   parseAddress,
   parseClusterUrl,
   parseUrlAccess,
@@ -36,7 +38,7 @@ import {
 } from './http/index.ts';
 import { type Listener, listen } from './listener.ts';
 import { GatewayMetrics } from './metrics.ts';
-import { checkProxy, type GatewayOptions, normalizeHost, normalizeOrigin } from './options.ts';
+import { checkProxy, type GatewayOptions, normalizeOrigin } from './options.ts';
 import { createRoleCheck } from './role-check.ts';
 import { loadClusterTls, loadMonitoringTls, loadServerTls } from './tls.ts';
 import { createUpRelay } from './up-relay.ts';
@@ -181,7 +183,10 @@ export async function startGateway(options: GatewayOptions): Promise<RunningGate
       monitoring = await listen(
         monitoringAddress,
         monitoringTls,
-        await createMonitoringApp(context),
+        await createMonitoringApp(
+          context,
+          monitoringTls === null ? createMonitoringHostCheck(options) : null,
+        ),
         connectionsMax,
       );
   } catch (error) {

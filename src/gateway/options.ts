@@ -3,6 +3,7 @@ import { isIP } from 'node:net';
 import { RingkeepError } from '../common/errors.ts';
 import type { Log } from '../common/log.ts';
 import type { Tracer } from '../common/tracer.ts';
+import { parseOrigin } from '../wire/dial/index.ts';
 
 /** The certificate files of a gateway. */
 export interface GatewayTlsOptions {
@@ -56,31 +57,12 @@ export interface GatewayOptions extends GatewayTlsOptions {
   readonly tracer?: Tracer | undefined;
 }
 
-function parseUrl(text: string): URL | null {
-  const url = URL.canParse(text) ? new URL(text) : null;
-  const isBare = url !== null && url.href === `${url.origin}/` && !text.includes('*');
-  return isBare && /^https?:$/.test(url.protocol) ? url : null;
-}
-
-/**
- * Returns a host name in lowercase, without its port.
- * @throws RingkeepError INVALID_ARGUMENT
- */
-export function normalizeHost(text: string): string {
-  const url = parseUrl(`http://${text}`) ?? parseUrl(`http://[${text}]`);
-  if (url !== null) return url.hostname.replace(/^\[|\]$|\.$/g, '');
-  throw new RingkeepError(
-    'INVALID_ARGUMENT',
-    `--allow-host takes a name such as db.example.com, not ${JSON.stringify(text)}`,
-  );
-}
-
 /**
  * Returns an origin as browsers send it.
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function normalizeOrigin(text: string): string {
-  const url = parseUrl(text);
+  const url = parseOrigin(text);
   if (url !== null) return url.origin;
   const advice = 'such as https://app.example.com, without a path or *';
   throw new RingkeepError(

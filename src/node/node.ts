@@ -359,6 +359,7 @@ class NodeShell {
     if (httpListen === undefined) return null;
     return createHttpServer({
       listen: httpListen,
+      names: this.options,
       insecure: mayListenAnywhere(this.options),
       guard: this.#guard ?? undefined,
       registry: null,
@@ -391,6 +392,7 @@ class NodeShell {
     if (options.httpListen === undefined || this.#metrics === null) return;
     this.#http = await createHttpServer({
       listen: options.httpListen,
+      names: options,
       ...listenerOptions,
       registry: this.#metrics.registry,
       health: () => this.#reporter.health(),

@@ -51,6 +51,7 @@ export interface RouterOptions {
   readonly initialNodes?: number;
   /** The number of partitions of a new cluster. An existing cluster keeps its own number. */
   readonly partitions?: number;
+  /** Defaults to 3, or to the number of nodes as long as that is lower. */
   readonly replicationFactor?: number;
   /** A new cluster's acknowledgement level for writes that do not specify one. Defaults to ACK_QUORUM. */
   readonly ack?: AckLevel;
@@ -58,6 +59,8 @@ export interface RouterOptions {
   readonly expectBackups?: boolean;
   /** The address of the HTTP server for metrics and health. If absent, no HTTP server is started. */
   readonly httpListen?: string;
+  /** Further host names under which `httpListen` is reached. */
+  readonly allowHost?: readonly string[];
   /** Overrides, by node or router id, the address at which this process reaches that peer. */
   readonly peers?: ReadonlyMap<string, string>;
   /** The duration in ms from which a request enters the slow-request log. Defaults to SLOW_REQUEST_MS. */
@@ -106,8 +109,8 @@ export interface RouterSettings {
 const LISTEN_DEFAULT = '127.0.0.1:7400';
 
 function bootstrapOf(options: RouterOptions): BootstrapOptions {
-  const replicationFactor = options.replicationFactor ?? limits.REPLICATION_FACTOR_DEFAULT;
-  const initialNodes = options.initialNodes ?? replicationFactor;
+  const initialNodes = options.initialNodes ?? options.replicationFactor ?? limits.REPLICATION_FACTOR_DEFAULT;
+  const { replicationFactor = Math.min(limits.REPLICATION_FACTOR_DEFAULT, initialNodes) } = options;
   const partitions = options.partitions ?? limits.PARTITIONS_DEFAULT;
   const check = (name: string, value: number, max: number): void => {
     if (Number.isInteger(value) && value >= 1 && value <= max) return;
@@ -117,14 +120,16 @@ function bootstrapOf(options: RouterOptions): BootstrapOptions {
     );
   };
   check('partitions', partitions, limits.PARTITIONS_MAX);
-  check('replicationFactor', replicationFactor, limits.REPLICATION_FACTOR_MAX);
+  if (options.replicationFactor !== undefined)
+    check('replicationFactor', replicationFactor, limits.REPLICATION_FACTOR_MAX);
   check('initialNodes', initialNodes, Number.MAX_SAFE_INTEGER);
   if (replicationFactor > initialNodes) {
     const text = `${replicationFactor} voters per partition need ${replicationFactor} nodes, not ${initialNodes}`;
     throw new RingkeepError('INVALID_ARGUMENT', `${text}; set initialNodes or replicationFactor`);
   }
   const { ack = ACK_DEFAULTS.cluster } = options;
-  return { initialNodes, partitions, replicationFactor, ack };
+  const isFactorDefault = options.replicationFactor === undefined;
+  return { initialNodes, partitions, replicationFactor, isFactorDefault, ack };
 }
 
 /**

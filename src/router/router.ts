@@ -670,7 +670,16 @@ class Router {
     };
     const pages = { '/hot': async () => formatHotJson(toHotFigures(await this.#fetchHotKeys({ limit: 0 }))) };
     const whyNotReady = (): string | null => this.#proxy.whyNotReady();
-    return createHttpServer({ listen, ...this.#listenerSecurity(), registry, health, whyNotReady, pages });
+    const names = { ...this.#options, id: this.#settings.id };
+    return createHttpServer({
+      listen,
+      names,
+      ...this.#listenerSecurity(),
+      registry,
+      health,
+      whyNotReady,
+      pages,
+    });
   }
 
   async #fetchSlowRequests(limit: number, isClusterWide: boolean): Promise<SlowReply> {

@@ -115,7 +115,8 @@ export class StandbyLink implements TestStandbyLink {
     const ends = indexesOf(await primary.logEnds(signal));
     await this.#services.waitUntil(async () => {
       const position = (await new Target(standby).read(signal))!;
-      if (position.copy === undefined && hasPassed(position, ends)) return raiseVersions(standby, ends);
+      const isServing = position.copy === undefined && !(await standby.readRole()).isIncomplete;
+      if (isServing && hasPassed(position, ends)) return raiseVersions(standby, ends);
       return (await readPairStatus([primary, standby], signal)).waitingFor || 'the standby to catch up';
     });
   }

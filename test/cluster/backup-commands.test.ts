@@ -37,7 +37,13 @@ beforeEach(async () => {
 });
 
 function create(...flags: string[]) {
-  return backupJson('create', '--to', location, '--url', source.url, ...flags);
+  const unlessGiven = (flag: string, value: string) => (flags.includes(flag) ? [] : [flag, value]);
+  return backupJson(
+    'create',
+    ...unlessGiven('--to', location),
+    ...unlessGiven('--url', source.url),
+    ...flags,
+  );
 }
 
 function restore(flags: string[], { url } = source) {
@@ -88,7 +94,7 @@ describe('a cluster that has keys', () => {
     ['--default-keyspace --clean', { '': CONTENT[''] }],
     ['--keyspace users --as-keyspace before', { before: CONTENT.users }],
     ['--prefix a: --as-prefix old:', { '': { ...LIVE[''], 'old:1': 1, 'old:2': 2 } }],
-    ['--keyspace users --prefix a: --as-keyspace= --as-prefix u', { '': { ...LIVE[''], u1: 'Ada' } }],
+    ['--keyspace users --prefix a: --as-default-keyspace --as-prefix u', { '': { ...LIVE[''], u1: 'Ada' } }],
   ])('is restored with %s', async (flags, changes) => {
     expect((await restore(flags.split(' '))).status).toBe(0);
     expect(await contentOf(db)).toEqual({ ...LIVE, ...changes });

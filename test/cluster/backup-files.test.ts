@@ -135,7 +135,8 @@ it('refuses a location that is missing, is empty, or belongs to another cluster'
 it('warns if the archive that continued the latest backup is missing', async () => {
   const from = copyGoldenBackup('plain');
   rmSync(join(from, 'archive'), { recursive: true });
-  const { warnings, backup: id } = await restore(from, '--dry-run');
+  const { warnings, backup: id, ...result } = await restore(from, '--dry-run');
+  expect(result).toMatchObject({ status: 3, complete: false });
   expect(warnings).toEqual([expect.stringContaining('the archive that continued this backup is missing')]);
   expect((await restore(from, '--dry-run', '--backup', id)).warnings).toEqual([]);
 });
@@ -206,7 +207,8 @@ describe.each(Object.keys(HARMS))('a file that %s', (harm) => {
     'is avoided with an older backup and the archive if it holds %s',
     async (_, pattern) => {
       const { from, file, verdict } = await damage(pattern);
-      const used = { status: 0, backup: verdict.backups[0].id, lost: [], avoided: [{ file }] };
+      // The archive of this sample lacks the adds of its salted counter.
+      const used = { status: 3, backup: verdict.backups[0].id, lost: [], avoided: [{ file }] };
       for (const flags of [[], ['--salvage'], ['--until', verdict.periods[0].until]]) {
         const { warnings, ...result } = await restore(from, '--clean', ...flags);
         expect(result).toMatchObject(used);

@@ -28,7 +28,7 @@ it.each([[[]], [['--priority', 'normal']]])(
     const lowKinds = recordLowKinds();
     for (const [kind, ...args] of [
       ['batch', 'import', join(folder, 'in.jsonl'), '--key', 'id'],
-      ['scan', 'export', join(folder, 'out.jsonl')],
+      ['scan', 'export', join(folder, 'out.jsonl'), '--no-snapshot'],
       ['scan', 'export', join(folder, 'snapshot.jsonl'), '--snapshot'],
       ['scan', 'backup', 'create', '--to', join(folder, 'backups')],
       ['delete', 'clear', '--all'],

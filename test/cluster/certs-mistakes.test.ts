@@ -58,6 +58,18 @@ it('refuses an expired CA and the key of another, and warns of a CA that expires
   await expect(certsIn(brief, 'user', 'bob')).rejects.toThrow('is not the key of');
 });
 
+it('fails a renewal that has skipped a certificate that is due', async () => {
+  const [own, other] = [await newCa(3_650), await newCa(3_650)];
+  await certsIn(own, 'user', 'ada');
+  await certsIn(other, 'user', 'bob');
+  const foreign = join(own, 'user-bob.crt');
+  copyFileSync(join(other, 'user-bob.crt'), foreign);
+  expect((await certsIn(own, 'renew', '--within-days', '30')).status).toBe(0);
+  const { status, stdout, stderr } = await certsIn(own, 'renew', '--json');
+  expect([status, JSON.parse(stdout).skipped]).toEqual([1, [foreign]]);
+  expect(JSON.parse(stderr).message).toContain('was not renewed');
+});
+
 it('refuses revocations without an effect, and revokes certificates whose files are gone', async () => {
   const cluster = await SecureCluster.start();
   const file = (name: string): string => join(cluster.certs, name);

@@ -44,7 +44,10 @@ const CASES: readonly (readonly [grants: readonly string[], commands: readonly s
     ['incr kn', 'add kn', 'expire k 1h', 'persist k', 'put k 2 --if-exists', 'clear k --yes'],
   ],
   [['write --keyspace own'], ['import FILE --key key --keyspace own']],
-  [['read --keyspace own'], ['export - --keyspace own', 'export - --keyspace own --with-keys']],
+  [
+    ['read --keyspace own'],
+    ['export - --keyspace own --no-snapshot', 'export - --keyspace own --no-snapshot --values-only'],
+  ],
   [['administer --keyspace own'], ['ack all --keyspace own', 'ack --unset --keyspace own']],
   [
     ['send --queue q'],
@@ -58,7 +61,13 @@ const CASES: readonly (readonly [grants: readonly string[], commands: readonly s
   ],
   [
     ['inspect --queue q'],
-    ['queue list', 'queue show q', 'queue schedules q', 'queue dead q', 'export - --keyspace @queue:q'],
+    [
+      'queue list',
+      'queue show q',
+      'queue schedules q',
+      'queue dead q',
+      'export - --keyspace @queue:q --no-snapshot',
+    ],
   ],
   [['read --keyspace @queue:q --prefix dead:'], ['queue dead q']],
   [

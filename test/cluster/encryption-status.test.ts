@@ -1,7 +1,6 @@
-/** What `status`, `doctor`, the SDK and `standby add` say about a partly encrypted cluster. */
+/** What `status`, `doctor` and the SDK say about a partly encrypted cluster. */
 import { expect, it } from 'vitest';
 import { parseStatus } from '../../src/admin/model/index.ts';
-import { encryptionWarning, Member } from '../../src/link/index.ts';
 import { plainEndpoint } from '../../src/tools/shared/index.ts';
 import { makeHello } from '../../src/wire/protocol/index.ts';
 import { doctor } from '../support/doctor.ts';
@@ -88,13 +87,4 @@ it('fails the health check for a node without its key, and gives it replicas onl
   await expect
     .poll(() => admin.health(), POLL)
     .toMatchObject({ health: 'healthy', problems: [{ kind: 'partly_encrypted' }] });
-});
-
-it('warns of a plain standby of an encrypted primary, but not the other way round', async () => {
-  const sites = await Promise.all([startSite({ masterKeys: masterKeysOf('a') }), startSite({})]);
-  const [eu, us] = sites.map((site, at) => new Member(`site ${at}`, () => site.client('r1')));
-  expect(await encryptionWarning(us!, eu!)).toBeNull();
-  expect(await encryptionWarning(eu!, eu!)).toBeNull();
-  const { stderr } = await runInProcess('standby', 'add', sites[1].url('r1'), '--of', sites[0].url('r1'));
-  expect(stderr).toMatch(/warning: .* is encrypted at rest, but .* unencrypted on n1/);
 });

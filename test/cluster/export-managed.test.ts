@@ -74,7 +74,7 @@ async function importInto(args: string[], exported: string): Promise<RingkeepCli
 describe('an export shows one moment', () => {
   it.each([
     ['all keyspaces', ['--all-keyspaces'], []],
-    ['its keyspace', ['--keyspace', '@queue:mail', '--with-keys'], ['--keyspace', '@queue:mail']],
+    ['its keyspace', ['--keyspace', '@queue:mail'], []],
   ])('of a queue whose messages move, if it selects %s', async (_, selection, target) => {
     const cluster = await openCluster(ONE_NODE);
     const db = cluster.connect();
@@ -84,6 +84,19 @@ describe('an export shows one moment', () => {
     expect((cluster.nodes[0] as LocalNode).runner!.core.views.size).toBe(0);
     expect(await drain(await importInto(target, stdout))).toEqual(IDS);
   });
+
+  it.each([[[]], [['--all-keyspaces']], [['--values-only']]])(
+    'of plain keys, with options %j',
+    async (flags) => {
+      const cluster = await openCluster(ONE_NODE);
+      const putAll = (moment: string) =>
+        cluster.connect().putMany(IDS.map((id) => [`${id}`, moment + PADDING]));
+      await putAll('before');
+      const { stdout, ...end } = await exportAround(cluster, flags, () => putAll('after'));
+      expect(end).toEqual({ status: 0, stderr: '' });
+      expect(stdout.match(/"before/g)).toHaveLength(IDS.length);
+    },
+  );
 
   it('of a collection whose documents and index change', async () => {
     const cluster = await openCluster(ONE_NODE);
@@ -100,31 +113,33 @@ describe('an export shows one moment', () => {
   });
 });
 
-describe('an export without a snapshot completes, and warns', () => {
-  it('if a node restarts meanwhile', async () => {
+describe('an export that cannot show one moment', () => {
+  it('fails if a node restarts meanwhile, and what it has written fails to import', async () => {
     const cluster = await openCluster(ONE_NODE);
-    await sendAll(cluster.connect());
+    await cluster.connect().putMany(IDS.map((id) => [`${id}`, PADDING]));
     const { stdout, ...end } = await exportAround(cluster, ['--all-keyspaces'], () =>
       cluster.nodes[0]!.restart(),
     );
-    expect(end).toEqual({
-      status: 0,
-      stderr: expect.stringMatching(/^warning: .*VIEW_GONE.* the queue "mail" may lack messages/),
+    expect(end).toEqual({ status: 1, stderr: expect.stringMatching(/^error: VIEW_GONE.*--no-snapshot/) });
+    expect(await cluster.run(['import', '-'], stdout)).toMatchObject({
+      status: 1,
+      stderr: expect.stringContaining('cut off'),
     });
-    expect(stdout).toBe((await cluster.run(['export', '--all-keyspaces'])).stdout);
   });
 
-  it('if the first queue appears meanwhile', async () => {
+  it('warns with --no-snapshot of a queue that appears meanwhile', async () => {
     const cluster = await openCluster({ nodes: 1, partitions: 1 });
     const db = cluster.connect();
     await db.putMany(IDS.map((id) => [`${id}`, PADDING]));
-    expect(await exportAround(cluster, ['--all-keyspaces'], () => db.queue('new').send(1))).toMatchObject({
+    expect(
+      await exportAround(cluster, ['--all-keyspaces', '--no-snapshot'], () => db.queue('new').send(1)),
+    ).toMatchObject({
       status: 0,
-      stderr: expect.stringMatching(/^warning: .*it began before .* the queue "new"/),
+      stderr: expect.stringMatching(/^warning: .*--no-snapshot.* the queue "new"/),
     });
   });
 
-  it('if it is resumed', async () => {
+  it('can be resumed, and only with --no-snapshot', async () => {
     const cluster = await openCluster(ONE_NODE);
     await sendAll(cluster.connect());
     const file = join(temporaryFolder(), 'backup.jsonl');
@@ -133,9 +148,9 @@ describe('an export without a snapshot completes, and warns', () => {
     const serve = core.requests.receive.bind(core.requests);
     let pages = 0;
     const stall = vi.spyOn(core.requests, 'receive').mockImplementation((...args) => {
-      if (!args[1].scan?.view || ++pages <= 4) serve(...args);
+      if (!args[1].scan || args[1].scan.keyspacesOnly || ++pages <= 4) serve(...args);
     });
-    const child = startExport(cluster, file, '--all-keyspaces');
+    const child = startExport(cluster, file, '--all-keyspaces', '--no-snapshot');
     await soon(() =>
       expect(statSync(`${file}.part`, { throwIfNoEntry: false })?.size ?? 0).toBeGreaterThan(0),
     );
@@ -143,29 +158,36 @@ describe('an export without a snapshot completes, and warns', () => {
     const [stderr, [status]] = await Promise.all([text(child.stderr), once(child, 'exit')]);
     expect([status, stderr]).toEqual([130, expect.stringContaining('with --resume continues')]);
     stall.mockRestore();
-    const resumed = await cluster.run(['export', file, '--all-keyspaces', '--resume', '--json']);
+    for (const path of [`${file}.part`, `${file}.ringkeep-export`])
+      expect(statSync(path).mode & 0o777).toBe(0o600);
+    const resume = ['export', file, '--all-keyspaces', '--resume', '--json'];
+    expect(await cluster.run(resume)).toMatchObject({ status: 2 });
+    const resumed = await cluster.run([...resume, '--no-snapshot']);
     expect(JSON.parse(resumed.stderr)).toMatchObject({
       event: 'exported',
-      warning: expect.stringMatching(/it was resumed.* the queue "mail"/),
+      warning: expect.stringMatching(/--no-snapshot.* the queue "mail"/),
     });
     expect(await drain(await importInto([], readFileSync(file, 'utf8')))).toEqual(IDS);
   });
 
-  it('if its user may only read', async () => {
+  it('needs --no-snapshot if its user may only read', async () => {
     const site = await SecureCluster.start();
     await site.client('r1').queue('mail').send('hello');
     const { token } = await site.user('ada', { rights: ['read'], keyspace: null, prefix: '' });
     const env = { ...process.env, RINGKEEP_URL: site.url('r1'), RINGKEEP_TOKEN: token, RINGKEEP_CA: site.ca };
     expect(await runCommand(['export', '--all-keyspaces'], { env })).toEqual({
+      status: 1,
+      stdout: '',
+      stderr: expect.stringMatching(/^error: PERMISSION_DENIED.*needs administer.*--no-snapshot/),
+    });
+    expect(await runCommand(['export', '--all-keyspaces', '--no-snapshot'], { env })).toEqual({
       status: 0,
       stdout: expect.stringContaining('"keyspace":"@queue:mail"'),
-      stderr: expect.stringMatching(
-        /^warning: .*PERMISSION_DENIED.* the queue "mail" .*the right administer/,
-      ),
+      stderr: expect.stringMatching(/^warning: .* the queue "mail"/),
     });
   });
 
-  it('with --no-snapshot, and in a cluster that is too old for snapshots', async () => {
+  it('needs --no-snapshot in a cluster that is too old for snapshots', async () => {
     const site = new InProcessCluster();
     await site.router('r1', { initialNodes: 1, replicationFactor: 1, protocolMax: TRANSACTION_PROTOCOL - 1 });
     await site.startNodes(['r1'], ['n1']);
@@ -174,30 +196,12 @@ describe('an export without a snapshot completes, and warns', () => {
     await run('import', SAMPLE, '--no-resume');
     const risks = 'the queue "sample" may lack messages .* the group "sample" may lack dead letters';
     expect(await run('export', '--all-keyspaces')).toMatchObject({
-      status: 0,
-      stderr: expect.stringMatching(`^warning: .*VERSION_MISMATCH.*${risks}.*upgrade the cluster`),
+      status: 1,
+      stderr: expect.stringMatching(/^error: VERSION_MISMATCH.*--no-snapshot/),
     });
     expect(await run('export', '--all-keyspaces', '--no-snapshot')).toMatchObject({
       status: 0,
       stderr: expect.stringMatching(`^warning: .*because of --no-snapshot.*${risks}`),
     });
-  });
-});
-
-it('warns of an import into a queue that has keys, and of records for a collection', async () => {
-  const cluster = await openCluster(ONE_NODE);
-  await cluster.connect().queue('sample').send('waiting');
-  const merged = await cluster.run(['import', SAMPLE, '--no-resume']);
-  expect(merged).toMatchObject({
-    status: 0,
-    stderr: expect.stringMatching(
-      /^warning: this merges .* the queue "sample"\. Messages may be lost[^\n]*\n$/,
-    ),
-  });
-  expect(
-    await cluster.run(['import', '-', '--key', 'id', '--keyspace', '@collection:items'], '{"id":1}'),
-  ).toMatchObject({
-    status: 0,
-    stderr: expect.stringContaining('the collection "items" does not recognize'),
   });
 });

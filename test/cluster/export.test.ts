@@ -22,6 +22,8 @@ import { type OperatedCluster, openCluster, sharedCluster } from '../support/clu
 
 const GOLDEN = join(import.meta.dirname, '../golden/exports');
 const FORMAT_3 = join(GOLDEN, 'format-3.jsonl');
+const FORMAT_6 = join(GOLDEN, 'format-6.jsonl');
+const EMPTY = join(GOLDEN, 'format-6-empty.jsonl');
 /** The content of the source cluster and of the golden sample. The key `id` is in every keyspace. */
 const CONTENT = {
   '': { id: 'default', motto: 'hello' },
@@ -75,8 +77,8 @@ describe('a backup of all keyspaces', () => {
 
   it.each([
     [['--from-keyspace', 'orders'], { orders: CONTENT.orders }],
-    [['--from-keyspace', 'orders', '--keyspace', ''], { '': CONTENT.orders }],
-    [['--from-keyspace', '', '--keyspace', 'copy'], { copy: CONTENT[''] }],
+    [['--from-keyspace', 'orders', '--default-keyspace'], { '': CONTENT.orders }],
+    [['--from-default-keyspace', '--keyspace', 'copy'], { copy: CONTENT[''] }],
   ])('restores one keyspace with %j', async (flags, expected) => {
     const target = await openCluster({ nodes: 1 });
     const { status, stdout, stderr } = await target.run(['import', FORMAT_3, '--no-resume', ...flags]);
@@ -111,9 +113,9 @@ describe('a backup of all keyspaces', () => {
 
 describe('an export of one keyspace', () => {
   it('names the other keyspaces on stderr', async () => {
-    const flags = ['--keyspace', 'orders', '--with-keys'];
+    const flags = ['--keyspace', 'orders'];
     const { stdout, stderr } = await source.run(['export', ...flags]);
-    expect(stdout.match(/"format":2/g)).toHaveLength(2);
+    expect(stdout.match(/^\{"keyspace":"orders",.*"format":6/gm)).toHaveLength(2);
     expect(stderr).toBe(
       'other keyspaces were not exported: (default), keyv:größe; --all-keyspaces exports all\n',
     );
@@ -131,8 +133,58 @@ describe('an export of one keyspace', () => {
       expect(await source.run([...misspelt, ...flags])).toMatchObject(failure('keyspace order has no keys'));
     expect([readdirSync(folder), readFileSync(file, 'utf8')]).toEqual([['backup.jsonl'], 'yesterday\n']);
     expect(await source.run([...misspelt, '--allow-empty', '--gzip'])).toMatchObject({ status: 0 });
-    expect(gunzipSync(readFileSync(file))).toHaveLength(0);
+    expect(gunzipSync(readFileSync(file)).toString()).toBe(readFileSync(EMPTY, 'utf8'));
+    expect(await source.run([...misspelt, '--gzip'])).toMatchObject({ status: 0 });
+    expect(await source.run(['import', file])).toMatchObject({ status: 0, stderr: '' });
   });
+
+  it('has the rows of the golden sample, also with --with-keys, and plain values with --values-only', async () => {
+    const rowsOf = (text: string): string[] =>
+      text
+        .replaceAll(/"version":\d+|,"rows":2/g, '')
+        .split('\n')
+        .sort();
+    const exportOf = async (...flags: string[]): Promise<string[]> =>
+      rowsOf((await source.run(['export', '--keyspace', 'orders', ...flags])).stdout);
+    const golden = rowsOf(readFileSync(FORMAT_6, 'utf8'));
+    expect([await exportOf(), await exportOf('--with-keys')]).toEqual([golden, golden]);
+    expect(await exportOf('--values-only')).toEqual(['', '7', '{"total":5}']);
+    for (const other of ['--with-keys', '--all-keyspaces'])
+      expect(await source.run(['export', '--values-only', other])).toMatchObject({ status: 2 });
+  });
+
+  it.each([
+    [[], 'orders'],
+    [['--key', 'key'], 'orders'],
+    [['--keyspace', 'copy'], 'copy'],
+    [['--default-keyspace'], ''],
+  ])('is restored with %j into the keyspace %j', async (flags, keyspace) => {
+    const target = await openCluster({ nodes: 1 });
+    const result = await target.run(['import', FORMAT_6, '--no-resume', ...flags]);
+    expect(result).toMatchObject({ status: 0, stderr: '' });
+    expect(await contentOf(target.connect())).toEqual({ [keyspace]: CONTENT.orders });
+  });
+
+  it('needs a choice of keyspace if it is too old to record one', async () => {
+    const target = await openCluster({ nodes: 1 });
+    for (const [format, ...flags] of [
+      ['2'],
+      ['2', '--key', 'key'],
+      ['2', '--dry-run'],
+      ['1', '--old-export'],
+    ])
+      expect(
+        await target.run(['import', join(GOLDEN, `format-${format}.jsonl`), '--no-resume', ...flags]),
+      ).toMatchObject(failure('--default-keyspace'));
+    expect(await contentOf(target.connect())).toEqual({});
+  });
+});
+
+it('creates a file that only its owner can read', async () => {
+  const umask = process.umask(0o022);
+  onTestFinished(() => void process.umask(umask));
+  await source.run(['export', file]);
+  expect(statSync(file).mode & 0o777).toBe(0o600);
 });
 
 it('compresses only with --gzip, and warns if the name suggests otherwise', async () => {

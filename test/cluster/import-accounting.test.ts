@@ -1,8 +1,8 @@
 /** `import` accounts for every row that it does not store, in each format and at any size. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { IMPORT_LINE_BYTES_MAX } from '../../src/common/limits.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { BAD_LINES_KEPT } from '../../src/tools/import-export/checkpoint.ts';
@@ -36,7 +36,12 @@ it.each<[string, () => string | Buffer, RegExp, string[]]>([
   ['an open quote, with CR', () => unclosed('x').replaceAll('\n', '\r'), /quote/, []],
   ['an open quote in a large table', () => unclosed(LONG), /101 lines.*quote/, []],
   ['an open quote before another encoding', () => Buffer.from(unclosed('é'), 'latin1'), /not UTF-8/, []],
-  ['two stray quotes', () => `id,note\na,fine\n"b,x\n${'c,x\n'.repeat(99)}d,5"\n`, /this row has 1/, []],
+  [
+    'two stray quotes',
+    () => `id,note\na,fine\n"b,x\n${'c,x\n'.repeat(99)}d,5"\n`,
+    /101 lines are one row with --quotes/,
+    [],
+  ],
   ['backslashes', () => `id\tnote\na\tfine\n${'b\tC:\\\n'.repeat(100)}c\tx\n`, /cells/, ['--escapes']],
   [
     'an open bracket',
@@ -78,13 +83,21 @@ it('names a record that it cannot save, even after many other bad lines', async 
   expect(stderr).toContain(`line ${BAD_LINES_KEPT + 1}: VALUE_TOO_LARGE`);
 });
 
-it('warns of rows that two stray quotes make a valid cell, but not of ordinary line breaks', async () => {
+it('rejects rows that two stray quotes make a valid cell, but not ordinary line breaks', async () => {
   const content = `${unclosed('x')}d,5"\n`;
   expect(await runImport(content)).toMatchObject({
-    status: 0,
-    stderr: expect.stringMatching(/join 102 lines.*Big Al/),
+    status: 1,
+    stderr: expect.stringMatching(/102 lines are one row with --quotes/),
   });
-  expect((await runImport(content, '--quotes')).stderr).toBe('');
+  for (const [flag, records] of [
+    ['--quotes', 2],
+    ['--no-quotes', 103],
+  ] as const)
+    expect(await runImport(content, flag)).toEqual({
+      status: 0,
+      stdout: expect.stringContaining(`imported ${records} records`),
+      stderr: '',
+    });
   expect((await runImport('id,note\na,"Dear Al,\nthank you.\nBo"\n')).stderr).toBe('');
 });
 
@@ -92,4 +105,50 @@ it('counts empty rows and repeated headers', async () => {
   expect((await runImport('id,note\na,x\n,\nID,Note\nb,x\n')).stdout).toContain(
     '2 empty rows or repeated headers',
   );
+});
+
+describe('an export', () => {
+  const golden = (name: string): string =>
+    readFileSync(join(import.meta.dirname, '../golden/exports', name), 'utf8');
+  const rows = golden('format-3.jsonl').split(/(?<=\n)/);
+  const file = join(folder, 'export');
+
+  function restore(lines: readonly string[], ...flags: string[]): Promise<CommandResult> {
+    writeFileSync(file, lines.join(''));
+    return runInProcess('import', file, '--url', cluster.url, ...flags);
+  }
+
+  it.each<[string, string[], object, string[]]>([
+    ['is empty', [], { rows: 0 }, []],
+    ['is cut off', rows.slice(0, 3), { rows: 3 }, []],
+    ['is cut off, with --key', rows.slice(0, 3), { rows: 3 }, ['--key', 'key']],
+    ['lacks a row', rows.slice(1), { rows: 4, exportedRows: 5 }, []],
+    ['follows a part of another', [rows[0]!, ...rows], { rows: 6, exportedRows: 5 }, []],
+    ['is followed by a part of another', [...rows, rows[0]!], { rows: 6 }, []],
+  ])('fails without --partial if it %s', async (_, lines, incomplete, flags) => {
+    const { status, stdout } = await restore(lines, '--json', ...flags);
+    expect([status, JSON.parse(stdout).incomplete]).toEqual([
+      1,
+      { ...incomplete, message: expect.stringContaining('--partial') },
+    ]);
+    expect(await restore(lines, '--dry-run', ...flags)).toMatchObject({ status: 1 });
+    expect(await restore(lines, '--partial', ...flags)).toMatchObject({ status: 0, stderr: '' });
+  });
+
+  it.each([
+    ['without rows', [golden('format-6-empty.jsonl')]],
+    ['in another order, with blank lines', rows.toReversed().map((row) => `${row}\n`)],
+  ])('is whole %s', async (_, lines) => {
+    expect(await restore(lines)).toMatchObject({ status: 0, stderr: '' });
+  });
+
+  it.each([
+    [0, rows],
+    [1, rows.slice(1)],
+  ])('has its rows counted across an interruption (status %i)', async (status, lines) => {
+    await expect(restore([...lines.slice(0, 2), 'torn'], '--max-errors', '0')).rejects.toThrow('bad lines');
+    expect(statSync(`${file}.ringkeep-import`).mode & 0o777).toBe(0o600);
+    const result = await restore(lines, '--json');
+    expect([result.status, JSON.parse(result.stdout).resumedAfterLine]).toEqual([status, 2]);
+  });
 });

@@ -106,7 +106,7 @@ describe('transactions with queues', () => {
   it('are left out with all that follows them, so a payment counts once and a retry takes effect', async () => {
     const { us, run, file, lines } = await losePayment();
     const { status, stdout } = await run();
-    expect(status).toBe(0);
+    expect(status).toBe(1);
     expect(stdout).toMatch(
       /imported 2 records.*changed queues.*\n {2}2 transactions \(lines \d+, \d+\): they overwrote/s,
     );
@@ -226,6 +226,39 @@ describe('idempotency keys', () => {
   });
 });
 
+describe('documents', () => {
+  const indexes = { email: { on: 'email', unique: true }, age: { on: 'age' } };
+  const usersOf = (db: RingkeepClient) => db.collection('users', { indexes });
+  const loseUsers = (): Promise<Drill> =>
+    lose(
+      async (eu) => {
+        for (const name of ['kept', 'deleted', 'new', 'taken'])
+          await usersOf(eu).put(name, { email: name, age: 2 });
+      },
+      async (eu) => {
+        for (const name of ['kept', 'deleted']) await usersOf(eu).put(name, { email: name, age: 1 });
+      },
+    );
+
+  it('are imported only where their indexes stay right', async () => {
+    const { us, causes } = await loseUsers();
+    const users = usersOf(us);
+    await users.delete('deleted');
+    await users.put('other', { email: 'taken', age: 3 });
+    expect(await causes(undefined, '--overwrite')).toEqual({ indexes: 1, changed: 1 });
+    expect([await users.get('kept'), await users.get('new')]).toMatchObject([{ age: 2 }, { age: 2 }]);
+    expect(await users.verify()).toMatchObject({ ok: true, documents: 3 });
+  });
+
+  it('are left out if their collection has got another index', async () => {
+    const { us, causes } = await loseUsers();
+    const users = us.collection('users', { indexes: { ...indexes, years: { on: 'age' } } });
+    await users.buildIndexes();
+    expect(await causes()).toEqual({ indexes: 4 });
+    expect(await users.verify()).toMatchObject({ ok: true, documents: 2 });
+  });
+});
+
 describe('an edited file', () => {
   const loseChain = (): Promise<Drill> =>
     lose(async (eu) => {
@@ -336,8 +369,8 @@ describe('an import', () => {
     expect(await us.get('x')).toBe('newer');
   });
 
-  it('overwrites newer plain values, but no newer counter', async () => {
-    const { us, causes } = await lose(
+  it('keeps newer values, and replaces only plain ones with --overwrite', async () => {
+    const { us, causes, run } = await lose(
       async (eu) => {
         await eu.put('plain', 'lost');
         for (const key of ['idle', 'busy', 'idle']) await eu.increment(key);
@@ -347,7 +380,9 @@ describe('an import', () => {
     await us.admin.splitPartitions();
     await us.put('plain', 'newer');
     await us.increment('busy', 5);
-    expect(await causes()).toEqual({ changed: 1 });
+    expect(await run()).toMatchObject({ status: 1, stdout: expect.stringContaining('--overwrite') });
+    expect(await us.getMany(['plain', 'busy'])).toEqual(['newer', 15]);
+    expect(await causes(undefined, '--overwrite')).toEqual({ changed: 1 });
     expect(await us.getMany(['plain', 'busy'])).toEqual(['lost', 15]);
     expect((await us.increment('idle')).value).toBe(13);
   });

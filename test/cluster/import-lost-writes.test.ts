@@ -44,7 +44,7 @@ it('ends with the last line of each key, for every sequence of puts, deletions a
       line('mix', key, kind === 'd' ? null : at, kind === 'x' ? 1 : Date.now() + 3_600_000),
     ),
   );
-  const { status, stdout, stderr } = await runImport(gzipSync(lines.join('')), '--json');
+  const { status, stdout, stderr } = await runImport(gzipSync(lines.join('')), '--json', '--overwrite');
   expect([status, stderr]).toEqual([0, '']);
   expect(JSON.parse(stdout)).toMatchObject({ imported: 81, deleted: 54, overwritten: 54, bad: 0 });
   expect(await db.keyspace('mix').getMany(keys)).toEqual(
@@ -60,7 +60,7 @@ it('resumes without repeating a deletion', async () => {
     ['first', 1],
     ['second', 2],
   ]);
-  const { stdout, stderr } = await runImport(text.replace('{broken\n', ''));
+  const { stdout, stderr } = await runImport(text.replace('{broken\n', ''), '--overwrite');
   expect(stderr + stdout).toMatch(/resuming after line 1.*1 of them deletions/s);
   expect(await db.getMany(['first', 'second'])).toEqual([1, undefined]);
 });
@@ -76,9 +76,9 @@ it('shows in a dry run what it would delete and leave out', async () => {
   expect(JSON.parse(stdout)).toEqual({ line: 1, keyspace: '', key: 'b', deleted: true });
 });
 
-it('accepts an empty file', async () => {
+it('fails for an empty file, which may be an export that was cut off', async () => {
   expect(await runImport('')).toMatchObject({
-    status: 0,
+    status: 1,
     stderr: expect.stringContaining('is empty, so nothing'),
   });
 });
@@ -86,20 +86,23 @@ it('accepts an empty file', async () => {
 it('leaves a lock with its new holder', async () => {
   const lock = await db.lock('report');
   const { stdout } = await runImport(line('', '@fence:{report}', 1) + line('', '@lock:{report}', null));
-  expect(stdout).toContain('2 of locks, queues or groups left out');
+  expect(stdout).toContain('2 lost writes left out');
   expect(await db.put('{report}', 1, { ifFence: lock.fence })).toMatchObject({ applied: true });
   await lock.release();
 });
 
-it('warns of collections, and writes to a queue or a group only if it is named', async () => {
+it('writes to a collection only with --merge-managed, and to a queue or a group only if it is also named', async () => {
   const names = ['@queue:mail', '@group:audit', '@collection:users'];
   const text = names.map((name) => line(name, 'key', 1)).join('');
   const values = (): Promise<unknown[]> => Promise.all(names.map((name) => db.keyspace(name).get('key')));
   const { stdout, stderr } = await runImport(text, '--json');
-  expect(JSON.parse(stdout)).toMatchObject({ imported: 1, withheld: 2, blank: 0 });
-  expect(stderr).toMatch(/mail.*left out.*\n.*audit.*left out.*\n.*users.*buildIndexes.*\n$/);
+  expect(JSON.parse(stdout)).toMatchObject({ imported: 0, withheld: 3, blank: 0 });
+  expect(stderr).toMatch(/mail.*left out.*\n.*audit.*left out.*\n.*users.*left out.*\n$/);
+  expect((await runImport(text, '--merge-managed')).stderr).toContain('buildIndexes');
   expect(await values()).toEqual([undefined, undefined, 1]);
-  expect((await runImport(text, '--from-keyspace', '@queue:mail')).stderr).toContain('Messages may be lost');
+  const named = ['--from-keyspace', '@queue:mail'];
+  await expect(runImport(text, ...named)).rejects.toThrow('nothing was imported');
+  expect((await runImport(text, ...named, '--merge-managed')).stderr).toContain('Messages may be lost');
   expect(await values()).toEqual([1, undefined, 1]);
 });
 
@@ -108,6 +111,15 @@ it('deletes in the keyspace to which the rows are redirected', async () => {
   for (const keys of keyspaces) await keys.put('key', 1);
   const text = line('from', 'key', null);
   await expect(runImport(text, '--keyspace', 'to')).rejects.toThrow('lost writes of all keyspaces');
-  await runImport(text, '--from-keyspace', 'from', '--keyspace', 'to');
+  await runImport(text, '--from-keyspace', 'from', '--keyspace', 'to', '--overwrite');
   expect(await Promise.all(keyspaces.map((keys) => keys.get('key')))).toEqual([1, undefined]);
+});
+
+it('keeps a value that may be newer, unless --overwrite is given', async () => {
+  await db.put('address', 2);
+  const text = line('', 'address', 1) + line('', 'twice', 1) + line('', 'twice', 2);
+  expect(await runImport(text)).toMatchObject({ status: 1, stderr: expect.stringContaining('--overwrite') });
+  expect(await db.getMany(['address', 'twice'])).toEqual([2, 2]);
+  expect(await runImport(text, '--overwrite')).toMatchObject({ status: 0 });
+  expect(await db.get('address')).toBe(1);
 });

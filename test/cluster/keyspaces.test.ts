@@ -56,10 +56,25 @@ it('shows a user only the keyspaces in which that user may read', async () => {
   }
   const env = { ...process.env, RINGKEEP_TOKEN: ada.token };
   const exportAsAda = (...flags: string[]) =>
-    runCommand(['export', ...flags, '--url', cluster.url('r1'), '--tls-ca', `${cluster.certs}/ca.crt`], {
-      env,
-    });
-  expect(await exportAsAda('--keyspace', 'shop')).toEqual({ status: 0, stdout: '1\n', stderr: '' });
+    runCommand(
+      [
+        'export',
+        '--no-snapshot',
+        ...flags,
+        '--url',
+        cluster.url('r1'),
+        '--tls-ca',
+        `${cluster.certs}/ca.crt`,
+      ],
+      {
+        env,
+      },
+    );
+  expect(await exportAsAda('--keyspace', 'shop', '--values-only')).toEqual({
+    status: 0,
+    stdout: '1\n',
+    stderr: '',
+  });
   expect(await exportAsAda('--all-keyspaces')).toMatchObject({
     status: 1,
     stdout: '',

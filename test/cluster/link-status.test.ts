@@ -1,6 +1,6 @@
 /** Tests how `status`, `doctor`, `upgrade`, metrics, events and the gateway show a linked cluster. */
 import { expect, it } from 'vitest';
-import { findServedTarget } from '../../src/cli/backup/known-target.ts';
+import { findKnownTarget } from '../../src/cli/backup/known-target.ts';
 import { promote } from '../../src/link/index.ts';
 import { openGateway } from '../support/gateway.ts';
 import { InProcessCluster } from '../support/in-process-cluster.ts';
@@ -132,5 +132,5 @@ it('reports broken links, which hinder neither restarts nor a first backup', asy
   await db.count();
   await site.kill('r1');
   await soon(async () => expect((await db.admin.status()).backups).toBeNull());
-  expect(await findServedTarget(db, '/backups')).toBeUndefined();
+  expect(await findKnownTarget(db, '/backups')).toBeUndefined();
 });

@@ -182,7 +182,7 @@ it.each(['a new cluster', 'the same cluster'])(
   },
 );
 
-it('warns before a restore that can break a queue, a group or a collection', async () => {
+it('refuses a restore that can break a queue, a group or a collection, and warns with --merge-managed', async () => {
   const cluster = await openCluster({ nodes: 1, partitions: 2 });
   const db = cluster.connect();
   const location = temporaryFolder();
@@ -199,29 +199,34 @@ it('warns before a restore that can break a queue, a group or a collection', asy
   const restore = (flags: string) =>
     backupJson('restore', '--from', location, '--url', cluster.url, ...flags.split(' '));
   const causesOf = async (flags: string) =>
-    ((await restore(`${flags} --dry-run`)).warnings as string[]).map(
+    ((await restore(`${flags} --merge-managed --dry-run`)).warnings as string[]).map(
       (text) => /this (.*?)\. /.exec(text)![1],
     );
   const all = (cause: string) =>
-    ['queue "jobs"', 'group "totals"', 'collection "users"'].map((one) => `${cause} the ${one}`);
-  const PARTIAL = 'restores only a part of';
+    ['collection "users"', 'group "totals"', 'queue "jobs"'].map((one) => `${cause} the ${one}`);
+  const PARTIAL = 'writes a part of a keyspace, or keys of another kind, to';
   for (const [flags, causes] of [
-    ['--keep-existing', all('merges the backup into the existing keys of')],
-    ['--overwrite', all('merges the backup into the existing keys of')],
+    ['--keep-existing', all('merges the copy into the existing keys of')],
+    ['--overwrite', all('merges the copy into the existing keys of')],
     ['--partitions 1 --overwrite', all(PARTIAL)],
     ['--keyspace @queue:jobs --prefix schedule: --clean', [`${PARTIAL} the queue "jobs"`]],
-    ['--keyspace= --as-keyspace @collection:new', [`${PARTIAL} the collection "new"`]],
+    ['--default-keyspace --as-keyspace @collection:new', [`${PARTIAL} the collection "new"`]],
     ['--keyspace @queue:jobs --clean', ['restores, without the other keyspaces, the queue "jobs"']],
     ['--clean --salvage', ['restores the group "totals"']],
     ['--keyspace @collection:users --as-keyspace @collection:before', []],
     ['--keyspace @queue:jobs --prefix schedule: --as-keyspace bodies', []],
     ['--default-keyspace --overwrite', []],
-  ] as const)
+  ] as const) {
     expect(await causesOf(flags), flags).toEqual(causes);
+    const hazard = causes.find((cause) => !cause.startsWith('restores'));
+    if (hazard === undefined) expect(await restore(`${flags} --dry-run`)).toMatchObject({ status: 0 });
+    else
+      await expect(restore(`${flags} --yes`)).rejects.toThrow(`nothing was restored, because this ${hazard}`);
+  }
 
   // The advice for a collection repairs the damage of a merge.
   await users.put('0', { email: 'changed' });
-  const { warnings } = await restore('--keyspace @collection:users --overwrite --yes');
+  const { warnings } = await restore('--keyspace @collection:users --overwrite --merge-managed --yes');
   expect(warnings).toEqual([expect.stringContaining('verify({ repair: true })')]);
   await users.buildIndexes();
   expect(await users.verify({ repair: true })).toMatchObject({ ok: true, repaired: 1 });

@@ -53,14 +53,16 @@ it('leaves the shared data and the links of a region as they are', async () => {
   await links.settle();
   for (const cluster of [eu, us]) {
     const db = cluster.connect();
-    for (const line of [load, `${restore} --overwrite`, `${restore} --clean`]) {
+    for (const line of [`${load} --partial`, `${restore} --overwrite`, `${restore} --clean`]) {
       await db.put('plain', 'new');
-      const { stdout, stderr } = await run(cluster, line);
+      const { status, stdout, stderr } = await run(cluster, line);
+      expect(status, line).toBe(line.startsWith(load) ? 0 : 3);
       expect(stdout + stderr, line).toContain('stay as they are, because this cluster is region');
       expect([await db.get('plain'), await stateOf(cluster)], line).toEqual(['old', ['new', 3]]);
     }
   }
-  expect(JSON.parse((await run(us, `${load} --json`)).stdout)).toMatchObject({ imported: 1, linkRows: 5 });
+  const { status, stdout } = await run(us, `${load} --json`);
+  expect([status, JSON.parse(stdout)]).toMatchObject([1, { imported: 1, linkRows: 5 }]);
   for (const keyspace of ['@regions', '@region:eu', '@region:us'])
     for (const line of [
       'clear --all --keyspace',
@@ -88,6 +90,8 @@ it('goes on from an export or a backup after the loss of all regions', async () 
   await run(us2, restore);
   await expect(linkRegions({ eu2, us2 })).rejects.toThrow(/region remove eu us/);
   for (const cluster of [eu2, us2]) {
+    for (const line of [load, `${restore} --overwrite`])
+      await expect(run(cluster, line)).rejects.toThrow('existing keys of the shared data');
     expect(await stateOf(cluster)).toEqual(['old', 2]);
     await expect(write(cluster, 'early')).rejects.toMatchObject({ code: 'READ_ONLY' });
   }

@@ -1,5 +1,5 @@
 /**
- * Tests that `import` restores the output of `export --with-keys` into an empty cluster, by file and by pipe,
+ * Tests that `import` restores the output of `export` into an empty cluster, by file and by pipe,
  * and from the files of each format.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -58,8 +58,8 @@ async function rowsOf(db: RingkeepClient, keyspace: string) {
 }
 
 it.each([
-  ['file', 'rk export "$3" --with-keys --url "$1" && rk import "$3" --url "$2"'],
-  ['pipe', 'rk import <(rk export --with-keys --url "$1" | gzip) --url "$2"'],
+  ['file', 'rk export "$3" --url "$1" && rk import "$3" --url "$2"'],
+  ['pipe', 'rk import <(rk export --url "$1" | gzip) --url "$2"'],
 ])('keyspaces of every kind of key and value are equal after export and import by %s', async (_, script) => {
   const folder = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
@@ -110,7 +110,7 @@ it('restores the files of both formats', async () => {
     await cluster.run(['import', golden(1), '--old-export', '--no-resume', '--keyspace', 'old']),
   ).toMatchObject({ status: 0 });
   expect(await db.keyspace('old').getMany(names)).toEqual(stored);
-  const { stdout } = await cluster.run(['import', golden(2), '--no-resume', '--json']);
+  const { stdout } = await cluster.run(['import', golden(2), '--default-keyspace', '--no-resume', '--json']);
   expect(JSON.parse(stdout)).toMatchObject({ imported: 5, expired: 1, bad: 0 });
   expect(await db.getMany([...names, 'session'])).toEqual([...stored, undefined]);
   expect(await db.increment('visits')).toMatchObject({ value: 6 });

@@ -102,7 +102,8 @@ it('a hot key is read linearizably at its copies too, in both modes, while it is
   const [direct, routed] = [connect(url, { ...patient, mode: 'direct' }), connect(url, patient)];
   try {
     await routed.put(KEY, 0);
-    const told = await ok(cluster.run(['salt', KEY, '--copies', '3']));
+    const { status, stdout: told } = await cluster.run(['salt', KEY, '--copies', '3']);
+    expect(status).toBe(3);
     expect(told).toMatch(
       /^salted front-page \(partition \d\): 2 copies, at n\d \(partition \d\), n\d \(partition \d\)\n/,
     );
@@ -147,7 +148,7 @@ it('a hot key is read linearizably at its copies too, in both modes, while it is
     expect(JSON.parse(await ok(cluster.run(['hot', '--json']))).salts).toMatchObject([{ key: KEY }]);
 
     expect(await ok(cluster.run(['unsalt', KEY]))).toMatch(
-      /^unsalted front-page \(partition \d\): it is an ordinary key again\n$/,
+      /^front-page is an ordinary key now \(partition \d\)\n$/,
     );
     expect(await saltsOf(cluster)).toEqual([]);
     expect(await ok(cluster.run(['status']))).not.toContain('SALTED KEY');
@@ -200,9 +201,7 @@ it('explains an invalid command', async () => {
   expect(await failed(['salt', 'k', '--keyspace', 'x'.repeat(65)])).toContain('keyspace');
   expect(await failed(['salt', 'k', '--timeout', '10000'])).toContain('no other node leads a partition');
   // Nothing is wrong with a key that has no copies.
-  expect(await ok(cluster.run(['unsalt', 'k', '--keyspace', 'named']))).toContain(
-    'it is an ordinary key again',
-  );
+  expect(await ok(cluster.run(['unsalt', 'k', '--keyspace', 'named']))).toContain('k is an ordinary key now');
   expect((await ok(cluster.run(['salt', '--help']))).replace(/\s+/g, ' ')).toContain(
     'ringkeep salt front-page --copies 2',
   );

@@ -65,7 +65,7 @@ it('refuses an incomplete copy, and dates a complete one by its primary', async 
   await expect(backup('create', '--to', to, '--url', url)).rejects.toThrow(
     /this standby.*would be incomplete/,
   );
-  expect(await exportNotes()).toContain('the export may lack any key');
+  await expect(exportNotes()).rejects.toThrow('the export may lack any key');
 
   await (await pair.follow())();
   expect(await exportNotes()).not.toContain('may lack');
@@ -85,6 +85,20 @@ it('refuses an incomplete copy, and dates a complete one by its primary', async 
       keys: ['old'],
       warnings: [expect.stringContaining(`may lack all writes since ${time}`)],
     });
+});
+
+it('says that the backup of a former primary lacks the later writes', async () => {
+  const { pair, eu, clusters } = await startPair();
+  await eu.put('old', 1);
+  await (await pair.follow())();
+  await pair.eu.readRole();
+  await pair.eu.changeRole({ kind: 'deposed', primary: pair.us.entry });
+  const to = temporaryFolder();
+  await backup('create', '--to', to, '--url', clusters[0].url);
+  expect(await (await restorer(to))()).toMatchObject({
+    keys: ['old'],
+    warnings: [expect.stringContaining('had replaced the backed-up cluster')],
+  });
 });
 
 it('refuses a backup during which a new copy begins, and the restore of one that an earlier version has taken', async () => {
@@ -148,7 +162,7 @@ it('archives through an outage of the link, a new copy and a promotion, and clai
     warnings: [expect.stringContaining('behind its primary')],
   };
   await soon(async () => expect((await list()).standbyLapses.at(-1).until > lapse.until).toBe(true));
-  expect(await restore('--until', lapse.until)).toMatchObject(stale);
+  expect(await restore('--until', lapse.until)).toMatchObject({ ...stale, status: 3 });
 
   await beginCopying(pair);
   await soon(async () => expect((await service()).problem).toContain('still copying'));

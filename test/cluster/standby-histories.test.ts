@@ -95,6 +95,7 @@ describe('a standby that was recovered', () => {
 
   it('does not copy a primary again that has lost data too', async () => {
     const { pair, clusters } = await fragilePair();
+    pair.us.client.salvage();
     for (const cluster of clusters) await loseNode(cluster);
     const before = await contentsOf(pair.us.client);
     pair.serve({ copyAgain: true });
@@ -213,6 +214,7 @@ describe('a primary that was recovered', () => {
 
   it('stops a copy that was ordered before the recovery', async () => {
     const { pair, clusters } = await fragilePair();
+    pair.us.client.salvage();
     await pair.add(true);
     await loseNode(clusters[0]);
     pair.serve();
@@ -222,6 +224,7 @@ describe('a primary that was recovered', () => {
 
   it('stops a copy whose pages have waited for the recovery', async () => {
     const { pair, clusters } = await fragilePair();
+    pair.us.client.salvage();
     await pair.add(true);
     const members = pair.connect();
     const { runner } = members[0].context;

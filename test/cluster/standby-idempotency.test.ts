@@ -184,7 +184,7 @@ describe('after a promotion', () => {
     onCommit.mockRestore();
     await step;
     // A restore looks for the `finish` of every part that writes.
-    const log = await new ClusterReader(pair.us.context).log(
+    const log = await new ClusterReader(pair.us.context, undefined, {}).log(
       { partition: 1, after: cut[1]!.index, bytesMax: 2 ** 20 },
       pair.us.limits(signal),
     );
@@ -277,7 +277,7 @@ describe('the records of a standby', () => {
     await soon(async () => expect([await recordsIn(pair.us), removed()]).toEqual([[], 2 * 12]));
   });
 
-  it('are hidden from watches, scans and backups', async () => {
+  it('are hidden from the watches and scans that do not ask for them', async () => {
     const { pair, eu, us } = await startPair();
     await pair.follow();
     const before = await Promise.all([pair.eu, pair.us].map((member) => member.logEnds(signal)));
@@ -286,7 +286,7 @@ describe('the records of a standby', () => {
     expect([await eu.count(), await us.count()]).toEqual([1, 1]);
     for (const [at, member] of [pair.eu, pair.us].entries()) {
       const names = new Set<string>();
-      const reader = new ClusterReader(member.context);
+      const reader = new ClusterReader(member.context, undefined, {});
       for (const [partition, { index: after }] of before[at]!.entries()) {
         const log = await reader.log({ partition, after, bytesMax: 2 ** 20 }, member.limits(signal));
         const page = await reader.page(

@@ -371,10 +371,10 @@ describe('rejoining', () => {
     await expect(rejoin(pair.us, pair.eu, { save: fail, giveUp: fail, signal })).rejects.toThrow(
       /--of must name/,
     );
-    expect(await eu.get('lost')).toBe(1);
+    expect(await eu.get('lost', { read: 'stale' })).toBe(1);
     vi.spyOn(pair.us, 'logEnds').mockImplementationOnce(fail);
     await expect(pair.rejoin()).rejects.toThrow(/interrupted/);
-    expect(await eu.get('lost')).toBeUndefined();
+    expect(await eu.get('lost', { read: 'stale' })).toBeUndefined();
     expect(await pair.rejoin()).toMatchObject({ lostWrites: 'earlier', lost: [], copiesEverything: false });
     await pair.expectSame(pair.eu);
   });

@@ -31,6 +31,15 @@ const lines = (operations: object[]): string =>
 const transact = (operations: object[], ...flags: string[]) =>
   cluster.run(['batch', '--transaction', '-', ...flags], lines(operations));
 
+it('does not count the checks of a batch as writes', async () => {
+  const check = { type: 'check', key: '{a}absent', ifAbsent: true };
+  const { stdout } = await cluster.run(
+    ['batch', '-'],
+    lines([check, { type: 'put', key: '{a}k', value: 1 }]),
+  );
+  expect(stdout).toMatch(/^wrote 1 key \(/);
+});
+
 describe('batch --transaction', () => {
   const ORDER = [
     { type: 'increment', key: X, delta: -2 },
@@ -122,7 +131,7 @@ describe('export --snapshot', () => {
     cluster.nodes.reduce((sum, node) => sum + (node as LocalNode).runner!.core.views.size, 0);
 
   function startExport(...args: string[]): ChildProcessWithoutNullStreams {
-    const child = spawn(process.execPath, [PROGRAM, 'export', '--snapshot', '--url', cluster.url, ...args]);
+    const child = spawn(process.execPath, [PROGRAM, 'export', '--url', cluster.url, ...args]);
     onTestFinished(() => void child.kill('SIGKILL'));
     return child;
   }
@@ -168,9 +177,9 @@ describe('export --snapshot', () => {
     expect(balances.reduce((sum, balance) => sum! + balance!)).toBe(0);
   });
 
-  it('has the same rows as a plain export, and none that are written while it runs', async () => {
+  it('has the same rows as an export without a snapshot, and none that are written while it runs', async () => {
     const child = await startBlockedExport();
-    const { stdout: plain } = await cluster.run(['export']);
+    const { stdout: plain } = await cluster.run(['export', '--no-snapshot']);
     await db.transact(KEYS.map((key) => ({ type: 'put', key, value: 'later' })));
     expect((await text(child.stdout)) === plain).toBe(true);
   });

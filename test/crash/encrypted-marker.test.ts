@@ -108,7 +108,7 @@ async function startAndRepair(cluster: ProcessCluster, victim: ClusterProcess): 
 
 async function expectBackupRestores(cluster: ProcessCluster): Promise<void> {
   const [copy, target] = [await openCluster({ nodes: 1 }), temporaryFolder()];
-  await runOn(cluster, ['backup', 'create', '--to', target]);
+  await runOn(cluster, ['backup', 'create', '--to', target, '--allow-unencrypted']);
   await runOn(copy, ['backup', 'restore', '--from', target, '--yes']);
   const keys = APIS.filter((api) => WRITERS[api]!.read === undefined);
   const values = await copy.connect().getMany(keys);

@@ -20,7 +20,7 @@ import { WITH_SAMPLES, WITH_TRANSACTIONS } from '../support/releases.ts';
 import { soon } from '../support/wait.ts';
 
 const EXPORTS = join(import.meta.dirname, '../golden/exports');
-const EXPORT_COMMAND = ['export', '--with-keys', '--keyspace', 'exported'];
+const EXPORT_COMMAND = ['export', '--keyspace', 'exported'];
 
 async function startOn(golden: Golden): Promise<{ cluster: ProcessCluster; db: RingkeepClient }> {
   const cluster = await prepareCluster({ nodes: golden.nodes.length, partitions: golden.partitions });
@@ -79,8 +79,11 @@ describe.each(WITH_SAMPLES)('the data of $commit', ({ commit }) => {
     const importMs = Date.now() - began;
     expect(JSON.parse(stdout)).toMatchObject({ imported: rows.length, bad: 0 });
     const restored = rowsOf((await cluster.run(EXPORT_COMMAND)).stdout);
+    // The sample has format 2, which does not name the keyspace.
+    const inFormat6 = (row: string) =>
+      row.replace('{', '{"keyspace":"exported",').replace('"format":2', '"format":6');
     const withoutTime = (row: string) => row.replace(/(?<="expiresAt":)\d+/, '0');
-    expect(restored.map(withoutTime)).toEqual(rows.map(withoutTime));
+    expect(restored.map(withoutTime)).toEqual(rows.map(inFormat6).map(withoutTime));
     // An import sends the time that is left, so a key expires later by as long as its request took.
     for (const [at, row] of rows.entries()) {
       const delayMs = (expiryOf(restored[at]!) ?? 0) - (expiryOf(row) ?? 0);

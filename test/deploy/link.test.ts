@@ -100,3 +100,12 @@ it.each<[string, string | RegExp, string]>([
   await expect(rendering).rejects.not.toThrow('hunter2');
   expect(existsSync(path('private'))).toBe(false);
 });
+
+it('lets the service make a plain copy of an encrypted cluster only on request', async () => {
+  addLink();
+  await render();
+  expect(read(UNIT)).not.toContain('--allow-unencrypted');
+  edit('  kind: standby\n', '  kind: standby\n  allowUnencrypted: true\n');
+  await render();
+  expect(read(UNIT)).toContain('--allow-unencrypted');
+});

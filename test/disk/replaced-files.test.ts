@@ -47,7 +47,7 @@ async function exportOver(mode: number, privileges: readonly string[]): Promise<
   await cluster.connect().put('key', 'today');
   writeFileSync(file, 'yesterday\n');
   giveAway(file, mode);
-  const command = [process.execPath, PROGRAM, 'export', file, '--url', cluster.url];
+  const command = [process.execPath, PROGRAM, 'export', file, '--values-only', '--url', cluster.url];
   const result = await runProgram('setpriv', [...privileges, ...command]);
   expectOwnerAndMode(file, mode);
   expect(readdirSync(folder)).toEqual(['backup.jsonl']);

@@ -53,7 +53,7 @@ it('runs detached from its terminal until down, and logs follows it', { timeout:
   logs.stdout.on('data', (chunk) => {
     followed += chunk;
   });
-  const taken = await run(...UP, '--data', 'other', '--port', new URL(url).port);
+  const taken = await run(...UP.with(-1, new URL(url).port), '--data', 'other');
   expect(taken).toMatchObject({ status: 1, stdout: '' });
   expect(JSON.parse(taken.stderr).error).toMatchObject({
     code: 'ADDRESS_IN_USE',

@@ -113,7 +113,9 @@ async function expectExported(cluster: ProcessCluster): Promise<void> {
   const target = join(directory, 'exported.jsonl');
   const startedAt = performance.now();
   const flags = ['--keyspace', 'packages', '--json', '--url', cluster.url];
-  const { status, stderr } = await runCommand(['export', target, ...flags], { timeoutMs: IMPORT_MS });
+  const { status, stderr } = await runCommand(['export', target, '--values-only', ...flags], {
+    timeoutMs: IMPORT_MS,
+  });
   const ms = Math.round(performance.now() - startedAt);
   expect({ status, lastWords: JSON.parse(stderr) }).toEqual({
     status: 0,

@@ -283,7 +283,14 @@ describe('import and export', () => {
     expect(summary).toMatchObject({ imported: RECORDS, bad: 0, lines: RECORDS, complete: true });
     expect(readdirSync(root)).toEqual(['records.jsonl']);
     const exported = join(root, 'exported.jsonl');
-    const { status, stderr } = await run(['export', exported, '--keyspace', 'records', '--json']);
+    const { status, stderr } = await run([
+      'export',
+      exported,
+      '--keyspace',
+      'records',
+      '--values-only',
+      '--json',
+    ]);
     expect({ status, last: JSON.parse(stderr) }).toEqual({
       status: 0,
       last: { event: 'exported', rows: RECORDS },
@@ -291,14 +298,14 @@ describe('import and export', () => {
     expect(sortedLines(readFileSync(exported, 'utf8'))).toEqual([...lines].sort());
     const again = JSON.parse(ok(await run(['import', exported, ...flags, '--json'])));
     expect(again).toMatchObject({ imported: RECORDS, complete: true });
-    expect(sortedLines(await exportOf('records'))).toEqual([...lines].sort());
+    expect(sortedLines(await exportOf('records', '--values-only'))).toEqual([...lines].sort());
   });
 
-  it('keep msgpack records and show keys and versions when asked', async () => {
+  it('keep msgpack records and show keys and versions by default', async () => {
     const input = '{"id":"a","x":[1.5,null,"é"]}\n{"id":"b","x":{}}\n';
     ok(await run(['import', '-', '--key', 'id', '--keyspace', 'packed', '--codec', 'msgpack'], input));
-    expect(sortedLines(await exportOf('packed'))).toEqual(sortedLines(input));
-    const withKeys = sortedLines(await exportOf('packed', '--with-keys'));
+    expect(sortedLines(await exportOf('packed', '--values-only'))).toEqual(sortedLines(input));
+    const withKeys = sortedLines(await exportOf('packed'));
     expect(withKeys.map((line) => JSON.parse(line))).toMatchObject([
       { key: 'a', value: { id: 'a', x: [1.5, null, 'é'] }, version: expect.any(Number) },
       { key: 'b', value: { id: 'b', x: {} }, version: expect.any(Number) },

@@ -64,7 +64,7 @@ async function fill(up: Commands): Promise<void> {
 }
 
 async function expectFilled(up: Commands): Promise<void> {
-  const rows = (await ok(up.run(['export']))).trim().split('\n');
+  const rows = (await ok(up.run(['export', '--values-only']))).trim().split('\n');
   expect(rows.sort()).toEqual(Array.from({ length: KEYS }, (_, at) => JSON.stringify(row(at))).sort());
 }
 

@@ -136,14 +136,14 @@ it('a batch stores the numbers of its file, also from UTF-16', async () => {
   expect(await cluster.run(['batch', '-'], Buffer.from(lines.join('\r\n'), 'utf16le'))).toMatchObject({
     status: 0,
   });
-  expect((await cluster.run(['export'])).stdout).toBe(
+  expect((await cluster.run(['export', '--values-only'])).stdout).toBe(
     '{"id":1234567890123456789,"n":[1.10,"a b"]}\n1234567890123456789\n',
   );
 });
 
 it('says when rows of an export are missing, and stops at another table', async () => {
   await cluster.connect().putMany(['a', 'b', 'c'].map((key) => [key, 1]));
-  const rows = (await cluster.run(['export', '--with-keys'])).stdout.split('\n');
+  const rows = (await cluster.run(['export'])).stdout.split('\n');
   expect((await cluster.run(['import', '-'], rows[0])).stderr).toContain('cut off');
   expect((await cluster.run(['import', '-'], rows[2])).stderr).toContain('1 of the 3 rows');
   expect(await cluster.run(['import', '-', '--key', 'id'], 'id,n\n1,x\nn,id\ny,2\n')).toMatchObject({

@@ -51,7 +51,7 @@ describe('on a slow cluster', () => {
   async function interrupt(...flags: string[]): Promise<void> {
     const size = () => statSync(`${file}.part`, { throwIfNoEntry: false })?.size ?? 0;
     const before = size();
-    const child = spawn(process.execPath, [PROGRAM, 'export', file, '--with-keys', ...flags], { env });
+    const child = spawn(process.execPath, [PROGRAM, 'export', file, '--no-snapshot', ...flags], { env });
     const closed = once(child, 'close');
     await eventually('the export has begun', (missing) => size() > before || missing('nothing is written'));
     child.kill('SIGINT');
@@ -63,8 +63,8 @@ describe('on a slow cluster', () => {
     await interrupt();
     await interrupt('--resume');
     await cluster.heal();
-    const whole = (await cluster.run(['export', '--with-keys'])).stdout;
-    const { status, stderr } = await cluster.run(['export', file, '--with-keys', '--resume']);
+    const whole = (await cluster.run(['export', '--no-snapshot'])).stdout;
+    const { status, stderr } = await cluster.run(['export', file, '--no-snapshot', '--resume']);
     expect([status, stderr]).toEqual([0, `exported 600 values to ${file}\n`]);
     expect(readFileSync(file, 'utf8')).toBe(whole);
     expect(readdirSync(join(file, '..'))).toEqual(['backup.jsonl']);
@@ -74,14 +74,14 @@ describe('on a slow cluster', () => {
     const flags = ['--all-keyspaces', '--gzip'];
     await interrupt(...flags);
     await cluster.heal();
-    const resume = (...args: string[]) => cluster.run(['export', file, '--resume', ...args]);
+    const resume = (...args: string[]) => cluster.run(['export', file, '--no-snapshot', '--resume', ...args]);
     expect((await resume('--all-keyspaces')).stderr).toContain('differs in --gzip');
     expect((await resume('--with-keys', '--gzip')).stderr).toContain('differs in --all-keyspaces');
     renameSync(`${file}.part`, `${file}.moved`);
     expect((await resume(...flags)).stderr).toContain('is missing; without --resume');
     renameSync(`${file}.moved`, `${file}.part`);
     expect(await resume(...flags)).toMatchObject({ status: 0 });
-    const whole = (await cluster.run(['export', '--all-keyspaces'])).stdout;
+    const whole = (await cluster.run(['export', '--all-keyspaces', '--no-snapshot'])).stdout;
     expect(gunzipSync(readFileSync(file)).toString()).toBe(whole);
   });
 
@@ -89,15 +89,17 @@ describe('on a slow cluster', () => {
     await interrupt();
     await cluster.heal();
     const refusal = async (...flags: string[]) =>
-      (await cluster.run(['export', file, '--resume', ...flags])).stderr;
-    expect(await refusal()).toMatch(/differs in --with-keys; without --resume the export starts over/);
+      (await cluster.run(['export', file, '--no-snapshot', '--resume', ...flags])).stderr;
+    expect(await refusal('--values-only')).toMatch(
+      /differs in --values-only; without --resume the export starts over/,
+    );
     expect(await refusal('--with-keys', '--keyspace', 'other')).toMatch(/differs in its keyspace/);
     writeFileSync(`${file}.part`, 'X', { flag: 'r+' });
     expect(await refusal('--with-keys')).toMatch(/has changed since the export was interrupted/);
     writeFileSync(`${file}.ringkeep-export`, '{"format":1}');
     expect(await refusal('--with-keys')).toMatch(/is damaged/);
-    expect(await cluster.run(['export', '--resume'])).toMatchObject({ status: 2 });
-    expect(await cluster.run(['export', file])).toMatchObject({ status: 0 });
+    expect(await cluster.run(['export', '--no-snapshot', '--resume'])).toMatchObject({ status: 2 });
+    expect(await cluster.run(['export', file, '--values-only'])).toMatchObject({ status: 0 });
     expect(readFileSync(file, 'utf8').match(/^\{"key":"k\d+"\}$/gm)).toHaveLength(KEYS.length);
     expect(readdirSync(join(file, '..'))).toEqual(['backup.jsonl']);
   });

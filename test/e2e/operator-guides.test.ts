@@ -76,7 +76,10 @@ it('runs the examples of docs/operate/export.md', async () => {
   };
   await followPage('docs/operate/export.md', [
     { begins: 'ringkeep export backup.jsonl --all-keyspaces\n', run: restoresKey },
-    { begins: 'ringkeep export backup.jsonl --all-keyspaces --snapshot', run: (code) => reader.shell(code) },
+    {
+      begins: 'ringkeep export backup.jsonl --all-keyspaces --no-snapshot',
+      run: (code) => reader.shell(code),
+    },
     { begins: 'ringkeep keyspaces', run: restoresKey },
     {
       begins: 'ringkeep import backup.jsonl --from-keyspace',
@@ -84,6 +87,10 @@ it('runs the examples of docs/operate/export.md', async () => {
         await restoresKey(code);
         expect(await db.keyspace('users-copy').get('ada')).toEqual({ born: 1815 });
       },
+    },
+    {
+      begins: 'ringkeep export --keyspace users --values-only',
+      run: async (code) => void expect(await reader.shell(code)).toContain('{"born":1815}'),
     },
   ]);
 });

@@ -109,15 +109,16 @@ describe('the gateway of up', () => {
     expect(await user.run('up --no-gateway --http-port 0')).toMatchObject({ status: 2 });
   });
 
-  it('has its link in the banner and in a private file, and its token nowhere else', async () => {
+  it('has its link in a private file, and its token in no pipe or log', async () => {
     const user = new ShellUser();
     const data = join(user.home, 'ringkeep-data');
     const banner = await user.ok('up --background --port 0 --nodes 1 --log-level debug');
     try {
       const link = readFileSync(join(data, 'console-link'), 'utf8').trim();
       const [url = '', token = ''] = link.split('/#token=');
-      for (const text of [link, './ringkeep-data/console-link', `curl ${url}/v1/keys/`])
+      for (const text of ['cat ./ringkeep-data/console-link', `curl ${url}/v1/keys/`])
         expect(banner).toContain(text);
+      expect(banner).not.toContain(token);
       expect(statSync(join(data, 'console-link')).mode & 0o777).toBe(0o600);
       const headers = { 'ringkeep-up-token': token };
       expect((await fetch(`${url}/v1/playground`, { headers })).status).toBe(200);

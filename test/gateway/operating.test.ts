@@ -107,10 +107,7 @@ it('serves its metrics at both ports, and nothing else at the second', async () 
   const monitoring = new HttpClient(monitoringUrl!);
   await http.send('GET', '/v1/keyspaces/secret/keys/secret');
   await http.events('/v1/watch');
-  for (const { text } of [
-    await http.send('GET', '/metrics'),
-    await monitoring.send('GET', '/metrics', FOREIGN),
-  ]) {
+  for (const { text } of [await http.send('GET', '/metrics'), await monitoring.send('GET', '/metrics')]) {
     expect(text).toMatch(/^ringkeep_gateway_responses_total\{status="404".*\} 1$/m);
     expect(text).toMatch(/^ringkeep_gateway_responses_total\{status="503".*\} 0$/m);
     expect(text).toMatch(/^ringkeep_gateway_request_duration_seconds_count\{operation="getValue".*\} 1$/m);
@@ -118,6 +115,8 @@ it('serves its metrics at both ports, and nothing else at the second', async () 
     expect(text).not.toContain('secret');
   }
   expect((await http.send('GET', '/metrics', FOREIGN)).status).toBe(403);
+  expect((await monitoring.send('GET', '/metrics', FOREIGN)).status).toBe(403);
+  expect((await monitoring.send('GET', '/readyz', FOREIGN)).status).toBe(200);
   expect((await monitoring.send('GET', '/v1/info')).status).toBe(404);
 });
 

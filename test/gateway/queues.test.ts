@@ -260,6 +260,34 @@ describe('lists and dead letters', () => {
     expect(await get('queues/dead')).toEqual({ ...EMPTY, ready: 1 });
   });
 
+  it.each([
+    ['DELETE', '', 'POST', '/retry'],
+    ['POST', '/retry', 'DELETE', ''],
+  ])(
+    'leaves newer dead letters alone when %s dead-letters%s is repeated',
+    async (method, end, other, otherEnd) => {
+      const name = `once-${method}`;
+      const request = (key: string, verb = method, suffix = end) =>
+        send(verb, `queues/${name}/dead-letters${suffix}`, { headers: { 'idempotency-key': key } });
+      await makeDeadLetters(name, [1, 2]);
+      expect((await request('a')).json).toEqual({ count: 2 });
+      // Retried messages fail again, under their old ids.
+      const queue = db.queue(name);
+      await queue.send(3);
+      const dead = method === 'POST' ? 3 : 1;
+      const worker = queue.consume(() => Promise.reject(new Error('refused')), { attemptsMax: 1 });
+      await soon(async () => expect((await queue.stats()).dead).toBe(dead), PATIENCE);
+      await worker.close();
+      expect((await request('a')).json).toEqual({ count: 2 });
+      expect(await request('a', other, otherEnd)).toMatchObject({
+        status: 422,
+        json: { code: 'IDEMPOTENCY_CONFLICT' },
+      });
+      expect(await get(`queues/${name}`)).toEqual({ ...EMPTY, dead });
+      expect((await request('b')).json).toEqual({ count: dead });
+    },
+  );
+
   it("shows a group's lag and dead letters, and retries them", async () => {
     expect((await send('GET', 'groups/totals')).status).toBe(404);
     const consumer = db.consume('sale:', { group: 'totals', attemptsMax: 1 }, () =>

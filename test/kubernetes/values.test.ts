@@ -2,8 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import { parseLocation } from '../../src/backup/targets/location.ts';
 import { buildProgram } from '../../src/cli/main.ts';
-import { checkProxy, normalizeHost } from '../../src/gateway/options.ts';
-import { parseAddress } from '../../src/wire/dial/index.ts';
+import { checkProxy } from '../../src/gateway/options.ts';
+import { normalizeHost, parseAddress } from '../../src/wire/dial/index.ts';
 import { parseServer } from '../deploy/command-line.ts';
 import { podsIn, render } from './helm.ts';
 

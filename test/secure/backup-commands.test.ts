@@ -55,6 +55,34 @@ it.each(GOLDEN_BACKUPS)(
   },
 );
 
+it('revives no revoked token, in the same cluster or from an earlier backup into a new one', async () => {
+  const source = await SecureCluster.start();
+  const kept = await source.user('app', { rights: ['read'], keyspace: null, prefix: '' });
+  const { token } = await source.accessCommand({ order: 'createToken', user: 'app', ttlMs: null, note: '' });
+  const admin = userOf(source);
+  await admin.ok('backup create --to bk --allow-unencrypted');
+  const [{ id }] = (await admin.json('backup list --from bk')).backups;
+  await source.accessCommand({ order: 'revokeToken', id: token!.id });
+  const readAs = (cluster: SecureCluster, credentials: object) =>
+    outcomeOf(cluster.client('r1', credentials).get('k'));
+  expect(await admin.ok('backup restore --from bk --yes --clean')).toContain(`Skip token ${token!.id}`);
+  expect(await readAs(source, { token: token!.secret })).toMatch(/^UNAUTHENTICATED/);
+
+  await admin.ok('backup create --to bk --allow-unencrypted');
+  const target = await SecureCluster.start();
+  Object.assign(
+    admin.env,
+    ...['URL', 'CA', 'CERT', 'KEY'].map((name) => ({
+      [`RINGKEEP_${name}`]: userOf(target).env[`RINGKEEP_${name}`],
+    })),
+  );
+  expect(await admin.ok(`backup restore --from bk --backup ${id} --yes`)).toContain(
+    'withdrawn after this moment',
+  );
+  expect(await readAs(target, kept)).toBe('allowed');
+  expect(await readAs(target, { token: token!.secret })).toMatch(/^UNAUTHENTICATED/);
+});
+
 it('keeps archiving with a new certificate after the one that it started with is revoked', async () => {
   const cluster = await SecureCluster.start();
   await cluster.accessCommand({ order: 'addUser', name: 'backup', password: null, roles: ['admin'] });
@@ -63,7 +91,7 @@ it('keeps archiving with a new certificate after the one that it started with is
   const { ca, cert, key: keyFile } = certificateFiles(cluster.certs, 'user', 'backup');
   const host = new ManualReader();
   host.start(
-    `ringkeep backup run --to bk --archive-every 1s --url ${cluster.url('r1')} --tls-ca ${ca} --tls-cert ${cert} --tls-key ${keyFile}`,
+    `ringkeep backup run --to bk --allow-unencrypted --archive-every 1s --url ${cluster.url('r1')} --tls-ca ${ca} --tls-cert ${cert} --tls-key ${keyFile}`,
   );
   const waitForArchive = (time = Date.now()) =>
     soon(async () =>
@@ -77,14 +105,12 @@ it('keeps archiving with a new certificate after the one that it started with is
   await waitForArchive();
 });
 
-it('warns about unencrypted users, and refuses a user who is not an administrator', async () => {
+it('refuses to store users unencrypted, and refuses a user who is not an administrator', async () => {
   const cluster = await SecureCluster.start();
   await cluster.client('r1').keyspace('shop').put('k', 1);
   const admin = userOf(cluster);
-  expect(await admin.run('backup create --to bk')).toMatchObject({
-    status: 0,
-    stderr: expect.stringContaining('are not encrypted'),
-  });
+  expect(await admin.refused('backup create --to bk')).toContain('the hashes of passwords and tokens');
+  await admin.ok('backup create --to bk --allow-unencrypted');
 
   const ada = userOf(
     cluster,
@@ -104,7 +130,7 @@ it('backs up and restores under a tiny default limit', async () => {
   await Promise.all(Array.from({ length: 300 }, (_, at) => db.put(`k${at}`, at)));
   await admin.ok('rate set --user * --requests 1 --bytes 100');
   const target = join(cluster.directory, 'limited');
-  await admin.ok(`backup create --to ${target}`);
+  await admin.ok(`backup create --to ${target} --allow-unencrypted`);
   await db.delete('k1');
   await admin.ok(`backup restore --from ${target} --yes --clean`);
   expect(await db.count()).toBe(300);

@@ -57,7 +57,12 @@ it('restores passwords, tokens and settings, and skips those that the cluster ca
 
   await target.accessCommand({ order: 'removeRole', name: 'meanwhile' });
   await (await planSettings(db, saved, { overwrite: true })).apply();
-  await soon(async () => expect(textOf(await readSettings(db))).toBe(textOf(saved)));
+  await soon(async () => {
+    const settings = await readSettings(db);
+    const { revocations, ...access } = settings.access!;
+    expect(revocations).toMatchObject([{ holder: 'role meanwhile' }]);
+    expect(textOf({ ...settings, access })).toBe(textOf(saved));
+  });
 
   const [admin, ada] = saved.access.users;
   const costly = {

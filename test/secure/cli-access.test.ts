@@ -90,11 +90,41 @@ it('sets and removes providers and rates', async () => {
   expect(await admin.ok('provider list')).toBe('There are no providers.\n');
   await admin.ok('rate set --user * --requests 500');
   await admin.ok('rate set --keyspace logs --bytes 2MiB');
+  expect(await admin.refused('rate set --user * --bytes 1MiB')).toContain('would lose --requests 500');
+  await admin.ok('rate set --user * --bytes 1MiB --requests 400');
+  expect(await admin.refused('rate set --user * --requests 300')).toContain('would lose --bytes 1048576');
+  await admin.ok('rate set --user * --requests 300 --replace');
   await admin.ok('rate remove --user *');
   expect(await admin.json('rate list')).toEqual({
     rates: [{ of: 'keyspace', name: 'logs', requests: 0, bytes: 2 ** 21 }],
   });
   expect(await admin.refused('rate remove --keyspace log')).toContain('there is no rate');
+});
+
+it("drops a provider's restrictions only with --replace", async () => {
+  const { admin } = await start();
+  const set = 'provider set corp --issuer i --audience a --jwks-url http://127.0.0.1:1/k';
+  const restrictions = [
+    '--require tenant=acme',
+    '--require hd=example.com',
+    '--token-type at+jwt',
+    '--algorithms ES256',
+    '--clock-skew 5s',
+    '--audience-claim client_id',
+    '--user-claim oid',
+    '--groups-claim roles',
+  ];
+  const all = restrictions.join(' ');
+  await admin.ok(`${set} ${all}`);
+  const before = await admin.json('provider list');
+  expect(await admin.refused(`${set} --group ops=admin`)).toContain(`would lose ${all}:`);
+  expect(await admin.refused(`${set} ${restrictions.slice(1).join(' ')}`)).toContain(
+    'would lose --require tenant=acme:',
+  );
+  expect(await admin.json('provider list')).toEqual(before);
+  await admin.ok(`${set} ${all.replace('acme', 'other').replace('5s', '1m')}`);
+  await admin.ok(`${set} --replace`);
+  expect((await admin.json('provider list')).providers[0]).not.toHaveProperty('requiredClaims');
 });
 
 it("refuses a provider's unknown users and unverified addresses, unless options allow them", async () => {

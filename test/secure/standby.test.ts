@@ -148,7 +148,7 @@ it('copies passwords, rights, revocations and acknowledgement levels, and their 
   expect(access).not.toHaveProperty('copied');
   const login = await logIn(us, app);
   const db = us.client('r1', login);
-  expect(await outcomeOf(db.get('k'))).toBe('allowed');
+  expect(await outcomeOf(db.get('k', { read: 'stale' }))).toBe('allowed');
 
   await eu.accessCommand({ order: 'disallow', role: 'app', ...grant });
   await copySettings(pair.eu, memberAt('us', us));
@@ -283,10 +283,10 @@ it('takes steps and calls of Admin/Links only from administrators', async () => 
   );
   for (const at of ['r1', 'n1']) expect(await unaryStep(us, at, app.token, role.revision)).toMatch(DENIED);
   expect(await pair.us.readRole()).toEqual(role);
-  expect(await pair.us.client.get('k')).toBeUndefined();
+  expect(await pair.us.client.get('k', { read: 'stale' })).toBeUndefined();
 
   expect(await unaryStep(us, 'r1', (await adminToken(us)).token, role.revision)).toBe('allowed');
-  expect(await pair.us.client.get('k')).toBeDefined();
+  expect(await pair.us.client.get('k', { read: 'stale' })).toBeDefined();
 });
 
 it('copies, reports, switches over and promotes under a tiny default limit', async () => {

@@ -101,7 +101,7 @@ it('says which rights export --snapshot lacks', async () => {
   expect(await runCommand(['export', '--all-keyspaces', '--snapshot'], { env })).toMatchObject({
     status: 1,
     stdout: '',
-    stderr: expect.stringMatching(/PERMISSION_DENIED .*--snapshot needs administer on the cluster/),
+    stderr: expect.stringMatching(/PERMISSION_DENIED .*snapshot, which needs administer on the cluster/),
   });
 });
 

@@ -16,7 +16,7 @@ export const SIGNING_KEY = { ...publicKey.export({ format: 'jwk' }), kid: 'one',
 export function signToken(claims: object, header: object = {}): Promise<string> {
   return new SignJWT({ ...claims })
     .setProtectedHeader({ alg: 'RS256', kid: SIGNING_KEY.kid, ...header })
-    .setIssuedAt()
+    .setIssuedAt((claims as { iat?: number }).iat)
     .setExpirationTime('10m')
     .sign(privateKey);
 }

@@ -225,9 +225,9 @@ export function launchUp(args: readonly string[], program = PROGRAM): UpCluster 
   return cluster;
 }
 
-/** Starts `ringkeep up --json --port 0 ARGS` and waits until it is ready. */
+/** Starts `ringkeep up --json ARGS`, on a free port unless ARGS name one, and waits until it is ready. */
 export async function startUp(args: readonly string[], program = PROGRAM): Promise<UpCluster> {
-  const cluster = launchUp(['--port', '0', ...args], program);
+  const cluster = launchUp(args.includes('--port') ? args : ['--port', '0', ...args], program);
   await cluster.whenReady();
   return cluster;
 }

@@ -124,6 +124,7 @@ link:
   #     login: certificate                  # with "token", the secret has ca.crt and token
   #     servername: ringkeep.ringkeep.svc   # if the routers' certificates do not name the host of the URL
   peers: {}
+  # With [--allow-unencrypted], the service copies an encrypted cluster to one without a master key.
   extraArgs: []
   resources:
     requests: { cpu: 500m, memory: 256Mi }

@@ -4,6 +4,7 @@
  */
 export { certificateTimes } from './certificate-times.ts';
 export { keyFingerprint } from './fingerprint.ts';
+export { BACKDATE_MS, datedSerial, issueTime } from './issue-time.ts';
 export { joinCertificates, parseCertificates, parsePrivateKey } from './pem.ts';
 export { Reloadable } from './reloadable.ts';
 export { parseSecret, secretFile } from './secret.ts';

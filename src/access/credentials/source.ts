@@ -3,9 +3,10 @@
  * INVARIANT: a pipe is read at most once per process. Later reads return the same bytes, and never block.
  * INVARIANT: a label never contains the credential itself.
  */
-import { closeSync, existsSync, openSync, readSync, statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { RingkeepError } from '../../common/errors.ts';
 import { CREDENTIAL_BYTES_MAX } from '../../common/limits.ts';
+import { isStdin, readBounded } from '../../common/read-bounded.ts';
 
 /** The origin of a certificate, key, password or token. */
 export interface CredentialSource {
@@ -21,10 +22,7 @@ export interface CredentialSource {
 /** What a source contains. Certificates and keys are one kind, because one PEM text can hold both. */
 type ContentKind = 'certificate or key' | 'password' | 'token' | 'master key';
 
-const STDIN = /^(-|\/dev\/stdin|\/(dev|proc\/self)\/fd\/0)$/;
 const DESCRIPTOR = /^\/(dev|proc\/self)\/fd\/\d+$/;
-const CHUNK_BYTES = 16 * 1024;
-const EMPTY_PIPE_WAIT_MS = 10;
 /** The length from which a value that names no file may be a private key in an unknown encoding. */
 const KEY_TEXT_LENGTH_MIN = 120;
 
@@ -38,7 +36,7 @@ export function unusable(label: string, reason: string, cause?: unknown): Ringke
 
 /** Returns whether `path` names stdin or a file descriptor, which a later process cannot open. */
 export function isTransientPath(path: string): boolean {
-  return STDIN.test(path) || DESCRIPTOR.test(path);
+  return isStdin(path) || DESCRIPTOR.test(path);
 }
 
 /** Returns whether `text` is the base64 of PEM, which may be UTF-16 or have other text before its first block. */
@@ -53,39 +51,9 @@ export function isPemText(text: string): boolean {
   return /^["'\s]*M[A-I][A-Za-z0-9+/]{60}/.test(text) && !existsSync(text);
 }
 
-/** Reads until the end of the input, or until more than CREDENTIAL_BYTES_MAX have been read. */
-function readBounded(descriptor: number): Buffer {
-  const chunks: Buffer[] = [];
-  for (let total = 0; total <= CREDENTIAL_BYTES_MAX;) {
-    const chunk = Buffer.allocUnsafe(CHUNK_BYTES);
-    try {
-      const length = readSync(descriptor, chunk);
-      if (length === 0) break;
-      chunks.push(chunk.subarray(0, length));
-      total += length;
-    } catch (error) {
-      // A non-blocking stdin fails with EAGAIN until the writer has produced its output.
-      if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error;
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, EMPTY_PIPE_WAIT_MS);
-    }
-  }
-  return Buffer.concat(chunks);
-}
-
-function readPath(path: string): Buffer {
-  // Opening /dev/stdin fails if stdin is a socket, as it is in a child process of Node.js.
-  if (STDIN.test(path)) return readBounded(0);
-  const descriptor = openSync(path, 'r');
-  try {
-    return readBounded(descriptor);
-  } finally {
-    closeSync(descriptor);
-  }
-}
-
 /** Returns the source for a file, a pipe, or stdin if `path` is `-`. */
 export function fileSource(label: string, path: string, kind: ContentKind): CredentialSource {
-  const pipeName = STDIN.test(path) ? '-' : path;
+  const pipeName = isStdin(path) ? '-' : path;
   let wasFile = false;
   const read = (): Buffer => {
     const pipe = pipes.get(pipeName);
@@ -93,8 +61,8 @@ export function fileSource(label: string, path: string, kind: ContentKind): Cred
     if (pipe !== undefined) throw unusable(label, `was already read as the ${pipe.kind}: use another file`);
     const isPipe = isTransientPath(path) || statSync(path).isFIFO();
     if (isPipe && wasFile) throw unusable(label, 'was replaced by a pipe, which is read only at startup');
-    const bytes = readPath(path);
-    if (bytes.length > CREDENTIAL_BYTES_MAX)
+    const bytes = readBounded(path, CREDENTIAL_BYTES_MAX);
+    if (bytes === null)
       throw unusable(label, `is larger than ${CREDENTIAL_BYTES_MAX / 2 ** 20} MiB, so it is not a ${kind}`);
     if (isPipe) pipes.set(pipeName, { kind, bytes });
     wasFile = !isPipe;

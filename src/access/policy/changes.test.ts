@@ -79,7 +79,14 @@ describe('a change', () => {
       { order: 'removeProvider', name: 'sso' },
       { order: 'removeRole', name: 'r' },
     ];
-    expect(policyAfter(...all, ...last)).toEqual(INITIAL_POLICY);
+    const { revocations, ...rest } = policyAfter(...all, ...last);
+    expect(rest).toEqual(INITIAL_POLICY);
+    expect(revocations!.map(({ holder }) => holder)).toEqual([
+      'provider sso',
+      'role r',
+      'user ada',
+      'user sso:bob',
+    ]);
   });
 
   it.each<[RegExp, ...PolicyChange[]]>([

@@ -3,7 +3,7 @@
  * INVARIANT: the policy never refers to a role, user or provider that does not exist, so a reused name
  * inherits nothing.
  * INVARIANT: at least one user who does not belong to an identity provider can administer the cluster.
- * INVARIANT: only `unrevokeCertificate` removes a revocation. Replacing the whole policy keeps all of them.
+ * INVARIANT: only `unrevokeCertificate` removes a revoked key. Replacing the whole policy keeps all of them.
  */
 import { RingkeepError } from '../../common/errors.ts';
 import {
@@ -29,6 +29,7 @@ import {
   type User,
   withRevocations,
 } from './policy.ts';
+import { applyHorizon, boundRemovals, isRemoval, recordRemovals } from './removals.ts';
 import type { PolicyRequest, PolicyRequestName, PolicySummary } from './requests.ts';
 import { Rights } from './rights.ts';
 
@@ -236,15 +237,27 @@ function validatePolicy(policy: Policy): void {
   if (!users.some(administers)) refuse('nobody would be left to administer the cluster');
 }
 
+/** Returns the size that counts towards POLICY_BYTES_MAX. Removals have a limit of their own. */
+function sizeOf(policy: Policy): number {
+  return Buffer.byteLength(serializePolicy(withRevocations(policy, revokedKeysOf(policy))));
+}
+
+function revokedKeysOf({ revocations = [] }: Policy): Revocation[] {
+  return revocations.filter((one) => !isRemoval(one));
+}
+
 /**
  * Returns the policy with a change applied, and without the tokens that have expired by `now`.
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function applyChange(policy: Policy, change: PolicyChange, now: number): Policy {
-  const applied = apply(policy, change, now);
+  const changed = apply(policy, change, now);
+  // A whole policy brings its own removals, with the times at which they really happened.
+  const recorded = change.order === 'replacePolicy' ? changed : recordRemovals(policy, changed, now);
+  const applied = boundRemovals(applyHorizon(policy, recorded));
   const next = { ...applied, tokens: applied.tokens.filter(({ expiresAt }) => (expiresAt ?? now) >= now) };
   validatePolicy(next);
-  const [before, after] = [policy, next].map((one) => Buffer.byteLength(serializePolicy(one)));
+  const [before, after] = [policy, next].map(sizeOf);
   const reserveBytes = change.order === 'revokeCertificate' ? REVOCATION_RESERVE_BYTES : 0;
   if (after! > POLICY_BYTES_MAX + reserveBytes && after! > before!)
     refuse(
@@ -258,10 +271,9 @@ export function applyChange(policy: Policy, change: PolicyChange, now: number): 
  * Returns the policy as shown to administrators: without password and token hashes, and including the
  * built-in `admin` role.
  */
-export function summarizePolicy(
-  { users, roles, tokens, providers, rates, revocations }: Policy,
-  revision: number,
-): PolicySummary {
+export function summarizePolicy(policy: Policy, revision: number): PolicySummary {
+  const { users, roles, tokens, providers, rates } = policy;
+  const revocations = revokedKeysOf(policy);
   return {
     revision,
     users: users.map(({ password, ...user }) => ({ ...user, hasPassword: password !== null })),
@@ -269,6 +281,6 @@ export function summarizePolicy(
     tokens: tokens.map(({ hash: _, ...token }) => token),
     providers,
     rates,
-    ...(revocations && { revocations }),
+    ...(revocations.length > 0 && { revocations }),
   };
 }

@@ -2,5 +2,6 @@
 export * from './changes.ts';
 export * from './managed-rights.ts';
 export * from './policy.ts';
+export * from './removals.ts';
 export * from './requests.ts';
 export * from './rights.ts';

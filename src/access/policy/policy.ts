@@ -160,7 +160,7 @@ export interface Policy {
   readonly tokens: readonly Token[];
   readonly providers: readonly Provider[];
   readonly rates: readonly Rate[];
-  /** Absent if there are none, so that such a policy is stored as in earlier releases. */
+  /** Revoked keys, and the records of removals.ts. Absent if there are none, so that such a policy is stored as in earlier releases. */
   readonly revocations?: readonly Revocation[];
   /** Absent if the cluster has never been a standby. Backups omit it. */
   readonly copied?: CopyRecord;

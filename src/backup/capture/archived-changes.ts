@@ -10,7 +10,7 @@
 import { tmpdir } from 'node:os';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { BACKUP_ARCHIVE_AGE_MS_MAX } from '../../common/limits.ts';
-import type { BackupRow } from '../../wire/protocol/index.ts';
+import { type BackupRow, isCounterSet } from '../../wire/protocol/index.ts';
 import {
   ancestorIn,
   beginsAfter,
@@ -186,11 +186,14 @@ export class ArchivedChanges {
   async #add(segment: ReadSegment, indexes: readonly number[], signal: AbortSignal): Promise<void> {
     checkSignal(signal);
     checkClocks(segment);
+    if (!segment.hasRecords)
+      throw new UnusableArchiveError('an older version has left the idempotency keys out');
     const imageMap = mapOfList(this.base, this.base.images);
     for (const [partition, entries] of segment.entries.entries()) {
       const image = ancestorIn(imageMap, partition);
       for (const { index, rows } of entries)
-        if (index > (indexes[partition] ?? 0)) for (const row of rows) this.#sorter.add(image, row);
+        if (index > (indexes[partition] ?? 0))
+          for (const row of rows) if (!isCounterSet(row.name)) this.#sorter.add(image, row);
     }
     await this.#spillIfFull();
   }

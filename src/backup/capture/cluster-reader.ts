@@ -17,7 +17,7 @@ import {
   unpackBackupRows,
   type WatchOperation,
 } from '../../wire/protocol/index.ts';
-import type { Manifest } from '../files/index.ts';
+import { FIRST_RECORD_NAME, isInternalName, type Manifest } from '../files/index.ts';
 
 /** The number of partitions whose logs are asked at a time. */
 export const LOG_REQUESTS_AT_A_TIME = 32;
@@ -35,6 +35,9 @@ export interface PageOptions extends RequestOptions {
 }
 
 type LogOptions = Pick<RequestOptions, 'timeoutMs'> & Partial<RequestOptions>;
+
+/** The internal rows that a reader asks the logs for. */
+type InternalRows = Pick<WatchOperation, 'records' | 'adds'>;
 
 /** A piece of one partition's log. */
 export interface LogPage {
@@ -69,13 +72,17 @@ function tooOldForBackups(partition: number): RingkeepError {
 export class ClusterReader {
   readonly #context: KeyspaceContext;
   readonly #keyspace: string | undefined;
-  readonly #records: boolean;
+  readonly #internal: InternalRows;
   /** The number of log pages so far in which an older server may have left idempotency records out. */
   pagesWithoutRecords = 0;
 
-  /** With `keyspace`, log entries have only the rows of that keyspace. With `records`, they also have idempotency records. */
-  constructor(context: KeyspaceContext, keyspace?: string, records = false) {
-    this.#records = records;
+  /** With `keyspace`, log entries have only the rows of that keyspace. By default, they have all that a backup needs. */
+  constructor(
+    context: KeyspaceContext,
+    keyspace?: string,
+    internal: InternalRows = { records: true, adds: true },
+  ) {
+    this.#internal = internal;
     this.#context = context;
     this.#keyspace = keyspace;
   }
@@ -89,7 +96,10 @@ export class ClusterReader {
     return this.#context.cluster.clusterId;
   }
 
-  /** Reads the rows from the name `from` on. `next` is where the next page starts, or null after the last one. */
+  /**
+   * Reads the rows from the name `from` on: first the keys, and then the idempotency records. `next` is where the next page
+   * starts, or null after the last one.
+   */
   async page(
     scan: { partition: number; modulus?: number; from: string; valuesAfter: number; bytesMax: number },
     { signal, timeoutMs, priority = 'low' }: PageOptions,
@@ -102,13 +112,16 @@ export class ClusterReader {
       NO_BYTES,
       performance.now() + timeoutMs,
     );
-    spec.scan = { ...fields, cursor: fromLatin1(from), allKeyspaces: true, backup: true };
+    // A server that ignores the request for records finds no key from there on.
+    const records = isInternalName(from);
+    spec.scan = { ...fields, cursor: fromLatin1(from), allKeyspaces: true, backup: true, records };
     spec.modulus = modulus;
     spec.signal = signal;
     const { runner } = withPriority(this.#context, priority === 'low' ? 'bulk' : 'normal');
     const { rows, backup = NO_BYTES, cursor } = await runner.submit(spec);
     if (rows.length > 0) throw tooOldForBackups(scan.partition);
-    return { rows: unpackBackupRows(backup), next: cursor.length > 0 ? toLatin1(cursor) : null };
+    const next = cursor.length > 0 ? toLatin1(cursor) : records ? null : FIRST_RECORD_NAME;
+    return { rows: unpackBackupRows(backup), next };
   }
 
   /** Reads a partition's log without waiting for changes. Rejects with TOO_OLD if the log no longer reaches `after`. */
@@ -128,7 +141,7 @@ export class ClusterReader {
       to: NO_BYTES,
       allKeyspaces: this.#keyspace === undefined,
       keysOnly: false,
-      ...(this.#records && { records: true }),
+      ...this.#internal,
     };
     spec.watch = { after: 0, now: false, bytesMax: 0, waitMs: 0, archive: true, ...everything, ...watch };
     spec.modulus = modulus;

@@ -8,7 +8,15 @@
  */
 
 import { type BackupRow, indexBackupRows } from '../../wire/protocol/index.ts';
-import { type Chunk, fetchFile, type Image, mergeRows, type Repository, readLayer } from '../files/index.ts';
+import {
+  type Chunk,
+  fetchFile,
+  type Image,
+  isInternalName,
+  mergeRows,
+  type Repository,
+  readLayer,
+} from '../files/index.ts';
 import { checkSignal } from '../pacing/index.ts';
 import { deletionOf, type LayerFiles, LayerWriter } from './layer-writer.ts';
 
@@ -65,7 +73,7 @@ export async function deriveImage(
       const { kind, name, value } = change;
       const hadKey = await hasKey(older, name);
       if (!hadKey && kind !== 'put') continue;
-      addedKeys += Number(kind !== 'delete') - Number(hadKey);
+      if (!isInternalName(name)) addedKeys += Number(kind !== 'delete') - Number(hadKey);
       // The copy of the value lets go of the sorter's block.
       const row =
         kind === 'delete' ? deletionOf(name) : { ...change, fingerprint: 0, value: Buffer.from(value) };
@@ -84,7 +92,7 @@ export async function countKeys(
   let count = 0;
   for await (const rows of mergeRows(layers.map((layer) => readLayer(repository, layer, 'keys')))) {
     checkSignal(signal);
-    count += rows.length;
+    count += rows.filter(({ name }) => !isInternalName(name)).length;
   }
   return count;
 }

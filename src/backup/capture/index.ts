@@ -15,4 +15,5 @@ export {
   HistoryLostError,
   type LogPosition,
 } from './log-position.ts';
+export { SlicePages } from './slice-pages.ts';
 export { readHeldMoment, readHolding } from './standby.ts';

@@ -3,7 +3,7 @@
 import { NO_BYTES } from '../../common/bytes.ts';
 import { BACKUP_FILE_BYTES } from '../../common/limits.ts';
 import { type BackupRow, backupRowBytes, omitValue, packBackupRows } from '../../wire/protocol/index.ts';
-import type { Chunk, Image, Repository } from '../files/index.ts';
+import { type Chunk, type Image, isInternalName, type Repository } from '../files/index.ts';
 
 /** Where the layers of a backup are stored. */
 export interface LayerFiles {
@@ -42,11 +42,17 @@ export class LayerWriter {
 
   /** Stores the rows that have been added since the last call. */
   async flush(): Promise<void> {
-    const { repository, newFileName } = this.#files;
     const added = this.#rows;
-    if (added.length === 0) return;
     this.#rows = [];
     this.#bytes = 0;
+    const keyCount = added.findLastIndex(({ name }) => !isInternalName(name)) + 1;
+    await this.#storeChunk(added.slice(0, keyCount));
+    await this.#storeChunk(added.slice(keyCount));
+  }
+
+  async #storeChunk(added: readonly BackupRow[]): Promise<void> {
+    const { repository, newFileName } = this.#files;
+    if (added.length === 0) return;
     const name = newFileName();
     const [rows, keys] = await Promise.all([
       repository.write(`${name}.rows`, packBackupRows(added)),

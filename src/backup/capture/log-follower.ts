@@ -115,6 +115,10 @@ export class LogFollower {
   #changedUntil = 0;
   /** True if a reply since the last `take` has come from a version that neither corrects nor reports clocks. */
   #hasOldServer = false;
+  /** True if a reply since the last `take` may have lacked idempotency records. */
+  #lacksRecords = false;
+  /** The same for the increments of sub-counters. */
+  #lacksAdds = false;
   /** The number of children that have begun since the last `take`. */
   #children = 0;
 
@@ -354,6 +358,8 @@ export class LogFollower {
     if (clock !== null) this.#noteClock(progress, clock);
     progress.offsetMs = clock && clock.time - arrivedAt;
     this.#hasOldServer ||= clock === null;
+    this.#lacksRecords ||= !stamp?.hasRecords;
+    this.#lacksAdds ||= !stamp?.hasAdds;
     progress.time = Math.max(progress.time, time);
     progress.hasMore = more;
     this.#isBehind ||= more;
@@ -390,7 +396,13 @@ export class LogFollower {
     const stamps = entryTimes.some((time) => time > 0) ? { entryTimes } : {};
     const splits = { ...splitMarkOf(this.map), ...(this.#children > 0 && { children: this.#children }) };
     this.#children = 0;
-    return { previous: null, until: this.#takenUntil, parts, ...leads, ...stamps, ...splits };
+    const contents = {
+      ...(!this.#lacksRecords && { hasRecords: true }),
+      ...(!this.#lacksAdds && { hasAdds: true }),
+    };
+    this.#lacksRecords = false;
+    this.#lacksAdds = false;
+    return { previous: null, until: this.#takenUntil, parts, ...leads, ...stamps, ...splits, ...contents };
   }
 }
 

@@ -7,7 +7,7 @@
 
 import type { Slice } from '../../common/partition-map.ts';
 import type { BackupRow } from '../../wire/protocol/index.ts';
-import { type Image, mergeRows, type Repository, readLayer } from '../files/index.ts';
+import { type Image, isInternalName, mergeRows, type Repository, readLayer } from '../files/index.ts';
 import type { Throttle } from '../pacing/index.ts';
 import type { ClusterReader, PageOptions } from './cluster-reader.ts';
 import { deletionOf, type LayerFiles, LayerWriter } from './layer-writer.ts';
@@ -107,7 +107,7 @@ export class PartitionCopy {
             await this.#layer.flush();
         }
         if (before !== undefined) old.skip();
-        this.keys++;
+        if (!isInternalName(row.name)) this.keys++;
       }
     }
     await this.#deleteBefore(old, null);

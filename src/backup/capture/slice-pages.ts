@@ -8,7 +8,7 @@ import { isSplit } from '../../client/features/index.ts';
 import { SCAN_BYTES_MAX } from '../../common/limits.ts';
 import { halvesOf, type Slice } from '../../common/partition-map.ts';
 import { type BackupRow, backupRowBytes } from '../../wire/protocol/index.ts';
-import { byName } from '../files/index.ts';
+import { byName, FIRST_RECORD_NAME } from '../files/index.ts';
 import type { Throttle } from '../pacing/index.ts';
 import type { ClusterReader, PageOptions } from './cluster-reader.ts';
 
@@ -76,7 +76,9 @@ export class SlicePages {
     }
     // The node has read the omitted values too.
     await this.#throttle.spend(
-      owner.next === null ? owner.rows.reduce((sum, row) => sum + backupRowBytes(row), 0) : bytesMax,
+      owner.next === null || owner.next === FIRST_RECORD_NAME
+        ? owner.rows.reduce((sum, row) => sum + backupRowBytes(row), 0)
+        : bytesMax,
       options.signal,
     );
   }

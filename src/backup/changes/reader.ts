@@ -11,6 +11,7 @@ import type { BackupEntry, BackupRow } from '../../wire/protocol/index.ts';
 import {
   continuedParts,
   DamagedFileError,
+  isInternalName,
   type Period,
   parseSegmentName,
   type StoredSegment,
@@ -155,7 +156,8 @@ export class ArchiveReader {
         const link = entry.kind === 'finish' ? entry.links[1]! : null;
         const commit = link && `${chain}:${link.partition}:${link.index}`;
         for (const row of entry.rows)
-          if (isSelected(row.name)) this.#held.push({ change: toChange(entry, row), commit });
+          if (!isInternalName(row.name) && isSelected(row.name))
+            this.#held.push({ change: toChange(entry, row), commit });
       }
       seen.add(chain, parts[partition]!, list.at(-1)?.timestamp ?? 0);
     }

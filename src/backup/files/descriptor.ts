@@ -67,7 +67,7 @@ async function identify(repository: Repository): Promise<Identity | DamagedFileE
 export function targetGoneError(location: string): RingkeepError {
   const text =
     `${location} no longer holds its backups, so nothing is written there; check that its disk is mounted. ` +
-    `To start over with an empty target, stop the backup service, and run \`ringkeep backup forget ${location}\``;
+    `To start over with an empty target, stop its backup service, if any, and run \`ringkeep backup forget ${location}\``;
   return new RingkeepError('UNAVAILABLE', text);
 }
 

@@ -39,7 +39,7 @@ describe.each([
   });
 
   it('is refused as too new if it has a later format', async () => {
-    const file = withChecksum(NAME, flip(await envelope.wrap(NAME, CONTENT), 4, 2));
+    const file = withChecksum(NAME, flip(await envelope.wrap(NAME, CONTENT), 4, 5));
     await expect(envelope.unwrap(NAME, file)).rejects.toMatchObject({ code: 'FORMAT_TOO_NEW' });
   });
 });

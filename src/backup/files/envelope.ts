@@ -1,7 +1,7 @@
 /**
  * Wraps the content of every backup file: compresses it, encrypts it if there is a key, and adds a checksum.
  *
- *   "RKBK" | u8 format (1 or 2) | u8 encrypted | if encrypted: key salt (16), file salt (16)
+ *   "RKBK" | u8 format (1 to 3) | u8 encrypted | if encrypted: key salt (16), file salt (16)
  *   | content, compressed with Brotli | if encrypted: GCM tag (16) | u32 LE CRC-32C
  *
  * scrypt derives a master key from the operator's key and the key salt. HKDF-SHA256 derives the file's AES-256-GCM
@@ -15,10 +15,12 @@ import { brotliCompress, brotliDecompress, constants } from 'node:zlib';
 import { crc32c } from '../../common/crc32c.ts';
 import { RingkeepError } from '../../common/errors.ts';
 
-/** The format of all files that do not describe split partitions. */
+/** The format of the files that need no later one. */
 export const FIRST_FORMAT = 1;
-/** The format of those that do (./splits.ts). */
+/** The format of those that describe split partitions (./splits.ts). */
 export const SPLIT_FORMAT = 2;
+/** The format of those with internal rows, whether or not they describe splits (./internal-rows.ts). */
+export const INTERNAL_ROWS_FORMAT = 3;
 
 const MAGIC = Buffer.from('RKBK');
 const PLAIN_HEADER_BYTES = 6;
@@ -111,8 +113,8 @@ export class Envelope {
     const checked = file.subarray(0, -CRC_BYTES);
     if (checksumOf(name, [checked]) !== file.readUInt32LE(checked.length))
       throw new DamagedFileError(name, 'fails its checksum');
-    if (file[4] !== FIRST_FORMAT && file[4] !== SPLIT_FORMAT) {
-      const text = `the backup file ${name} has format ${file[4]}, and this version reads formats up to ${SPLIT_FORMAT}; upgrade Ringkeep`;
+    if (file[4]! < FIRST_FORMAT || file[4]! > INTERNAL_ROWS_FORMAT) {
+      const text = `the backup file ${name} has format ${file[4]}, and this version reads formats up to ${INTERNAL_ROWS_FORMAT}; upgrade Ringkeep`;
       throw new RingkeepError('FORMAT_TOO_NEW', text);
     }
     if ((file[5] === 1) !== this.isEncrypted)

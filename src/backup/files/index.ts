@@ -4,6 +4,7 @@ export * from './change-sorter.ts';
 export * from './clock-changes.ts';
 export * from './descriptor.ts';
 export * from './envelope.ts';
+export * from './internal-rows.ts';
 export * from './manifest.ts';
 export * from './read-ahead.ts';
 export * from './repository.ts';

@@ -7,7 +7,7 @@ import { randomBytes } from 'node:crypto';
 import type { FileRef } from './repository.ts';
 import type { SplitMark } from './splits.ts';
 
-/** Consecutive rows of a layer. */
+/** Consecutive rows of a layer: either keys, or idempotency records. */
 export interface Chunk {
   readonly rows: FileRef;
   /** The same rows without their values, with which the next backup compares. A restore does not read them. */

@@ -36,6 +36,10 @@ export interface Segment extends SplitMark {
   readonly logAheadMs?: Readonly<Record<number, number>>;
   /** By partition, the stored timestamp of the entry at `through`, which reveals a rollback. 0 or absent like `logAheadMs`. */
   readonly entryTimes?: readonly number[];
+  /** Set if the entries have their idempotency records. In the log of a backup, it says so of the images too. */
+  readonly hasRecords?: boolean;
+  /** Set if the entries have the increments of sub-counters. */
+  readonly hasAdds?: boolean;
   /** The users, roles and settings, if they or their revisions have changed (../settings.ts). */
   readonly settings?: unknown;
 }

@@ -1,10 +1,9 @@
 /**
  * Relates the partitions of files that were written before and after splits. A list by partition always has all
  * partitions of one count, so its length and the file's `basePartitions` tell which keys each item covers.
- * INVARIANT: exactly the files with `basePartitions` have format 2, so a release that knows no splits refuses them.
+ * INVARIANT: the files with `basePartitions` have at least format 2, so a release that knows no splits refuses them.
  */
 import { type PartitionMap, parentOf, partitionMapOf } from '../../common/partition-map.ts';
-import { FIRST_FORMAT, SPLIT_FORMAT } from './envelope.ts';
 
 /** What segments, manifests and records of progress say about splits. */
 export interface SplitMark {
@@ -15,11 +14,6 @@ export interface SplitMark {
 /** Returns the mark for a file whose longest list has the partitions of `map`. */
 export function splitMarkOf({ basePartitions, partitions }: PartitionMap): SplitMark {
   return partitions > basePartitions ? { basePartitions } : {};
-}
-
-/** Returns the format in which a file must be stored. */
-export function formatOf({ basePartitions }: SplitMark): number {
-  return basePartitions === undefined ? FIRST_FORMAT : SPLIT_FORMAT;
 }
 
 /** Returns the map of one of a file's lists by partition. */

@@ -5,3 +5,4 @@ export { type ExistingKeys, Restore, type RestorePlan } from './restore.ts';
 export { findState } from './search.ts';
 export { type Destination, Selection, type SelectionOptions, splitName } from './selection.ts';
 export { type Loss, RestoredState } from './state.ts';
+export { addressOf, isRecord, itemOf, type Row } from './step-items.ts';

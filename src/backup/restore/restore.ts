@@ -1,6 +1,6 @@
 /**
  * Restores a state into a cluster, in two steps. Planning reads everything that the restore needs and looks at the
- * cluster, without changing it. Running writes the keys.
+ * cluster, without changing it. Running writes the keys, and then their idempotency records.
  * INVARIANT: nothing is written if a needed file is damaged, or if the cluster cannot hold a key or value.
  * INVARIANT: keys that exist in the cluster change only if the caller has chosen `overwrite` or `clean`.
  */
@@ -12,6 +12,7 @@ import { escapeText, keyText } from '../../common/text.ts';
 import { ClusterReader } from '../capture/index.ts';
 import { forEachPartition, Throttle } from '../pacing/index.ts';
 import { type LoadCounts, Loader } from './loader.ts';
+import { RecordRestore } from './records.ts';
 import { type Destination, type Selection, splitName } from './selection.ts';
 import type { RestoredState } from './state.ts';
 
@@ -61,6 +62,7 @@ export class Restore {
   readonly #state: RestoredState;
   readonly #options: RestoreOptions;
   readonly #loader: Loader;
+  readonly #records: RecordRestore;
   /** The number of keys that planning has read. */
   surveyed = 0;
 
@@ -70,6 +72,7 @@ export class Restore {
     this.#options = options;
     const throttle = new Throttle(options.bytesPerSecond);
     this.#loader = new Loader(client, options.selection, throttle, options.existing === 'keep');
+    this.#records = new RecordRestore(client, state, options.selection, throttle);
   }
 
   get counts(): Readonly<LoadCounts> {
@@ -82,11 +85,12 @@ export class Restore {
 
   /**
    * Reads the whole state and the cluster.
-   * @throws DamagedFileError, or RingkeepError KEY_TOO_LARGE or VALUE_TOO_LARGE
+   * @throws DamagedFileError, or RingkeepError KEY_TOO_LARGE, VALUE_TOO_LARGE, PERMISSION_DENIED or VERSION_MISMATCH
    */
   async plan(): Promise<RestorePlan> {
     const { selection, existing } = this.#options;
     const { keyspaces, expired } = await this.#survey();
+    await this.#records.plan(existing === 'clean');
     const used = await listKeyspaces(this.#client.context, {});
     const restored = new Set(keyspaces.map(({ keyspace }) => keyspace));
     const occupied = used
@@ -141,6 +145,7 @@ export class Restore {
             expired++;
             continue;
           }
+          this.#records.noteKey(name);
           const keyspace = selection.keyspaceOf(name);
           const survey = surveys.get(keyspace) ?? { keyspace, keys: 0, bytes: 0 };
           if (survey.keys++ === 0) surveys.set(keyspace, survey);
@@ -169,8 +174,10 @@ export class Restore {
   async run({ occupied, versions }: RestorePlan, signal?: AbortSignal): Promise<void> {
     const { existing } = this.#options;
     if (versions === 'raised') await this.#client.admin.raiseVersions(this.#safeVersion);
-    if (existing === 'clean')
+    if (existing === 'clean') {
       for (const destination of occupied) await this.#loader.clear(destination, signal);
+      await this.#records.clear(signal);
+    }
     const [loading] = await Promise.allSettled([
       forEachPartition(this.#state.partitions, signal, async (partition, stopped) => {
         for await (const rows of this.#state.rows(partition)) await this.#loader.write(rows, stopped);
@@ -179,5 +186,6 @@ export class Restore {
     const failure = await this.#loader.settle();
     if (loading.status === 'rejected') throw loading.reason;
     if (failure !== undefined) throw failure;
+    await this.#records.write(existing === 'keep', signal);
   }
 }

@@ -68,6 +68,12 @@ export class Selection {
     return this.destination === null && this.options.partitions === undefined;
   }
 
+  /** True if the keys get another keyspace or prefix. */
+  get renames(): boolean {
+    const { keyspace = '', prefix = '', asKeyspace = keyspace, asPrefix = prefix } = this.options;
+    return asKeyspace !== keyspace || asPrefix !== prefix;
+  }
+
   /** Returns whether a partition of `images` can have selected keys. */
   hasImage(image: number, images: PartitionMap): boolean {
     const { partitions, map = images } = this.options;

@@ -8,7 +8,7 @@
 
 import { maxOf } from '../../common/arrays.ts';
 import type { Holding } from '../../common/link-history.ts';
-import { type PartitionMap, parentOf } from '../../common/partition-map.ts';
+import { ownerOf, type PartitionMap, parentOf } from '../../common/partition-map.ts';
 import { type BackupEntry, type BackupRow, unpackBackupRows } from '../../wire/protocol/index.ts';
 import {
   ancestorIn,
@@ -18,11 +18,13 @@ import {
   ChangeSorter,
   type Chunk,
   DamagedFileError,
+  isInternalName,
   mapOfList,
   mergeRows,
   type PartitionCut,
   type Period,
   parseSegmentName,
+  type RowSource,
   readLayer,
   sourceOf,
 } from '../files/index.ts';
@@ -30,7 +32,9 @@ import type { Inspection, ReadSegment } from '../restorable/index.ts';
 import { Frontier } from './frontier.ts';
 import { PositionFinder } from './held-moment.ts';
 import { notRestorable, type RestorePoint } from './point.ts';
-import type { Selection } from './selection.ts';
+import { type Selection, splitName } from './selection.ts';
+import { isRecord } from './step-items.ts';
+import { SubCounters } from './sub-counters.ts';
 
 /** What a salvage could not read. */
 export interface Loss {
@@ -50,14 +54,13 @@ export interface StateOptions {
   readonly sortBytes?: number;
 }
 
-/** The total of a counter's sub-counters at the cut, with the first entry that has folded them since. */
-interface SubCounters {
-  readonly row: BackupRow;
-  fold: { readonly partition: number; readonly index: number } | null;
-}
-
 function patchesOf({ patches }: PartitionCut): BackupRow[] {
   return unpackBackupRows(Buffer.from(patches, 'base64'));
+}
+
+/** Returns the number under which the changes of an image's idempotency records are sorted, apart from those of its keys. */
+function recordsOf(image: number): number {
+  return -1 - image;
 }
 
 /** The state of a cluster at a restore point. Close it when done. */
@@ -71,8 +74,11 @@ export class RestoredState {
   readonly #positions: number[];
   /** The partitions that have images. */
   readonly #imageMap: PartitionMap;
-  /** By image and name. */
-  readonly #subCounters: Map<string, SubCounters>[];
+  readonly #subCounters: SubCounters;
+  /** What the sub-counters add to their counters, once the archive has been read. */
+  #additions: BackupRow[] = [];
+  /** True if an older version has left the increments of sub-counters out of a segment that has been read. */
+  #lacksAdds = false;
   readonly #visited = new Set<string>();
   readonly #losses = new Map<string, Loss>();
   /** The time up to which the archive has been read. */
@@ -94,7 +100,7 @@ export class RestoredState {
     this.#frontier = new Frontier(this.#positions, point.until);
     this.#positionRow = new PositionFinder(this.#frontier);
     this.#imageMap = mapOfList(point.backup, point.backup.images);
-    this.#subCounters = point.backup.images.map(() => new Map());
+    this.#subCounters = new SubCounters(this.#frontier);
     this.#readUntil = point.backup.time;
     this.settings = point.backup.settings;
   }
@@ -143,6 +149,7 @@ export class RestoredState {
 
   /** True if a backup from the point's own up to its time has salted counters, whose `add`s the archive lacks. */
   get hasSaltedCounters(): boolean {
+    if (!this.#lacksAdds) return false;
     const { backup, time } = this.point;
     return this.#inspection.catalog.backups
       .filter((each) => each.time >= backup.time && each.time <= time)
@@ -165,12 +172,11 @@ export class RestoredState {
     const image = ancestorIn(this.#imageMap, partition);
     if (!selection.hasImage(image, this.#imageMap)) return;
     // A version identifies an entry only together with its partition. Changes have no fingerprint, so that field carries it.
-    for (const row of rows)
-      if (selection.has(row.name)) this.#sorter.add(image, { ...row, fingerprint: partition });
-  }
-
-  #subCountersOf(partition: number): Map<string, SubCounters> {
-    return this.#subCounters[ancestorIn(this.#imageMap, partition)]!;
+    for (const row of rows) {
+      const isSelected = isInternalName(row.name) ? isRecord(row) : selection.has(row.name);
+      const group = isInternalName(row.name) ? recordsOf(image) : image;
+      if (isSelected) this.#sorter.add(group, { ...row, fingerprint: partition });
+    }
   }
 
   async #readBackupLog(): Promise<void> {
@@ -185,7 +191,7 @@ export class RestoredState {
     }
     for (const [partition, position] of cut.entries())
       for (const row of patchesOf(position)) {
-        if (row.kind === 'add') this.#subCountersOf(partition).set(row.name, { row, fold: null });
+        if (row.kind === 'add') this.#subCounters.addTotal(row);
         else this.#addRows(partition, [row]);
       }
   }
@@ -195,10 +201,13 @@ export class RestoredState {
     for await (const [name, segment] of this.#inspection.readSegments(this.point.segments)) {
       await this.#visit(name, segment);
       this.#frontier.advance();
+      this.#subCounters.settle();
       last = name;
       if (this.#frontier.isFinal) break;
     }
     if (this.#losses.size > 0) this.#frontier.ignoreDependencies();
+    this.#subCounters.settle();
+    this.#additions = this.#subCounters.rows();
     await this.#checkTimestamps(last);
   }
 
@@ -234,6 +243,7 @@ export class RestoredState {
       });
     }
     this.#addChildren(segment);
+    this.#lacksAdds ||= !segment.hasAdds;
     for (const [partition, { through }] of parts.entries())
       this.#addPart(partition, entries[partition]!, through);
     // After a loss, a transaction may wait for an entry that will never come.
@@ -268,31 +278,41 @@ export class RestoredState {
   #addEntry(partition: number, entry: BackupEntry): void {
     if (!this.#frontier.add(partition, entry)) return;
     this.#addRows(partition, entry.rows);
-    const subCounters =
-      entry.kind === 'fold' ? this.#subCountersOf(partition).get(entry.rows[0]!.name) : undefined;
-    if (subCounters !== undefined) subCounters.fold ??= { partition, index: entry.index };
+    this.#subCounters.addEntry(partition, entry);
+  }
+
+  #layers(partition: number, isWanted: (chunk: Chunk) => boolean): RowSource[] {
+    return this.point.backup.images[partition]!.layers.map((layer, age) =>
+      readLayer(this.#inspection.repository, layer.filter(isWanted), 'rows', (error, chunk) => {
+        this.#inspection.note(error);
+        this.#lose({ error, rows: { partition, chunk, hasOlder: age > 0 } });
+      }),
+    );
+  }
+
+  #changes(group: number): RowSource[] {
+    return this.#sorter.sources(group, ({ fingerprint: writer, version }) =>
+      this.#frontier.includes(writer, version),
+    );
+  }
+
+  /** Yields all idempotency records of one of `partitions` in batches, whatever the selection. Throws like `load`. */
+  records(partition: number): AsyncGenerator<BackupRow[]> {
+    const layers = this.#layers(partition, ({ first }) => isInternalName(first));
+    return mergeRows([...layers, ...this.#changes(recordsOf(partition))]);
   }
 
   /** Yields the selected keys of one of `partitions` in batches, sorted by name. Throws like `load`. */
   async *rows(partition: number): AsyncGenerator<BackupRow[]> {
     const { selection } = this.#options;
-    const layers = this.point.backup.images[partition]!.layers.map((layer, age) =>
-      readLayer(
-        this.#inspection.repository,
-        layer.filter(({ first, last }) => selection.overlaps(first, last)),
-        'rows',
-        (error, chunk) => {
-          this.#inspection.note(error);
-          this.#lose({ error, rows: { partition, chunk, hasOlder: age > 0 } });
-        },
-      ),
+    const layers = this.#layers(
+      partition,
+      ({ first, last }) => !isInternalName(first) && selection.overlaps(first, last),
     );
-    const changes = this.#sorter.sources(partition, ({ fingerprint: writer, version }) =>
-      this.#frontier.includes(writer, version),
+    const changes = this.#changes(partition);
+    const subCounters = this.#additions.filter(
+      ({ name }) => ownerOf(splitName(name).key, this.#imageMap) === partition,
     );
-    const subCounters = [...this.#subCounters[partition]!.values()]
-      .filter(({ fold }) => fold === null || !this.#frontier.includes(fold.partition, fold.index))
-      .map(({ row }) => row);
     for await (const rows of mergeRows([...layers, ...changes, sourceOf(subCounters.sort(byName))])) {
       yield rows.filter(({ name }) => selection.has(name));
     }

@@ -43,7 +43,7 @@ export function stopDeadline({ signal, stopMs = BACKUP_STOP_MS }: ServiceOptions
 
 /**
  * Makes every acknowledged write restorable, once the service has been told to stop. That takes a backup if the archive
- * has no base, or lacks the `add`s of salted counters.
+ * has no base, or may lack the `add`s of salted counters.
  * @throws RingkeepError UNAVAILABLE if it has not succeeded when `deadline` aborts
  */
 export async function finishArchive(
@@ -57,7 +57,7 @@ export async function finishArchive(
     const { hasSubCounters } = await archiver.finish(deadline);
     const hasBase = await backups.hasBase();
     missing = hasBase
-      ? 'the last additions to salted counters are missing from the target'
+      ? 'the last additions to salted counters may be missing from the target'
       : 'the archive cannot be restored, because it has no complete, intact backup';
     if (!hasBase || hasSubCounters) await backups.take(deadline);
     log.info('stopped');

@@ -4,6 +4,7 @@
  * INVARIANT: each task has its own loop, so none that is slow or failing holds up the archive.
  */
 import { once, setMaxListeners } from 'node:events';
+import { forSalvage } from '../../client/features/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import { ClusterReader } from '../capture/index.ts';
 import type { Repository } from '../files/index.ts';
@@ -31,7 +32,7 @@ export async function runBackupService(
   const listingDeadline = stopDeadline(options, 1 / 3);
   // Every task and every request listens to them, and Node's warning would end up among the lines of the log.
   setMaxListeners(0, signal, deadline);
-  const reader = new ClusterReader(client.context);
+  const reader = new ClusterReader(forSalvage(client.context));
   const tasks = new Tasks(log, signal);
   const archiver = createArchiver(client, reader, repository, options, {
     onHistoryLost: (reason, until) => {

@@ -26,8 +26,8 @@ import {
   omitUndefined,
   printNote,
   printResult,
+  printWarning,
   READS,
-  REMOVES_LOCALLY,
   readConfig,
   requireContext,
   reserveExitOne,
@@ -117,8 +117,8 @@ async function set(name: string, flags: SetFlags, command: Command): Promise<voi
   writeConfig({ current, contexts: new Map(contexts).set(name, context) });
   const next = name === current ? '' : ` \`ringkeep context use ${name}\` makes it the current one.`;
   await printResult(flags, summarizeContext(name, context), `Context ${name} is ${url}.${next}`);
-  if (!flags.json && !isSameCluster && !hasIdentity(credentialUpdates) && hasIdentity(tokens))
-    printNote('warning: the token of the context was for other addresses and was removed: log in again');
+  if (!isSameCluster && !hasIdentity(credentialUpdates) && hasIdentity(tokens))
+    printWarning(flags, 'the token of the context was for other addresses and was removed: log in again');
 }
 
 async function use(
@@ -136,8 +136,7 @@ async function use(
   writeConfig({ ...config, current: name ?? null });
   await printResult(flags, { current: name ?? null }, text);
   const overriding = ['RINGKEEP_URL', 'RINGKEEP_CONTEXT'].find((variable) => process.env[variable]);
-  if (overriding !== undefined && !flags.json)
-    printNote(`warning: ${overriding} is set and overrides the current context`);
+  if (overriding !== undefined) printWarning(flags, `${overriding} is set and overrides the current context`);
 }
 
 function remove(name: string, flags: JsonFlags): Promise<void> {
@@ -191,7 +190,7 @@ export function addContextCommand(program: Command, setStatus: SetStatus): void 
     .option('--user <name>', `the user whose certificate in --certs is used (default: ${ADMIN})`)
     .action(set);
   defineCommand(
-    declareCommand(context, 'remove', REMOVES_LOCALLY),
+    declareCommand(context, 'remove', WRITES_LOCALLY),
     'remove a context, with its login',
     'context remove prod',
   )

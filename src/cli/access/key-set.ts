@@ -62,5 +62,5 @@ export function parseKeySet(label: string, text: string): PublicKey[] {
  */
 export function readKeySet(file: string): PublicKey[] {
   const label = file === '-' ? 'stdin' : `the key file ${file}`;
-  return parseKeySet(label, readTextFile(label, file === '-' ? 0 : file));
+  return parseKeySet(label, readTextFile(label, file));
 }

@@ -17,28 +17,35 @@ import {
   currentContext,
   declareCommand,
   durationParser,
+  EXIT,
   envCredentialsFor,
   escapeText,
   findTarget,
   formatTime,
   hasIdentity,
   type LoginCredentials,
-  printNote,
   printResult,
+  printWarning,
   READS,
-  REMOVES,
   readConfig,
   readSecret,
   resolveCluster,
   resolveEndpoint,
+  type SetStatus,
   saveLocalCluster,
   secureUrl,
+  WRITES,
   WRITES_LOCALLY,
   writeConfig,
 } from '../shared/index.ts';
 import { checkContextName, isStorablePath, resolvePaths } from './contexts.ts';
 import { readPassword } from './passwords.ts';
-import { defineAccessCommand, type RequestFlags, sendPolicyRequest, warnIfUnconfirmed } from './requests.ts';
+import {
+  defineAccessCommand,
+  type RequestFlags,
+  sendPolicyRequest,
+  warnOfServersBehind,
+} from './requests.ts';
 
 interface LoginFlags extends RequestFlags {
   readonly passwordFile?: string;
@@ -88,7 +95,7 @@ async function obtainToken(
     order: 'login',
     ttlMs: flags.ttl,
   });
-  warnIfUnconfirmed(flags, result);
+  warnOfServersBehind(flags, result);
   return { token: result.token!.secret, tokenBy: 'password' };
 }
 
@@ -107,8 +114,8 @@ function saveLogin(login: Login, flags: LoginFlags, target: ClusterTarget): stri
   const { ca = credentialsFromEnv().ca ?? stored?.ca, servername = stored?.servername } =
     credentialsFromFlags(flags);
   const isCaStorable = ca === undefined || isStorablePath(ca);
-  if (!isCaStorable && flags.tlsCa !== undefined && !flags.json)
-    printNote('warning: the CA is not a file, so the context does not store it: pass --tls-ca again');
+  if (!isCaStorable && flags.tlsCa !== undefined)
+    printWarning(flags, 'the CA is not a file, so the context does not store it: pass --tls-ca again');
   const context = {
     url,
     ...(name === target.context && stored),
@@ -139,8 +146,8 @@ async function login(name: string | undefined, flags: LoginFlags, command: Comma
   );
   const isOverridden =
     context !== null && (process.env.RINGKEEP_URL ? flags.urlFrom !== 'env' : currentContext() !== context);
-  if (!flags.json && (isOverridden || hasIdentity(credentialsFromEnv())))
-    printNote('warning: RINGKEEP_ environment variables override this login');
+  if (isOverridden || hasIdentity(credentialsFromEnv()))
+    printWarning(flags, 'RINGKEEP_ environment variables override this login');
 }
 
 /**
@@ -149,10 +156,8 @@ async function login(name: string | undefined, flags: LoginFlags, command: Comma
  */
 async function revoke(flags: RequestFlags, target: ClusterTarget, token: string): Promise<string | null> {
   try {
-    warnIfUnconfirmed(
-      flags,
-      await sendPolicyRequest(withLogin(flags, target, { token }), { order: 'logout' }),
-    );
+    const result = await sendPolicyRequest(withLogin(flags, target, { token }), { order: 'logout' });
+    warnOfServersBehind(flags, result);
     return null;
   } catch (error) {
     if (!(error instanceof RingkeepError)) throw error;
@@ -160,17 +165,18 @@ async function revoke(flags: RequestFlags, target: ClusterTarget, token: string)
   }
 }
 
-async function logout(flags: RequestFlags): Promise<void> {
+/** Resolves with the exit status, which is 1 if the token should have been revoked, and may still be valid. */
+async function logout(flags: RequestFlags): Promise<number> {
   const target = findTarget(flags);
   const { stored, local, context = null } = target;
-  if (stored?.token === undefined)
-    return printResult(flags, { loggedOut: false, revoked: false, context }, 'Not logged in.');
+  if (stored?.token === undefined) {
+    await printResult(flags, { loggedOut: false, revoked: false, context }, 'Not logged in.');
+    return EXIT.OK;
+  }
   // Revoke only a token that `ringkeep login` obtained with a password. A token that the user supplied may be
   // in use elsewhere.
-  const revokeError =
-    stored.tokenBy === 'password'
-      ? await revoke(flags, target, stored.token)
-      : 'it was not created by the login';
+  const isOwn = stored.tokenBy === 'password';
+  const revokeError = isOwn ? await revoke(flags, target, stored.token) : 'it was not created by the login';
   const none = { token: undefined, tokenBy: undefined };
   if (local !== undefined) saveLocalCluster({ ...local, ...none });
   else {
@@ -178,9 +184,18 @@ async function logout(flags: RequestFlags): Promise<void> {
     writeConfig({ current, contexts: new Map(contexts).set(context!, { ...stored, ...none }) });
   }
   const rest = hasIdentity({ ...stored, ...none }) ? ' Commands use the earlier credentials.' : '';
-  await printResult(flags, { loggedOut: true, revoked: revokeError === null, context }, `Logged out.${rest}`);
-  if (revokeError !== null && !flags.json)
-    printNote(`warning: the token was removed locally, but not revoked: ${revokeError}`);
+  const hasFailed = isOwn && revokeError !== null;
+  await printResult(
+    flags,
+    { loggedOut: true, revoked: revokeError === null, context },
+    `${hasFailed ? 'Logged out on this machine only.' : 'Logged out.'}${rest}`,
+  );
+  if (revokeError !== null)
+    printWarning(
+      flags,
+      `the token was removed locally, but not revoked: ${revokeError}; an administrator can revoke it with \`ringkeep token list\` and \`ringkeep token revoke\``,
+    );
+  return hasFailed ? EXIT.FAILED : EXIT.OK;
 }
 
 async function whoami(flags: RequestFlags): Promise<void> {
@@ -197,7 +212,7 @@ async function whoami(flags: RequestFlags): Promise<void> {
 }
 
 /** Adds the commands `login`, `logout` and `whoami`. */
-export function addLoginCommands(program: Command): void {
+export function addLoginCommands(program: Command, setStatus: SetStatus): void {
   const examples = [
     'login ada',
     'login ada --url ringkeeps://db.example.com:7400 --tls-ca ca.crt --context prod',
@@ -215,10 +230,12 @@ export function addLoginCommands(program: Command): void {
     .addOption(file.conflicts('tokenFile'))
     .addOption(ttl.default(parseTtl(TTL_DEFAULT), TTL_DEFAULT).conflicts('tokenFile'))
     .action(login);
-  defineAccessCommand(declareCommand(program, 'logout', REMOVES), 'log out of a secure cluster', [
-    'logout',
-    'logout --context prod',
-  ]).action(logout);
+  defineAccessCommand(
+    declareCommand(program, 'logout', WRITES),
+    'log out of a secure cluster',
+    ['logout', 'logout --context prod'],
+    'Exit status: 1 if the token that `login` created could not be revoked. The saved token is deleted anyway.',
+  ).action(async (flags: RequestFlags) => setStatus(await logout(flags)));
   defineAccessCommand(declareCommand(program, 'whoami', READS), 'show the current user and cluster', [
     'whoami',
   ]).action(whoami);

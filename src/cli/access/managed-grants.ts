@@ -11,7 +11,7 @@ import {
   Rights,
   type TargetKind,
 } from '../../access/policy/index.ts';
-import { escapeText, invalidArgument, printNote, printResult } from '../shared/index.ts';
+import { escapeText, invalidArgument, printNote, printResult, printWarning } from '../shared/index.ts';
 import { type RequestFlags, sendPolicyRequest, warnIfUnconfirmed } from './requests.ts';
 
 /** The rights of a role that a command names. */
@@ -91,6 +91,6 @@ export async function disallowManaged(flags: RequestFlags, change: ManagedChange
     revoked,
     `Role ${role} has lost its grant of ${describe(change)}.`,
   );
-  const covered = flags.json ? '' : describeCovered(change, await readGrants(flags, role));
-  if (covered !== '') printNote(`warning: ${covered}`);
+  const covered = describeCovered(change, await readGrants(flags, role));
+  if (covered !== '') printWarning(flags, covered);
 }

@@ -3,7 +3,12 @@
  * users.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { EMAIL_CLAIM, PROVIDER_ALGORITHMS, type Provider } from '../../access/policy/index.ts';
+import {
+  EMAIL_CLAIM,
+  PROVIDER_ALGORITHMS,
+  type Provider,
+  parsePolicyRequest,
+} from '../../access/policy/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import {
   collect,
@@ -15,12 +20,18 @@ import {
   invalidArgument,
   printNote,
   printResult,
+  printWarning,
   READS,
-  REMOVES,
   WRITES,
 } from '../shared/index.ts';
 import { readKeySet } from './key-set.ts';
-import { changePolicy, defineAccessCommand, type RequestFlags, sendPolicyRequest } from './requests.ts';
+import {
+  changePolicy,
+  defineAccessCommand,
+  type RequestFlags,
+  refuseDropped,
+  sendPolicyRequest,
+} from './requests.ts';
 
 type RequiredClaims = NonNullable<Provider['requiredClaims']>;
 
@@ -35,6 +46,7 @@ interface SetFlags extends RequestFlags, Pick<Provider, 'issuer' | 'audience' | 
   readonly tokenType: readonly string[];
   readonly allowUnverifiedEmail?: true;
   readonly allowUnknownUsers?: true;
+  readonly replace?: true;
 }
 
 /** Matches claims with names that users can change, or that a provider may later give to another person. */
@@ -43,7 +55,8 @@ const MUTABLE_NAME_CLAIM = /(?:^|[./:_])(?:username|name|nickname|upn)$/;
 const SET_HELP = `The provider's users are named NAME:USER in the cluster. They have the roles of their
 groups, and those given with \`ringkeep user add NAME:USER\`. Other users are refused.
 A claim may be a path, such as realm_access.roles.
-An existing provider of that name is replaced completely: repeat the options that you want to keep.`;
+An existing provider of that name is replaced completely: repeat the options that you want to keep.
+Leaving out one of its restrictions or claims is refused without --replace.`;
 const SET_EXAMPLE = `provider set corp --issuer https://id.example.com --audience ringkeep \\
     --jwks-url https://id.example.com/jwks.json --group developers=shop`;
 
@@ -94,8 +107,40 @@ function isFromOldRouter(error: unknown, { keys }: Provider): boolean {
   return error.message.includes(keys === undefined ? 'setProvider has no fields but' : 'jwksUrl must be');
 }
 
-async function set(name: string, flags: SetFlags): Promise<void> {
+/** Returns the options with the restrictions and claims of `old` that `next` loses, although the command does not name them. */
+function droppedOptions(old: Provider, next: Provider, command: Command): string[] {
+  const isOmitted = (option: string): boolean => command.getOptionValueSource(option) === 'default';
+  const claims = new Set(next.requiredClaims?.map(({ claim }) => claim));
+  const resets: [option: keyof SetFlags, isLost: boolean, text: string][] = [
+    [
+      'algorithms',
+      next.algorithms.some((one) => !old.algorithms.includes(one)),
+      `--algorithms ${old.algorithms.join()}`,
+    ],
+    ['clockSkew', next.clockSkewSeconds > old.clockSkewSeconds, `--clock-skew ${old.clockSkewSeconds}s`],
+    ['audienceClaim', next.audienceClaim !== old.audienceClaim, `--audience-claim ${old.audienceClaim}`],
+    ['userClaim', next.userClaim !== old.userClaim, `--user-claim ${old.userClaim}`],
+    ['groupsClaim', next.groupsClaim !== old.groupsClaim, `--groups-claim ${old.groupsClaim}`],
+  ];
+  return [
+    ...(old.requiredClaims ?? [])
+      .filter(({ claim }) => !claims.has(claim))
+      .map(({ claim, value }) => `--require ${claim}=${value}`),
+    ...(next.tokenTypes === undefined ? (old.tokenTypes ?? []) : []).map((type) => `--token-type ${type}`),
+    ...resets.filter(([option, isLost]) => isLost && isOmitted(option)).map(([, , text]) => text),
+  ];
+}
+
+async function set(name: string, flags: SetFlags, command: Command): Promise<void> {
   const provider = providerOf(name, flags);
+  // A malformed request is refused before anything is sent.
+  parsePolicyRequest(JSON.stringify({ order: 'setProvider', ...provider }));
+  if (!flags.replace) {
+    const old = (await sendPolicyRequest(flags, { order: 'show' })).providers.find(
+      (one) => one.name === name,
+    );
+    refuseDropped(`provider ${name}`, old === undefined ? [] : droppedOptions(old, provider, command));
+  }
   const { issuer, groups, userClaim } = provider;
   const successText =
     `Tokens of ${issuer} log users in as ${name}:USER. ` + `Groups with roles: ${groupsText(groups)}.`;
@@ -105,13 +150,13 @@ async function set(name: string, flags: SetFlags): Promise<void> {
     if (!isFromOldRouter(error, provider)) throw error;
     throw new RingkeepError('VERSION_MISMATCH', 'the router is too old for these options: upgrade it first');
   }
-  if (flags.json) return;
   if (EMAIL_CLAIM.test(userClaim) || MUTABLE_NAME_CLAIM.test(userClaim))
-    printNote(
-      `warning: a value of the claim ${escapeText(userClaim)} can pass to another person, who then gets ` +
+    printWarning(
+      flags,
+      `a value of the claim ${escapeText(userClaim)} can pass to another person, who then gets ` +
         "that user's roles: prefer --user-claim sub",
     );
-  if (groups.length === 0 && !provider.allowUnknownUsers)
+  if (!flags.json && groups.length === 0 && !provider.allowUnknownUsers)
     printNote(`Only users whom you add with \`ringkeep user add ${name}:USER\` can log in.`);
 }
 
@@ -166,8 +211,9 @@ export function addProviderCommand(program: Command): void {
     .option('--token-type <typ>', 'accept only this typ header, such as at+jwt; repeatable', collect, [])
     .option('--allow-unverified-email', 'trust email addresses that are not marked as verified')
     .option('--allow-unknown-users', 'let in users who have no role and were not added')
+    .option('--replace', "drop the existing provider's restrictions that you leave out")
     .action(set);
-  defineAccessCommand(declareCommand(provider, 'remove', REMOVES), 'remove a provider, with its users', [
+  defineAccessCommand(declareCommand(provider, 'remove', WRITES), 'remove a provider, with its users', [
     'provider remove corp',
   ])
     .argument('<name>', 'the provider')

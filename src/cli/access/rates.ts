@@ -9,7 +9,6 @@ import {
   integerParser,
   invalidArgument,
   READS,
-  REMOVES,
   WRITES,
   withFlagForEmpty,
 } from '../shared/index.ts';
@@ -19,14 +18,15 @@ import {
   keyspaceText,
   printTable,
   type RequestFlags,
+  refuseDropped,
   sendPolicyRequest,
 } from './requests.ts';
 
 type SubjectFlags = RequestFlags & { readonly user?: string; readonly keyspace?: string };
-type SetFlags = SubjectFlags & Partial<Pick<Rate, 'requests' | 'bytes'>>;
+type SetFlags = SubjectFlags & Partial<Pick<Rate, 'requests' | 'bytes'>> & { readonly replace?: true };
 
 const SET_HELP = `Each router and node applies the limit separately. Requests over the limit get RATE_LIMITED,
-and the SDK waits. An existing rate limit is replaced completely: an omitted option means no limit.
+and the SDK waits. Leaving out a limit that is set is refused; with --replace, it means no limit.
 The limit for '*' spares administrators, and so standbys, regions and backups. The limit of a
 keyspace also applies to the shared keyspace of that name.`;
 
@@ -48,10 +48,18 @@ function parseSubject({ user, keyspace }: SubjectFlags, command: Command): Pick<
   return command.error("error: option '--user <name>' or '--keyspace <name>' is needed");
 }
 
-function set(flags: SetFlags, command: Command): Promise<void> {
+async function set(flags: SetFlags, command: Command): Promise<void> {
   const { of, name } = parseSubject(flags, command);
   const { requests = 0, bytes = 0 } = flags;
   if (requests + bytes === 0) command.error("error: option '--requests <n>' or '--bytes <size>' is needed");
+  if (!flags.replace) {
+    const { rates } = await sendPolicyRequest(flags, { order: 'show' });
+    const old = rates.find((rate) => rate.of === of && rate.name === name);
+    refuseDropped(`the rate limit for ${formatSubject({ of, name })}`, [
+      ...(old?.requests && requests === 0 ? [`--requests ${old.requests}`] : []),
+      ...(old?.bytes && bytes === 0 ? [`--bytes ${old.bytes}`] : []),
+    ]);
+  }
   const limits = [requests > 0 && `${requests} requests`, bytes > 0 && formatBytes(bytes)].filter(Boolean);
   const successText = `Limited ${formatSubject({ of, name })} to ${limits.join(' and ')} a second, at each router and node.`;
   return changePolicy(flags, { order: 'setRate', of, name, requests, bytes }, successText);
@@ -100,11 +108,10 @@ export function addRateCommand(program: Command): void {
   )
     .option('--requests <n>', 'requests per second', integerParser(1, 1e9))
     .option('--bytes <size>', 'bytes per second, as in 500kB or 10MiB', byteRateParser(1))
+    .option('--replace', 'drop the existing limit that you leave out')
     .action(set);
   withSubject(
-    defineAccessCommand(declareCommand(rate, 'remove', REMOVES), 'remove a limit', [
-      'rate remove --user app',
-    ]),
+    defineAccessCommand(declareCommand(rate, 'remove', WRITES), 'remove a limit', ['rate remove --user app']),
   ).action(remove);
   defineAccessCommand(declareCommand(rate, 'list', READS), 'list the rate limits', ['rate list']).action(
     list,

@@ -21,8 +21,8 @@ import {
   formatHelp,
   formatTable,
   invalidArgument,
-  printNote,
   printResult,
+  printWarning,
   resolveCluster,
   withCluster,
 } from '../shared/index.ts';
@@ -81,16 +81,19 @@ export async function sendPolicyRequest<Name extends PolicyRequestName>(
   return send(address, flags.timeout, connector);
 }
 
-/**
- * Warns about the nodes and routers that have not confirmed a change of the access policy (`behind`). With
- * `--json` it prints nothing, because the JSON result already lists them.
- */
-export function warnIfUnconfirmed({ json }: ClusterOptions, { behind }: ChangeResult): void {
-  if (json || behind.length === 0) return;
+/** Warns about the nodes and routers that have not confirmed a change of the access policy (`behind`). */
+export function warnOfServersBehind(flags: ClusterOptions, { behind }: ChangeResult): void {
+  if (behind.length === 0) return;
   const names = escapeText(behind.join(', '));
-  printNote(
-    `warning: not confirmed by ${names}: the earlier users and rights apply there until the change arrives`,
+  printWarning(
+    flags,
+    `not confirmed by ${names}: the earlier users and rights apply there until the change arrives`,
   );
+}
+
+/** Works like `warnOfServersBehind`, for a command whose JSON result already lists them. */
+export function warnIfUnconfirmed(flags: ClusterOptions, result: ChangeResult): void {
+  if (!flags.json) warnOfServersBehind(flags, result);
 }
 
 /**
@@ -105,6 +108,20 @@ export async function changePolicy(
   const result = (await sendPolicyRequest(flags, request)) as ChangeResult;
   await printResult(flags, result, escapeText(successText));
   warnIfUnconfirmed(flags, result);
+}
+
+/**
+ * Refuses to replace `subject`, such as "provider corp", if that would drop restrictions. `options` would keep them.
+ * @throws RingkeepError INVALID_ARGUMENT
+ */
+export function refuseDropped(subject: string, options: readonly string[]): void {
+  if (options.length === 0) return;
+  throw invalidArgument(
+    escapeText(
+      `${subject} was not changed, because it would lose ${options.join(' ')}: ` +
+        'repeat what you want to keep, or add --replace to drop it',
+    ),
+  );
 }
 
 /**

@@ -23,10 +23,9 @@ import {
   EXIT,
   escapeText,
   formatHelp,
-  printNote,
   printResult,
+  printWarning,
   READS,
-  REMOVES,
   reserveExitOne,
   type SetStatus,
   WRITES,
@@ -102,9 +101,10 @@ function addGrantCommand(command: Command, action: 'allow' | 'disallow'): void {
         { order: action, role, ...grant },
         `Role ${role} ${verb} ${rights.join(', ')} ${keysText(grant)}.`,
       );
-      if (action === 'allow' && !flags.json && [keyspace, prefix].some((text) => text.endsWith('*')))
-        printNote(
-          'warning: * is not a wildcard: omit it from a prefix, and use --all-keyspaces for all keyspaces',
+      if (action === 'allow' && [keyspace, prefix].some((text) => text.endsWith('*')))
+        printWarning(
+          flags,
+          '* is not a wildcard: omit it from a prefix, and use --all-keyspaces for all keyspaces',
         );
     });
 }
@@ -138,11 +138,9 @@ export function addRoleCommand(program: Command): void {
     .action((name: string, flags: RequestFlags) =>
       changePolicy(flags, { order: 'addRole', name }, `Added role ${name}.`),
     );
-  defineAccessCommand(
-    declareCommand(role, 'remove', REMOVES),
-    'remove a role, and revoke it from all users',
-    ['role remove shop'],
-  )
+  defineAccessCommand(declareCommand(role, 'remove', WRITES), 'remove a role, and revoke it from all users', [
+    'role remove shop',
+  ])
     .argument('<name>', 'the role')
     .action((name: string, flags: RequestFlags) =>
       changePolicy(flags, { order: 'removeRole', name }, `Removed role ${name}.`),
@@ -175,7 +173,7 @@ export function addRoleCommand(program: Command): void {
     'Name the keyspace and the prefix as they were allowed. Other grants stay as they are.';
   addGrantCommand(
     defineAccessCommand(
-      declareCommand(role, 'disallow', REMOVES),
+      declareCommand(role, 'disallow', WRITES),
       'revoke rights from a role',
       disallowExamples,
       disallowHelp,

@@ -12,7 +12,6 @@ import {
   printNote,
   printResult,
   READS,
-  REMOVES,
   WRITES,
 } from '../shared/index.ts';
 import {
@@ -86,7 +85,7 @@ export function addTokenCommand(program: Command): void {
     .argument('[user]', 'only those of this user')
     .action(list);
   defineAccessCommand(
-    declareCommand(token, 'revoke', REMOVES),
+    declareCommand(token, 'revoke', WRITES),
     'revoke a token and close the connections that use it',
     ['token revoke 5f0c1d2e3a4b6978'],
   )

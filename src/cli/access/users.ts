@@ -8,7 +8,6 @@ import {
   formatHelp,
   isInteractive,
   READS,
-  REMOVES,
   resolveEndpoint,
   WRITES,
   writeStderr,
@@ -96,7 +95,7 @@ export function addUserCommand(program: Command): void {
     .argument('<name>', 'the user name; PROVIDER:NAME for a user of an identity provider')
     .option('--role <role>', 'a role of the user; repeatable', collect, [])
     .action(add);
-  defineAccessCommand(declareCommand(user, 'remove', REMOVES), 'remove a user, with all tokens', [
+  defineAccessCommand(declareCommand(user, 'remove', WRITES), 'remove a user, with all tokens', [
     'user remove ada',
   ])
     .argument('<name>', 'the user')
@@ -110,7 +109,7 @@ export function addUserCommand(program: Command): void {
   ];
   withNewPassword(
     defineAccessCommand(
-      declareCommand(user, 'password', REMOVES),
+      declareCommand(user, 'password', WRITES),
       "change a user's password",
       passwordExamples,
     ),
@@ -127,7 +126,7 @@ export function addUserCommand(program: Command): void {
     .action((name: string, role: string, flags: RequestFlags) =>
       changePolicy(flags, { order: 'grantRole', name, role }, `User ${name} has the role ${role}.`),
     );
-  defineAccessCommand(declareCommand(user, 'revoke', REMOVES), 'revoke a role from a user', [
+  defineAccessCommand(declareCommand(user, 'revoke', WRITES), 'revoke a role from a user', [
     'user revoke ada shop',
   ])
     .argument('<name>', 'the user')

@@ -11,12 +11,12 @@ import { makeHello } from '../../wire/protocol/index.ts';
 import {
   ACK_LEVELS,
   callCluster,
+  changesIf,
   clusterStatus,
   declareCommand,
   escapeText,
   type KeyspaceFlags,
   printResult,
-  removesIf,
   withCluster,
 } from '../shared/index.ts';
 
@@ -62,7 +62,7 @@ function formatAcks({ cluster, keyspaces }: AcksSummary): string {
 }
 
 /** With an empty --keyspace, a level would replace the default of the whole cluster. */
-const EFFECTS = removesIf(({ unset }, [level]) => Boolean(unset) || level !== undefined);
+const EFFECTS = changesIf(({ unset }, [level]) => Boolean(unset) || level !== undefined);
 
 /** Adds the command `ack`. */
 export function addAckCommand(program: Command): void {

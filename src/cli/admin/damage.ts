@@ -13,6 +13,7 @@ import { PARTITIONS_MAX } from '../../common/limits.ts';
 import { makeHello } from '../../wire/protocol/index.ts';
 import {
   type ClusterOptions,
+  changesIf,
   clusterStatus,
   confirm,
   declareCommand,
@@ -22,7 +23,7 @@ import {
   plural,
   printNote,
   printResult,
-  removesIf,
+  printWarning,
   reserveExitOne,
   resolveCluster,
   type SetStatus,
@@ -102,7 +103,7 @@ async function giveUp(nodes: readonly NodeDamage[], flags: DamageFlags): Promise
   return true;
 }
 
-const EFFECTS = removesIf(({ giveUp }) => Boolean(giveUp));
+const EFFECTS = changesIf(({ giveUp }) => Boolean(giveUp));
 
 /** Adds the command `damage`. */
 export function addDamageCommand(program: Command, setStatus: SetStatus): void {
@@ -123,8 +124,8 @@ export function addDamageCommand(program: Command, setStatus: SetStatus): void {
         command.error("error: options '--partition' and '--yes' require '--give-up'");
       const nodes = await fetchDamage(flags);
       const unresponsive = nodes.filter(({ damage }) => damage === null).map(({ id }) => id);
-      if (unresponsive.length > 0 && !flags.json)
-        printNote(`No report from ${unresponsive.join(', ')}: down, or running an older version.`);
+      if (unresponsive.length > 0)
+        printWarning(flags, `no report from ${unresponsive.join(', ')}: down, or running an older version.`);
       if (!(await (flags.giveUp ? giveUp : printDamage)(nodes, flags))) setStatus(EXIT.FAILED);
       else setStatus(unresponsive.length > 0 ? EXIT.UNDECIDED : EXIT.OK);
     });

@@ -77,6 +77,7 @@ export function resultText(partitions: readonly PartitionRecovery[], lostNodes: 
     lines.push(
       `${plural(empty.length, 'partition')} started empty. To restore the keys from a backup, run:`,
       `  ringkeep backup restore --from LOCATION --partitions ${empty.join(',')} --before-recovery --keep-existing`,
+      'If they had keys of queues, groups or collections, add --merge-managed, and see docs/operate/restore.md.',
     );
   return lines.join('\n');
 }

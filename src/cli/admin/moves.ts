@@ -192,7 +192,8 @@ Without options, plans the moves, starts them and shows their progress. They con
 interrupted. Moves also begin automatically when nodes join, leave or are lost, unless --automatic off is set.
 --abort does not stop the copies of a split: use \`ringkeep split --stop\` for that.
 
-Exit status: 0 when the moves are done, or none were needed; 1 if they were aborted.
+Exit status: 0 when the moves are done, or none were needed; 1 if they were aborted; 3 if no node can take a
+replica that should move.
 
 Examples:
   ringkeep rebalance --plan
@@ -206,14 +207,16 @@ Examples:
 
 /**
  * Starts or aborts a plan of replica moves, and returns the exit status. The exit status is 1 if someone else
- * aborts the plan while this command waits for it.
+ * aborts the plan while this command waits for it, and 3 if replicas stay where they do not belong.
  */
 async function startOrAbort(flags: RebalanceFlags): Promise<number> {
   const reply = await requestMoves(flags, { order: flags.abort ? 'MOVES_ABORT' : 'MOVES_RUN' });
   const summary = flags.wait ? await waitForMoves(flags, reply) : summarizeMoves(reply);
   const end = planOutcomeText(summary, flags.abort ? 'No moves are under way.' : 'No replicas need to move.');
   await printResult(flags, summary, flags.wait ? end : progressText(summary) || end);
-  return summary.state === 'aborted' && !flags.abort ? EXIT.FAILED : EXIT.OK;
+  if (flags.abort) return EXIT.OK;
+  if (summary.state === 'aborted') return EXIT.FAILED;
+  return flags.wait && summary.stuck.length > 0 ? EXIT.UNDECIDED : EXIT.OK;
 }
 
 async function rebalance(flags: RebalanceFlags): Promise<number> {
@@ -233,7 +236,7 @@ async function rebalance(flags: RebalanceFlags): Promise<number> {
   return startOrAbort(flags);
 }
 
-const EFFECTS: Effects = { changesCluster: ({ plan, show }) => !plan && !show, removes: true };
+const EFFECTS: Effects = { changesCluster: ({ plan, show }) => !plan && !show };
 
 /** Adds the command `rebalance`. */
 export function addRebalanceCommand(program: Command, setStatus: SetStatus): void {

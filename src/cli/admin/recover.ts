@@ -79,7 +79,7 @@ async function recover(
   return EXIT.OK;
 }
 
-const EFFECTS: Effects = { changesCluster: ({ dryRun }) => !dryRun, removes: true };
+const EFFECTS: Effects = { changesCluster: ({ dryRun }) => !dryRun };
 
 /** Adds the command `recover`. */
 export function addRecoverCommand(program: Command, setStatus: SetStatus): void {

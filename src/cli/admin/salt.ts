@@ -7,11 +7,12 @@ import type { RingkeepClient, SaltedKey } from '../../client/index.ts';
 import { SALT_COPIES_DEFAULT, SALT_COPIES_MAX } from '../../common/limits.ts';
 import {
   declareCommand,
+  EXIT,
   integerParser,
   type KeyspaceFlags,
   plural,
   printResult,
-  REMOVES,
+  type SetStatus,
   WRITES,
   withClient,
   withKeyspace,
@@ -66,7 +67,7 @@ function salt({ admin }: RingkeepClient, key: string, flags: SaltFlags): Promise
 const keyspaceOf = ({ keyspace }: KeyspaceFlags) => (keyspace === '' ? {} : { keyspace });
 
 /** Adds the commands `salt` and `unsalt`. */
-export function addSaltCommands(program: Command): void {
+export function addSaltCommands(program: Command, setStatus: SetStatus): void {
   const mixed = new Option(
     '--mixed',
     'allow increments of any size; reads of the sum are then not linearizable',
@@ -85,7 +86,7 @@ export function addSaltCommands(program: Command): void {
     .addOption(mixed.conflicts('delta'))
     .addHelpText(
       'after',
-      '\nReads stay linearizable. A write of the key waits until its copies are gone; they come back when it is quiet.\n\nExample:\n  ringkeep salt front-page --copies 2\n  ringkeep salt visits --counter --delta 1\n',
+      '\nReads stay linearizable. A write of the key waits until its copies are gone; they come back when it is quiet.\nExit status: 3 if the key got fewer copies than --copies asks for.\n\nExample:\n  ringkeep salt front-page --copies 2\n  ringkeep salt visits --counter --delta 1\n',
     )
     .action(async (key: string, flags: SaltFlags, command: Command) => {
       const { copies: asked, counter = false } = flags;
@@ -94,9 +95,11 @@ export function addSaltCommands(program: Command): void {
       const salted = await withClient(flags, (client) => salt(client, key, flags));
       const names = counter ? (['part', 'parts'] as const) : undefined;
       await printResult(flags, { key, asked, ...salted }, formatSalted(key, salted, asked, names));
+      if (salted.copies.length < asked && command.getOptionValueSource('copies') === 'cli')
+        setStatus(EXIT.UNDECIDED);
     });
   withKeyspace(
-    declareCommand(program, 'unsalt', REMOVES).description(
+    declareCommand(program, 'unsalt', WRITES).description(
       'undo `salt`: serve a key from its own partition only',
     ),
   )
@@ -104,7 +107,8 @@ export function addSaltCommands(program: Command): void {
     .addHelpText('after', '\nExample:\n  ringkeep unsalt front-page\n')
     .action(async (key: string, flags: KeyspaceFlags) => {
       const salted = await withClient(flags, (client) => client.admin.unsalt(key, keyspaceOf(flags)));
-      const text = `unsalted ${key} (partition ${salted.partition}): it is an ordinary key again`;
+      // The reply does not say whether the key was salted.
+      const text = `${key} is an ordinary key now (partition ${salted.partition})`;
       await printResult(flags, { key, ...salted }, text);
     });
 }

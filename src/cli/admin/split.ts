@@ -28,6 +28,7 @@ import {
   parseOnOff,
   printNote,
   printResult,
+  printWarning,
   type SetStatus,
   showStatusLine,
   sizeParser,
@@ -136,7 +137,7 @@ async function split(client: Pick<RingkeepClient, 'admin'>, flags: SplitFlags): 
   const report = (status: SplitStatus, textOf: (status: SplitStatus) => string): Promise<number> =>
     printResult(flags, status, textOf(status)).then(() => EXIT.OK);
   if (flags.stop) return report(await admin.stopSplit(), stopText);
-  if (flags.automatic && !flags.json) printNote(WARNING);
+  if (flags.automatic) printWarning(flags, WARNING);
   if (flags.show || isChange(flags))
     return report(await admin.configureSplits(settingsOf(flags)), splitOverviewText);
   const plan = await admin.planSplit({ partitions: flags.partitions });
@@ -166,7 +167,7 @@ function checkUsage(command: Command, flags: SplitFlags): void {
     );
 }
 
-const EFFECTS: Effects = { changesCluster: ({ plan, show }) => !plan && !show, removes: true };
+const EFFECTS: Effects = { changesCluster: ({ plan, show }) => !plan && !show };
 
 /** Adds the command `split`. */
 export function addSplitCommand(program: Command, setStatus: SetStatus): void {

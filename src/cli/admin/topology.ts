@@ -13,6 +13,7 @@ import {
   type Effects,
   printNote,
   printResult,
+  printWarning,
   resolveCluster,
   statusAt,
   withCluster,
@@ -68,8 +69,8 @@ async function move(flags: MoveFlags): Promise<void> {
       .catch((error: RingkeepError) => {
         if (error.code === 'VERSION_MISMATCH')
           throw new RingkeepError(error.code, 'this router is too old to move the topology: upgrade it');
-        if (!onlyCheck && error.outcome === 'unknown' && !flags.json)
-          printNote('Run the command again to finish the move.');
+        if (!onlyCheck && error.outcome === 'unknown')
+          printWarning(flags, 'the move may be unfinished; run the command again to finish it');
         throw error;
       });
   let reply = await requestMove(true);
@@ -80,7 +81,7 @@ async function move(flags: MoveFlags): Promise<void> {
   await printResult(flags, reply, formatResult(reply));
 }
 
-const EFFECTS: Effects = { changesCluster: ({ dryRun }) => !dryRun, removes: true };
+const EFFECTS: Effects = { changesCluster: ({ dryRun }) => !dryRun };
 
 /** Adds the command `topology`. */
 export function addTopologyCommand(program: Command): void {

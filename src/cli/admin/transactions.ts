@@ -10,6 +10,7 @@ import { checkTransactionId, makeHello } from '../../wire/protocol/index.ts';
 import {
   type ClusterOptions,
   callCluster,
+  changesIf,
   confirm,
   declareCommand,
   EXIT,
@@ -20,7 +21,6 @@ import {
   print,
   printNote,
   printResult,
-  removesIf,
   type SetStatus,
   withCluster,
 } from '../shared/index.ts';
@@ -93,7 +93,7 @@ async function settle(id: string, flags: TransactionsFlags): Promise<number> {
   return remaining.length > 0 ? EXIT.UNDECIDED : EXIT.OK;
 }
 
-const EFFECTS = removesIf((_, [action]) => action === 'settle');
+const EFFECTS = changesIf((_, [action]) => action === 'settle');
 
 /** Adds the command `transactions`. */
 export function addTransactionsCommand(program: Command, setStatus: SetStatus): void {

@@ -12,23 +12,19 @@ import {
   withClient,
   withCluster,
 } from '../shared/index.ts';
-import { rateOption, type TargetFlags, type TargetWarnings, withTarget, writingBackups } from './options.ts';
+import { type EncryptionFlags, findRefusal } from './encryption.ts';
+import { rateOption, type TargetWarnings, withTarget, writingBackups } from './options.ts';
 
 /** The flags of both commands. */
-export interface CaptureFlags extends PriorityFlags, ClusterOptions, TargetFlags {
+export interface CaptureFlags extends PriorityFlags, ClusterOptions, EncryptionFlags {
   readonly rate?: number;
 }
 
 /** Where the warnings of a command go. */
 interface Warnings extends TargetWarnings {
-  ofUnencryptedUsers(): void;
   /** Is awaited if the command fails after it has reached the cluster and before it has opened its target. */
   ofFailure?(client: RingkeepClient, error: unknown): Promise<void>;
 }
-
-/** The warning about a secure cluster whose backups have no key. */
-export const UNENCRYPTED_USERS =
-  'the backups contain the hashes of passwords and tokens, and are not encrypted; see --key-file';
 
 /** Adds to the error of a backup what the operator can do. */
 export function withAdvice(error: RingkeepError): RingkeepError {
@@ -60,10 +56,12 @@ export function capturing<T>(
     let isOpen = false;
     try {
       await checkCanCapture(client);
-      const { access } = await readSettings(client);
+      // This fails for a caller who may not read the users.
+      await readSettings(client);
+      const refusal = await findRefusal(client, flags);
+      if (refusal !== null) throw refusal;
       return await writingBackups(flags, client, warn, (repository, targetId) => {
         isOpen = true;
-        if (access !== null && !repository.isEncrypted) warn.ofUnencryptedUsers();
         return use(client, repository, targetId);
       });
     } catch (error) {
@@ -76,7 +74,10 @@ export function capturing<T>(
 /** Adds the options of both commands. `rateOf` names the bytes that `--rate` limits. */
 export function withCapture(command: Command, rateOf = 'that a backup reads from the nodes'): Command {
   return withCluster(
-    withTarget(command, 'to').addOption(rateOption(rateOf)).addOption(priorityOption()),
+    withTarget(command, 'to')
+      .option('--allow-unencrypted', 'back up an encrypted or secure cluster without a key', false)
+      .addOption(rateOption(rateOf))
+      .addOption(priorityOption()),
     BACKUP_REQUEST_TIMEOUT_MS,
   );
 }

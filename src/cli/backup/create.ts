@@ -10,6 +10,7 @@ import {
   readHeldMoment,
   readSettings,
 } from '../../backup/index.ts';
+import { forSalvage } from '../../client/features/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { durationText, formatBytes } from '../../common/format.ts';
@@ -22,10 +23,11 @@ import {
   interruptibly,
   omitUndefined,
   printResult,
+  printWarning,
   type SetStatus,
   WRITES,
 } from '../shared/index.ts';
-import { type CaptureFlags, capturing, UNENCRYPTED_USERS, withAdvice, withCapture } from './capturing.ts';
+import { type CaptureFlags, capturing, withAdvice, withCapture } from './capturing.ts';
 import { formatKeys, summarizeBackup, withProgress } from './format.ts';
 import { note } from './options.ts';
 
@@ -33,14 +35,30 @@ interface CreateFlags extends CaptureFlags {
   readonly full: boolean;
 }
 
+/** Prints each warning at once, so that a failure loses none, and keeps it for the result. */
+class Warnings {
+  readonly messages: string[] = [];
+  readonly #flags: CreateFlags;
+
+  constructor(flags: CreateFlags) {
+    this.#flags = flags;
+  }
+
+  add(message: string): void {
+    this.messages.push(message);
+    printWarning(this.#flags, message);
+  }
+}
+
 async function takeBackup(
   client: RingkeepClient,
   repository: Repository,
   flags: CreateFlags,
+  warnings: Warnings,
   signal: AbortSignal,
 ): Promise<Manifest> {
   let progress = (): BackupProgress => ({ keys: 0, total: null });
-  const creating = createBackup(new ClusterReader(client.context), repository, {
+  const creating = createBackup(new ClusterReader(forSalvage(client.context)), repository, {
     signal,
     timeoutMs: flags.timeout,
     priority: flags.priority,
@@ -52,7 +70,7 @@ async function takeBackup(
       progress = current;
     },
     onArchiveUnused: (reason) => note(flags, `comparing all keys, because ${reason}`),
-    onNote: (text) => note(flags, text),
+    onNote: (text) => warnings.add(text),
   });
   return withProgress(
     flags,
@@ -66,10 +84,11 @@ async function create(
   repository: Repository,
   id: string,
   flags: CreateFlags,
+  warnings: Warnings,
 ): Promise<number> {
   let backup: Manifest;
   try {
-    backup = await interruptibly((signal) => takeBackup(client, repository, flags, signal));
+    backup = await interruptibly((signal) => takeBackup(client, repository, flags, warnings, signal));
   } catch (error) {
     if (!(error instanceof RingkeepError)) throw error;
     if (error.code === 'CANCELLED') {
@@ -86,24 +105,27 @@ async function create(
       { timeoutMs: CONNECT_TIMEOUT_MS },
     )
     .catch((error: Error) =>
-      note(flags, `warning: \`ringkeep status\` will not show this backup (${error.message})`),
+      warnings.add(`\`ringkeep status\` will not show this backup (${error.message})`),
     );
   const text =
     `Stored the ${summary.kind} backup ${summary.id} in ${escapeText(location)}: ` +
     `${formatKeys(summary.keys)} as of ${summary.time}${summary.standbyTime ? ' on the primary' : ''}, ${formatBytes(summary.addedBytes)}.`;
   const lagMs = backup.time - (backup.primaryTime ?? backup.time);
   if (lagMs > BACKUP_STANDBY_LAG_MS)
-    note(flags, `warning: this standby is ${durationText(lagMs)} behind its primary, and so is the backup`);
+    warnings.add(`this standby is ${durationText(lagMs)} behind its primary, and so is the backup`);
   const role = await readCluster(client).then(
     ({ topology }) => topology.role,
     () => null,
   );
   if (role?.kind === 'deposed')
-    note(
-      flags,
-      `warning: ${escapeText(role.primary!.name)} has replaced this cluster as the primary, and the backup lacks the writes since`,
+    warnings.add(
+      `${escapeText(role.primary!.name)} has replaced this cluster as the primary, and the backup lacks the writes since`,
     );
-  await printResult(flags, { ...summary, location, encrypted: repository.isEncrypted }, text);
+  await printResult(
+    flags,
+    { ...summary, location, encrypted: repository.isEncrypted, warnings: warnings.messages },
+    text,
+  );
   return EXIT.OK;
 }
 
@@ -128,13 +150,14 @@ export function addCreateCommand(backup: Command, setStatus: SetStatus): void {
       ),
     )
     .action(async (flags: CreateFlags) => {
+      const warnings = new Warnings(flags);
       const warn = {
         ofRetry: (problem: string) => note(flags, `retrying: ${problem}`),
-        ofNewTarget: (text: string) => note(flags, `warning: ${escapeText(text)}`),
-        ofUnencryptedUsers: () => note(flags, `warning: ${UNENCRYPTED_USERS}`),
       };
       setStatus(
-        await capturing(flags, warn, (client, repository, id) => create(client, repository, id, flags)),
+        await capturing(flags, warn, (client, repository, id) =>
+          create(client, repository, id, flags, warnings),
+        ),
       );
     });
 }

@@ -8,7 +8,7 @@ import {
   formatHelp,
   invalidArgument,
   printResult,
-  REMOVES,
+  WRITES,
   withAdmin,
   withCluster,
 } from '../shared/index.ts';
@@ -36,7 +36,7 @@ async function forget(location: string, flags: ClusterOptions): Promise<void> {
 /** Adds the subcommand `forget` to the command `backup`. */
 export function addForgetCommand(backup: Command): void {
   withCluster(
-    declareCommand(backup, 'forget', REMOVES).description('make the cluster forget a retired backup target'),
+    declareCommand(backup, 'forget', WRITES).description('make the cluster forget a retired backup target'),
   )
     .argument('<location>', 'the directory, URL or id of the target, as `ringkeep status` shows it')
     .addHelpText('after', formatHelp(['backup forget /mnt/backups'], HELP))

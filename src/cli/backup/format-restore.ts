@@ -3,6 +3,7 @@
 import {
   type Destination,
   type ExistingKeys,
+  isRecord,
   type Loss,
   type RestoredState,
   type RestorePlan,
@@ -33,6 +34,11 @@ const VERSIONS_TEXT: Readonly<Record<RestorePlan['versions'], string[]>> = {
   ],
 };
 
+/** Returns the warning about a plan's versions, if it has one. `describePlan` includes it. */
+export function versionWarnings({ versions }: RestorePlan): string[] {
+  return versions === 'lower' ? VERSIONS_TEXT.lower : [];
+}
+
 function describePlace({ keyspace, prefix }: Destination): string {
   const name = keyspace === '' ? 'the default keyspace' : `keyspace ${escapeText(keyspace)}`;
   return prefix === '' ? name : `the prefix "${escapeText(prefix)}" of ${name}`;
@@ -59,6 +65,8 @@ export function describeLoss({ error: { file, problem }, rows, period }: Loss): 
   const cause = `The file ${file} ${problem}`;
   if (rows !== undefined) {
     const { partition, chunk, hasOlder } = rows;
+    if (isRecord({ name: chunk.first }))
+      return `${cause}: idempotency keys of partition ${partition} may be missing, so repeated writes may take effect again.`;
     const effect = hasOlder
       ? 'may be missing, outdated, or present although they were deleted'
       : 'may be missing';

@@ -21,10 +21,10 @@ import {
   plural,
   printResult,
   READS,
-  REMOVES_LOCALLY,
   reserveExitOne,
   type SetStatus,
   showStatusLine,
+  WRITES_LOCALLY,
   withJson,
 } from '../shared/index.ts';
 import {
@@ -160,7 +160,7 @@ export function addInspectCommands(backup: Command, setStatus: SetStatus): void 
       reserveExitOne();
       setStatus(await readingBackups(flags, (repository) => verifyAll(repository, flags)));
     });
-  add('prune', REMOVES_LOCALLY, 'remove old backups, and the files that no kept backup needs')
+  add('prune', WRITES_LOCALLY, 'remove old backups, and the files that no kept backup needs')
     .requiredOption('--keep <rules>', 'what to keep, such as 7d,4w', parseKeep)
     .option('--dry-run', 'only say what would be removed', false)
     .addHelpText('after', formatHelp(['backup prune --from /mnt/backups --keep 7d,4w'], PRUNE_HELP))

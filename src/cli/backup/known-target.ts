@@ -22,30 +22,19 @@ function readKnownTargets({ admin }: RingkeepClient): Promise<readonly BackupSta
   });
 }
 
-/**
- * Resolves with the id of the target that has a service at `location`, which has no descriptor. Calls `warn` if the
- * cluster knows only backups without a service there, since those may have been removed on purpose.
- */
-export async function findServedTarget(
-  client: RingkeepClient,
-  location: string,
-  warn: (text: string) => void = () => {},
-): Promise<string | undefined> {
+/** Resolves with the id of the target at `location` that has a service or a backup, as far as the cluster knows. */
+export async function findKnownTarget(client: RingkeepClient, location: string): Promise<string | undefined> {
   const known = (await readKnownTargets(client)).filter((each) => each.location === location);
   const served = known.find(({ service }) => service !== null);
-  if (served === undefined && known.some(({ lastBackupAt }) => lastBackupAt !== null))
-    warn(
-      `${location} has lost the backups that the cluster knows there, or their descriptor; check that its disk is mounted`,
-    );
-  return served?.target;
+  return (served ?? known.find(({ lastBackupAt }) => lastBackupAt !== null))?.target;
 }
 
-/** Rejects with UNAVAILABLE if `location` is a directory that does not exist, although it has a service. */
+/** Rejects with UNAVAILABLE if `location` is a directory that does not exist, although the cluster knows a target there. */
 export async function checkDirectoryIsNotGone(client: RingkeepClient, location: string): Promise<void> {
   if (!isAbsolute(location)) return;
   const isMissing = await stat(location).then(
     () => false,
     (error: NodeJS.ErrnoException) => error.code === 'ENOENT',
   );
-  if (isMissing && (await findServedTarget(client, location)) !== undefined) throw targetGoneError(location);
+  if (isMissing && (await findKnownTarget(client, location)) !== undefined) throw targetGoneError(location);
 }

@@ -15,7 +15,7 @@ import type { RingkeepClient } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { BACKUP_KEY_CHARACTERS_MIN } from '../../common/limits.ts';
 import { byteRateParser, invalidArgument, printNote } from '../shared/index.ts';
-import { checkDirectoryIsNotGone, findServedTarget } from './known-target.ts';
+import { checkDirectoryIsNotGone, findKnownTarget } from './known-target.ts';
 import { type S3Flags, s3OptionsOf, withS3 } from './target-options.ts';
 
 const RATE_BYTES_MIN = 16 * 1024;
@@ -77,6 +77,11 @@ function parseKey(label: string, content: string | Uint8Array): string {
   );
 }
 
+/** Returns whether a key is given. It reads none, because a key may come from a pipe. */
+export function hasKey({ keyFile }: TargetFlags): boolean {
+  return (keyFile ?? process.env.RINGKEEP_BACKUP_KEY) !== undefined;
+}
+
 function readKey({ keyFile }: TargetFlags): string | null {
   if (keyFile !== undefined) {
     const source = secretFile('key', keyFile);
@@ -124,7 +129,6 @@ export function readingBackups<T>(
 /** Tells the operator about the target of a command that writes. */
 export interface TargetWarnings {
   ofRetry(problem: string): void;
-  ofNewTarget(text: string): void;
 }
 
 /** Runs `use` with the target at `--to` and its id. Sets the target up for the client's cluster if it is new. */
@@ -137,7 +141,7 @@ export async function writingBackups<T>(
   await checkDirectoryIsNotGone(client, displayLocation(flags.to!));
   return usingTarget(flags, warn.ofRetry, async (target, key) => {
     const { repository, id } = await openForWriting(target, key, client.context.cluster.clusterId, () =>
-      findServedTarget(client, target.location, warn.ofNewTarget),
+      findKnownTarget(client, target.location),
     );
     return use(repository, id);
   });

@@ -1,8 +1,9 @@
-/** Says which moment of its primary the restored state of a standby holds, and refuses an incomplete one. */
+/** Says how far the restored state of a standby or a former primary is from its primary, and refuses an incomplete one. */
 import { type Inspection, optionFor, type RestoredState } from '../../backup/index.ts';
 import { durationText } from '../../common/format.ts';
+import { isFields } from '../../common/json-shape.ts';
 import { BACKUP_STANDBY_LAG_MS } from '../../common/limits.ts';
-import { invalidArgument } from '../shared/index.ts';
+import { escapeText, invalidArgument } from '../shared/index.ts';
 import { formatMoment } from './format.ts';
 
 /** Throws INVALID_ARGUMENT if a state is that of an incomplete copy. The message names the last complete one. */
@@ -36,4 +37,22 @@ export function standbyWarnings({ holding, time, point }: RestoredState): string
         `Warning: this state has the primary's writes up to ${held}, because the standby's clock was behind. Choose an earlier moment to leave them out.`,
       ]
     : [];
+}
+
+/** Returns whether the state of a standby is incomplete, or far older than the moment of `--until`. */
+export function isBehindMoment({ holding, point: { until } }: RestoredState): boolean {
+  if (holding === null) return false;
+  const { completeBefore } = holding;
+  return (
+    completeBefore === null || (Number.isFinite(until) && until - completeBefore > BACKUP_STANDBY_LAG_MS)
+  );
+}
+
+/** Returns the warning about the state of a cluster that another one had replaced as the primary. */
+export function replacedWarnings({ settings }: RestoredState): string[] {
+  if (!isFields(settings) || typeof settings.replacedBy !== 'string') return [];
+  const name = escapeText(settings.replacedBy);
+  return [
+    `Warning: ${name} had replaced the backed-up cluster as the primary, so this state lacks the writes since. A backup of ${name} has them.`,
+  ];
 }

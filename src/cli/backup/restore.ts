@@ -14,6 +14,7 @@ import {
   type RestorePlan,
   type RestorePoint,
   readCatalog,
+  readLaterSettings,
   Selection,
   type SelectionOptions,
   type SettingsPlan,
@@ -24,6 +25,7 @@ import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { BACKUP_REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
 import { maskUrl } from '../../common/secrets.ts';
 import { refuseLinkedKeyspace, whyRegionsAreKept } from '../../tools/import-export/link-state.ts';
+import { MERGE_MANAGED_HELP } from '../../tools/import-export/merge-rules.ts';
 import {
   type ClusterOptions,
   clusterStatus,
@@ -47,12 +49,18 @@ import {
 } from '../shared/index.ts';
 import { beforeRecovery } from './before-recovery.ts';
 import { formatKeys, formatMoment, summarizeDamage, withProgress } from './format.ts';
-import { describeOccupied, describePlan, describeSource, summarizeLoss } from './format-restore.ts';
+import {
+  describeOccupied,
+  describePlan,
+  describeSource,
+  summarizeLoss,
+  versionWarnings,
+} from './format-restore.ts';
 import { note, rateOption, readingBackups, type TargetFlags, withTarget } from './options.ts';
+import { checkManaged, hasGuardedKeyspace } from './restore-managed.ts';
 import { resolvePartitions } from './restore-partitions.ts';
 import { damageRefusal, shortfallWarnings } from './restore-shortfall.ts';
-import { refuseIncomplete, standbyWarnings } from './restore-standby.ts';
-import { managedKeyspaceWarnings } from './restore-warnings.ts';
+import { isBehindMoment, refuseIncomplete, replacedWarnings, standbyWarnings } from './restore-standby.ts';
 
 interface RestoreFlags extends ClusterOptions, TargetFlags, SelectionOptions {
   readonly until?: number;
@@ -61,6 +69,7 @@ interface RestoreFlags extends ClusterOptions, TargetFlags, SelectionOptions {
   readonly keepExisting?: true;
   readonly overwrite?: true;
   readonly clean?: true;
+  readonly mergeManaged: boolean;
   readonly settings: boolean;
   readonly overwriteSettings?: true;
   readonly salvage: boolean;
@@ -71,9 +80,11 @@ interface RestoreFlags extends ClusterOptions, TargetFlags, SelectionOptions {
 
 const HELP = `The command reads and checks everything before it writes. If a backup is damaged, it uses an older one and the archive.
 It refuses a keyspace or prefix that has keys, unless --keep-existing, --overwrite or --clean says what happens to them.
+It refuses to merge into a queue, a group or a collection, and to restore a part of one.
 Users and settings are part of a whole restore only.
 
-Exit status: 0 if everything is restored; 1 if the restore is refused, declined or has failed; 3 if a salvage has lost something.`;
+Exit status: 0 if everything is restored; 1 if the restore is refused, declined or has failed; 3 if it has left something out:
+a salvage has losses, the state is older than the one asked for, or a region has kept its shared keyspaces.`;
 
 const EXAMPLES = [
   'backup restore --from /mnt/backups',
@@ -109,10 +120,11 @@ function checkPlan(
 }
 
 /** Says how to finish a restore. It names the moment, because "15m ago" and the latest state will have moved on. */
-function describeRepeat({ time }: RestorePoint, flags: RestoreFlags): string {
+function describeRepeat({ time }: RestorePoint, plan: RestorePlan, flags: RestoreFlags): string {
   const options = [
     ...(flags.backup === undefined && !flags.beforeRecovery ? [`--until ${formatMoment(time)}`] : []),
     ...(existingKeysOf(flags) === undefined ? ['--overwrite'] : []),
+    ...(hasGuardedKeyspace(plan) && !flags.clean && !flags.mergeManaged ? ['--merge-managed'] : []),
   ];
   return `to finish, repeat the command${options.length > 0 ? ` with ${options.join(' ')}` : ''}`;
 }
@@ -128,7 +140,7 @@ async function carryOut(
   const total = plan.keyspaces.reduce((sum, { keys }) => sum + keys, 0);
   const { counts } = restore;
   const advice = (): string =>
-    `${formatKeys(counts.restored)} of ${total.toLocaleString('en')} are restored; ${describeRepeat(point, flags)}`;
+    `${formatKeys(counts.restored)} of ${total.toLocaleString('en')} are restored; ${describeRepeat(point, plan, flags)}`;
   try {
     await interruptibly((signal) =>
       withProgress(
@@ -183,26 +195,27 @@ async function restoreState(
   selection: Selection,
   flags: RestoreFlags,
 ): Promise<number> {
-  const { json, yes, dryRun } = flags;
+  const { json, yes, dryRun, mergeManaged } = flags;
   const existing = existingKeysOf(flags);
   if (!flags.salvage) refuseIncomplete(inspection, state);
   checkPlan(plan, state, selection, flags);
+  const hasLosses = state.losses.length > 0;
+  const managed = await checkManaged(client.context, plan, { selection, existing, mergeManaged, hasLosses });
   const overwrite = flags.overwriteSettings === true;
   const settings =
     flags.settings && selection.isEverything
-      ? await planSettings(client, state.settings, { overwrite })
+      ? await planSettings(client, state.settings, {
+          overwrite,
+          clusterId: state.point.backup.clusterId,
+          readLater: () => readLaterSettings(inspection.repository, inspection.catalog, state.point),
+        })
       : null;
   const cluster = `${maskUrl(resolveCluster(flags).url)} (cluster ${client.context.cluster.clusterId})`;
-  const hasLosses = state.losses.length > 0;
-  const shortfall = [
-    ...(await shortfallWarnings(client, inspection, state)),
-    ...standbyWarnings(state),
-    ...selectionWarnings,
-  ];
-  const warnings = [
-    ...shortfall,
-    ...managedKeyspaceWarnings(plan, { selected: selection.options, existing, hasLosses }),
-  ];
+  const tooOld = await shortfallWarnings(client, inspection, state);
+  const shortfall = [...tooOld, ...standbyWarnings(state), ...replacedWarnings(state), ...selectionWarnings];
+  const warnings = [...shortfall, ...managed];
+  const complete =
+    !hasLosses && tooOld.length === 0 && !isBehindMoment(state) && !selection.options.keepsRegions;
   const text = describePlan(plan, {
     state,
     selection,
@@ -235,6 +248,7 @@ async function restoreState(
   const result = {
     ...moment,
     dryRun,
+    complete,
     restored,
     kept,
     expired: dryRun ? plan.expired : expired,
@@ -243,14 +257,14 @@ async function restoreState(
     settings: settings?.lines ?? [],
     lost,
     avoided: summarizeDamage(state.point.avoided),
-    warnings,
+    warnings: [...versionWarnings(plan), ...warnings],
   };
   if (json) await print(escapeJsonControls(JSON.stringify(result)));
   else if (!dryRun)
     await print(
       `Restored ${formatKeys(restored)}${kept > 0 ? `, and kept ${formatKeys(kept)} that existed` : ''}.`,
     );
-  return lost.length > 0 || holding?.incomplete ? EXIT.UNDECIDED : EXIT.OK;
+  return complete ? EXIT.OK : EXIT.UNDECIDED;
 }
 
 async function restoreFrom(repository: Repository, flags: RestoreFlags): Promise<number> {
@@ -305,7 +319,6 @@ function parsePartitions(text: string): number[] {
 
 const EFFECTS: Effects = {
   changesCluster: ({ dryRun }) => !dryRun,
-  removes: ({ clean, overwrite, overwriteSettings }) => Boolean(clean || overwrite || overwriteSettings),
 };
 
 /** Adds the subcommand `restore` to the command `backup`. */
@@ -350,6 +363,7 @@ export function addRestoreCommand(backup: Command, setStatus: SetStatus): void {
       '--clean',
       'first delete all keys of the cluster, or of the keyspace or prefix that is restored into',
     )
+    .option('--merge-managed', MERGE_MANAGED_HELP, false)
     .option('--no-settings', 'restore no users, roles or settings')
     .addOption(
       new Option('--overwrite-settings', 'replace users, roles and settings that exist').conflicts([

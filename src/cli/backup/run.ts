@@ -25,7 +25,8 @@ import {
   printResult,
   writeStderr,
 } from '../shared/index.ts';
-import { type CaptureFlags, capturing, UNENCRYPTED_USERS, withCapture } from './capturing.ts';
+import { type CaptureFlags, capturing, withCapture } from './capturing.ts';
+import { awaitRefusal } from './encryption.ts';
 import { displayLocation, parseKeep } from './options.ts';
 
 interface RunFlags extends CaptureFlags {
@@ -56,8 +57,6 @@ function serve(flags: RunFlags, command: Command): Promise<void> {
   ignoreClosedOutput();
   const warn = {
     ofRetry: (problem: string) => log.warn('target_retry', { problem }),
-    ofNewTarget: (reason: string) => log.warn('target_is_new', { reason }),
-    ofUnencryptedUsers: () => log.warn('backups_not_encrypted', { reason: UNENCRYPTED_USERS }),
     ofFailure: (client: RingkeepClient, error: unknown) => reportStartFailure(client, flags.to!, error),
   };
   const giveUp = (): void => {
@@ -76,6 +75,9 @@ function serve(flags: RunFlags, command: Command): Promise<void> {
         { event: 'ready', location, pid: process.pid },
         `backing up to ${escapeText(location)}; stop with Ctrl-C`,
       );
+      const refused = new AbortController();
+      const ended = new AbortController();
+      void awaitRefusal(client, flags, ended.signal).then((refusal) => refusal && refused.abort(refusal));
       await runBackupService(client, repository, {
         targetId,
         everyMs: flags.every,
@@ -89,8 +91,11 @@ function serve(flags: RunFlags, command: Command): Promise<void> {
         ...(flags.verifyEvery !== 'off' && { verifyEveryMs: flags.verifyEvery }),
         ...omitUndefined({ bytesPerSecond: flags.rate, keep: flags.keep }),
         log,
-        signal,
-      });
+        signal: AbortSignal.any([signal, refused.signal]),
+      }).finally(() => ended.abort());
+      if (!refused.signal.aborted) return;
+      await reportStartFailure(client, flags.to!, refused.signal.reason);
+      throw refused.signal.reason;
     });
   });
 }
@@ -102,7 +107,7 @@ function durationOption(flags: string, text: string, fallback: string, max: stri
 }
 
 /** The cluster keeps a record of each backup target. */
-const EFFECTS: Effects = { changesCluster: true, removes: ({ keep }) => keep !== undefined };
+const EFFECTS: Effects = { changesCluster: true };
 
 /** Adds the subcommand `run` to the command `backup`. */
 export function addRunCommand(backup: Command): void {

@@ -28,6 +28,7 @@ import {
   collect,
   declareCommand,
   durationIn,
+  EXIT,
   escapeText,
   formatHelp,
   formatTable,
@@ -36,10 +37,10 @@ import {
   invalidArgument,
   omitUndefined,
   plural,
-  printNote,
   printResult,
+  printWarning,
   READS,
-  REMOVES_LOCALLY,
+  type SetStatus,
   shellQuote,
   WRITES_LOCALLY,
   withJson,
@@ -68,12 +69,17 @@ const CA_KEY_WARNING =
  * does no harm, so it is refused only without them.
  * @throws RingkeepError INVALID_ARGUMENT
  */
-function hostsFor(role: CertificateRole, name: string, given: readonly string[]): string[] {
+function hostsFor(
+  flags: CertsFlags,
+  role: CertificateRole,
+  name: string,
+  given: readonly string[],
+): string[] {
   const usable = given.filter((host) => {
     const parsed = parseHostPattern(role, host);
     // With a port or in a URL, the host is one that clients need, so `certificateHosts` refuses it.
     if ('host' in parsed || /^[^:]*:[^:]*$|:\/\/|\]:/.test(host)) return true;
-    printNote(`warning: ${escapeText(host) || 'an empty host'} is left out: ${parsed.reason}`);
+    printWarning(flags, `${escapeText(host) || 'an empty host'} is left out: ${parsed.reason}`);
     return false;
   });
   const ownName = 'host' in parseHost(name) ? [name] : [];
@@ -82,12 +88,14 @@ function hostsFor(role: CertificateRole, name: string, given: readonly string[])
 
 /** Warns of certificates that outlive their CA. They are not refused, because a renewal of the CA keeps its key. */
 function warnIfCaExpiresFirst(
+  flags: CertsFlags,
   caExpiresAt: number,
   issued: readonly Pick<IssuedCertificate, 'expiresAt'>[],
 ): void {
   if (issued.some(({ expiresAt }) => expiresAt > caExpiresAt + DAY_MS))
-    printNote(
-      `warning: the CA expires earlier, on ${formatTime(caExpiresAt)}, and its certificates stop working with it. ` +
+    printWarning(
+      flags,
+      `the CA expires earlier, on ${formatTime(caExpiresAt)}, and its certificates stop working with it. ` +
         'Before then, run `ringkeep certs renew`, and copy ca.crt to every process and client.',
     );
 }
@@ -176,7 +184,7 @@ async function issueCertificate(role: CertificateRole, name: string, flags: Issu
     throw invalidArgument(
       `the name must be the --id of the ${role}, which cannot contain @: use --host for its hosts`,
     );
-  const hosts = role === 'user' ? [] : hostsFor(role, name, host);
+  const hosts = role === 'user' ? [] : hostsFor(flags, role, name, host);
   const caExpiresAt = await caExpiry(certs);
   if (caExpiresAt <= Date.now())
     throw invalidArgument(
@@ -203,9 +211,9 @@ async function issueCertificate(role: CertificateRole, name: string, flags: Issu
     { role, name, ...files, hosts, expiresAt, fingerprint, replacedFingerprint },
     text.join('\n'),
   );
-  warnIfCaExpiresFirst(caExpiresAt, [{ expiresAt }]);
+  warnIfCaExpiresFirst(flags, caExpiresAt, [{ expiresAt }]);
   const warning = etcdWarning(certs, role, name);
-  if (warning !== null && !flags.json) printNote(`warning: ${warning}`);
+  if (warning !== null) printWarning(flags, warning);
 }
 
 function requireCertificates({ dir: certs }: CertsFlags): CertificateSummary[] {
@@ -217,21 +225,42 @@ function requireCertificates({ dir: certs }: CertsFlags): CertificateSummary[] {
   );
 }
 
-async function renewAll(flags: CertsFlags & { readonly withinDays?: number }): Promise<void> {
-  const foreign = requireCertificates(flags).filter(({ trouble }) => trouble !== '');
+interface RenewFlags extends CertsFlags {
+  readonly withinDays?: number;
+}
+
+/** Resolves with the exit status, which is 1 if a certificate was due and could not be renewed. */
+async function renewAll(flags: RenewFlags): Promise<number> {
+  const all = requireCertificates(flags);
+  const dueBefore = Date.now() + (flags.withinDays ?? Number.POSITIVE_INFINITY) * DAY_MS;
   const renewed = await renew(flags.dir, omitUndefined({ days: flags.days, withinDays: flags.withinDays }));
+  const skipped = all
+    .filter(({ role, expiresAt }) => role !== 'authority' && (expiresAt ?? 0) < dueBefore)
+    .map(({ file }) => file)
+    .filter((file) => !renewed.some((each) => each.file === file));
   const lines = renewed.map(
     ({ file, expiresAt }) => `Renewed ${escapeText(file)}, valid until ${formatTime(expiresAt)}.`,
   );
   const next = 'Copy these files over the old ones. The keys stay, and no process needs a restart.';
   await printResult(
     flags,
-    { renewed },
-    lines.length === 0 ? 'Nothing needs renewing.' : [...lines, next].join('\n'),
+    { renewed, skipped },
+    lines.length === 0
+      ? skipped.length === 0
+        ? 'Nothing needs renewing.'
+        : 'Nothing was renewed.'
+      : [...lines, next].join('\n'),
   );
-  warnIfCaExpiresFirst(await caExpiry(flags.dir), renewed);
-  if (!flags.json)
-    for (const { file, trouble } of foreign) printNote(`warning: ${escapeText(file)}: ${trouble}`);
+  warnIfCaExpiresFirst(flags, await caExpiry(flags.dir), renewed);
+  for (const { file, trouble } of all) {
+    if (skipped.includes(file))
+      printWarning(
+        flags,
+        `${escapeText(file)} was not renewed: ${trouble || 'not signed by ca.key'}; issue it again with --force, or move it out of the directory`,
+      );
+    else if (trouble !== '') printWarning(flags, `${escapeText(file)}: ${trouble}`);
+  }
+  return skipped.length === 0 ? EXIT.OK : EXIT.FAILED;
 }
 
 function stateOf({ trouble, cause, expiresAt }: CertificateSummary): string {
@@ -281,7 +310,7 @@ const LEAF_ROLES = [
 ] as const;
 
 /** Adds the command `certs`. */
-export function addCertsCommand(program: Command): void {
+export function addCertsCommand(program: Command, setStatus: SetStatus): void {
   const certs = program
     .command('certs')
     .description('create, renew and revoke the certificates of a secure cluster');
@@ -296,7 +325,7 @@ export function addCertsCommand(program: Command): void {
     .action(init);
   for (const [role, subjectText, name, example] of LEAF_ROLES) {
     const command = defineCommand(
-      declareCommand(certs, role, { changesCluster: false, removes: ({ force }) => Boolean(force) }),
+      declareCommand(certs, role, { changesCluster: false }),
       `create the certificate of ${subjectText}`,
       `certs ${role} ${example}`,
     )
@@ -313,14 +342,14 @@ export function addCertsCommand(program: Command): void {
       );
   }
   defineCommand(
-    declareCommand(certs, 'renew', REMOVES_LOCALLY),
+    declareCommand(certs, 'renew', WRITES_LOCALLY),
     'renew the certificates, keeping their keys and hosts',
     'certs renew',
     'certs renew --within-days 60',
   )
     .option('--days <n>', 'validity in days from now (default: 365)', days)
     .option('--within-days <n>', 'only those that expire within this many days', days)
-    .action(renewAll);
+    .action(async (flags: RenewFlags) => setStatus(await renewAll(flags)));
   defineCommand(
     declareCommand(certs, 'list', READS),
     'list the certificates, and when they expire',

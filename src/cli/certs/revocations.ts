@@ -17,9 +17,10 @@ import {
   formatTime,
   invalidArgument,
   printNote,
+  printWarning,
   READS,
-  REMOVES,
   resolveCluster,
+  WRITES,
 } from '../shared/index.ts';
 import { type Key, objectionTo, resolveKey } from './key-lookup.ts';
 
@@ -54,7 +55,7 @@ async function revoke(argument: string, flags: RevokeFlags): Promise<void> {
     { order: 'revokeCertificate', fingerprint, holder, note, force },
     `Revoked the ${describe(key)}, with all its certificates.`,
   );
-  if (objection !== null) printNote(`warning: ${escapeText(objection.text)}.`);
+  if (objection !== null) printWarning(flags, `${escapeText(objection.text)}.`);
   if (flags.json) return;
   if (holder.startsWith('gateway '))
     printNote('The cluster refuses this gateway, but HTTP clients trust its certificate until it expires.');
@@ -81,7 +82,7 @@ export function addRevocationCommands(certs: Command): void {
     'a .crt file, or a fingerprint as shown by `ringkeep certs list`',
   ] as const;
   defineAccessCommand(
-    declareCommand(certs, 'revoke', REMOVES),
+    declareCommand(certs, 'revoke', WRITES),
     "make a cluster refuse a certificate's key, and close its connections",
     ["certs revoke certs/user-ada.crt --note 'lost laptop'", 'certs revoke 5f0c1d2e3a4b69785f0c1d2e3a4b6978'],
   )
@@ -98,7 +99,7 @@ export function addRevocationCommands(certs: Command): void {
     )
     .action(revoke);
   defineAccessCommand(
-    declareCommand(certs, 'unrevoke', REMOVES),
+    declareCommand(certs, 'unrevoke', WRITES),
     'make a cluster accept a revoked key again',
     ['certs unrevoke certs/user-ada.crt'],
   )

@@ -24,7 +24,6 @@ import {
   plural,
   printNote,
   printResult,
-  REMOVES_LOCALLY,
   readConfig,
   shellQuote,
   WRITES_LOCALLY,
@@ -128,7 +127,7 @@ function linkSteps({ description: { link }, changes }: Rendered, context: string
   return [
     ...userSteps,
     `If ${link.name} is to become the standby, run this as root on ${host.name}:`,
-    `  RINGKEEP_CONFIG=${SETTINGS}/link/${CONTEXTS_FILE} ringkeep standby add ${link.name} --of ${link.peers[0]!.name}`,
+    `  RINGKEEP_CONFIG=${SETTINGS}/link/${CONTEXTS_FILE} ringkeep standby add ${link.name} --of ${link.peers[0]!.name}${link.allowUnencrypted ? ' --allow-unencrypted' : ''}`,
   ];
 }
 
@@ -228,7 +227,7 @@ export function addDeployCommand(program: Command): void {
     .addHelpText('after', formatHelp([INIT_EXAMPLE]))
     .action(init);
   withFile(
-    declareCommand(deploy, 'render', REMOVES_LOCALLY).description(
+    declareCommand(deploy, 'render', WRITES_LOCALLY).description(
       "write each host's certificates, units and install script",
     ),
   )

@@ -10,6 +10,7 @@ import { deleteIfExpired, formatRowValue, type Row } from '../../tools/import-ex
 import type { Input } from '../../tools/import-export/input.ts';
 import { readTransactions } from '../../tools/import-export/lost-input.ts';
 import { CAUSES, whyUnsafe } from '../../tools/import-export/lost-rules.ts';
+import { RowTally } from '../../tools/import-export/row-tally.ts';
 import type { RunFlags } from '../../tools/import-export/run.ts';
 import { SecondHeaderError } from '../../tools/import-export/table.ts';
 import {
@@ -39,14 +40,15 @@ function rowText(line: number, row: Row, json: boolean): string {
 
 /**
  * Prints the input's first records. Resolves with the exit status, which is 1 if any of them would be
- * rejected.
+ * rejected, or if they are all that an incomplete export has.
  */
 export async function dryRun(input: Input, flags: RunFlags & { readonly json: boolean }): Promise<number> {
   const { json } = flags;
+  const tally = new RowTally(input, flags);
   let [good, bad, excluded] = [0, 0, 0];
   for await (const line of input.lines) {
     try {
-      const read = input.rowOf(line);
+      const read = tally.rowOf(line);
       const row = read && retarget(read, flags);
       if (read !== null && row === null) excluded++;
       if (row === null) continue;
@@ -64,11 +66,13 @@ export async function dryRun(input: Input, flags: RunFlags & { readonly json: bo
     if (good + bad === RECORDS) break;
   }
   if (excluded > 0 && good === 0 && bad < RECORDS) throw missingKeyspaceError(input.name, flags);
+  const incomplete = good + bad === RECORDS || flags.partial ? null : tally.findIncomplete();
+  if (incomplete !== null) flags.warn(incomplete.message);
   if (!json)
     printNote(
       `nothing was written${good + bad === RECORDS ? `; only the first ${RECORDS} records were read` : ''}`,
     );
-  return bad > 0 ? EXIT.FAILED : EXIT.OK;
+  return bad > 0 || incomplete !== null ? EXIT.FAILED : EXIT.OK;
 }
 
 /**

@@ -64,7 +64,9 @@ export function openSink(
   command: Command,
 ): Sink {
   if (flags.resume && flags.snapshot)
-    command.error('error: --resume cannot continue a snapshot, which ends with its export; omit --resume');
+    command.error(
+      'error: --resume cannot continue a snapshot, which ends with its export; omit --resume, or add --no-snapshot',
+    );
   const path = STDOUT_PATHS.includes(name) ? name : followLinks(name);
   const isStdout = STDOUT_PATHS.includes(path);
   if (!isStdout && !isDescriptorPath(path)) {

@@ -1,7 +1,6 @@
 /**
- * Implements `ringkeep export`, which writes every value of one keyspace, or of all keyspaces, as JSON Lines,
- * partition by partition. Each page of the scan is a linearizable read, but the export as a whole shows one
- * moment only if it reads a snapshot (export-reader.ts).
+ * Implements `ringkeep export`, which writes every key of one keyspace, or of all keyspaces, as JSON Lines,
+ * partition by partition. By default the output shows one moment (export-reader.ts), and `import` can restore it.
  */
 
 import { type Command, Option } from 'commander';
@@ -27,6 +26,7 @@ import {
   type KeyspaceFlags,
   type PriorityFlags,
   printNote,
+  printWarning,
   priorityOption,
   READS,
   type SetStatus,
@@ -36,7 +36,15 @@ import {
 } from '../shared/index.ts';
 import { openSink, type Sink } from './export-sink.ts';
 
-interface ExportFlags extends PriorityFlags, KeyspaceFlags, SinkFlags {}
+interface ExportFlags extends PriorityFlags, KeyspaceFlags, SinkFlags {
+  readonly salvage: boolean;
+}
+
+/** The options as the user gave them. */
+interface ParsedFlags extends Omit<ExportFlags, 'snapshot' | 'withKeys'> {
+  readonly snapshot?: boolean;
+  readonly valuesOnly: boolean;
+}
 
 /**
  * The default timeout for reading one page of an export's scan. It is long because the read may have to wait
@@ -51,13 +59,15 @@ const NAMES_SHOWN = 5;
 const COMPRESSED_NAME = /\.(gz|gzip|tgz|zip|bz2|xz|zst|lz4|br|7z|tar)$/i;
 
 const HELP = `The output is always JSON Lines; --json adds a last line on stderr with the number of rows.
-An export that includes a queue, a group or a collection reads a snapshot, or warns if it cannot.
-Bytes are printed as {"$base64": "..."}. A replaced file keeps its mode, owner and symbolic links.`;
+It shows one moment, and import restores its keys, types, expiry times and keyspaces.
+Bytes are printed as {"$base64": "..."}.
+Only you can read a new file. A replaced file keeps its mode, owner and symbolic links.`;
 
 const EXAMPLES = [
   'export backup.jsonl --all-keyspaces',
-  'export backup.jsonl.gz --all-keyspaces --snapshot --gzip',
+  'export backup.jsonl.gz --all-keyspaces --gzip',
   'export users.jsonl --keyspace users',
+  'export --keyspace users --values-only --no-snapshot',
 ];
 
 /**
@@ -84,8 +94,7 @@ function showExportProgress(
 }
 
 /** Returns the rights that the export's options need, for the message of a refusal. */
-function rightsAdvice({ snapshot, allKeyspaces }: ExportFlags): string | null {
-  if (snapshot) return '--snapshot needs administer on the cluster, and read on all that it exports';
+function rightsAdvice({ allKeyspaces }: ExportFlags): string | null {
   return allKeyspaces ? '--all-keyspaces needs read on all keyspaces; export your own with --keyspace' : null;
 }
 
@@ -98,6 +107,8 @@ async function writeExport(
   const reader = new ExportReader(client, flags);
   let position = EXPORT_START;
   let hide = (): void => {};
+  let standbyWarning: string | undefined;
+  const checkStandby = await watchStandby(client, flags.salvage);
   async function* chunks(start: ExportPosition, signal?: AbortSignal): AsyncGenerator<ExportChunk> {
     position = start;
     // Show no progress bar if the exported lines are printed to the terminal, where the bar would garble
@@ -108,11 +119,11 @@ async function writeExport(
       yield chunk;
       position = chunk.position;
     }
+    standbyWarning = await checkStandby();
   }
   try {
-    const findStandbyWarning = await watchStandby(client);
     const outcome = await sink.write(chunks, client.context.cluster.clusterId);
-    const warning = [await findStandbyWarning(), reader.warning].filter(Boolean).join('; ') || undefined;
+    const warning = [standbyWarning, reader.warning].filter(Boolean).join('; ') || undefined;
     return { outcome, rows: position.rows, warning };
   } catch (error) {
     const advice = rightsAdvice(flags);
@@ -132,7 +143,7 @@ async function otherKeyspaces(client: RingkeepClient, flags: ExportFlags): Promi
     return names.filter((name) => name !== flags.keyspace);
   } catch (error) {
     if (!(error instanceof RingkeepError)) throw error;
-    if (!flags.json) printNote(`could not check for other keyspaces: ${messageWithoutCode(error)}`);
+    printWarning(flags, `could not check for other keyspaces: ${messageWithoutCode(error)}`);
     return [];
   }
 }
@@ -187,7 +198,8 @@ async function runExport(name: string, flags: ExportFlags, command: Command): Pr
       if (flags.json) {
         const others = flags.withKeys ? await otherKeyspaces(client, flags) : [];
         const omitted = others.length > 0 ? { otherKeyspaces: others } : {};
-        const warnings = [misnamed, warning].filter(Boolean).join('; ') || undefined;
+        const noKeys = rows === 0 && flags.keyspace !== '' && noKeysText(flags);
+        const warnings = [misnamed, warning, noKeys].filter(Boolean).join('; ') || undefined;
         printNote(JSON.stringify({ event: 'exported', rows, ...omitted, warning: warnings }));
         return EXIT.OK;
       }
@@ -208,26 +220,29 @@ async function runExport(name: string, flags: ExportFlags, command: Command): Pr
 /** Adds the command `export`. */
 export function addExportCommand(program: Command, setStatus: SetStatus): void {
   withKeyspace(declareCommand(program, 'export', READS), TIMEOUT_MS)
-    .description('print the values of a keyspace as JSON Lines, or back up all keyspaces')
+    .description('write the keys and values of one keyspace, or of all, as JSON Lines')
     .argument('[file]', 'where to write; - is stdout', '-')
-    .option(
-      '--with-keys',
-      'a backup of one keyspace: keys, values, and the metadata that `import` needs',
-      false,
-    )
     .addOption(
-      new Option('--all-keyspaces', 'a backup of all keyspaces; implies --with-keys')
+      new Option('--all-keyspaces', 'export all keyspaces instead of one')
         .default(false)
         .conflicts('keyspace'),
     )
-    .option('--snapshot', 'export one moment of the whole cluster; needs the right administer')
-    .option('--no-snapshot', 'take no snapshot, not even for queues, groups and collections')
+    .option('--with-keys', 'write keys, values, and the metadata that `import` needs (the default)')
+    .addOption(
+      new Option('--values-only', 'write plain values, which `import` cannot restore')
+        .default(false)
+        .conflicts(['withKeys', 'allKeyspaces']),
+    )
+    .option('--snapshot', 'export one moment (the default); needs the right administer')
+    .option('--no-snapshot', 'needs only the right to read, but may export a part of a transaction')
+    .option('--salvage', 'export what a deposed primary or an incomplete standby has', false)
     .option('--gzip', 'compress the output', false)
     .option('--allow-empty', 'replace an existing file even if there are no keys to export', false)
-    .option('--resume', 'continue an export to this file that was interrupted by Ctrl-C', false)
+    .option('--resume', 'continue an export with --no-snapshot that was interrupted by Ctrl-C', false)
     .addOption(priorityOption())
     .addHelpText('after', formatHelp(EXAMPLES, HELP))
-    .action(async (file: string, flags: ExportFlags, command: Command) =>
-      setStatus(await runExport(file, { ...flags, withKeys: flags.withKeys || flags.allKeyspaces }, command)),
-    );
+    .action(async (file: string, flags: ParsedFlags, command: Command) => {
+      const content = { withKeys: !flags.valuesOnly, snapshot: flags.snapshot ?? true };
+      setStatus(await runExport(file, { ...flags, ...content }, command));
+    });
 }

@@ -31,7 +31,12 @@ function causesText(leftOut: readonly LeftOut[], rejected: string | undefined): 
   return rejected === undefined ? causes : `${causes}\nThe lines that were left out are in ${rejected}.`;
 }
 
-function summaryText(summary: ImportSummary, isTable: boolean, isResumable: boolean): string {
+function summaryText(
+  summary: ImportSummary,
+  isTable: boolean,
+  isResumable: boolean,
+  isExport: boolean,
+): string {
   const { imported, deleted, withheld, linkRows, expired, bad, ms, lines, complete, rejected } = summary;
   const { blank, excluded, badInputLines, leftOut, importedEarlier } = summary;
   const rate = Math.round(imported / Math.max(ms / 1_000, 0.001)).toLocaleString('en');
@@ -41,7 +46,7 @@ function summaryText(summary: ImportSummary, isTable: boolean, isResumable: bool
   if (importedEarlier !== undefined)
     text += `, ${importedEarlier.toLocaleString('en')} were imported earlier`;
   if (withheld !== undefined)
-    text += `, ${withheld.toLocaleString('en')}${leftOut ? '' : ' of locks, queues or groups'} left out`;
+    text += `, ${withheld.toLocaleString('en')}${leftOut ? '' : ' lost writes'} left out`;
   if (linkRows !== undefined) text += `, ${linkRows.toLocaleString('en')} of standbys or regions left out`;
   if (expired !== undefined) text += `, ${expired} left out because they have expired`;
   if (excluded !== undefined) text += `, ${excluded.toLocaleString('en')} of other keyspaces left out`;
@@ -51,7 +56,8 @@ function summaryText(summary: ImportSummary, isTable: boolean, isResumable: bool
   if (!complete)
     text += `; stopped after line ${lines}${isResumable ? ', the same command continues from there' : ''}`;
   if (leftOut !== undefined) return text + causesText(leftOut, rejected);
-  return rejected === undefined ? text : `${text}; fix the bad lines in ${rejected}, and import that file`;
+  if (rejected === undefined) return text;
+  return `${text}; fix the bad lines in ${rejected}, and import that file${isExport ? ' with --partial' : ''}`;
 }
 
 /** Returns the reporter that prints an import's results as text, or as JSON. */
@@ -61,10 +67,10 @@ export function createImportReporter(json: boolean, isTable: boolean): ImportRep
     badLine(line) {
       if (!json) printNote(formatBadLine(line));
     },
-    async summary(summary, { isRefused, hasCheckpoint }) {
+    async summary(summary, { isRefused, hasCheckpoint, isExport = false }) {
       if (json) return printJson({ event: 'imported', ...summary });
       if (isRefused && summary.imported + summary.bad === 0) return;
-      return print(summaryText(summary, isTable, hasCheckpoint && !isRefused));
+      return print(summaryText(summary, isTable, hasCheckpoint && !isRefused, isExport));
     },
   };
 }

@@ -11,14 +11,22 @@ import { isJson } from '../../common/json-source.ts';
 import { Checkpoint, NO_PROGRESS } from '../../tools/import-export/checkpoint.ts';
 import { isEncoding } from '../../tools/import-export/decoding.ts';
 import { EXPORT_MARKER, LOST_FORMAT } from '../../tools/import-export/export-row.ts';
-import { FORMATS, type ReaderOptions } from '../../tools/import-export/formats.ts';
+import { FORMATS } from '../../tools/import-export/formats.ts';
 import type { ImporterOptions } from '../../tools/import-export/importer.ts';
 import { firstLines, type Input, isInputFile, openInput, skipTo } from '../../tools/import-export/input.ts';
 import { refuseLinkedKeyspace } from '../../tools/import-export/link-state.ts';
 import { lostFormatOf, replayable } from '../../tools/import-export/lost-input.ts';
 import { LostRun } from '../../tools/import-export/lost-run.ts';
-import { withMergeWarnings } from '../../tools/import-export/merge-warnings.ts';
-import { ImportRun, type ImportStart, type RunFlags } from '../../tools/import-export/run.ts';
+import {
+  guardingMerges,
+  keyspaceNamedIn,
+  type MergeFlags,
+  refuseLostMerge,
+  refuseRecords,
+} from '../../tools/import-export/merge-guard.ts';
+import { MERGE_MANAGED_HELP } from '../../tools/import-export/merge-rules.ts';
+import { RowTally } from '../../tools/import-export/row-tally.ts';
+import { ImportRun, type ImportStart } from '../../tools/import-export/run.ts';
 import { fieldNamesOf, formatNames } from '../../tools/import-export/table.ts';
 import { findOmissions, withLostWrites } from '../../tools/import-export/withheld-rows.ts';
 import {
@@ -36,12 +44,13 @@ import {
   priorityOption,
   type SetStatus,
   withClient,
+  withFlagForEmpty,
   withKeyspace,
 } from '../shared/index.ts';
 import { dryRun, dryRunLost } from './dry-run.ts';
 import { createImportReporter, createWarnOnce } from './import-report.ts';
 
-interface ImportFlags extends PriorityFlags, KeyspaceFlags, Omit<ReaderOptions, 'warn'>, RunFlags {
+interface ImportFlags extends PriorityFlags, KeyspaceFlags, MergeFlags {
   readonly ack?: Ack;
   readonly dryRun?: boolean;
 }
@@ -57,15 +66,16 @@ const HELP = `
 Format, gzip, UTF-16, delimiter and header are detected from the content. Cells of a table are stored as text.
 A key is text or a whole number below 2^53 in plain digits. The last record of a key wins.
 To resume an interrupted import of a file, run the same command again.
-The status is 1 if any line was left out as bad, by this run or an earlier one of the same import.
+The status is 1 if any line was left out as bad, by this run or an earlier one of the same import,
+or if rows of an export are missing.
 
 Examples:
   ringkeep import users.jsonl.gz --key id --keyspace users
   ringkeep import customers.csv --key email --encoding windows-1252 --dry-run
   ringkeep import mongoexport.json --key '_id.$oid'
   ringkeep import copy.tsv --key id --columns id,name --escapes
-  ringkeep import backup.jsonl --keyspace users      # output of export --with-keys
-  ringkeep import backup.jsonl                       # output of export --all-keyspaces
+  ringkeep import users.jsonl --keyspace copy        # an export of one keyspace, under another name
+  ringkeep import backup.jsonl                       # an export, into the keyspaces that it came from
   ringkeep import lost.jsonl --context us            # output of standby rejoin
 `;
 
@@ -114,7 +124,8 @@ async function openCheckpoint(input: Input, flags: ImportFlags): Promise<Checkpo
   const table = [delimiter, quotes, headerLine, flags.escapes ? 'escapes' : '', flags.columns];
   const source =
     flags.fromKeyspace === undefined ? '' : JSON.stringify([flags.fromKeyspace, flags.toKeyspace]);
-  const reading = [format, ...table, oldExport && 'old', source].join('');
+  const target = flags.toKeyspace === '' ? 'default' : '';
+  const reading = [format, ...table, oldExport && 'old', source, target].join('');
   const path = resume === true ? `${input.name}.ringkeep-import` : resume;
   return new Checkpoint(path, { cluster, keyspace, key, codec, reading });
 }
@@ -122,11 +133,12 @@ async function openCheckpoint(input: Input, flags: ImportFlags): Promise<Checkpo
 async function findStart(input: Input, flags: ImportFlags): Promise<ImportStart> {
   const checkpoint = await openCheckpoint(input, flags);
   const done = checkpoint?.read() ?? NO_PROGRESS;
-  if (done.end === 0) return { input, done, checkpoint };
-  if (await skipTo(input, done)) {
+  const tally = new RowTally(input, flags);
+  if (done.end === 0) return { input, done, checkpoint, tally };
+  if (await skipTo(input, done, (line) => tally.skip(line))) {
     const bad = done.bad === 0 ? '' : `, ${done.bad + (done.furtherLines ?? 0)} bad lines left out so far`;
     if (!flags.json) printNote(`resuming after line ${done.number} (${checkpoint?.path})${bad}`);
-    return { input, done, checkpoint };
+    return { input, done, checkpoint, tally };
   }
   input.close();
   if (input.size === null) {
@@ -136,7 +148,8 @@ async function findStart(input: Input, flags: ImportFlags): Promise<ImportStart>
     throw invalidArgument(text);
   }
   if (!flags.json) printNote(`${input.name} has changed; starting from its beginning`);
-  return { input: await openInput(input.name, flags), done: NO_PROGRESS, checkpoint };
+  const reopened = await openInput(input.name, flags);
+  return { input: reopened, done: NO_PROGRESS, checkpoint, tally: new RowTally(reopened, flags) };
 }
 
 async function importRows(input: Input, flags: ImportFlags): Promise<number> {
@@ -147,13 +160,15 @@ async function importRows(input: Input, flags: ImportFlags): Promise<number> {
     async (keys) => {
       const { context } = keys;
       await refuseLinkedKeyspace(context, flags.toKeyspace ?? flags.fromKeyspace ?? flags.keyspace);
-      const put = withMergeWarnings(
-        withLostWrites(createWriter(keys, flags), context, flags),
-        context,
-        flags,
-      );
+      const put = withLostWrites(createWriter(keys, flags), context, flags);
       const reporter = createImportReporter(flags.json, input.header !== null);
-      return STATUSES[await new ImportRun(put, context, start, flags, reporter).run()];
+      return guardingMerges(
+        put,
+        context,
+        start,
+        flags,
+        async (guarded) => STATUSES[await new ImportRun(guarded, context, start, flags, reporter).run()],
+      );
     },
     { priority: flags.priority },
   );
@@ -175,6 +190,7 @@ async function runImport(file: string, flags: ImportFlags, command: Command): Pr
   const { key, oldExport, rejected, warn } = flags;
   if (flags.escapes && flags.quotes)
     command.error('error: --escapes reads quotes as text, so it cannot be used with --quotes');
+  refuseRecords(flags);
   const input = await (key === undefined && !oldExport
     ? openExport(file, flags, command)
     : openInput(file, flags));
@@ -185,8 +201,9 @@ async function runImport(file: string, flags: ImportFlags, command: Command): Pr
   if (key !== undefined || oldExport) return importRows(input, flags);
   const [lines, whole] = await firstLines(input);
   const lostFormat = lostFormatOf(lines);
-  if (lostFormat === null) return importRows(whole, flags);
+  if (lostFormat === null) return importRows(whole, { ...flags, source: keyspaceNamedIn(lines) });
   const open = await replayable(whole, flags);
+  refuseLostMerge(flags);
   if (lostFormat === LOST_FORMAT) return importTransactions(open, flags);
   const omissions = await findOmissions(await open(), flags);
   return importRows(await open(), { ...flags, omissions });
@@ -211,7 +228,7 @@ function parseColumns(text: string): string[] {
   throw new InvalidArgumentError('Give each column a different name, as in id,name,price.');
 }
 
-const EFFECTS: Effects = { changesCluster: ({ dryRun }) => !dryRun, removes: false };
+const EFFECTS: Effects = { changesCluster: ({ dryRun }) => !dryRun };
 
 /** Adds the command `import`. */
 export function addImportCommand(program: Command, setStatus: SetStatus): void {
@@ -221,7 +238,12 @@ export function addImportCommand(program: Command, setStatus: SetStatus): void {
   withKeyspace(command, TIMEOUT_MS)
     .argument('<file>', 'JSON Lines, a JSON array, CSV or TSV; - reads stdin')
     .option('--key <field>', 'column, field or path such as user.id that is the key; an export needs none')
-    .option('--from-keyspace <name>', "restore only this keyspace of the export ('' is the default one)")
+    .option('--from-keyspace <name>', 'restore only this keyspace of the export');
+  withFlagForEmpty(command, 'keyspace', '--default-keyspace', 'write to the default keyspace');
+  withFlagForEmpty(command, 'from-keyspace', '--from-default-keyspace', 'restore only the default keyspace')
+    .option('--partial', 'accept that only a part of an export is restored, such as rows selected with grep')
+    .option('--merge-managed', MERGE_MANAGED_HELP)
+    .option('--overwrite', 'let lost writes replace plain values that are newer')
     .option('--dry-run', 'show the first records as they would be stored, and write nothing')
     .addOption(
       new Option('--old-export', 'restore rows that have key, value and version only').conflicts('key'),
@@ -266,7 +288,7 @@ export function addImportCommand(program: Command, setStatus: SetStatus): void {
     .option('--no-resume', 'start from the beginning and keep no checkpoint')
     .addHelpText('after', HELP)
     .action(async (file: string, flags: ImportFlags) => {
-      const target = command.getOptionValueSource('keyspace') === 'cli' && { toKeyspace: flags.keyspace };
+      const target = command.getOptionValueSource('keyspace') !== 'default' && { toKeyspace: flags.keyspace };
       setStatus(await runImport(file, { ...flags, ...target, warn: createWarnOnce(flags.json) }, command));
     });
 }

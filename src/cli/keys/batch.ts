@@ -3,13 +3,13 @@
  * the same hash tag or, as a transaction, to any keys. Values are stored with the `json` codec, and their
  * numbers are kept exactly as written.
  */
-import { readFile } from 'node:fs/promises';
-import { buffer } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { JsonText } from '../../client/calls/index.ts';
 import type { BatchReceipt, TransactOperation, TransactReceipt } from '../../client/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { compactJson, fieldSource, parseExact, parseJson } from '../../common/json-source.ts';
+import { BATCH_BYTES_MAX, BATCH_INPUT_BYTES_MAX } from '../../common/limits.ts';
+import { readBounded } from '../../common/read-bounded.ts';
 import { toJson } from '../../common/text.ts';
 import { decodeText } from '../../common/text-encoding.ts';
 import {
@@ -21,10 +21,10 @@ import {
   plural,
   print,
   printNote,
-  REMOVES,
   requireFile,
   reserveExitOne,
   type SetStatus,
+  WRITES,
   withKeyspace,
 } from '../shared/index.ts';
 import { DURABILITY_TEXT, formatKeyState, type WriteFlags, withWrite, writeOptions } from './writes.ts';
@@ -78,10 +78,11 @@ function formatSummary(
   operations: readonly TransactOperation[],
   receipt: BatchReceipt | TransactReceipt,
 ): string {
-  if ('durability' in receipt)
-    return `wrote ${operations.length} keys (version ${receipt.version}, on ${DURABILITY_TEXT[receipt.durability]})`;
-  if (receipt.repeated) return 'repeated request: the transaction has already been applied';
   const writes = operations.filter(({ type }) => type !== 'check').length;
+  if ('durability' in receipt && writes > 0)
+    return `wrote ${plural(writes, 'key')} (version ${receipt.version}, on ${DURABILITY_TEXT[receipt.durability]})`;
+  if ('durability' in receipt) return 'all conditions hold';
+  if (receipt.repeated) return 'repeated request: the transaction has already been applied';
   return writes === 0 ? 'all conditions hold' : `wrote ${plural(writes, 'key')} (transaction ${receipt.id})`;
 }
 
@@ -109,12 +110,19 @@ function throwWithAdvice(error: unknown): never {
   });
 }
 
-async function batch(file: string, flags: BatchFlags): Promise<number> {
+function readInput(file: string): Uint8Array {
   if (file !== '-') requireFile(file);
-  const operations = parseOperations(
-    file === '-' ? await buffer(process.stdin) : await readFile(file),
-    flags,
+  const input = readBounded(file, BATCH_INPUT_BYTES_MAX);
+  if (input !== null) return input;
+  throw new RingkeepError(
+    'BATCH_TOO_LARGE',
+    `the input is larger than ${BATCH_INPUT_BYTES_MAX / 2 ** 20} MiB, and a batch may have ${BATCH_BYTES_MAX / 2 ** 20} MiB of keys and values; ` +
+      'split it, or load records with `ringkeep import`',
   );
+}
+
+async function batch(file: string, flags: BatchFlags): Promise<number> {
+  const operations = parseOperations(readInput(file), flags);
   return inKeyspace(
     flags,
     async (keys, client) => {
@@ -131,7 +139,7 @@ async function batch(file: string, flags: BatchFlags): Promise<number> {
 
 /** Adds the command `batch`. */
 export function addBatchCommand(program: Command, setStatus: SetStatus): void {
-  withWrite(withKeyspace(declareCommand(program, 'batch', REMOVES)))
+  withWrite(withKeyspace(declareCommand(program, 'batch', WRITES)))
     .description('atomically write several keys; exit status 1 if a condition fails')
     .argument('<file>', 'lines of JSON; - reads them from stdin')
     .option('--transaction', 'allow keys with any hash tags, in any keyspaces', false)

@@ -23,7 +23,6 @@ import {
   printNote,
   printResult,
   READS,
-  REMOVES,
   reserveExitOne,
   type SetStatus,
   WRITES,
@@ -64,7 +63,7 @@ function parseDelta(text: string): bigint {
 }
 
 async function put(key: string, text: string, flags: PutFlags): Promise<number> {
-  const { bytes, codec } = await encodeArgument(text, flags);
+  const { bytes, codec } = encodeArgument(text, flags);
   return writeKey('wrote', key, flags, (keys, options) => keys.putEncoded(key, bytes, codec, options));
 }
 
@@ -164,7 +163,7 @@ export function addKeyCommands(program: Command, setStatus: SetStatus): void {
     .addHelpText('after', '\nExample:\n  ringkeep add visits\n')
     .action(add);
 
-  withExpiry(declareCommand(program, 'expire', REMOVES).description('set a key to expire after a time'))
+  withExpiry(declareCommand(program, 'expire', WRITES).description('set a key to expire after a time'))
     .argument('<time>', 'as in 500ms, 30s, 15m, 2h or 7d', parseTtl)
     .addHelpText('after', '\nExample:\n  ringkeep expire session:1 30m\n')
     .action(async (key: string, ttlMs: number, flags: WriteFlags) =>

@@ -5,8 +5,17 @@
  * unset shell variable looks like an empty prefix.
  */
 import type { Command } from 'commander';
-import { clearPrefix, forBulkCommand } from '../../client/features/index.ts';
-import { BulkError, Keyspace, type PutResult, type RingkeepClient } from '../../client/index.ts';
+import { clearPrefix, deleteMany, forBulkCommand } from '../../client/features/index.ts';
+import {
+  BulkError,
+  type ConditionalOptions,
+  type Key,
+  Keyspace,
+  type PutResult,
+  type Receipt,
+  type RingkeepClient,
+} from '../../client/index.ts';
+import { RingkeepError } from '../../common/errors.ts';
 import { refuseLinkedKeyspace } from '../../tools/import-export/link-state.ts';
 import {
   ackOption,
@@ -21,21 +30,23 @@ import {
   print,
   printJson,
   printNote,
+  printResult,
   priorityOption,
-  REMOVES,
   resolveCluster,
   type SetStatus,
   showProgress,
   summarizeError,
+  WRITES,
   withKeyspace,
 } from '../shared/index.ts';
 import { countKeys } from './counting.ts';
 import {
+  formatKeyState,
+  formatWrite,
   hasCondition,
   type WriteFlags,
   withConditions,
   withWrite,
-  writeKey,
   writeOptions,
 } from './writes.ts';
 
@@ -65,11 +76,45 @@ function printDeleted(deleted: number, client: RingkeepClient, flags: DeletionFl
   return print(`deleted ${formatKeyCount(deleted)}`);
 }
 
+/** A delete's receipt, and whether the key had a value. `deleted` is null if the cluster does not say. */
+type Deletion = Receipt & { readonly deleted: boolean | null };
+
+/** Deletes a key, and finds out whether it existed. */
+async function deleteAndTell(keys: KeyOperations, key: Key, options: ConditionalOptions): Promise<Deletion> {
+  const { idempotencyKey: _, ...repeatable } = options;
+  try {
+    // Deleting an absent key keeps a running `getOrLoad` from storing its value. A failed condition does not.
+    await keys.delete(key, { ...repeatable, ifAbsent: true });
+  } catch (error) {
+    // A condition needs the right to read, and a quorum's acknowledgement.
+    if (!(error instanceof RingkeepError && /^(PERMISSION_DENIED|CONDITION_UNSUPPORTED)$/.test(error.code)))
+      throw error;
+    return { ...(await keys.delete(key, options)), deleted: null };
+  }
+  const receipt = await keys.delete(key, { ...options, ifExists: true });
+  return { ...receipt, deleted: receipt.applied };
+}
+
+/** Deletes one key, and resolves with the exit status. Without a condition, an absent key is no failure. */
+function deleteKey(key: string, flags: DeletionFlags): Promise<number> {
+  return inKeyspace(flags, async (keys, client) => {
+    const options = writeOptions(flags);
+    const deletion = hasCondition(flags)
+      ? await keys
+          .delete(key, options)
+          .then((receipt) => ({ ...receipt, deleted: receipt.applied && !flags.ifAbsent }))
+      : await deleteAndTell(keys, key, options);
+    const { applied, deleted, version } = deletion;
+    if (flags.json) await printJson({ key, ...deletion, session: client.defaultSession.token });
+    else if (deleted === false) printNote(`not deleted: ${formatKeyState(key, applied ? 0 : version)}`);
+    else await print(formatWrite(deleted ? `deleted ${key}` : `${key} is now absent`, deletion));
+    return applied || !hasCondition(flags) ? EXIT.OK : EXIT.FAILED;
+  });
+}
+
 /** Deletes the named keys, reports each deletion that fails, and resolves with the exit status. */
 function deleteKeys(named: readonly string[], flags: DeletionFlags, command: Command): Promise<number> {
-  const first = named[0]!;
-  if (named.length === 1)
-    return writeKey('deleted', first, flags, (keys, options) => keys.delete(first, options));
+  if (named.length === 1) return deleteKey(named[0]!, flags);
   if (hasCondition(flags) || flags.idempotencyKey !== undefined)
     command.error(
       'error: a condition or an idempotency key requires a single key; for several, use `ringkeep batch`',
@@ -77,19 +122,35 @@ function deleteKeys(named: readonly string[], flags: DeletionFlags, command: Com
   const keys = new Set(named);
   return inKeyspace(flags, async (target, client) => {
     if (shouldConfirm(flags) && (await userDeclines(formatKeyCount(keys.size), flags))) return EXIT.FAILED;
-    const results: readonly PutResult[] = await target
-      .deleteMany(keys, writeOptions(flags))
-      .catch((error) => {
-        if (!(error instanceof BulkError)) throw error;
-        return error.results;
-      });
+    const counts = { deleted: 0, absent: 0, unknown: 0 };
+    const results: readonly PutResult[] = await deleteMany(
+      target.context,
+      keys,
+      writeOptions(flags),
+      async (key, options) => {
+        const deletion = await deleteAndTell(target, key, options);
+        if (deletion.deleted === null) counts.unknown++;
+        else counts[deletion.deleted ? 'deleted' : 'absent']++;
+        return deletion;
+      },
+    ).catch((error) => {
+      if (!(error instanceof BulkError)) throw error;
+      return error.results;
+    });
     const failed = results.filter((result) => !result.ok);
     for (const { key, error: cause } of failed) {
       const error = summarizeError(cause)!;
       if (flags.json) printNote(JSON.stringify({ key, error }));
       else printNote(`error: ${error.code} ${JSON.stringify(key)}: ${error.message}`);
     }
-    await printDeleted(keys.size - failed.length, client, flags);
+    const { deleted, absent, unknown } = counts;
+    const parts = [
+      (deleted > 0 || unknown === 0) && `deleted ${formatKeyCount(deleted)}`,
+      absent > 0 && `${formatKeyCount(absent)} did not exist`,
+      unknown > 0 && `${formatKeyCount(unknown)} ${unknown === 1 ? 'is' : 'are'} now absent`,
+    ];
+    const result = { ...counts, failed: failed.length, session: client.defaultSession.token };
+    await printResult(flags, result, parts.filter(Boolean).join('; '));
     return failed.length === 0 ? EXIT.OK : EXIT.FAILED;
   });
 }
@@ -149,7 +210,7 @@ function clearKeys(prefix: string, flags: DeletionFlags, command: Command): Prom
 export function addDeleteCommands(program: Command, setStatus: SetStatus): void {
   withWrite(
     withConditions(
-      withKeyspace(declareCommand(program, 'del', REMOVES).alias('delete').description('delete keys')),
+      withKeyspace(declareCommand(program, 'del', WRITES).alias('delete').description('delete keys')),
     ),
   )
     .argument('<key...>')
@@ -157,7 +218,7 @@ export function addDeleteCommands(program: Command, setStatus: SetStatus): void 
     .addHelpText('after', '\nExamples:\n  ringkeep del user:1\n  ringkeep del user:1 user:2 user:3\n')
     .action(async (keys, flags, command) => setStatus(await deleteKeys(keys, flags, command)));
   withKeyspace(
-    declareCommand(program, 'clear', REMOVES).description('delete all keys that begin with a prefix'),
+    declareCommand(program, 'clear', WRITES).description('delete all keys that begin with a prefix'),
   )
     .argument('[prefix]', 'the key prefix', '')
     .option('--all', 'every key of the keyspace, instead of a prefix')

@@ -4,11 +4,13 @@
  */
 import { InvalidArgumentError, Option } from 'commander';
 import { CODEC_TAGS, type CodecName, encodeValue, isCodecName } from '../../client/calls/index.ts';
+import { RingkeepError } from '../../common/errors.ts';
 import { isJson, parseExact } from '../../common/json-source.ts';
 import { VALUE_BYTES_CEILING } from '../../common/limits.ts';
+import { readBounded } from '../../common/read-bounded.ts';
 import { textOf } from '../../common/text.ts';
 import { decodeText, encodingFromBom } from '../../common/text-encoding.ts';
-import { invalidArgument, printNote } from '../shared/index.ts';
+import { invalidArgument, printWarning } from '../shared/index.ts';
 
 /** A value in its stored form: the encoded bytes and the tag of their codec. */
 export interface EncodedValue {
@@ -55,27 +57,26 @@ export function codecOption(): Option {
     .argParser(parseCodec);
 }
 
-async function readInput(): Promise<Uint8Array> {
-  const chunks: Uint8Array[] = [];
-  let length = 0;
-  for await (const chunk of process.stdin) {
-    chunks.push(chunk);
-    length += chunk.length;
-    // Stop reading once the input is certain to be rejected as too large.
-    if (length > 2 * VALUE_BYTES_CEILING) break;
-  }
-  return Buffer.concat(chunks);
+function readInput(): Uint8Array {
+  // The largest value is twice as long in UTF-16, after a byte order mark.
+  const input = readBounded('-', 2 * VALUE_BYTES_CEILING + 2);
+  if (input !== null) return input;
+  throw new RingkeepError(
+    'VALUE_TOO_LARGE',
+    `the value on stdin is larger than ${VALUE_BYTES_CEILING / 2 ** 20} MiB, the highest limit of any cluster; store it in parts`,
+  );
 }
 
-/** Encodes a command's argument, or stdin if the argument is `-`. Rejects with the errors of `encodeInput`. */
-export async function encodeArgument(
+/** Encodes a command's argument, or stdin if the argument is `-`. Throws VALUE_TOO_LARGE, or like `encodeInput`. */
+export function encodeArgument(
   text: string,
   flags: { readonly json: boolean; readonly codec?: CodecName },
-): Promise<EncodedValue> {
-  const input = text === '-' ? await readInput() : Buffer.from(text, 'utf8');
+): EncodedValue {
+  const input = text === '-' ? readInput() : Buffer.from(text, 'utf8');
   const { bytes, codec } = encodeInput(input, flags.codec ?? 'auto');
-  if (!flags.json && !flags.codec && bytes === input && encodingFromBom(input)?.startsWith('utf-16'))
-    printNote(
+  if (!flags.codec && bytes === input && encodingFromBom(input)?.startsWith('utf-16'))
+    printWarning(
+      flags,
       'the value looks like UTF-16 and is not JSON: it is stored as bytes; --codec string stores it as text',
     );
   return { bytes, codec };

@@ -84,26 +84,28 @@ export function formatKeyState(key: Key, version: number): string {
   return `${key} ${version === 0 ? 'is absent' : `has version ${version}`}`;
 }
 
+/** Describes an applied write: `what` it has done, and its receipt. */
+export function formatWrite(what: string, { repeated, version, durability }: Receipt): string {
+  return `${repeated ? 'repeated request: ' : ''}${what} (version ${version}, on ${DURABILITY_TEXT[durability]})`;
+}
+
 /**
  * Writes one key and prints the result. Resolves with the exit status, which is 1 if the write's condition
  * failed.
  */
 export function writeKey(
-  verb: 'wrote' | 'deleted' | 'changed',
+  verb: 'wrote' | 'changed',
   key: string,
   flags: WriteFlags,
   send: (keys: KeyOperations, options: ReturnType<typeof writeOptions>) => Promise<Receipt>,
 ): Promise<number> {
   return inKeyspace(flags, async (keys, client) => {
     const receipt = await send(keys, writeOptions(flags));
-    const { applied, repeated, version, durability } = receipt;
+    const { applied, version } = receipt;
     if (flags.json) await printJson({ key, ...receipt, session: client.defaultSession.token });
     else if (!applied)
       printNote(`not ${verb === 'wrote' ? 'written' : verb}: ${formatKeyState(key, version)}`);
-    else
-      await print(
-        `${repeated ? 'repeated request: ' : ''}${verb} ${key} (version ${version}, on ${DURABILITY_TEXT[durability]})`,
-      );
+    else await print(formatWrite(`${verb} ${key}`, receipt));
     return applied ? EXIT.OK : EXIT.FAILED;
   });
 }

@@ -25,8 +25,13 @@ import {
 /** The flags of a command whose arguments name clusters. Credentials apply to all of them. */
 export type LinkFlags = Omit<ClusterOptions, 'url' | 'urlFrom' | 'context'>;
 
+/** The flag of `allowUnencryptedOption`. */
+export interface EncryptionFlags {
+  readonly allowUnencrypted: boolean;
+}
+
 /** The flags of a service. */
-export interface ServiceFlags extends LinkFlags {
+export interface ServiceFlags extends LinkFlags, EncryptionFlags {
   readonly logLevel?: LogLevel;
 }
 
@@ -40,6 +45,13 @@ export function logLevelOption(): Option {
   return new Option('--log-level <level>', 'what is logged to stderr')
     .choices(LOG_LEVELS)
     .env('RINGKEEP_LOG');
+}
+
+/** Returns the option `--allow-unencrypted` of a command that makes one cluster store the values of another. */
+export function allowUnencryptedOption(): Option {
+  return new Option('--allow-unencrypted', 'copy an encrypted cluster to one without a master key').default(
+    false,
+  );
 }
 
 /** Resolves a URL, or the name of a context. @throws RingkeepError INVALID_ARGUMENT */

@@ -27,14 +27,22 @@ import {
   isInteractive,
   printResult,
   READS,
-  REMOVES,
   reserveExitOne,
   resolveCluster,
   type SetStatus,
+  WRITES,
   withClient,
   withCluster,
 } from '../shared/index.ts';
-import { endpointOf, logLevelOption, memberAt, type ServiceFlags, serve, using } from './clusters.ts';
+import {
+  allowUnencryptedOption,
+  endpointOf,
+  logLevelOption,
+  memberAt,
+  type ServiceFlags,
+  serve,
+  using,
+} from './clusters.ts';
 
 interface PeerFlags extends ClusterOptions {
   readonly peer: readonly string[];
@@ -94,6 +102,7 @@ function run(flags: RunFlags): Promise<void> {
     runRegionService(local!, peers, {
       cleanEveryMs: flags.cleanEvery,
       discardsWrites: flags.yes,
+      allowUnencrypted: flags.allowUnencrypted,
       onUnshared,
       log,
       signal,
@@ -184,7 +193,7 @@ export function addRegionCommand(program: Command, setStatus: SetStatus): void {
     .description('share keyspaces that every region can write')
     .addHelpText('after', formatHelp([RUN_EXAMPLE, 'region status']));
 
-  withCluster(declareCommand(region, 'run', REMOVES))
+  withCluster(declareCommand(region, 'run', WRITES))
     .description("copy the other regions' writes to this cluster continuously")
     .requiredOption('--name <name>', 'the name of this region, which cannot change later')
     .addOption(peerOption('another region'))
@@ -194,6 +203,7 @@ export function addRegionCommand(program: Command, setStatus: SetStatus): void {
         .default(60_000, '1m'),
     )
     .option('--yes', 'under a new name, discard the writes that the other regions lack', false)
+    .addOption(allowUnencryptedOption())
     .addOption(logLevelOption())
     .addHelpText('after', formatHelp([RUN_EXAMPLE], 'Run it in every region, with all others as peers.'))
     .action(run);
@@ -207,7 +217,7 @@ export function addRegionCommand(program: Command, setStatus: SetStatus): void {
 
   const removeHelp =
     'Run it once, in a region that remains. The removed region need not answer.\nIf all regions are lost, name them all, in a cluster that has a restored backup.';
-  withCluster(declareCommand(region, 'remove', REMOVES))
+  withCluster(declareCommand(region, 'remove', WRITES))
     .description('remove regions for good, and keep their writes')
     .argument('<names...>', 'the regions to remove')
     .addOption(peerOption('another region that remains'))

@@ -2,7 +2,6 @@
 import { formatElapsed, plural } from '../../common/format.ts';
 import {
   addStandby,
-  encryptionWarning,
   findUnreadyVersions,
   type Member,
   type PairStatus,
@@ -23,12 +22,21 @@ import {
   isInteractive,
   printNote,
   printResult,
+  printWarning,
   readConfig,
   requireWritable,
   reserveExitOne,
   shellQuote,
 } from '../shared/index.ts';
-import { endpointOf, type LinkFlags, memberAt, type ServiceFlags, serve, using } from './clusters.ts';
+import {
+  type EncryptionFlags,
+  endpointOf,
+  type LinkFlags,
+  memberAt,
+  type ServiceFlags,
+  serve,
+  using,
+} from './clusters.ts';
 
 /** A switch-over that takes longer than this says that it is waiting. */
 const SILENCE_MS = 3_000;
@@ -41,10 +49,10 @@ interface YesFlags extends LinkFlags {
   readonly yes: boolean;
 }
 
-/** Nobody has confirmed this risk, so it goes to stderr even with `--json`. */
-function warnOfCopy(warning: string): void {
-  printNote(
-    `warning: ${escapeText(warning)}; in that case, stop the service at once, and export the standby`,
+function warnOfCopy(flags: LinkFlags, warning: string): void {
+  printWarning(
+    flags,
+    `${escapeText(warning)}; in that case, stop the service at once, and export the standby`,
   );
 }
 
@@ -52,7 +60,7 @@ function warnOfCopy(warning: string): void {
 function confirmerOf({ yes, json }: YesFlags): (warning: string) => Promise<void> {
   return async (warning) => {
     const text = escapeText(warning);
-    if (yes && !json) printNote(`warning: ${text}`);
+    if (yes) printWarning({ json }, text);
     if (yes || (isInteractive() && !json && (await confirm(`Warning: ${text}. Continue?`)))) return;
     throw invalidArgument(`${warning}; --yes continues anyway`);
   };
@@ -64,29 +72,23 @@ function pairOf(one: string, other: string, flags: LinkFlags): [Member, Member] 
 
 const isoTime = (time: number | null): string | null => (time === null ? null : new Date(time).toISOString());
 
-async function warnOfPlainStandby(primary: Member, standby: Member, { json }: LinkFlags): Promise<void> {
-  const warning = json ? null : await encryptionWarning(primary, standby);
-  if (warning !== null) printNote(`warning: ${escapeText(warning)}`);
-}
-
 /** Implements `standby add`. */
 export async function add(
   name: string,
-  flags: OfFlags & YesFlags & { readonly copyAgain: boolean },
+  flags: OfFlags & YesFlags & EncryptionFlags & { readonly copyAgain: boolean },
 ): Promise<void> {
   const [primary, standby] = pairOf(flags.of, name, flags);
-  const isCopying = await using([primary, standby], async (signal) => {
-    const hasBegun = await addStandby(primary, standby, {
+  const isCopying = await using([primary, standby], (signal) =>
+    addStandby(primary, standby, {
       copyAgain: flags.copyAgain,
       confirm: confirmerOf(flags),
-      warn: warnOfCopy,
+      warn: (warning) => warnOfCopy(flags, warning),
+      allowUnencrypted: flags.allowUnencrypted,
       signal,
-    });
-    await warnOfPlainStandby(primary, standby, flags);
-    return hasBegun;
-  });
+    }),
+  );
   const text = isCopying
-    ? `${standby.name} is a read-only standby of ${primary.name}. The service copies the data, and then follows:\n  ringkeep standby run ${shellQuote(primary.name)} ${shellQuote(standby.name)}`
+    ? `${standby.name} is a read-only standby of ${primary.name}. The service copies the data, and then follows:\n  ringkeep standby run ${shellQuote(primary.name)} ${shellQuote(standby.name)}${flags.allowUnencrypted ? ' --allow-unencrypted' : ''}`
     : `${standby.name} is already a standby of ${primary.name}.`;
   await printResult(
     flags,
@@ -108,7 +110,12 @@ export function run(
 ): Promise<void> {
   const pair = pairOf(one, other, flags);
   return serve('standby', pair, flags, `linking ${pair[0].name} and ${pair[1].name}`, (log, signal) =>
-    runStandbyService(pair, { copyAgain: flags.copyAgain, log, signal }),
+    runStandbyService(pair, {
+      copyAgain: flags.copyAgain,
+      allowUnencrypted: flags.allowUnencrypted,
+      log,
+      signal,
+    }),
   );
 }
 
@@ -137,17 +144,24 @@ export async function status(one: string, other: string, flags: LinkFlags): Prom
 }
 
 /** Implements `standby switch-over`. */
-export async function switchRoles(from: string, to: string, flags: YesFlags): Promise<void> {
+export async function switchRoles(
+  from: string,
+  to: string,
+  flags: YesFlags & EncryptionFlags,
+): Promise<void> {
   const [former, primary] = pairOf(from, to, flags);
   const result = await using([former, primary], async (signal) => {
-    await warnOfPlainStandby(former, primary, flags);
     const note = `still waiting for ${primary.name} to take over; \`ringkeep standby status\` shows why`;
     const timer = flags.json ? undefined : setTimeout(() => printNote(note), SILENCE_MS);
     const ask = (warning: string): Promise<void> => {
       clearTimeout(timer);
       return confirmerOf(flags)(warning);
     };
-    return switchOver(former, primary, { confirm: ask, signal }).finally(() => clearTimeout(timer));
+    return switchOver(former, primary, {
+      confirm: ask,
+      allowUnencrypted: flags.allowUnencrypted,
+      signal,
+    }).finally(() => clearTimeout(timer));
   });
   const gaps = escapeText(result.groupsWithGap.join(', '));
   const text =
@@ -189,9 +203,10 @@ export async function promoteStandby(
     { primary: member.name, ...result, completeBefore },
     lines.filter(Boolean).join('\n'),
   );
-  if (rebuild !== null && result.areVersionsHigher && !flags.json)
-    printNote(
-      `warning: ${member.name} is rebuilding its followers, so some writes have only one replica; \`ringkeep status\` shows the progress`,
+  if (rebuild !== null && result.areVersionsHigher)
+    printWarning(
+      flags,
+      `${member.name} is rebuilding its followers, so some writes have only one replica; \`ringkeep status\` shows the progress`,
     );
   if (result.clockWarning && !flags.json) printNote(`warning: ${escapeText(result.clockWarning)}`);
   if (!result.areVersionsHigher && !flags.json)
@@ -203,7 +218,7 @@ export async function promoteStandby(
 /** Implements `standby rejoin`. */
 export async function rejoinPrimary(
   name: string,
-  flags: OfFlags & YesFlags & { readonly lost: string },
+  flags: OfFlags & YesFlags & EncryptionFlags & { readonly lost: string },
 ): Promise<void> {
   requireWritable(flags.lost);
   const [former, primary] = pairOf(name, flags.of, flags);
@@ -223,7 +238,8 @@ export async function rejoinPrimary(
         found.count = await saveLostWrites(flags.lost, writes);
       },
       giveUp,
-      warn: warnOfCopy,
+      warn: (warning) => warnOfCopy(flags, warning),
+      allowUnencrypted: flags.allowUnencrypted,
       signal,
     }),
   );
@@ -233,7 +249,7 @@ export async function rejoinPrimary(
     saved:
       found.count === 0
         ? 'No write was lost.'
-        : `Saved ${plural(found.count, 'lost write')} in ${file}. Review the file before you import it, which overwrites newer values:\n` +
+        : `Saved ${plural(found.count, 'lost write')} in ${file}. Review the file, and import it. Newer values stay:\n` +
           `  ringkeep import ${file} ${target}`,
     earlier:
       'No file was written. If an earlier rejoin has saved lost writes, they are in the file that it named.',

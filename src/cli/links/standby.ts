@@ -10,13 +10,13 @@ import {
   READS,
   type SetStatus,
 } from '../shared/index.ts';
-import { type LinkFlags, logLevelOption, withLinkFlags } from './clusters.ts';
+import { allowUnencryptedOption, type LinkFlags, logLevelOption, withLinkFlags } from './clusters.ts';
 import { add, promoteStandby, rejoinPrimary, remove, run, status, switchRoles } from './standby-actions.ts';
 
 const EXAMPLES = ['standby add us --of eu', 'standby run eu us', 'standby status eu us'];
 const NAMES_HELP = 'Name each cluster by a context (see `ringkeep context`) or by its URL.';
 /** These commands have no implicit cluster to announce: their arguments name the clusters. */
-const CHANGES: Effects = { changesCluster: false, removes: true };
+const CHANGES: Effects = { changesCluster: false };
 
 function declare(parent: Command, name: string, description: string, example: string, help: string): Command {
   return declareCommand(parent, name, name === 'status' ? READS : CHANGES)
@@ -50,11 +50,13 @@ function addRoutineCommands(standby: Command, setStatus: SetStatus): void {
     .requiredOption('--of <primary>', 'the cluster to copy')
     .option('--copy-again', 'begin a new copy into an existing standby, as is needed after a gap', false)
     .option('--yes', 'do not ask if the standby may have the only copy of some writes', false)
+    .addOption(allowUnencryptedOption())
     .action(repeatable(add, setStatus));
 
   const runHelp = 'It follows in the direction that the roles say. A second service stands by.';
   withPair(declare(standby, 'run', 'copy all writes to the standby continuously', 'eu us', runHelp))
     .option('--copy-again', 'begin a new copy after every gap; the standby is unusable during a copy', false)
+    .addOption(allowUnencryptedOption())
     .addOption(logLevelOption())
     .action(run);
 
@@ -72,6 +74,7 @@ function addRoleCommands(standby: Command, setStatus: SetStatus): void {
     .argument('<primary>', 'the current primary')
     .argument('<standby>', 'the cluster that takes over')
     .option('--yes', 'do not ask before a consumer group that cannot drain gets a gap', false)
+    .addOption(allowUnencryptedOption())
     .action(repeatable(switchRoles, setStatus));
 
   const promoteHelp =
@@ -89,6 +92,7 @@ function addRoleCommands(standby: Command, setStatus: SetStatus): void {
     .requiredOption('--of <primary>', 'the cluster that was promoted')
     .requiredOption('--lost <file>', 'a new file for the lost writes, which `ringkeep import` reads')
     .option('--yes', 'replace all data without asking if the lost writes cannot be listed', false)
+    .addOption(allowUnencryptedOption())
     .action(repeatable(rejoinPrimary, setStatus));
 
   const removeHelp =

@@ -6,8 +6,8 @@ import {
   declareCommand,
   EXIT,
   printNote,
-  REMOVES,
   type SetStatus,
+  WRITES,
   withClient,
 } from '../shared/index.ts';
 import { defineNamed, describe, printOutcome } from './subcommands.ts';
@@ -30,7 +30,7 @@ export function addCancelCommand(queue: Command, setStatus: SetStatus): void {
     'queue cancel reminders --key user:1',
   ];
   const help = 'A message that a worker has claimed cannot be cancelled, and counts as absent.';
-  defineNamed(declareCommand(queue, 'cancel', REMOVES), 'queue', 'delete a waiting message', examples, help)
+  defineNamed(declareCommand(queue, 'cancel', WRITES), 'queue', 'delete a waiting message', examples, help)
     .argument('[id]', 'the message, as `ringkeep queue send` prints it')
     .option('--key <key>', 'the message that was sent with this key, instead of an id')
     .action(async (name: string, id: string | undefined, flags: CancelFlags, command: Command) => {

@@ -16,8 +16,8 @@ import {
   print,
   printNote,
   READS,
-  REMOVES,
   type SetStatus,
+  WRITES,
 } from '../shared/index.ts';
 import {
   type ConfirmFlags,
@@ -184,7 +184,7 @@ export function addDeadLetterCommands(parent: Command, kind: Kind, setStatus: Se
   const retryExamples = [example('retry', EXAMPLE_ID), example('retry', '--all')];
   withChoice(
     defineNamed(
-      declareCommand(parent, 'retry', REMOVES),
+      declareCommand(parent, 'retry', WRITES),
       kind,
       'deliver dead letters again',
       retryExamples,
@@ -194,7 +194,7 @@ export function addDeadLetterCommands(parent: Command, kind: Kind, setStatus: Se
   );
   const discardExamples = [example('discard', EXAMPLE_ID), example('discard', '--all --yes')];
   withChoice(
-    defineNamed(declareCommand(parent, 'discard', REMOVES), kind, 'delete dead letters', discardExamples),
+    defineNamed(declareCommand(parent, 'discard', WRITES), kind, 'delete dead letters', discardExamples),
     DISCARD,
   ).option('-y, --yes', 'do not ask for confirmation before deleting all', false);
 }

@@ -9,8 +9,8 @@ import {
   formatHelp,
   plural,
   READS,
-  REMOVES,
   type SetStatus,
+  WRITES,
   withClient,
 } from '../shared/index.ts';
 import { addDeadLetterCommands } from './dead-letters.ts';
@@ -129,7 +129,7 @@ export function addGroupCommand(program: Command, setStatus: SetStatus): void {
   addDeadLetterCommands(group, 'group', setStatus);
   const resetExamples = ['group reset totals --snapshot', 'group reset totals --yes'];
   defineNamed(
-    declareCommand(group, 'reset', REMOVES),
+    declareCommand(group, 'reset', WRITES),
     'group',
     'move the offsets to the present',
     resetExamples,
@@ -138,7 +138,7 @@ export function addGroupCommand(program: Command, setStatus: SetStatus): void {
     .option('--snapshot', 'deliver the current entries first', false)
     .option('-y, --yes', 'do not ask for confirmation', false)
     .action(async (name: string, flags) => setStatus(await reset(name, flags)));
-  defineNamed(declareCommand(group, 'delete', REMOVES), 'group', 'delete a group that has no members', [
+  defineNamed(declareCommand(group, 'delete', WRITES), 'group', 'delete a group that has no members', [
     'group delete totals',
   ])
     .option('-y, --yes', 'do not ask for confirmation', false)

@@ -75,7 +75,7 @@ function show(name: string, flags: ClusterOptions): Promise<number> {
 }
 
 async function send(name: string, text: string, flags: SendFlags): Promise<void> {
-  const { codec, bytes } = await encodeArgument(text, flags);
+  const { codec, bytes } = encodeArgument(text, flags);
   const { delay: delayMs, at, group, idempotencyKey, key, replaces } = flags;
   const receipt = await withClient(flags, (client) =>
     client

@@ -14,8 +14,8 @@ import {
   formatHelp,
   print,
   printNote,
+  printWarning,
   READS,
-  REMOVES,
   type SetStatus,
   WRITES,
   withClient,
@@ -60,7 +60,7 @@ function list(queue: string, flags: ClusterOptions): Promise<number> {
 }
 
 async function set(queue: string, name: string, text: string, flags: SetFlags): Promise<void> {
-  const { codec, bytes } = await encodeArgument(text, flags);
+  const { codec, bytes } = encodeArgument(text, flags);
   const { cron, timeZone, catchUp, group } = flags;
   const { value: _, ...schedule } = await withClient(flags, (client) =>
     client
@@ -69,7 +69,7 @@ async function set(queue: string, name: string, text: string, flags: SetFlags): 
         name,
         new EncodedValue(codec, bytes),
         { cron, timeZone, catchUp, group },
-        (warning) => printNote(`warning: ${escapeText(warning)}`),
+        (warning) => printWarning(flags, escapeText(warning)),
       ),
   );
   await printOutcome(
@@ -116,7 +116,7 @@ export function addScheduleCommands(parent: Command, setStatus: SetStatus): void
     )
     .action(set);
   defineNamed(
-    declareCommand(parent, 'unschedule', REMOVES),
+    declareCommand(parent, 'unschedule', WRITES),
     'queue',
     'delete a recurring job',
     ['queue unschedule reports daily'],

@@ -24,6 +24,7 @@ import type { RouterOptions } from '../../router/index.ts';
 import { formatAddress, parseClusterUrl } from '../../wire/dial/index.ts';
 import {
   byteRateParser,
+  collect,
   declareCommand,
   durationIn,
   integerParser,
@@ -57,6 +58,7 @@ type CommonName =
   | 'id'
   | 'listen'
   | 'httpListen'
+  | 'allowHost'
   | 'advertise'
   | 'advertiseClient'
   | 'zone'
@@ -97,7 +99,10 @@ interface RouterFlags
 function collectPeer(text: string, earlier: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
   const equals = text.indexOf('=');
   if (equals < 1 || equals === text.length - 1) throw new InvalidArgumentError('Write ID=HOST:PORT.');
-  return new Map(earlier).set(text.slice(0, equals), text.slice(equals + 1));
+  const [id, address] = [text.slice(0, equals), text.slice(equals + 1)];
+  if ((earlier.get(id) ?? address) !== address)
+    throw new InvalidArgumentError(`${id} already has another address. Give each peer once.`);
+  return new Map(earlier).set(id, address);
 }
 
 function parseRouterUrl(url: string): readonly string[] {
@@ -121,6 +126,12 @@ function withService(command: Command, listen: string): Command {
       withMasterKey(withSecurity(command))
         .option('--listen <host:port>', 'address to listen on; port 0 selects a free port', listen)
         .option('--http-listen <host:port>', 'serve /metrics and health checks on this address')
+        .option(
+          '--allow-host <name>',
+          'a further name under which --http-listen is reached; repeatable',
+          collect,
+          [],
+        )
         .option('--advertise <host:port>', 'address advertised to nodes and routers')
         .option('--advertise-client <host:port>', 'address advertised to clients')
         .option(
@@ -258,7 +269,7 @@ export function addRouterCommand(program: Command, setStatus: SetStatus): void {
     .option('--partitions <n>', 'partitions of a new cluster', integerParser(1, PARTITIONS_MAX))
     .option(
       '--replication-factor <n>',
-      'nodes that hold each partition',
+      'nodes that hold each partition (default: 3, or as many as there are)',
       integerParser(1, REPLICATION_FACTOR_MAX),
     )
     .addOption(newClusterAckOption())

@@ -1,9 +1,12 @@
 /**
  * Defines the security options of `ringkeep node` and `ringkeep router`, and restricts the file permissions
- * of a process that is started with any of these options.
+ * of a process that is started with any of these options. Every process hides its data from git.
  */
-import { chmodSync } from 'node:fs';
+import { chmodSync, existsSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
 import { type Command, Option } from 'commander';
+import { hideFromGit } from '../../tools/shared/index.ts';
+import { UP_FILE_NAME } from '../../tools/up/data-directory.ts';
 import type { SecurityOptions } from '../../wire/auth/index.ts';
 
 export interface SecurityFlags {
@@ -35,6 +38,18 @@ export function securityFromFlags(flags: SecurityFlags): SecurityOptions | undef
   return Object.values(options).some((value) => value !== undefined) ? options : undefined;
 }
 
+/** The patterns of what nodes and routers create. Copies, temporary and damaged files have a suffix. */
+const DATA_ENTRIES = [
+  ...['FORMAT', 'KEYS', 'TOPOLOGY', 'TOPOLOGY-AT', 'topology'].flatMap((name) => [name, `${name}.*`]),
+  ...['store', 'store.*', 'wal', 'wal.*', 'lock'].map((name) => `${name}/`),
+  'audit.jsonl*',
+];
+
+function hideData(directory: string): void {
+  // `up` hides the directories of its processes as a whole.
+  if (!existsSync(join(dirname(resolve(directory)), UP_FILE_NAME))) hideFromGit(directory, DATA_ENTRIES);
+}
+
 /**
  * Starts a node or a router and, if it has security options, makes its files inaccessible to other users. The
  * data directory's mode is changed only after the start, because only a successful start proves that the
@@ -44,9 +59,10 @@ export async function startWithPrivateFiles<
   Options extends { security: unknown; dataDirectory?: string },
   Service,
 >(start: (options: Options) => Promise<Service>, options: Options): Promise<Service> {
-  if (options.security === undefined) return start(options);
-  process.umask(0o077);
+  if (options.security !== undefined) process.umask(0o077);
   const service = await start(options);
+  if (options.dataDirectory !== undefined) hideData(options.dataDirectory);
+  if (options.security === undefined) return service;
   try {
     if (options.dataDirectory !== undefined) chmodSync(options.dataDirectory, 0o700);
   } catch (error) {

@@ -1,5 +1,5 @@
 /**
- * Lets each command declare what it does to a cluster or to files. changing-commands.ts and empty-selectors.ts act on
+ * Lets each command declare whether it changes a cluster. changing-commands.ts acts on
  * these declarations.
  * INVARIANT: Every command that has an action is created by `declareCommand`. changing-commands.test.ts checks this.
  */
@@ -12,26 +12,20 @@ export type Rule = boolean | ((flags: Readonly<Record<string, unknown>>, args: r
 export interface Effects {
   /** It changes the cluster that `--url` or `--context` selects, and so names that cluster first. */
   readonly changesCluster: Rule;
-  /** It removes data or state, in a cluster or in files, and so refuses empty values. */
-  readonly removes: Rule;
 }
 
 /** The effects of a command that only reads. */
-export const READS: Effects = { changesCluster: false, removes: false };
-/** The effects of a command that writes to a cluster only what it is given. */
-export const WRITES: Effects = { changesCluster: true, removes: false };
-/** The effects of a command that removes something from a cluster. */
-export const REMOVES: Effects = { changesCluster: true, removes: true };
-/** The effects of a command that runs a server, or writes to files only what it is given. */
-export const WRITES_LOCALLY: Effects = { changesCluster: false, removes: false };
-/** The effects of a command that removes or replaces files, and connects to no cluster. */
-export const REMOVES_LOCALLY: Effects = { changesCluster: false, removes: true };
+export const READS: Effects = { changesCluster: false };
+/** The effects of a command that changes a cluster. */
+export const WRITES: Effects = { changesCluster: true };
+/** The effects of a command that runs a server, or changes only files. */
+export const WRITES_LOCALLY: Effects = { changesCluster: false };
 
 const declared = new WeakMap<Command, Effects>();
 
-/** Returns the effects of a command that changes a cluster and removes something if `rule` holds, and otherwise reads. */
-export function removesIf(rule: Rule): Effects {
-  return { changesCluster: rule, removes: rule };
+/** Returns the effects of a command that changes a cluster if `rule` holds, and otherwise reads. */
+export function changesIf(rule: Rule): Effects {
+  return { changesCluster: rule };
 }
 
 /** Adds the command `name` to `parent`, and returns it. */
@@ -51,8 +45,8 @@ export function effectsOf(command: Command): Effects | undefined {
   return declared.get(command);
 }
 
-/** Returns whether the current invocation of a command has an effect. An undeclared command is taken to remove something. */
+/** Returns whether the current invocation of a command has an effect. */
 export function hasEffect(command: Command, effect: keyof Effects): boolean {
-  const rule = (effectsOf(command) ?? REMOVES_LOCALLY)[effect];
+  const rule = (effectsOf(command) ?? WRITES)[effect];
   return typeof rule === 'boolean' ? rule : rule(command.opts(), command.args);
 }

@@ -9,8 +9,8 @@ export { announceChanges } from './changing-commands.ts';
 export { announceCluster } from './cluster-name.ts';
 export * from './connection.ts';
 export * from './effects.ts';
-export { refuseEmptySelectors, withFlagForEmpty } from './empty-selectors.ts';
 export * from './endpoint.ts';
+export { checkGivenValues, withFlagForEmpty } from './given-values.ts';
 export { interruptibly } from './interruption.ts';
 export * from './options.ts';
 export { type PriorityFlags, priorityOption } from './options.ts';
@@ -25,6 +25,7 @@ export {
   printJson,
   printNote,
   printResult,
+  printWarning,
   releaseExitOne,
   reserveExitOne,
   showStatusLine,

@@ -2,6 +2,7 @@
  * Handles the output and exit status of commands. Results go to stdout; informational messages and errors go
  * to stderr.
  * INVARIANT: With `--json`, every line on stdout and every error line on stderr is one JSON value.
+ * INVARIANT: `--json` drops no warning. Unless the result contains it, it goes through `printWarning`.
  * INVARIANT: If the reader of the output closes the pipe (as in `| head`), a short-lived command exits
  * quietly, but a node, a router or `up` keeps running.
  * INVARIANT: Output to a terminal passes through `forTerminal`. Results for a pipe or a file are not changed.
@@ -91,6 +92,11 @@ export function printNote(text: string): void {
   subject.isBuried = true;
   if (isLineShown) process.stderr.write(ERASE);
   writeStderr(`${text}\n`);
+}
+
+/** Writes a warning to stderr: `warning: MESSAGE`, or with `--json`, `{"event":"warning","message":MESSAGE}`. */
+export function printWarning(flags: { readonly json?: boolean }, message: string): void {
+  printNote(flags.json ? JSON.stringify({ event: 'warning', message }) : `warning: ${message}`);
 }
 
 /** Writes a line to stderr that says what the command acts on. `confirm` keeps it directly above its question. */

@@ -16,6 +16,17 @@ import { EXIT, print, writeStderr } from '../shared/index.ts';
 /** The signals that stop `up`. */
 export const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
+/** The text that announces a ready cluster. Only the one for a terminal contains secrets. */
+export interface Banner {
+  readonly terminal: string;
+  readonly redirected: string;
+}
+
+/** Prints the text that suits this process's stdout. */
+export async function printBanner({ terminal, redirected }: Banner): Promise<void> {
+  await print(process.stdout.isTTY ? terminal : redirected);
+}
+
 /**
  * Starts `ringkeep up ARGS` as a detached process. Resolves with an exit status when that process is ready or
  * has exited.
@@ -33,8 +44,8 @@ export async function startInBackground(args: readonly string[], masterKeys: Mas
   for (const signal of STOP_SIGNALS) process.on(signal, () => child.kill('SIGTERM'));
   const closed = once(child, 'close');
   const [banner] = await Promise.race([once(child, 'message'), closed]);
-  if (typeof banner === 'string' && !child.killed) {
-    await print(banner);
+  if (typeof banner === 'object' && banner !== null && !child.killed) {
+    await printBanner(banner);
     return EXIT.OK;
   }
   await closed;
@@ -49,6 +60,6 @@ export async function startInBackground(args: readonly string[], masterKeys: Mas
  * command that waits for it. If that command was killed, the cluster keeps running, and `down` can still stop
  * it.
  */
-export function sendBanner(banner: string): void {
+export function sendBanner(banner: Banner): void {
   process.send?.(banner, () => {});
 }

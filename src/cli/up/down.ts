@@ -32,7 +32,7 @@ function downText(directory: string, stopped: boolean): string {
 }
 
 /** The command finds its cluster in a data directory, and names it itself. */
-const EFFECTS: Effects = { changesCluster: false, removes: true };
+const EFFECTS: Effects = { changesCluster: false };
 
 /** Adds the command `down`. */
 export function addDownCommand(program: Command): void {

@@ -47,7 +47,7 @@ const EXAMPLES = [
 ];
 
 /** The command finds its cluster in a data directory, and names it itself. */
-const EFFECTS: Effects = { changesCluster: false, removes: (_, args) => args.length > 0 };
+const EFFECTS: Effects = { changesCluster: false };
 
 async function list(control: FaultControl, flags: FaultFlags): Promise<void> {
   const faults = await control.list();

@@ -5,6 +5,7 @@
  * background mode.
  * INVARIANT: JSON events are buffered until the `ready` line is printed, because scripts expect it to be the
  * first line.
+ * INVARIANT: the console's link is printed only to a terminal, because its token must stay out of logs.
  */
 import { join } from 'node:path';
 import { describeFault, type LocalFault } from '../../common/local-faults.ts';
@@ -23,16 +24,8 @@ import {
 import type { ReadyGateway } from '../../tools/up/gateway.ts';
 import type { Layout } from '../../tools/up/layout.ts';
 import type { ProcessReporter } from '../../tools/up/supervised-process.ts';
-import {
-  currentContext,
-  plural,
-  print,
-  printJson,
-  printNote,
-  shellQuote,
-  URL_DEFAULT,
-} from '../shared/index.ts';
-import { sendBanner } from './background.ts';
+import { currentContext, plural, printJson, printNote, shellQuote, URL_DEFAULT } from '../shared/index.ts';
+import { printBanner, sendBanner } from './background.ts';
 
 /** Returns true if a command without `--url` would connect to the cluster at `url`. */
 function isFoundByDefault(url: string): boolean {
@@ -44,15 +37,24 @@ function isFoundByDefault(url: string): boolean {
 }
 
 /** Returns the banner's lines about the console and the HTTP API. */
-function gatewayLines({ directory, secure }: Layout, { url, link }: ReadyGateway, urlFlag: string): string[] {
+function gatewayLines(
+  { directory, secure }: Layout,
+  { url, link }: ReadyGateway,
+  urlFlag: string,
+  isTerminal: boolean,
+): string[] {
   const [linkFile, ca] = [LINK_NAME, join(CERTS_NAME, 'ca.crt')].map((name) =>
     shortPath(join(directory, name)),
   );
-  const heading = `Open the console in a browser (the link is private, and is also in ${linkFile}):`;
-  if (!secure) return [heading, `  ${link}`, '', 'Or over HTTP:', `  curl ${url}/v1/keys/user:1`];
+  const opening = isTerminal
+    ? [`Open the console in a browser (the link is private, and is also in ${linkFile}):`, `  ${link}`]
+    : [
+        'Open the console in a browser, with the private link that this prints:',
+        `  cat ${shellQuote(linkFile!)}`,
+      ];
+  if (!secure) return [...opening, '', 'Or over HTTP:', `  curl ${url}/v1/keys/user:1`];
   return [
-    heading,
-    `  ${link}`,
+    ...opening,
     'The link signs you in as admin. Your browser will warn about the certificate, because it does not know this',
     `cluster's own CA, ${ca}. Choose to continue to 127.0.0.1.`,
     '',
@@ -67,6 +69,7 @@ function formatBanner(
   ready: ReadyCluster,
   gateway: ReadyGateway | null,
   background: boolean,
+  isTerminal: boolean,
 ): string {
   const { nodes, replicationFactor } = layout.shape;
   const url = isFoundByDefault(ready.url) ? '' : ` --url ${ready.url}`;
@@ -111,7 +114,7 @@ function formatBanner(
     "  await db.put('user:1', { name: 'Ada' });",
     "  console.log(await db.get('user:1'));",
     '',
-    ...(gateway === null ? [] : [...gatewayLines(layout, gateway, url), '']),
+    ...(gateway === null ? [] : [...gatewayLines(layout, gateway, url, isTerminal), '']),
     ...(background ? commands : ['Press Ctrl-C to stop it.']),
     '',
   ].join('\n');
@@ -160,12 +163,14 @@ export class UpReporter implements ProcessReporter {
       ...files,
       ...(this.#background ? { pid } : {}),
     };
-    const text = this.#json
-      ? [line, ...(this.#bufferedEvents ?? [])].map((event) => JSON.stringify(event)).join('\n')
-      : formatBanner(this.#layout, ready, gateway, this.#background);
+    const textFor = (isTerminal: boolean): string =>
+      this.#json
+        ? [line, ...(this.#bufferedEvents ?? [])].map((event) => JSON.stringify(event)).join('\n')
+        : formatBanner(this.#layout, ready, gateway, this.#background, isTerminal);
+    const banner = { terminal: textFor(true), redirected: textFor(false) };
     this.#bufferedEvents = null;
-    if (this.#background) sendBanner(text);
-    else await print(text);
+    if (this.#background) sendBanner(banner);
+    else await printBanner(banner);
   }
 
   warn(message: string): void {

@@ -21,6 +21,7 @@ import {
   plural,
   printNote,
   printResult,
+  printWarning,
   withJson,
 } from '../shared/index.ts';
 import { withDataOption } from './data-option.ts';
@@ -41,10 +42,10 @@ type Target = ClusterOptions & { readonly endpoint: ClusterEndpoint };
  * automatically, because only the user knows whether it was set by a deliberate `ringkeep drain` or by an
  * interrupted scale-down.
  */
-async function warnAboutDrained(options: Target): Promise<void> {
+async function warnAboutDrained(flags: { readonly json: boolean }, options: Target): Promise<void> {
   for (const { id, alive, membership } of (await clusterStatus(options)).topology?.nodes ?? [])
     if (alive && membership === 'NODE_LEAVING')
-      printNote(`${id} is drained, and gets no replicas before \`ringkeep drain ${id} --undo\``);
+      printWarning(flags, `${id} is drained, and gets no replicas before \`ringkeep drain ${id} --undo\``);
 }
 
 function targetOf(directory: string): Target {
@@ -71,7 +72,7 @@ export async function scaleTo(directory: string, nodes: number): Promise<MovesSu
 }
 
 /** The command finds its cluster in a data directory, and names it itself. */
-const EFFECTS: Effects = { changesCluster: false, removes: true };
+const EFFECTS: Effects = { changesCluster: false };
 
 /** Adds the command `scale`. */
 export function addScaleCommand(program: Command): void {
@@ -92,7 +93,7 @@ export function addScaleCommand(program: Command): void {
       const { nodes: before } = readRunning(directory);
       if (!flags.json && nodes !== before) printNote(`scaling from ${before} nodes to ${nodes}`);
       const summary = await scaleTo(directory, nodes);
-      if (!flags.json) await warnAboutDrained(targetOf(directory));
+      await warnAboutDrained(flags, targetOf(directory));
       const text = `${plural(nodes, 'node runs', 'nodes run')}, and every replica is where it belongs.`;
       await printResult(flags, { nodes, moves: summary }, text);
     });

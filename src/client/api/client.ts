@@ -44,6 +44,7 @@ import {
   checkClosingOptions,
   checkWaitOptions,
   forBulkCommand,
+  forSalvage,
   getStored,
   HistoryRecorder,
   type KeyspacesOptions,
@@ -372,6 +373,11 @@ export class RingkeepClient extends DefaultKeyspace {
       () => waitForSession(this.context, token, options, this.#recentTopology),
       'waitFor',
     );
+  }
+
+  /** @internal For `ringkeep export --salvage`. From now on, reads accept data that is outdated or incomplete. */
+  salvage(): void {
+    Object.assign(this.context, forSalvage(this.context));
   }
 
   /** @internal For `ringkeep export`. Resolves with null if no endpoint sends the topology. */

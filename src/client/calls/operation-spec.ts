@@ -70,6 +70,8 @@ export interface OperationSpec<R = unknown> {
   level: ReadLevelName;
   /** The staleness limit of a stale get, in ms. 0 means no limit. */
   maxStalenessMs: number;
+  /** Lets a read accept the data of a deposed cluster or an incomplete standby. */
+  isSalvage?: boolean;
   /**
    * The caller's session, which records the log position in the reply. For a get at level `session`, it also
    * supplies the log position that the replica must have reached. Null if the operation has no session.

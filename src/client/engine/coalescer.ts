@@ -89,6 +89,7 @@ class Group implements Linked<Group> {
       (call.spec.level !== spec.level || call.spec.maxStalenessMs !== spec.maxStalenessMs)
     )
       return false;
+    if (call.spec.isSalvage !== spec.isSalvage) return false;
     if (call.isLowPriority !== isLowPriority || (call.bulkTimeout === null) !== (bulkTimeout === null))
       return false;
     const { ack, session, signal, slidingTimeoutMs: slidingMs } = call.spec;
@@ -321,6 +322,7 @@ function createCoalescedRequest(calls: readonly Operation[]): Operation {
   spec.ack = first.ack;
   spec.level = first.level;
   spec.maxStalenessMs = first.maxStalenessMs;
+  if (first.isSalvage) spec.isSalvage = true;
   spec.transactional = first.transactional;
   spec.session = first.session;
   spec.signal = first.signal;

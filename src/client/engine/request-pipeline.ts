@@ -298,8 +298,9 @@ export class RequestPipeline {
     const { operation } = attempt;
     const stream = this.#stream;
     const isLowPriority = operation.isLowPriority && this.#protocol >= PRIORITY_PROTOCOL;
-    // A record has no field for the priority.
-    const takesRecord = this.#protocol >= PLAIN_PROTOCOL && !isLowPriority;
+    const { isSalvage } = operation.spec;
+    // A record has no field for either.
+    const takesRecord = this.#protocol >= PLAIN_PROTOCOL && !isLowPriority && !isSalvage;
     if (takesRecord && stream.sendPlain !== undefined && isPlainAttempt(operation)) {
       const { bytes, length } = writePlainAttempt(operation, id, timeLeftMs, this.#clientId);
       if (!stream.sendPlain(bytes, 0, length)) return false;
@@ -308,6 +309,7 @@ export class RequestPipeline {
     }
     const request = buildRequest(attempt, id, timeLeftMs);
     if (isLowPriority) request.lowPriority = true;
+    if (isSalvage) request.salvage = true;
     if (!stream.send(request)) return false;
     this.transfers.recordRequest(request);
     return true;

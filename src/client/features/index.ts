@@ -36,6 +36,7 @@ export {
 } from './range.ts';
 export { readTopology, recentTopologyOf } from './read-topology.ts';
 export { ReadView } from './read-view.ts';
+export { forSalvage } from './salvage.ts';
 export {
   type CountOptions,
   countPartition,

@@ -26,6 +26,7 @@ import {
   shardOf,
   unpackRow,
 } from '../messages/index.ts';
+import { runAttempts } from '../transactions/index.ts';
 import { checkNoSelector } from './argument-checks.ts';
 import { readBody } from './claim.ts';
 import { asPartlyApplied } from './partial-failure.ts';
@@ -83,13 +84,37 @@ function checkId(id: string): string {
   throw invalid('the id of a dead letter consists of digits and small letters; take it from the list');
 }
 
+/** A dead letter's row, with its version. */
+type Found = Located & { readonly version: number };
+
+/** For each shard that has dead letters, the highest version among them. Later ones have higher versions. */
+type Horizon = [shard: number, version: number][];
+
 async function* scanLetters(
   context: KeyspaceContext,
   prefix: string,
   options: ScanOptions,
-): AsyncGenerator<Located, void, undefined> {
-  for await (const { key, keyBytes, value } of scanStored(context, prefix, options))
-    yield { shard: shardOf(keyBytes), key, row: unpackRow(key, decodeOrBytes(value.codec, value.value)) };
+): AsyncGenerator<Found, void, undefined> {
+  for await (const { key, keyBytes, version, value } of scanStored(context, prefix, options))
+    yield {
+      shard: shardOf(keyBytes),
+      key,
+      version,
+      row: unpackRow(key, decodeOrBytes(value.codec, value.value)),
+    };
+}
+
+async function readHorizon(context: KeyspaceContext): Promise<Horizon> {
+  const highest = new Map<number, number>();
+  for await (const { shard, version } of scanLetters(context, DEAD_PREFIX, {}))
+    highest.set(shard, Math.max(version, highest.get(shard) ?? 0));
+  return [...highest];
+}
+
+async function* scanUpTo(context: KeyspaceContext, horizon: Horizon): AsyncGenerator<Found, void, undefined> {
+  const highest = new Map(horizon);
+  for await (const letter of scanLetters(context, DEAD_PREFIX, {}))
+    if (letter.version <= (highest.get(letter.shard) ?? 0)) yield letter;
 }
 
 /**
@@ -196,6 +221,34 @@ export class DeadLetters<T = unknown> {
   async deleteAll(...given: unknown[]): Promise<number> {
     const options = checkNoSelector(given, 'deleteAll', 'deletes every dead letter; use delete(id) for one');
     return this.#apply('delete', DEAD_PREFIX, options);
+  }
+
+  /**
+   * @internal Works like `retryAll` or `deleteAll`, for a request of the gateway that has an idempotency key. The first
+   * call records which dead letters exist, and a repeat touches no others. Once a call has finished, a repeat resolves with
+   * its count. Rejects with IDEMPOTENCY_CONFLICT if the key was used for the other action.
+   */
+  applyAllOnce(
+    action: 'retry' | 'delete',
+    idempotencyKey: Uint8Array,
+    options: WaitOptions,
+  ): Promise<number> {
+    const context = this.#context;
+    const stepFor = action === 'retry' ? resendStep : discardStep;
+    const run = async (limited: KeyspaceContext, limit: CallLimit | null): Promise<number> => {
+      /** Stores `value` unless an earlier call has stored one, and resolves with the stored value. */
+      const remember = async <V>(name: string, value: V): Promise<V> => {
+        const identity = { scope: Buffer.from(name), fingerprint: action, hasWritten: () => false };
+        return (await runAttempts(context, () => value, { ...options, idempotencyKey }, { identity })).value;
+      };
+      const horizon = await remember('horizon', await readHorizon(limited));
+      return remember('count', await this.#commitAll(scanUpTo(limited, horizon), stepFor, limit));
+    };
+    return context.calls.run(
+      () => runLimited(context, action, options, run),
+      `deadLetters.${action}`,
+      context.name,
+    );
   }
 
   #apply(action: 'retry' | 'delete', prefix: string, options: WaitOptions): Promise<number> {

@@ -200,7 +200,7 @@ export class Snapshot extends SnapshotKeyspace {
   /**
    * Reads the pages of one partition in key order.
    *
-   * @internal For `ringkeep export --snapshot`.
+   * @internal For `ringkeep export`.
    */
   pages(options: PageOptions): AsyncGenerator<ScanPage, void, undefined> {
     return scanPages(forBulkCommand(this.#context), copyOptions(options));

@@ -4,7 +4,7 @@
  * INVARIANT: a page from another origin can do no more than link to the console, unless that origin is allowed.
  */
 import type { IncomingMessage } from 'node:http';
-import { isLoopback } from '../../wire/dial/index.ts';
+import { createHostCheck } from '../../wire/dial/index.ts';
 import { Problem } from './problems.ts';
 
 /** The hosts and origins that a gateway accepts, besides loopback names and its own address. */
@@ -17,8 +17,6 @@ export interface OriginOptions {
   readonly isCertified: ((host: string) => boolean) | null;
 }
 
-const HOST = /^(?:\[([\da-f:.]+)\]|([\w.-]+?)\.?)(?::\d{1,5})?$/;
-
 function forbidden(text: string): Problem {
   return new Problem(403, 'PERMISSION_DENIED', text);
 }
@@ -26,15 +24,7 @@ function forbidden(text: string): Problem {
 /** Returns a function that gives the refusal of a request from a foreign host or origin, or else null. */
 export function createOriginCheck(options: OriginOptions): (request: IncomingMessage) => Problem | null {
   const { hosts, origins, isCertified } = options;
-  /** The last `Host` header that was accepted. Almost all requests repeat it. */
-  let acceptedHost: string | null = null;
-
-  const isOwnHost = (header: string, { socket }: IncomingMessage): boolean => {
-    const [, ipv6, host = ipv6] = HOST.exec(header.toLowerCase()) ?? [];
-    if (host === undefined) return false;
-    const localAddress = socket.localAddress?.replace(/^::ffff:/, '');
-    return isLoopback(host) || host === localAddress || hosts.includes(host) || isCertified?.(host) === true;
-  };
+  const isOwnHost = createHostCheck((host) => hosts.includes(host) || isCertified?.(host) === true);
 
   // A proxy may terminate TLS in front of a plain gateway, so that gateway's own pages can have either scheme.
   const isOwnOrigin = (origin: string, host: string): boolean =>
@@ -42,11 +32,10 @@ export function createOriginCheck(options: OriginOptions): (request: IncomingMes
 
   return (request) => {
     const { host = '', origin, 'sec-fetch-site': site } = request.headers;
-    if (host !== acceptedHost && !isOwnHost(host, request))
+    if (!isOwnHost(request))
       return forbidden(
         'the header Host names an unknown host: start the gateway with --allow-host NAME, and have any proxy pass Host on',
       );
-    acceptedHost = host;
     if (origin !== undefined) {
       if (isOwnOrigin(origin, host.toLowerCase()) || origins.includes(origin)) return null;
       return forbidden(

@@ -1,10 +1,10 @@
 /** Lists, retries and deletes dead letters. Queues and consumer groups have the same operations. */
 
 import type { DeadLetters } from '../../client/index.ts';
-import { GATEWAY_PAGE_ENTRIES_MAX } from '../../common/limits.ts';
+import { CLIENT_IDEMPOTENCY_KEY_BYTES_MAX, GATEWAY_PAGE_ENTRIES_MAX } from '../../common/limits.ts';
 import { type Call, defineOperation, keyField, type Operation, Problem, schema } from '../http/index.ts';
 import { DEAD_LETTER, type DeadLetterFields } from '../schemas/index.ts';
-import { type TimeoutQuery, untilDone, untilTimeout } from './call-options.ts';
+import { idempotencyKeyOf, type TimeoutQuery, untilDone, untilTimeout } from './call-options.ts';
 import { formatWithValue } from './entries.ts';
 import { groupIn, queueIn, TIMED_NAME_QUERY } from './queue-names.ts';
 import { type PageQuery, sendPage } from './value-pages.ts';
@@ -20,6 +20,12 @@ const COUNTED = {
     description: 'The dead letters are retried or deleted.',
     content: { 'application/json': object('DeadLetterCount', { count: integer('Their number.') }) },
   },
+};
+
+const IDEMPOTENCY_HEADER = {
+  'Idempotency-Key': text(
+    `Up to ${CLIENT_IDEMPOTENCY_KEY_BYTES_MAX} bytes. For 24 hours, a repeat touches only the dead letters that the first request has found.`,
+  ),
 };
 
 /** What has dead letters: a queue or a consumer group. */
@@ -99,12 +105,15 @@ function operationsOf(source: Source): Operation[] {
       id: `${action}All${title}DeadLetters`,
       method,
       path: `${path}${suffix}`,
-      isUnsafeToRepeat: true,
+      headers: IDEMPOTENCY_HEADER,
       summary: `${verb} all dead letters`,
       description: 'This is not atomic. After an error, repeat the request for the remaining dead letters.',
-      problems: [409, 507],
+      problems: [409, 422, 507],
       async handle(call) {
-        return { count: await find(call).deadLetters[`${action}All`](untilDone(call)) };
+        const { deadLetters } = find(call);
+        const key = idempotencyKeyOf(call);
+        if (key === undefined) return { count: await deadLetters[`${action}All`](untilDone(call)) };
+        return { count: await deadLetters.applyAllOnce(action, key, untilDone(call)) };
       },
     }),
   ]);

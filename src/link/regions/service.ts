@@ -23,6 +23,7 @@ import type { Log } from '../../common/log.ts';
 import {
   compareValueLimits,
   describeError,
+  type EncryptionOptions,
   historyIntervalMs,
   LinkTask,
   type Member,
@@ -49,7 +50,7 @@ const BUSY_TICK_MS = 50;
 const BUSY_MS = 2 * MEMBERSHIP_CACHE_MS;
 
 /** How the service runs. */
-export interface RegionServiceOptions extends JoinOptions {
+export interface RegionServiceOptions extends JoinOptions, EncryptionOptions {
   /** The rest between two passes of the cleaner, in ms. */
   readonly cleanEveryMs: number;
   readonly log: Log;
@@ -301,6 +302,7 @@ class RegionService {
       source,
       target: new Target(this.#local, scopeOf(region)),
       copiesAgain: true,
+      allowUnencrypted: this.#options.allowUnencrypted,
       findObstacle,
       beforeCopying: (signal) => closeForCopy(this.#local, source, region, signal),
       log,

@@ -5,8 +5,10 @@ import { readOwnMembership } from '../../client/shared/index.ts';
 import { isLinked, isReadOnly, type LinkedCluster } from '../../common/cluster-role.ts';
 import {
   beginCopy,
+  checkEncryption,
   compareHistories,
   compareValueLimits,
+  type EncryptionOptions,
   type Member,
   orderCopy,
   STANDBY_SCOPE,
@@ -60,7 +62,7 @@ async function link(primary: Member, standby: Member, signal: AbortSignal): Prom
   await checkEmpty(standby, signal);
   await register(primary, standby);
   try {
-    await becomeStandby(standby, primary);
+    await becomeStandby(standby, primary, true);
     // A program may have written before the leaders learned their role.
     await standby.fencedEnds(signal);
     await checkEmpty(standby, signal);
@@ -73,7 +75,7 @@ async function link(primary: Member, standby: Member, signal: AbortSignal): Prom
   }
 }
 
-interface AddOptions extends CommandOptions {
+interface AddOptions extends CommandOptions, EncryptionOptions {
   readonly copyAgain?: boolean;
   /** Is called before a new copy that would erase writes if the primary has been rolled back unnoticed. */
   readonly warn?: (warning: string) => void;
@@ -105,6 +107,7 @@ async function addAgain(primary: Member, standby: Member, options: AddOptions): 
   if (doubt !== null) options.warn?.(doubt);
   await register(primary, standby);
   await orderCopy(primary, target, source.logEnds, signal);
+  await standby.changeRole({ isIncomplete: true });
   return true;
 }
 
@@ -117,6 +120,7 @@ export async function addStandby(primary: Member, standby: Member, options: AddO
   const { signal } = options;
   await readRoles(primary, standby);
   await checkPair(primary, standby);
+  await checkEncryption(primary, standby, options);
   if (isSuccessor(standby, primary)) return addAgain(primary, standby, options);
   await link(primary, standby, signal);
   await beginCopy(primary, new Target(standby), await primary.awaitRole(signal), signal);

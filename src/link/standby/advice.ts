@@ -79,7 +79,7 @@ export function adviseOnRoles(pair: readonly [Member, Member], isStandbyComplete
 
 /** Returns a command that saves all data of a cluster. */
 export function exportCommand({ name }: Member): string {
-  return `\`ringkeep export FILE --all-keyspaces ${name.includes(':') ? '--url' : '--context'} ${shellQuote(name)}\``;
+  return `\`ringkeep export FILE --all-keyspaces --salvage ${name.includes(':') ? '--url' : '--context'} ${shellQuote(name)}\``;
 }
 
 /** Returns why a standby cannot follow its primary and what to do about it, or null if it can. */

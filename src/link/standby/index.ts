@@ -1,7 +1,6 @@
 /** The commands and the service of a standby. */
 export { addStandby, removeStandby } from './add.ts';
 export type { Topic } from './confirmation.ts';
-export { encryptionWarning } from './encryption.ts';
 export type { LostWrite } from './lost-writes.ts';
 export { type Promotion, promote } from './promote.ts';
 export { type Rejoined, rejoin } from './rejoin.ts';

@@ -11,9 +11,11 @@ import { copiedPosition } from '../../common/link-history.ts';
 import type { LinkPosition } from '../../common/link-position.ts';
 import {
   type Comparison,
+  checkEncryption,
   checkMarks,
   compareHistories,
   copyUntil,
+  type EncryptionOptions,
   indexesOf,
   type Member,
   orderCopy,
@@ -38,7 +40,7 @@ import {
 } from './roles.ts';
 
 /** What `rejoin` asks of its caller. */
-export interface RejoinOptions {
+export interface RejoinOptions extends EncryptionOptions {
   /** Stores all lost writes durably, or rejects with the error of the iteration. It is called at most once. */
   readonly save: (writes: AsyncIterable<LostWrite>) => Promise<void>;
   /** Is called if writes may be lost that cannot be listed. It rejects to keep the former primary as it is. */
@@ -159,6 +161,7 @@ export async function rejoin(former: Member, primary: Member, options: RejoinOpt
       `${describeRole(primary)}; --of must name the primary; if no cluster takes writes, run \`ringkeep standby promote ${former.name}\``,
     );
   await checkPair(primary, former);
+  await checkEncryption(primary, former, options);
   const isStandby = former.role.kind === 'standby' && defersTo(former, primary);
   if (isStandby) await adoptTerm(former, primary);
   else checkRoles(former, primary);
@@ -184,6 +187,8 @@ export async function rejoin(former: Member, primary: Member, options: RejoinOpt
     if (!isStandby) await clearGroups(former, signal);
     await orderCopy(primary, target, comparison.source.logEnds, signal);
   }
-  if (!isStandby) await becomeStandby(former, primary);
+  const isIncomplete = target.position!.copy !== undefined;
+  if (!isStandby) await becomeStandby(former, primary, isIncomplete);
+  else if (isIncomplete) await former.changeRole({ isIncomplete });
   return { lostWrites, copiesEverything: target.position!.copy?.ends === null };
 }

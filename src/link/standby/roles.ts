@@ -101,10 +101,10 @@ export function unregister(primary: Member, standbyId: string): Promise<void> {
   return primary.changeRole({ standbys, kind: standbys.length === 0 ? 'none' : 'primary' });
 }
 
-/** Makes a cluster a standby. */
-export function becomeStandby(standby: Member, primary: Member): Promise<void> {
+/** Makes a cluster a standby. One that `isIncomplete` refuses reads until the service has completed its copy. */
+export function becomeStandby(standby: Member, primary: Member, isIncomplete = false): Promise<void> {
   const { term } = primary.role;
-  return standby.changeRole({ kind: 'standby', term, primary: primary.entry, standbys: [] });
+  return standby.changeRole({ kind: 'standby', term, primary: primary.entry, standbys: [], isIncomplete });
 }
 
 /** Raises the term of a standby to that of its primary. A command does this first, or the service would do so in its midst. */

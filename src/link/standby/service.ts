@@ -8,7 +8,14 @@ import { LINK_SILENT_MS, SWITCH_OVER_WAIT_MS } from '../../common/limits.ts';
 import { holdsCopy } from '../../common/link-history.ts';
 import type { LinkPosition } from '../../common/link-position.ts';
 import type { Log } from '../../common/log.ts';
-import { compareValueLimits, describeError, LinkTask, type Member, Target } from '../stream/index.ts';
+import {
+  compareValueLimits,
+  describeError,
+  type EncryptionOptions,
+  LinkTask,
+  type Member,
+  Target,
+} from '../stream/index.ts';
 import { addCommand, adviseOnRoles } from './advice.ts';
 import {
   bothWays,
@@ -30,7 +37,7 @@ const SETTINGS_INTERVAL_MS = 2_000;
 const ABANDONED_MS = SWITCH_OVER_WAIT_MS + 10_000;
 
 /** How the service runs. */
-export interface StandbyServiceOptions {
+export interface StandbyServiceOptions extends EncryptionOptions {
   /** Begins a new copy after a gap, during which the standby cannot be promoted. */
   readonly copyAgain?: boolean;
   readonly abandonedMs?: number;
@@ -135,11 +142,12 @@ class StandbyService {
         ? null
         : `the copy has not begun; run ${addCommand(source, standby)}`;
     };
-    const { log, copyAgain = false } = this.#options;
+    const { log, copyAgain = false, allowUnencrypted } = this.#options;
     this.#task = new LinkTask({
       source,
       target: new Target(standby),
       copiesAgain: copyAgain,
+      allowUnencrypted,
       findObstacle,
       log,
     });

@@ -7,6 +7,7 @@ import {
   type Policy,
   type PolicyChange,
   type Provider,
+  removedAt,
 } from '../../access/policy/index.ts';
 import { applyChangeInRole } from '../../access/standby/index.ts';
 import { type ClusterRole, NO_ROLE } from '../../common/cluster-role.ts';
@@ -155,6 +156,17 @@ it('keeps the record when a backup is restored', () => {
   const eu = policyOf(user('ops', 'admin'));
   const us = changed(copy(eu, INITIAL_POLICY), { order: 'replacePolicy', policy: eu, basedOn: 0 });
   expect(namesOf(copy(INITIAL_POLICY, us))).toEqual(['admin']);
+});
+
+it("ends a removed user's credentials, also if a namesake arrives with the same copy", () => {
+  const eu = policyOf(user('ops', 'admin'));
+  const us = changed(copy(eu, INITIAL_POLICY), password('ops', 'us'), token(1, 'ops'), token(2, 'ops', true));
+  const removed = applyChange(eu, { order: 'removeUser', name: 'ops' }, 5);
+  const next = copy(changed(removed, user('ops', 'admin')), us);
+  expect(next).toMatchObject({ users: [{ name: 'admin' }, { name: 'ops', password: null }], tokens: [] });
+  expect(removedAt(next, 'user', 'ops')).toBe(5);
+  // The service must be able to go on with its certificate.
+  expect(removedAt(copy(removed, us, { user: 'ops', by: 'certificate' }), 'user', 'ops')).toBe(0);
 });
 
 it('reads and writes the golden record', () => {

@@ -13,12 +13,17 @@ import {
   administers,
   type CopyRecord,
   type ExportedPolicy,
+  holderOf,
   type Identity,
+  isRemoval,
   type Policy,
   type Provider,
   providerOf,
+  type Revocation,
+  removedAt,
   type Token,
   type User,
+  withRevocations,
 } from '../../access/policy/index.ts';
 import {
   groupItem,
@@ -77,6 +82,34 @@ function mayLoseGroup(inputs: Inputs): boolean {
   if (login.by !== 'provider' || administratorsOf(standby).has(login.user)) return false;
   const provider = providerOf(login.user)!;
   return extraAdminGroups(inputs, provider).some((group) => shared.has(groupItem(provider, group)));
+}
+
+/**
+ * Returns the standby's policy without its own passwords and tokens of users whom the primary has removed since the last
+ * copy. They would otherwise pass to a new user with the same name.
+ */
+function withoutRemovedCredentials(
+  { primary, standby, login, shared }: Inputs,
+  extra: ReadonlySet<string>,
+): Policy {
+  const isRemoved = (name: string): boolean =>
+    !extra.has(name) &&
+    shared.has(userItem(name)) &&
+    removedAt(primary, 'user', name) > removedAt(standby, 'user', name);
+  const isInUse = (name: string): boolean => login.by === 'password' && login.user === name;
+  return {
+    ...standby,
+    users: standby.users.map((user) =>
+      isRemoved(user.name) && !isInUse(user.name) ? { ...user, password: null } : user,
+    ),
+    tokens: standby.tokens.filter(({ id, user }) => id === login.tokenId || !isRemoved(user)),
+  };
+}
+
+/** Returns the primary's revocations, without the removals that would end the certificates of the `extra` administrators. */
+function copiedRevocations({ revocations = [] }: Policy, extra: ReadonlySet<string>): Revocation[] {
+  const spared = new Set([...extra].map((name) => holderOf('user', name)));
+  return revocations.filter((one) => !(isRemoval(one) && spared.has(one.holder)));
 }
 
 /** Returns the users who remain administrators of the standby, although they are none on the primary. */
@@ -179,10 +212,14 @@ export function standbyPolicy(
   const shared = new Set(
     (isFirst ? [primary, standby] : [standby]).flatMap(({ copied }) => copied?.items ?? []),
   );
-  const inputs: Inputs = { primary, standby, login, shared };
-  const extra = extraAdministrators(inputs);
+  const given: Inputs = { primary, standby, login, shared };
+  const extra = extraAdministrators(given);
+  const inputs: Inputs = { ...given, standby: withoutRemovedCredentials(given, extra) };
   const users = mergeUsers(inputs, extra);
   const tokens = mergeTokens(inputs, extra, users);
-  const merged: Policy = { ...primary, users, tokens, providers: mergeProviders(inputs, extra) };
+  const merged = withRevocations(
+    { ...primary, users, tokens, providers: mergeProviders(inputs, extra) },
+    copiedRevocations(primary, extra),
+  );
   return { ...merged, copied: { ...origin, items: [...recordItems(inputs, extra, merged), termItem(term)] } };
 }

@@ -9,8 +9,10 @@ import { assert, RingkeepError } from '../../common/errors.ts';
 import { SWITCH_OVER_WAIT_MS } from '../../common/limits.ts';
 import { hasPassed } from '../../common/link-position.ts';
 import {
+  checkEncryption,
   compareHistories,
   describeError,
+  type EncryptionOptions,
   indexesOf,
   type Member,
   stateOf,
@@ -58,7 +60,7 @@ export interface SwitchedOver {
   readonly keepsIdempotencyKeys: boolean;
 }
 
-interface SwitchOverOptions extends CommandOptions {
+interface SwitchOverOptions extends CommandOptions, EncryptionOptions {
   /** How long to wait for the standby before writes are stopped, and again afterwards. */
   readonly waitMs?: number;
 }
@@ -251,6 +253,8 @@ export async function switchOver(
   if (!isDecided) await adoptTerm(standby, primary);
   const groups = new GroupDrain(primary, { waitMs, confirm, signal });
   if (primary.role.kind === 'primary') {
+    // Afterwards, the link runs in the other direction.
+    await checkEncryption(standby, primary, options);
     await checkClocksAgree(primary, standby, options);
     await prepare(primary, standby, performance.now() + waitMs, signal);
     const preparedAt = performance.now();

@@ -1,5 +1,6 @@
 /** Copies the writes of one cluster to another. Start reading at link.ts. */
 export { beginCopy, copyUntil, describeCopy, orderCopy, usedKeyspaces } from './copy.ts';
+export { checkEncryption, type EncryptionOptions } from './encryption.ts';
 export { type Comparison, compareHistories, compareWith, historyOf } from './histories.ts';
 export { compareValueLimits, describeError, historyIntervalMs, LinkTask, stateOf } from './link-task.ts';
 export { checkMarks, LogSource, positionAt } from './log-source.ts';

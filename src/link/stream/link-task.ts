@@ -2,6 +2,7 @@
  * Keeps one link running through errors, stands by while another service runs it, and reports its state to both clusters.
  * INVARIANT: after a gap, a consistent target is left as it is unless `copiesAgain` is set. No copy begins by itself if the
  * histories show that the source may have lost writes.
+ * INVARIANT: no run begins that would copy an encrypted cluster to a plain one, unless `allowUnencrypted` is set.
  */
 import type { LinkState } from '../../admin/health/index.ts';
 import { HistoryLostError, pause } from '../../backup/index.ts';
@@ -11,7 +12,9 @@ import { LINK_SILENT_MS } from '../../common/limits.ts';
 import { describeLogBreak, findBreak, type HistoryRelation } from '../../common/link-history.ts';
 import type { LinkPosition } from '../../common/link-position.ts';
 import type { Log } from '../../common/log.ts';
+import type { LinkReport } from '../../wire/protocol/index.ts';
 import { beginCopy, copyUntil, describeCopy } from './copy.ts';
+import { type EncryptionOptions, findPlainCopy } from './encryption.ts';
 import { compareHistories, historyOf } from './histories.ts';
 import { isGap, Link } from './link.ts';
 import type { Member } from './member.ts';
@@ -23,9 +26,13 @@ const TAKE_OVER_MS = 3_000;
 /** The time between two readings of a history. With many partitions, they stay below 200 requests a second. */
 const HISTORY_MS = 1_000;
 const HISTORY_MS_PER_PARTITION = 10;
+/** The time between two checks of the encryption, which can be turned on or off while a link runs. */
+const ENCRYPTION_MS = 5_000;
+
+type LinkDescription = Omit<LinkReport, 'direction' | 'peerId'>;
 
 /** How a link runs. */
-export interface LinkTaskOptions {
+export interface LinkTaskOptions extends EncryptionOptions {
   readonly source: Member;
   readonly target: Target;
   /** Begins a new copy after a gap. */
@@ -112,9 +119,13 @@ export class LinkTask {
   }
 
   /** Resolves when no request is pending. */
-  stop(): Promise<void> {
+  async stop(): Promise<void> {
     this.#stopping.abort();
-    return this.#ended;
+    await this.#ended;
+    // A standby whose copy has just become complete must not wait for the next service to serve reads.
+    const { member, position } = this.target;
+    if (member.role.isIncomplete && this.#link !== null && position?.copy === undefined && !this.isOutdated)
+      await this.#tellTarget(this.#describe());
   }
 
   async #keepRunning(signal: AbortSignal): Promise<void> {
@@ -193,11 +204,24 @@ export class LinkTask {
 
   async #follow(signal: AbortSignal): Promise<string> {
     const { source, target } = this;
-    if (target.position!.copy !== undefined) await this.#options.beforeCopying?.(signal);
+    const refusal = await findPlainCopy(source, target.member, this.#options);
+    if (refusal !== null) return refusal;
+    if (target.position!.copy !== undefined) {
+      // A standby refuses reads from this report on.
+      if (target.member.role.kind === 'standby') await this.#tellTarget(this.#describe());
+      await this.#options.beforeCopying?.(signal);
+    }
     const ending = new AbortController();
     const running = AbortSignal.any([signal, ending.signal]);
     const link = new Link(source, target, running);
     this.#link = link;
+    // It is not awaited, so that a cluster which does not answer cannot delay a stop.
+    this.#watchEncryption(running).then(
+      () => ending.abort(),
+      (bug: unknown) => {
+        this.#failure = bug;
+      },
+    );
     const [error, broken] = await Promise.all(
       [link.run().catch((thrown: unknown) => thrown), this.#watchTarget(link, running)].map((work) =>
         work.finally(() => ending.abort()),
@@ -216,6 +240,19 @@ export class LinkTask {
       ? gap
       : (await compareHistories(new Target(target.member, target.scope), source, signal)).loss;
     return this.#recordGap({ gap: loss ?? gap, isRolledBack: loss !== null }, signal);
+  }
+
+  /** Resolves once the copy would be unencrypted, or at the end. The next run states the reason. */
+  async #watchEncryption(signal: AbortSignal): Promise<void> {
+    for (await pause(ENCRYPTION_MS, signal); !signal.aborted; await pause(ENCRYPTION_MS, signal)) {
+      const refusal = await findPlainCopy(this.source, this.target.member, this.#options).catch(
+        (error: unknown) => {
+          if (error instanceof RingkeepError) return null;
+          throw error;
+        },
+      );
+      if (refusal !== null) return;
+    }
   }
 
   /** Makes the steps record the target's own history, until that breaks. Resolves with the cause, or with null at the end. */
@@ -260,36 +297,58 @@ export class LinkTask {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
+  get #writtenAt(): number {
+    return this.#link?.steps.writtenAt ?? Number.NEGATIVE_INFINITY;
+  }
+
+  /** What keeps the link from running, or an empty string. */
+  get #trouble(): string {
+    return (
+      this.target.position?.gap ||
+      (this.#problem.at > this.#writtenAt && this.#problem.text) ||
+      this.#link?.logs.waitingFor ||
+      this.#targetTrouble
+    );
+  }
+
+  #describe(note = ''): LinkDescription {
+    const { source } = this;
+    const { position } = this.target;
+    const link = this.#link;
+    const state = position === null || position.promotion || position.rejoin ? 'unknown' : stateOf(position);
+    const time = Math.max(position?.time ?? 0, link?.time ?? 0);
+    return {
+      state,
+      ...(state !== 'unknown' && { relation: relationOf(position!) }),
+      isIncomplete: position?.copy !== undefined,
+      isSourceReadOnly: isReadOnly(source.role),
+      lagMs: Math.max(0, Math.round((link?.logs.clusterTime ?? Date.now()) - time)),
+      waitingFor: this.#trouble || (position && describeCopy(position)) || note,
+      isAdvancing: performance.now() - this.#writtenAt < LINK_SILENT_MS,
+    };
+  }
+
+  #tellTarget(report: LinkDescription): Promise<void> {
+    const { member, position } = this.target;
+    return member.report({ ...report, direction: 'in', peerId: this.source.id || (position?.source ?? '') });
+  }
+
   /** Logs the link's state if it has changed, and tells both clusters. `note` is shown if the link itself waits for nothing. */
   report(note = ''): void {
     this.check();
     if (this.isSpare) return;
-    const { source, target } = this;
-    const { position, member } = target;
-    const link = this.#link;
-    const writtenAt = link?.steps.writtenAt ?? Number.NEGATIVE_INFINITY;
-    const state = position === null || position.promotion || position.rejoin ? 'unknown' : stateOf(position);
-    const problem =
-      position?.gap ||
-      (this.#problem.at > writtenAt && this.#problem.text) ||
-      link?.logs.waitingFor ||
-      this.#targetTrouble;
-    const time = Math.max(position?.time ?? 0, link?.time ?? 0);
-    const report = {
-      state,
-      ...(state !== 'unknown' && { relation: relationOf(position!) }),
-      isSourceReadOnly: isReadOnly(source.role),
-      lagMs: Math.max(0, Math.round((link?.logs.clusterTime ?? Date.now()) - time)),
-      waitingFor: problem || (position && describeCopy(position)) || note,
-      isAdvancing: performance.now() - writtenAt < LINK_SILENT_MS,
-    };
+    const report = this.#describe(note);
+    const { state } = report;
     // The texts of errors differ in their numbers from one attempt to the next.
     const summary = `${state} ${report.waitingFor.replace(/\d+/g, '')}`;
     if (summary !== this.#logged)
-      this.#log[problem === '' ? 'info' : 'warn']('link_state', { state, waitingFor: report.waitingFor });
+      this.#log[this.#trouble === '' ? 'info' : 'warn']('link_state', {
+        state,
+        waitingFor: report.waitingFor,
+      });
     this.#logged = summary;
     // A cluster that does not answer must not delay the reports to the other one.
-    void source.report({ ...report, direction: 'out', peerId: member.id });
-    void member.report({ ...report, direction: 'in', peerId: source.id || (position?.source ?? '') });
+    void this.source.report({ ...report, direction: 'out', peerId: this.target.member.id });
+    void this.#tellTarget(report);
   }
 }

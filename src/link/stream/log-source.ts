@@ -85,7 +85,11 @@ export class LogSource {
     this.marks = marks;
     this.#source = source;
     this.#options = options;
-    this.#reader = new (options.inLogTime ? LogTimeReader : ClusterReader)(source.context, keyspace, records);
+    this.#reader = new (options.inLogTime ? LogTimeReader : ClusterReader)(
+      source.context,
+      keyspace,
+      records ? { records } : {},
+    );
     this.#sequencer = new Sequencer(indexes, copy?.tornUntil);
     const positions = indexes.map((index) => logPosition(index, 0));
     this.#follower = new LogFollower(this.#reader, positions, { until: time }, follower?.id, {

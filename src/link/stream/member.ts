@@ -8,7 +8,7 @@ import {
   readCluster,
 } from '../../backup/index.ts';
 import { displayText, isControllerChange } from '../../client/api/index.ts';
-import type { KeyspaceContext } from '../../client/features/index.ts';
+import { forSalvage, type KeyspaceContext } from '../../client/features/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import { type ClusterRole, followersOf, type LinkedCluster, NO_ROLE } from '../../common/cluster-role.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
@@ -44,6 +44,7 @@ export class Member {
   /** The role that the cluster has last reported. A rollback can make it an earlier one. */
   role: ClusterRole = NO_ROLE;
   readonly #connect: () => RingkeepClient;
+  #context: KeyspaceContext;
   #valueLimit = { bytes: 0, readAt: Number.NEGATIVE_INFINITY };
   #splitsCheckedAt = Number.NEGATIVE_INFINITY;
 
@@ -51,15 +52,17 @@ export class Member {
     this.name = name;
     this.#connect = connect;
     this.client = connect();
+    this.#context = forSalvage(this.client.context);
   }
 
+  /** Links judge the histories themselves, so they also read a cluster that is deposed or incomplete. */
   get context(): KeyspaceContext {
-    return this.client.context;
+    return this.#context;
   }
 
   /** Empty until the cluster has answered. */
   get id(): string {
-    return this.context.cluster.clusterId;
+    return this.client.context.cluster.clusterId;
   }
 
   /** How the roles of other clusters name this one. */
@@ -132,6 +135,7 @@ export class Member {
   #reconnect(): void {
     this.client.destroy();
     this.client = this.#connect();
+    this.#context = forSalvage(this.client.context);
   }
 
   async #hasUndoneSplit(): Promise<boolean> {
@@ -147,7 +151,7 @@ export class Member {
 
   /** Changes the role. Rejects with CONFLICT if somebody has made a different change since it was last read. */
   async changeRole(change: Partial<Omit<ClusterRole, 'revision'>>): Promise<void> {
-    const role = { ...this.role, ...change };
+    const role = { ...this.role, isIncomplete: false, ...change };
     await this.#call({ role }, this.context.requestTimeoutMs);
     if (this.role.revision > role.revision && meaningOf(this.role) === meaningOf(role)) return;
     const text = `the role of ${this.name} has changed meanwhile, and is now ${this.role.kind}; repeat the command`;

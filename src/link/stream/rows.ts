@@ -1,37 +1,18 @@
 /** Converts between the names of log rows and the keyspaces and keys of requests, and reads single rows. */
-import { splitName } from '../../backup/index.ts';
+import { addressOf, isRecord, type Row, splitName } from '../../backup/index.ts';
 import { asStoredEvenIfExpired, getSpec, type ScanRow, type StoredEntry } from '../../client/calls/index.ts';
 import type { KeyspaceContext } from '../../client/features/index.ts';
-import { fromLatin1, NO_BYTES, toLatin1 } from '../../common/bytes.ts';
+import { NO_BYTES, toLatin1 } from '../../common/bytes.ts';
 import { STANDBY_KEYSPACE } from '../../common/link-position.ts';
-import {
-  type BackupRow,
-  isRecordKey,
-  keyspaceStart,
-  splitRecordKey,
-  type TransactionItem,
-} from '../../wire/protocol/index.ts';
+import { keyspaceStart } from '../../wire/protocol/index.ts';
 
 const STANDBY_PREFIX = toLatin1(keyspaceStart(STANDBY_KEYSPACE));
 
-/** A put, a delete or a touch. */
-export type Row = Pick<BackupRow, 'kind' | 'name' | 'codec' | 'value' | 'expiresAt'>;
+export { addressOf, isRecord, type Row };
 
 /** Returns whether links copy a row. A cluster's own state as a standby stays where it is. */
 export function isCopied({ name }: Pick<Row, 'name'>): boolean {
   return !name.startsWith(STANDBY_PREFIX);
-}
-
-/** Returns whether a row is an idempotency record. */
-export function isRecord({ name }: Pick<Row, 'name'>): boolean {
-  return name.startsWith('\xff') && isRecordKey(fromLatin1(name));
-}
-
-/** Returns the fields by which an item of a step names a row. */
-export function addressOf(name: string): Pick<TransactionItem, 'keyspace' | 'key' | 'idempotencyKey'> {
-  if (!isRecord({ name })) return splitName(name);
-  const { idempotencyKey, scope } = splitRecordKey(fromLatin1(name));
-  return { ...splitName(toLatin1(scope)), idempotencyKey };
 }
 
 /** Returns the name of a key's rows. */

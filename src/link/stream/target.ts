@@ -4,7 +4,7 @@
  * once, however many services run, and none after a promotion.
  * INVARIANT: after a pause, in which the target may have been rolled back, a step is sent only if the row still has its content.
  */
-import { checkSignal, pause } from '../../backup/index.ts';
+import { checkSignal, itemOf, pause } from '../../backup/index.ts';
 import { CODEC_TAGS } from '../../client/calls/index.ts';
 import { getStored, withPriority } from '../../client/features/index.ts';
 import { commitSpec } from '../../client/transactions/index.ts';
@@ -19,7 +19,7 @@ import {
 } from '../../common/link-position.ts';
 import { conflictError, type TransactionItem } from '../../wire/protocol/index.ts';
 import type { Member } from './member.ts';
-import { addressOf, type Row } from './rows.ts';
+import type { Row } from './rows.ts';
 
 /** A step conflicts with readers that have waited for its predecessor, and with the steps of another service. */
 const CONFLICT_PAUSE_MS_MAX = 20;
@@ -54,15 +54,6 @@ function explainStepError(error: unknown): unknown {
   return new RingkeepError('DISK_FULL', 'a disk is full; enlarge it, or add nodes', error.outcome, {
     cause: error,
   });
-}
-
-function itemOf({ kind, name, codec, value, expiresAt }: Row): TransactionItem {
-  const { keyspace, key, idempotencyKey } = addressOf(name);
-  const item: TransactionItem =
-    kind === 'delete'
-      ? { keyspace, key, operation: 'delete', delete: {} }
-      : { keyspace, key, operation: 'put', put: { codec, value, ttlMs: 0 }, expiresAt };
-  return idempotencyKey === undefined ? item : { ...item, idempotencyKey };
 }
 
 /** The target of a link, under the role that it had when this object was created. */

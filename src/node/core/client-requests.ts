@@ -29,7 +29,7 @@ import {
 } from './host/index.ts';
 import type { HotKeyFinder } from './hot-keys/index.ts';
 import { createHandle, OpenRequests, plainRequestBytes } from './open-requests.ts';
-import { type ReadViews, type Subscriptions, scanView, toWallTimes } from './reads/index.ts';
+import { findReadRefusal, type ReadViews, type Subscriptions, scanView, toWallTimes } from './reads/index.ts';
 import type { ReplicaDriver } from './replica-driver.ts';
 import type { ReplicaSet } from './replica-set.ts';
 import { readClientId } from './state/index.ts';
@@ -171,7 +171,10 @@ export class ClientRequests implements SlotRequests {
       return;
     }
     const client = request.clientId.length > 0 ? request.clientId : clientId;
-    const problem = checkRequest(request, valueBytesMax) ?? checkClient(request, client);
+    const problem =
+      checkRequest(request, valueBytesMax) ??
+      checkClient(request, client) ??
+      findReadRefusal(this.#node.role, request);
     if (problem !== null) return this.fail(handle, problem);
     if (isSubscription(request)) return this.#node.subscriptions.add(handle, request.watch!);
     const ranged = request.scan ?? request.snapshot;

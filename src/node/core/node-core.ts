@@ -6,6 +6,7 @@
  */
 
 import { pushAll } from '../../common/arrays.ts';
+import { isLaterRole } from '../../common/cluster-role.ts';
 import { assert, type RingkeepError } from '../../common/errors.ts';
 import { STORE_READS_MAX, WAL_READS_MAX } from '../../common/limits.ts';
 import type { PartitionMap } from '../../common/partition-map.ts';
@@ -395,14 +396,14 @@ export class NodeCore implements Host {
       moves ||
       access ||
       archives ||
-      this.role.revision > (cached?.role?.revision ?? 0) ||
+      isLaterRole(this.role, cached?.role) ||
       protocolGate !== gateBefore ||
       this.partitionCount > (cached?.partitions ?? this.partitionCount)
     ) {
       const change = { ...topology, full: false, records: changedRecords, protocolGate };
       this.#effects.topologyChanged = mergeChanges(this.#effects.topologyChanged, change);
     }
-    if (archives || protocolGate !== gateBefore || this.role.revision > (cached?.role?.revision ?? 0))
+    if (archives || protocolGate !== gateBefore || isLaterRole(this.role, cached?.role))
       this.#ticks.sweepAll();
     if (nodes.length > 0) this.#updatePeers();
     if (this.#admitted) for (const record of changedRecords) this.replicas.onRecord(record);

@@ -62,6 +62,7 @@ const IGNORED = new Set([
   LOCK_NAME,
   `${FORMAT_NAME}.tmp`,
   'lost+found',
+  '.gitignore',
   ...KEYS_NAMES.flatMap((name) => [name, `${name}.tmp`]),
 ]);
 

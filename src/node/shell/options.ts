@@ -64,6 +64,8 @@ export interface NodeOptions {
   readonly allowUnencrypted?: boolean;
   /** The address on which metrics and health checks are served over HTTP. If absent, they are not served. */
   readonly httpListen?: string;
+  /** Further host names under which `httpListen` is reached. */
+  readonly allowHost?: readonly string[];
   readonly valueBytesMax?: number;
   /** The memory budget in bytes, which sizes the store's caches. It must lie within NODE_MEMORY_BYTES. */
   readonly memoryBytes?: number | undefined;

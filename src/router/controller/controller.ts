@@ -55,6 +55,7 @@ import {
   type PendingReply,
   raiseVersions,
   stepConfiguration,
+  stepDefaultFactor,
   stepMovePlan,
 } from './replicas/index.ts';
 import { SplitCommands, stepSplits } from './splits/index.ts';
@@ -580,6 +581,7 @@ export class Controller {
     stepAccess(this.#context);
     stepAcks(this.#context);
     stepConfiguration(this.#context);
+    stepDefaultFactor(this.#context, now);
     stepMovePlan(this.#context, now);
     stepRouterRoster(this.#context);
     stepBackups(this.#context);

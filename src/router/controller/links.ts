@@ -7,12 +7,14 @@ import { LINK_STATES, type LinkStatus, type LinksStatus } from '../../admin/heal
 import {
   type ClusterRole,
   followersOf,
+  isLaterRole,
   isLinked,
   isReadOnly,
   type LinkedCluster,
   laterRole,
   NO_ROLE,
   ROLE_KINDS,
+  withVerdict,
 } from '../../common/cluster-role.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { isCount } from '../../common/json-shape.ts';
@@ -75,9 +77,15 @@ function offerRole(context: Context, offered: ClusterRole, now: number, wallMs: 
   const current = laterRole(storedRole(context), pending.role);
   if (offered.revision !== current.revision) return;
   checkRole(context, offered, current);
-  const { isDraining, ...role } = offered;
+  const { isDraining, isIncomplete, judgedAt: _, ...role } = offered;
   const drains = isDraining && role.kind === 'switching' && protocolGate(context) >= DRAIN_PROTOCOL;
-  pending.role = { ...role, ...(drains && { isDraining }), revision: Math.max(current.revision + 1, wallMs) };
+  const staysIncomplete = (isIncomplete || current.isIncomplete) && /^(standby|promoting)$/.test(role.kind);
+  pending.role = {
+    ...role,
+    ...(drains && { isDraining }),
+    ...(staysIncomplete && { isIncomplete: true }),
+    revision: Math.max(current.revision + 1, wallMs),
+  };
   const [before, after] = [linksOf(current).map(keyOf), linksOf(offered).map(keyOf)];
   for (const key of before) if (!after.includes(key)) linkReports.delete(key);
   for (const key of after) if (!before.includes(key)) linkReports.set(key, { at: now, report: null });
@@ -93,6 +101,11 @@ function recordReport(context: Context, report: LinkReport, now: number): void {
     );
   if (!linksOf(storedRole(context)).map(keyOf).includes(keyOf(report))) return;
   context.linkReports.set(keyOf(report), { at: now, report });
+  if (direction === 'in' && state !== 'unknown')
+    context.pending.role = withVerdict(
+      laterRole(storedRole(context), context.pending.role),
+      report.isIncomplete === true,
+    );
   if (direction === 'out' && report.isAdvancing) context.archiveProgressAt.set(peerId, now);
 }
 
@@ -101,8 +114,7 @@ export function stepRole(context: Context): void {
   const { store, pending } = context;
   const cluster = store.cluster();
   if (cluster === null || store.isBusy('cluster')) return;
-  if (pending.role.revision > storedRole(context).revision)
-    store.writeCluster({ ...cluster, role: pending.role });
+  if (isLaterRole(pending.role, storedRole(context))) store.writeCluster({ ...cluster, role: pending.role });
 }
 
 /**
@@ -119,7 +131,7 @@ export function handleLinks(
   if (role) offerRole(context, role, now, wallMs);
   stepRole(context);
   return {
-    isStored: () => storedRole(context).revision >= context.pending.role.revision,
+    isStored: () => !isLaterRole(context.pending.role, storedRole(context)),
     reply: () => ({ role: storedRole(context) }),
   };
 }

@@ -40,8 +40,9 @@ export function sharedKey({
   tracked,
   modulus,
   lowPriority,
+  salvage,
 }: Request): string | null {
-  if (get == null || tracked || (get.level !== 'READ_LINEARIZABLE' && get.level !== 'READ_QUORUM'))
+  if (get == null || tracked || salvage || (get.level !== 'READ_LINEARIZABLE' && get.level !== 'READ_QUORUM'))
     return null;
   const mode = get.level === 'READ_LINEARIZABLE' ? 'l' : goesToLeader(attempt) ? 'q' : 'v';
   return `${modulus || ''}${lowPriority ? mode.toUpperCase() : mode}${keyspace.length}:${keyspace}${toLatin1(key)}`;

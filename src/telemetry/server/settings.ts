@@ -9,8 +9,10 @@
  * value causes a warning instead of an error.
  * Source: opentelemetry.io/docs/specs/otel/configuration/sdk-environment-variables and protocol/exporter.
  */
-import { accessSync, constants, readFileSync, statSync } from 'node:fs';
+import { accessSync, constants, statSync } from 'node:fs';
 import { validateHeaderName, validateHeaderValue } from 'node:http';
+import { CREDENTIAL_BYTES_MAX } from '../../common/limits.ts';
+import { readBounded } from '../../common/read-bounded.ts';
 import type { Sampling } from '../../common/tracer.ts';
 
 /** The options of the batch span processor. */
@@ -156,10 +158,12 @@ function readTlsFiles(variables: Variables): TlsFiles | null {
   for (const [option, suffix] of Object.entries(TLS_VARIABLES) as [keyof TlsFiles, string][]) {
     const name = variables.exporterName(suffix);
     if (variables.text(name) === undefined) continue;
-    const problem = fileProblem(variables.untrimmed(name));
-    if (problem === null) files[option] = readFileSync(variables.untrimmed(name));
-    else variables.invalid(name, `${problem}; tracing is off`);
-    isValid &&= problem === null;
+    const path = variables.untrimmed(name);
+    const problem = fileProblem(path);
+    const bytes = problem === null ? readBounded(path, CREDENTIAL_BYTES_MAX) : null;
+    if (bytes !== null) files[option] = bytes;
+    else variables.invalid(name, `${problem ?? `${path} is too large for a PEM file`}; tracing is off`);
+    isValid &&= bytes !== null;
   }
   return isValid ? files : null;
 }

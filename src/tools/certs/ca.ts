@@ -10,11 +10,17 @@ import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import type { Extension, X509Certificate } from '@peculiar/x509';
-import { parsePrivateKey, pemSource } from '../../access/credentials/index.ts';
+import {
+  BACKDATE_MS,
+  datedSerial,
+  issueTime,
+  parsePrivateKey,
+  pemSource,
+} from '../../access/credentials/index.ts';
 import { maxOf } from '../../common/arrays.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { type CertificateRole, certificateFiles } from '../../disk/certificate-files.ts';
-import { PRIVATE_MODE, replaceFile } from '../shared/index.ts';
+import { hideFromGit, PRIVATE_MODE, replaceFile } from '../shared/index.ts';
 import { certificateHosts } from './hosts.ts';
 import { readCertificates } from './listing.ts';
 import { recordCertificate } from './record.ts';
@@ -48,10 +54,10 @@ export const ETCD_MEMBER_NAME = 'etcd-member.invalid';
 const DAY_MS = 24 * 3_600_000;
 const CA_DAYS = 3_650;
 const LEAF_DAYS = 365;
-/** How far a certificate's start of validity is set into the past, to tolerate clock skew. */
-const BACKDATE_MS = 3_600_000;
 const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
-const LEAF_FILE = /^(node|router|gateway|user|etcd)-.+\.crt$/;
+const LEAF_ROLES: readonly CertificateRole[] = ['node', 'router', 'gateway', 'user', 'etcd'];
+const KEY_FILES = ['ca.key', ...LEAF_ROLES.map((role) => `${role}-*.key`)];
+const LEAF_FILE = new RegExp(`^(${LEAF_ROLES.join('|')})-.+\\.crt$`);
 
 /** Loads the X.509 library on demand, because loading it takes longer than starting a cluster. */
 function loadX509(): Promise<typeof import('./x509.ts')> {
@@ -89,10 +95,17 @@ interface CertificateContent {
   readonly extensions: Extension[];
 }
 
+interface Validity {
+  readonly days: number;
+  readonly ageDays?: number;
+  /** When the key got its first certificate. A renewal keeps this, so it never serves a removed user. Default: now. */
+  readonly issuedAt?: number | undefined;
+}
+
 async function sign(
   file: string,
   content: CertificateContent,
-  { days, ageDays = 0 }: { readonly days: number; readonly ageDays?: number },
+  { days, ageDays = 0, issuedAt = Date.now() }: Validity,
   signer: Signer,
   trailingPem = '',
 ): Promise<IssuedCertificate> {
@@ -101,7 +114,7 @@ async function sign(
   const certificate = await x509.X509CertificateGenerator.create({
     ...content,
     issuer: signer.subject,
-    serialNumber: `01${randomBytes(15).toString('hex')}`,
+    serialNumber: datedSerial(issuedAt),
     notBefore: new Date(Math.min(Date.now() - ageDays * DAY_MS, notAfter.getTime()) - BACKDATE_MS),
     notAfter,
     signingAlgorithm: ALGORITHM,
@@ -157,6 +170,7 @@ export async function initCa(directory: string, days = CA_DAYS): Promise<IssuedC
   const [file, keyFile] = [join(directory, 'ca.crt'), join(directory, 'ca.key')];
   if (existsSync(file) || existsSync(keyFile)) throw invalidArgument(`${directory} already contains a CA`);
   mkdirSync(directory, { recursive: true, mode: 0o700 });
+  hideFromGit(directory, KEY_FILES);
   const key = newKey();
   writeFileSync(keyFile, pemOf(key), { mode: 0o600, flag: 'wx', flush: true });
   const subject = `CN=Ringkeep authority ${randomBytes(4).toString('hex')}`;
@@ -186,6 +200,8 @@ export async function issue(
   );
   const [x509, ca] = [await loadX509(), await openCa(directory)];
   const files = certificateFiles(directory, role, name);
+  // The CA may have been copied here, or made by an earlier version.
+  hideFromGit(directory, KEY_FILES);
   const key = keepKey ? readKey(files.key) : newKey();
   const publicKey = exportPublicKey(key);
   const { serverAuth, clientAuth } = x509.ExtendedKeyUsage;
@@ -249,6 +265,7 @@ export async function renew(
   { days = LEAF_DAYS, withinDays, shouldRenew = () => true }: RenewOptions = {},
 ): Promise<IssuedCertificate[]> {
   const [x509, ca] = [await loadX509(), await openCa(directory)];
+  hideFromGit(directory, KEY_FILES);
   const contentOf = ({ subjectName, publicKey, extensions }: X509Certificate) => ({
     subject: subjectName,
     publicKey,
@@ -266,12 +283,13 @@ export async function renew(
     .filter((one) => LEAF_FILE.test(one) && shouldRenew(one))
     .sort()) {
     const file = join(directory, name);
-    const old = new x509.X509Certificate(new Uint8Array(readCertificates(file)[0]!.raw));
+    const leaf = readCertificates(file)[0]!;
+    const old = new x509.X509Certificate(new Uint8Array(leaf.raw));
     // Renew only certificates that this CA signed, so that a foreign file placed in the directory does not
     // get the CA's signature.
     const isSignedByCa = await old.verify({ publicKey: ca.own.publicKey, signatureOnly: true });
     if (isSignedByCa && expiresWithin(old, withinDays ?? Number.POSITIVE_INFINITY))
-      renewed.push(await sign(file, contentOf(old), { days }, ca));
+      renewed.push(await sign(file, contentOf(old), { days, issuedAt: issueTime(leaf) }, ca));
   }
   return renewed;
 }

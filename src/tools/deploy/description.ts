@@ -56,6 +56,8 @@ export interface Link {
   /** The name of this cluster among its peers. */
   readonly name: string;
   readonly peers: readonly Peer[];
+  /** Lets the service copy an encrypted cluster to one without a master key. */
+  readonly allowUnencrypted: boolean;
 }
 
 /** The settings of encryption at rest. */

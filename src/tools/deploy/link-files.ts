@@ -2,9 +2,8 @@
  * Collects the files with which the link service reaches its clusters: a context for each, and the peers' credentials.
  * INVARIANT: Only the files that end in `.key` or `.token` have secrets, also if a user's file has both a certificate and its key.
  */
-import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { joinCertificates, parseCertificates } from '../../access/credentials/index.ts';
+import { joinCertificates, parseCertificates, pemSource } from '../../access/credentials/index.ts';
 import type { TlsOptions } from '../../client/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { certificateFiles } from '../../disk/certificate-files.ts';
@@ -26,7 +25,9 @@ function readPeerFiles({ name, url, files }: Peer, root: string): PeerFile[] {
   const { tls, token } = secureEndpoint(url, paths, paths).access;
   const { cert, key } = tls as TlsOptions;
   // The endpoint's own form of an intermediate CA depends on the present time.
-  const ca = joinCertificates(parseCertificates(paths.ca!, readFileSync(paths.ca!)));
+  const ca = joinCertificates(
+    parseCertificates(paths.ca!, pemSource('the CA certificate', paths.ca!).read()),
+  );
   const contents = [
     ['ca', 'ca.crt', ca],
     ['cert', 'user.crt', cert],

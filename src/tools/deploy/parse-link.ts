@@ -9,6 +9,7 @@ import { LABEL, rule } from './value-rules.ts';
 import { type Field, isNull, quote, type YamlReader } from './yaml-reader.ts';
 
 const KIND = rule((text) => text === 'standby' || text === 'region', 'standby or region');
+const BOOLEAN = rule((text) => text === 'true' || text === 'false', 'true or false');
 const REGION = rule(
   (text) => /^[a-z][a-z0-9-]{0,31}$/.test(text),
   '1 to 32 lower-case letters, digits and dashes, beginning with a letter',
@@ -57,7 +58,7 @@ function readPeer(reader: YamlReader, field: Field): Peer {
 /** Returns the settings of the link service, or null if there are none. Reports their mistakes to `reader`. */
 export function readLink(reader: YamlReader, field: Field | undefined, clusterName: string): Link | null {
   if (field === undefined || isNull(field.node)) return null;
-  const entries = reader.entries(field, ['kind', 'name', 'peers'], ['kind', 'peers']);
+  const entries = reader.entries(field, ['kind', 'name', 'peers', 'allowUnencrypted'], ['kind', 'peers']);
   const kind = reader.text(entries.get('kind'), KIND) as Link['kind'];
   const nameRule = kind === 'region' ? REGION : LABEL;
   const name = reader.text(entries.get('name'), nameRule, clusterName);
@@ -84,5 +85,6 @@ export function readLink(reader: YamlReader, field: Field | undefined, clusterNa
       : [REGIONS_MAX - 1, `at most ${REGIONS_MAX - 1} other regions`];
   if (entries.has('peers') && ((kind === 'standby' && peers.length === 0) || peers.length > max))
     reader.report(entries.get('peers')!.line, `there are ${peers.length} peers: list ${advice}`);
-  return { kind, name, peers };
+  const allowUnencrypted = reader.text(entries.get('allowUnencrypted'), BOOLEAN) === 'true';
+  return { kind, name, peers, allowUnencrypted };
 }

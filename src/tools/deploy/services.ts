@@ -275,7 +275,7 @@ function backupService({ description, keys, host }: Site): Service {
 }
 
 function linkService({ description, keys, host, linkFiles }: Site): Service {
-  const { kind, name, peers } = description.link!;
+  const { kind, name, peers, allowUnencrypted } = description.link!;
   const clusters =
     kind === 'standby'
       ? [`${name} ${peers[0]!.name}`]
@@ -284,7 +284,11 @@ function linkService({ description, keys, host, linkFiles }: Site): Service {
     name: 'link',
     role: 'link',
     title: `Ringkeep ${kind} service`,
-    command: [`/usr/bin/env ringkeep ${kind} run`, ...clusters],
+    command: [
+      `/usr/bin/env ringkeep ${kind} run`,
+      ...clusters,
+      ...(allowUnencrypted ? ['--allow-unencrypted'] : []),
+    ],
     files: { ...keys.filesFor(host.name, 'link'), ...linkFiles },
     readAtStart: [CONTEXTS_FILE],
     program: 'ringkeep',

@@ -9,12 +9,14 @@
  * INVARIANT: The count of bad lines is saved together with the position that it covers, so resuming neither
  * loses a bad line nor counts one twice.
  */
-import { readFileSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { crc32c } from '../../common/crc32c.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { isCount } from '../../common/json-shape.ts';
 import { parseJson } from '../../common/json-source.ts';
-import { invalidArgument, nullIfMissing, replaceFile } from '../shared/index.ts';
+import { TEXT_FILE_BYTES_MAX } from '../../common/limits.ts';
+import { readBounded } from '../../common/read-bounded.ts';
+import { invalidArgument, nullIfMissing, PRIVATE_MODE, replaceFile } from '../shared/index.ts';
 import { type BadLine, countFurtherLines } from './bad-line.ts';
 import { type Line, type Position, START } from './line-splitter.ts';
 import type { RecordCodec } from './records.ts';
@@ -176,7 +178,8 @@ export class Checkpoint {
    * @throws RingkeepError INVALID_ARGUMENT if the file is not a checkpoint, DAMAGED if it fails its checksum
    */
   read(): ImportProgress | null {
-    const text = nullIfMissing(() => readFileSync(this.path, 'utf8'));
+    // A file that is too large is refused like any other that is no checkpoint.
+    const text = nullIfMissing(() => readBounded(this.path, TEXT_FILE_BYTES_MAX)?.toString() ?? '');
     if (text === null) return null;
     const saved = this.#parse(text);
     const { cluster, keyspace, key, codec, reading = '' } = this.#identity;
@@ -213,7 +216,10 @@ export class Checkpoint {
       furtherLines,
       badLines,
     };
-    replaceFile(this.path, JSON.stringify({ ...saved, crc: crcOf(saved) }), { flush: false });
+    replaceFile(this.path, JSON.stringify({ ...saved, crc: crcOf(saved) }), {
+      flush: false,
+      mode: PRIVATE_MODE,
+    });
   }
 
   /** Deletes the checkpoint file. Called when the import is complete. */

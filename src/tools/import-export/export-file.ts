@@ -5,9 +5,11 @@
  * INVARIANT: An export resumes only with the same cluster, keyspaces and output format, and only if the bytes
  * already written match the recorded checksum.
  */
-import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { crc32c } from '../../common/crc32c.ts';
 import { isCount, parseFields } from '../../common/json-shape.ts';
+import { TEXT_FILE_BYTES_MAX } from '../../common/limits.ts';
+import { readBounded } from '../../common/read-bounded.ts';
 import { invalidArgument, nullIfMissing, PRIVATE_MODE, replaceFile } from '../shared/index.ts';
 import { EXPORT_START, type ExportChunk, type ExportOptions, type ExportPosition } from './export-pages.ts';
 import { PartialFile } from './partial-file.ts';
@@ -22,7 +24,7 @@ const SETTING_NAMES: Readonly<Record<keyof ExportIdentity, string>> = {
   cluster: 'its cluster',
   allKeyspaces: '--all-keyspaces',
   keyspace: 'its keyspace',
-  withKeys: '--with-keys',
+  withKeys: '--values-only',
   gzip: '--gzip',
 };
 
@@ -64,7 +66,9 @@ export class ExportFile {
    * INVALID_ARGUMENT if the export cannot be resumed.
    */
   async resume(identity: ExportIdentity): Promise<void> {
-    const text = nullIfMissing(() => readFileSync(this.#checkpointPath, 'utf8'));
+    const text = nullIfMissing(
+      () => readBounded(this.#checkpointPath, TEXT_FILE_BYTES_MAX)?.toString() ?? '',
+    );
     if (text === null || !this.isResumable) return this.begin();
     const refuse = (reason: string) => invalidArgument(`${reason}; without --resume the export starts over`);
     const { crc, ...saved } = parseFields(text) ?? {};

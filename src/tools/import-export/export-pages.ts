@@ -10,7 +10,7 @@ import { gzip as gzipWithCallback } from 'node:zlib';
 import type { RingkeepClient, ScanRow } from '../../client/index.ts';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { invalidArgument, omitUndefined } from '../shared/index.ts';
-import { type Row, rowLine, valueLine } from './export-row.ts';
+import { EMPTY_EXPORT_LINE, type Row, rowLine, valueLine } from './export-row.ts';
 
 /**
  * The number of rows whose lines are converted to one buffer at a time. If the lines of a whole scan page
@@ -47,9 +47,9 @@ export interface ExportChunk {
 /** Selects the keys to export, and the format of the output. */
 export interface ExportOptions {
   readonly keyspace: string;
-  /** If true, `keyspace` is ignored, and each line names the keyspace of its key. Needs `withKeys`. */
+  /** If true, `keyspace` is ignored. Needs `withKeys`. */
   readonly allKeyspaces: boolean;
-  /** If true, lines include keys and metadata. */
+  /** If true, lines include keyspaces, keys and metadata. If false, they are plain values. */
   readonly withKeys: boolean;
   readonly gzip: boolean;
 }
@@ -94,6 +94,15 @@ async function* pagesFrom(
   }
 }
 
+/** Resolves with the content of an export without rows. */
+export async function emptyExport({
+  withKeys,
+  gzip,
+}: Pick<ExportOptions, 'withKeys' | 'gzip'>): Promise<Buffer> {
+  const text = Buffer.from(withKeys ? `${EMPTY_EXPORT_LINE}\n` : '');
+  return gzip ? compress(text) : text;
+}
+
 /**
  * Yields the chunks of an export, beginning at `start`. Rejects with the errors of a read, including
  * CANCELLED soon after `signal` aborts.
@@ -113,8 +122,7 @@ export async function* exportChunks(
       'all remaining keys were deleted or have expired, so the backup cannot get its last row; ' +
         'without --resume the export starts over',
     );
-  // A file of zero bytes is not valid gzip.
-  if (next.done && gzip) yield { bytes: await compress(NO_BYTES), position: start };
+  if (next.done) yield { bytes: await emptyExport({ withKeys, gzip }), position: start };
   let prefetched = pages.next();
   while (!next.done) {
     const { rows, position } = next.value;

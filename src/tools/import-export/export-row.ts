@@ -1,12 +1,13 @@
 /**
- * Formats and parses the rows of `export --with-keys`. An export of one keyspace has format 2, shown here.
- * Format 1 has only the fields `key`, `value` and `version`.
+ * Formats and parses the rows of an export. An export of all keyspaces has format 3, shown here.
  *
- *   {"key":K,"value":V,"version":7,
- *    "$ringkeep":{"format":2,"codec":4,"expiresAt":MS,"bytes":"BASE64","crc":N,"rows":N}}
+ *   {"keyspace":S,"key":K,"value":V,"version":7,
+ *    "$ringkeep":{"format":3,"codec":4,"expiresAt":MS,"bytes":"BASE64","crc":N,"rows":N}}
  *
- * An export of all keyspaces has format 3, whose rows begin with the further field `keyspace`. It has its own
- * format number so that earlier builds refuse it instead of merging the keyspaces.
+ * An export of one keyspace has format 6. It has the same fields, and its number tells an import that the rows may go to
+ * another keyspace. An export without rows is the single line EMPTY_EXPORT_LINE, so that it differs from a file that was cut off.
+ *
+ * Older exports of one keyspace do not name it. Format 2 lacks `keyspace`, and format 1 has only `key`, `value` and `version`.
  *
  * The lost writes of `standby rejoin` have format 5. It is format 3 without `version` and `rows`, and with deletions and the
  * fields of common/lost-origin.ts. Format 4 lacks those fields.
@@ -38,8 +39,19 @@ import { fingerprintOf } from './json-fingerprint.ts';
 
 /** The name of the field that distinguishes a row of an export from a user's own record. */
 export const EXPORT_MARKER = '$ringkeep';
-const ONE_KEYSPACE_FORMAT = 2;
+/** The format of rows that have no marker, and so no total row count. */
+export const LEGACY_FORMAT = 1;
+const UNNAMED_KEYSPACE_FORMAT = 2;
 const ALL_KEYSPACES_FORMAT = 3;
+/** The format of an export of one keyspace. It is the latest format. */
+export const ONE_KEYSPACE_FORMAT = 6;
+const EXPORT_FORMATS: readonly unknown[] = [
+  UNNAMED_KEYSPACE_FORMAT,
+  ALL_KEYSPACES_FORMAT,
+  ONE_KEYSPACE_FORMAT,
+];
+/** The only line of an export without rows, without its newline. */
+export const EMPTY_EXPORT_LINE = `{"${EXPORT_MARKER}":{"format":${ONE_KEYSPACE_FORMAT},"rows":0}}`;
 /** The format of lost writes that do not name their transactions. */
 export const UNMARKED_LOST_FORMAT = 4;
 /** The format of lost writes. */
@@ -53,6 +65,8 @@ const DELETION_SOURCE = 'deleted';
 export interface Row extends Pick<ScanRow, 'key' | 'value' | 'codec' | 'expiresAt'> {
   /** The key's keyspace, which is empty for the default one. Absent if the input does not name it. */
   readonly keyspace?: string;
+  /** The format of a row of an export. Absent in a user's own record, and in a lost write. */
+  readonly exportFormat?: number;
   /** The export's total row count. Set only on its last row. */
   readonly rows?: number;
   /** The kind of a lost write. Absent in all other rows. A deletion has an empty value. */
@@ -60,6 +74,16 @@ export interface Row extends Pick<ScanRow, 'key' | 'value' | 'codec' | 'expiresA
   /** Present in a lost write of format 5. */
   readonly origin?: LostOrigin;
 }
+
+/** What EMPTY_EXPORT_LINE is parsed to. It ends an export, and is not a row to store. */
+export const EMPTY_EXPORT: Row = {
+  key: NO_BYTES,
+  value: NO_BYTES,
+  codec: 0,
+  expiresAt: 0,
+  exportFormat: ONE_KEYSPACE_FORMAT,
+  rows: 0,
+};
 
 /** A write that the promotion of a standby has lost. */
 export interface LostRow extends Pick<Row, 'key' | 'codec' | 'expiresAt' | 'origin'> {
@@ -145,17 +169,17 @@ function withOrigin(crc: number, origin: LostOrigin | undefined): number {
   return crc32c(Buffer.from(JSON.stringify([promotion, transaction, keys, follows, kind, onceUntil])), crc);
 }
 
-/** Formats a row as one export line, without a newline. With `withKeyspace`, the line has format 3. */
-export function rowLine(row: Row & { readonly version: number }, withKeyspace = false): string {
-  const keyspace = withKeyspace ? (row.keyspace ?? '') : undefined;
+/** Formats a row as one line, without a newline, of an export of one keyspace or of all. */
+export function rowLine(row: Row & { readonly version: number }, allKeyspaces = false): string {
+  const { keyspace = '' } = row;
   const { source, isExact } = formatRowValue(row);
   const expiry = row.expiresAt ? `,"expiresAt":${row.expiresAt}` : '';
   const bytes = isExact ? '' : `,"bytes":"${asBuffer(row.value).toString('base64')}"`;
   const rows = row.rows === undefined ? '' : `,"rows":${row.rows}`;
-  const format = withKeyspace ? ALL_KEYSPACES_FORMAT : ONE_KEYSPACE_FORMAT;
+  const format = allKeyspaces ? ALL_KEYSPACES_FORMAT : ONE_KEYSPACE_FORMAT;
   const crc = crcOf(row, isExact ? '' : source, keyspace);
   const mark = `{"format":${format},"codec":${row.codec}${expiry}${bytes},"crc":${crc}${rows}}`;
-  const head = withKeyspace ? `{"keyspace":${JSON.stringify(keyspace)},` : '{';
+  const head = `{"keyspace":${JSON.stringify(keyspace)},`;
   return `${head}"key":${keyJson(row.key)},"value":${source},"version":${row.version},"${EXPORT_MARKER}":${mark}}`;
 }
 
@@ -252,12 +276,13 @@ function parseDeletion(fields: Fields, crc: unknown, place: Pick<Row, 'origin'>)
  */
 export function parseMarkedRow(fields: Fields, line: string): Row {
   const [place, { format, codec, expiresAt = 0, bytes, crc, rows, ...others }] = splitMarker(fields);
-  if (isCount(format) && format > LOST_FORMAT)
+  if (isCount(format) && format > ONE_KEYSPACE_FORMAT)
     refuse(`the row has format ${format}, which needs a later Ringkeep`);
+  if (rows === 0 && JSON.stringify(fields) === EMPTY_EXPORT_LINE) return EMPTY_EXPORT;
   const isLost = format === LOST_FORMAT || format === UNMARKED_LOST_FORMAT;
   if (isLost && 'deleted' in fields && Object.keys(others).length === 0)
     return parseDeletion(fields, crc, place);
-  const isKnown = isLost || format === ONE_KEYSPACE_FORMAT || format === ALL_KEYSPACES_FORMAT;
+  const isKnown = isLost || EXPORT_FORMATS.includes(format);
   if (!isKnown || !isCount(codec) || !isCount(expiresAt) || Object.keys(others).length > 0)
     refuse(`field "${EXPORT_MARKER}" does not have the format that export writes`);
   const source = valueSource(fields, line);
@@ -266,12 +291,12 @@ export function parseMarkedRow(fields: Fields, line: string): Row {
     bytes === undefined
       ? encodeRowValue(codec, fields.value, source)
       : (bytesOf({ $base64: bytes }) ?? refuse('"bytes" is not base64'));
-  const keyspace = format === ONE_KEYSPACE_FORMAT ? undefined : keyspaceOf(fields);
+  const keyspace = format === UNNAMED_KEYSPACE_FORMAT ? undefined : keyspaceOf(fields);
   const row = { key, value, codec, expiresAt, ...(keyspace !== undefined && { keyspace }), ...place };
   if (bytes === undefined) verifyCrc(row, '', crc);
   else verifyCrc(row, isLost ? fingerprintOf(fields.value) : source, crc);
   if (isLost) return { ...row, lost: 'put' };
-  return isCount(rows) ? { ...row, rows } : row;
+  return Object.assign(row, { exportFormat: format as number }, isCount(rows) && { rows });
 }
 
 /**
@@ -287,5 +312,11 @@ export function parseLegacyRow(fields: Fields, line: string, defaultCodec: numbe
   const key = keyOf(fields);
   const structure = source.includes('{"$base64":"') ? CODEC_TAGS.msgpack : defaultCodec;
   const codec = bytesOf(fields.value) === null ? structure : CODEC_TAGS.bytes;
-  return { key, value: encodeRowValue(codec, fields.value, source), codec, expiresAt: 0 };
+  return {
+    key,
+    value: encodeRowValue(codec, fields.value, source),
+    codec,
+    expiresAt: 0,
+    exportFormat: LEGACY_FORMAT,
+  };
 }

@@ -5,7 +5,7 @@
  */
 
 import type { RingkeepClient } from '../../client/index.ts';
-import { RingkeepError } from '../../common/errors.ts';
+import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { cleanUpBeforeExit } from '../shared/index.ts';
 import {
   EXPORT_START,
@@ -15,61 +15,51 @@ import {
   type PageSource,
 } from './export-pages.ts';
 
-/** How an export uses its snapshot. */
-export interface SnapshotUse {
-  /** A caller that passes this signal handles Ctrl-C itself, by aborting it. */
-  readonly interrupt: AbortSignal | undefined;
-  /** The timeout for taking the snapshot, and for reading each of its pages, in ms. */
-  readonly timeoutMs: number;
-  /** Called if the snapshot cannot be taken or read. Returns the source of the remaining pages, or throws. */
-  onFailure(error: RingkeepError): PageSource;
+/** Returns the error with advice, if its cause may be the snapshot. */
+function withAdvice(error: unknown, isTaken: boolean): unknown {
+  if (!(error instanceof RingkeepError) || (isTaken && error.code !== 'VIEW_GONE')) return error;
+  let advice = isTaken
+    ? 'the export is incomplete, and repeating the command starts it over'
+    : 'the export could not take its snapshot';
+  if (error.code === 'PERMISSION_DENIED') advice += ', which needs administer on the cluster';
+  return new RingkeepError(
+    error.code,
+    `${messageWithoutCode(error)}; ${advice}; --no-snapshot exports without a snapshot, but may include a part of a transaction`,
+  );
 }
 
-/** Takes a snapshot and yields the chunks of its export. Rejects with the errors of `onFailure` and of its source. */
+/**
+ * Takes a snapshot and yields the chunks of its export. Rejects with the errors of a snapshot and of its reads. A caller that
+ * passes `interrupt` handles Ctrl-C itself, by aborting it.
+ */
 export async function* exportSnapshotChunks(
   client: RingkeepClient,
   options: ExportOptions,
-  { interrupt, timeoutMs, onFailure }: SnapshotUse,
+  interrupt?: AbortSignal,
 ): AsyncGenerator<ExportChunk> {
+  const { requestTimeoutMs: timeoutMs } = client.context;
   const stop = new AbortController();
   const signal = interrupt === undefined ? stop.signal : AbortSignal.any([interrupt, stop.signal]);
-  const taking = client.snapshot({ signal, timeoutMs });
-  // The first page reports the error.
-  taking.catch(() => undefined);
   let closing: Promise<void> | undefined;
-  const closeSnapshot = (): Promise<void> => {
+  let isTaken = false;
+  const taking = client.snapshot({ signal, timeoutMs });
+  const close = async (): Promise<void> => {
+    stop.abort();
     // A snapshot that could not be taken has nothing to close.
     closing ??= taking.then((snapshot) => snapshot.close()).catch(() => undefined);
-    return closing;
-  };
-  const close = (): Promise<void> => {
-    stop.abort();
-    return closeSnapshot();
-  };
-  let fallback: PageSource | null = null;
-  const source: PageSource = {
-    context: client.context,
-    async *pages(request) {
-      let { cursor = EXPORT_START.cursor } = request;
-      if (fallback === null) {
-        try {
-          for await (const page of (await taking).pages({ ...request, timeoutMs })) {
-            cursor = page.cursor;
-            yield page;
-          }
-          return;
-        } catch (error) {
-          if (signal.aborted || !(error instanceof RingkeepError)) throw error;
-          fallback = onFailure(error);
-          void closeSnapshot();
-        }
-      }
-      yield* fallback.pages({ ...request, cursor });
-    },
+    await closing;
   };
   const undo = cleanUpBeforeExit(close, interrupt ? ['SIGTERM', 'SIGHUP'] : ['SIGINT', 'SIGTERM', 'SIGHUP']);
   try {
+    const snapshot = await taking;
+    isTaken = true;
+    const source: PageSource = {
+      context: client.context,
+      pages: (request) => snapshot.pages({ ...request, timeoutMs }),
+    };
     yield* exportChunks(source, options, EXPORT_START, signal);
+  } catch (error) {
+    throw signal.aborted ? error : withAdvice(error, isTaken);
   } finally {
     await close();
     undo();

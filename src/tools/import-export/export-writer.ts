@@ -2,19 +2,15 @@
  * Writes an export to a regular file, from its start or from where it was interrupted.
  * INVARIANT: An export without rows replaces a file that has data only if the user passed `--allow-empty`.
  */
-import { statSync } from 'node:fs';
-import { gzipSync } from 'node:zlib';
+import { readFileSync, statSync } from 'node:fs';
 import { ExportFile, type ExportIdentity } from './export-file.ts';
-import type { ExportChunk, ExportOptions, ExportPosition } from './export-pages.ts';
+import { type ExportChunk, type ExportOptions, type ExportPosition, emptyExport } from './export-pages.ts';
 
 /** The options of `ringkeep export` that affect how the output is written. */
 export interface SinkFlags extends ExportOptions {
   readonly resume: boolean;
-  /**
-   * If true, the export must read a snapshot, which ends with the command, so that it cannot be resumed. If false, it
-   * takes none. If undefined, export-reader.ts decides.
-   */
-  readonly snapshot?: boolean;
+  /** If true, the export reads a snapshot, which ends with the command, so that it cannot be resumed. */
+  readonly snapshot: boolean;
   readonly allowEmpty: boolean;
 }
 
@@ -27,10 +23,11 @@ export type ExportOutcome = 'complete' | 'interrupted' | 'discarded' | 'empty';
 /** Yields the chunks of an export from the position at which it starts or resumes. */
 export type ChunkSource = (start: ExportPosition, signal?: AbortSignal) => AsyncGenerator<ExportChunk>;
 
-/** Returns whether a file exists, and is neither empty nor the size of an export without rows. */
-function hasData(path: string, { gzip }: ExportOptions): boolean {
+/** Resolves with whether a file exists, and is neither empty nor an export without rows. */
+async function hasData(path: string, options: ExportOptions): Promise<boolean> {
   const size = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
-  return size > 0 && !(gzip && size === gzipSync('').length);
+  const empty = await emptyExport(options);
+  return size > 0 && !(size === empty.length && readFileSync(path).equals(empty));
 }
 
 /** Writes an export to a regular file. Ctrl-C leaves a partial file if `--resume` can continue it. */
@@ -53,7 +50,7 @@ export async function writeToFile(
     await (flags.snapshot ? file.abandon() : file.interrupt(identity));
     return file.isResumable && !flags.snapshot ? 'interrupted' : 'discarded';
   }
-  if (file.position.rows === 0 && !flags.allowEmpty && hasData(path, flags)) {
+  if (file.position.rows === 0 && !flags.allowEmpty && (await hasData(path, flags))) {
     await file.abandon();
     return 'empty';
   }

@@ -72,13 +72,18 @@ export async function openInput(path: string, options: ReaderOptions): Promise<I
 
 /**
  * Skips the input's lines up to `position`. Resolves to true if the skipped bytes have exactly the length and
- * checksum that `position` records, which means that this part of the input is unchanged.
+ * checksum that `position` records, which means that this part of the input is unchanged. Calls `onLine` for each line.
  */
-export async function skipTo({ lines }: Input, position: Position): Promise<boolean> {
+export async function skipTo(
+  { lines }: Input,
+  position: Position,
+  onLine?: (line: Line) => void,
+): Promise<boolean> {
   // Avoid `for await`, which would close the line iterator on return.
   const rest = lines[Symbol.asyncIterator]();
   for (let next = await rest.next(); !next.done; next = await rest.next()) {
     const { end, checksum } = next.value;
+    onLine?.(next.value);
     if (end >= position.end) return end === position.end && checksum === position.checksum;
   }
   return false;

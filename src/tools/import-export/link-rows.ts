@@ -12,11 +12,11 @@ type Put = ImporterOptions['put'];
 
 const STANDBY_REASON = `the keyspace ${STANDBY_KEYSPACE} is left out, because it has the position of the exported cluster's link`;
 
-/** Returns a function that writes rows with `put`, except those for which it calls `onSkipped`. */
+/** Returns a function that writes rows with `put`, except those for which it calls `onSkipped`. `isData` is true for rows of regions. */
 export function withoutLinkRows(
   put: Put,
   context: KeyspaceContext,
-  onSkipped: (reason: string) => void,
+  onSkipped: (reason: string, isData: boolean) => void,
 ): Put {
   let regionsReason: Promise<string | null> | undefined;
   const whySkipped = (keyspace: string): Promise<string | null> => {
@@ -30,7 +30,7 @@ export function withoutLinkRows(
     whySkipped(keyspace)
       .then((reason) => {
         if (reason === null) return put(row, ttlMs, onDone);
-        onSkipped(reason);
+        onSkipped(reason, keyspace !== STANDBY_KEYSPACE);
         onDone();
       })
       .catch(onDone);

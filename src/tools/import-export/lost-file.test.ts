@@ -179,7 +179,7 @@ it.each([
   ['"keys":2', '"keys":1', 'fails its checksum'],
   ['"follows":"0:10",', '', 'fails its checksum'],
   ['"transaction":"3:17",', '', 'does not describe its transaction'],
-  ['"format":5', '"format":6', 'later Ringkeep'],
+  ['"format":5', '"format":7', 'later Ringkeep'],
 ])('rejects a row in which %s has become %s', async (from, to, message) => {
   await expect(read(GOLDEN.replace(from, to))).rejects.toThrow(message);
 });

@@ -15,6 +15,7 @@ import {
 import { managedIn } from '../../common/managed-keyspaces.ts';
 import { CODEC_COUNTER } from '../../common/text.ts';
 import type { Row } from './export-row.ts';
+import { catalogRowOf, indexesWhole, isCollectionRow, putsDocument } from './lost-collections.ts';
 import type { LostTransaction, MarkedRow } from './lost-input.ts';
 import type { TargetFlags } from './target-keyspace.ts';
 
@@ -33,7 +34,9 @@ export const CAUSES = {
   retry:
     'they are increments with idempotency keys, and a retry would count twice. Repeat the calls, or import the file again 24 hours after them',
   changed:
-    'their keys have changed here since the promotion, and are counters, expire, or may hold the result of a retry. Compare the values, and write what is missing',
+    'their keys have changed here since the promotion. Compare the values, and write what is missing. --overwrite replaces those that are plain values',
+  indexes:
+    'their documents may have been deleted here, or their collections have other indexes now. Write the documents with the SDK',
   dependent:
     'they overwrote keys of transactions that were left out or removed, and may contain their effects. Compare the values, and write what is missing',
   refused: 'the cluster has refused them, for the reasons above. Write them in smaller parts',
@@ -41,6 +44,17 @@ export const CAUSES = {
 
 /** Why a transaction is left out. */
 export type Cause = keyof typeof CAUSES;
+
+/** The causes that leave nothing missing. */
+export const HARMLESS_CAUSES: readonly Cause[] = ['lease', 'repeated'];
+
+/** The options with which the user accepts what the rules would leave out. */
+export interface LostChoices {
+  /** Replaces plain values that are newer. */
+  readonly overwrite?: boolean;
+  /** Writes into queues, groups and collections even if that can break them. */
+  readonly mergeManaged?: boolean;
+}
 
 /** What the cluster has under a key. */
 export interface Present extends Pick<Row, 'value' | 'codec' | 'expiresAt'> {
@@ -101,6 +115,12 @@ export class LostRules {
   /** The digests of what the import has last written to each key. */
   readonly #written = new Map<string, number>();
 
+  readonly #choices: LostChoices;
+
+  constructor(choices: LostChoices) {
+    this.#choices = choices;
+  }
+
   /** Notes the ids of the transactions that earlier runs have imported. */
   noteReceipts(ids: Iterable<string>): void {
     for (const id of ids) this.#imported.add(id);
@@ -125,7 +145,8 @@ export class LostRules {
 
   /**
    * Returns why each of some transactions is left out, or null if it is to be imported with the others. They have passed
-   * `whyUnsafe`. `presentOf` returns what the cluster has before them. This method changes nothing.
+   * `whyUnsafe`. `presentOf` returns what the cluster has before them, also for the catalogs of their collections.
+   * This method changes nothing.
    */
   whyLeftOut(
     transactions: readonly LostTransaction[],
@@ -139,19 +160,40 @@ export class LostRules {
       if (others.some((row) => isMarker(row) && presentOf(row) !== null)) return 'repeated';
       if (rows.some(({ origin }) => isMissing(origin.follows))) return 'dependent';
       if (others.some((row) => this.#mustKeep(row, presentOf(row)))) return 'changed';
+      if (!this.#choices.mergeManaged && others.some((row) => this.#breaksIndexes(row, rows, presentOf)))
+        return 'indexes';
       accepted.add(id);
       for (const row of rows) ownKeys.add(nameOfRow(row));
       return null;
     });
   }
 
-  /** Returns whether a row would overwrite a newer value that is more than a plain one. */
+  /** Returns whether a value may have been written since the promotion, and not by an import. */
+  #isNewer(row: MarkedRow, present: Present): boolean {
+    const written = this.#written.get(nameOfRow(row));
+    return written === undefined ? present.mayBeNew : written !== digestOf(present);
+  }
+
+  /** Returns whether a row, with the other `rows` of its transaction, would leave a document without its index entries. */
+  #breaksIndexes(
+    row: MarkedRow,
+    rows: readonly MarkedRow[],
+    presentOf: (row: MarkedRow) => Present | null,
+  ): boolean {
+    const catalog = isCollectionRow(row) ? presentOf(catalogRowOf(row)) : null;
+    if (catalog === null) return false;
+    if (this.#isNewer(catalogRowOf(row), catalog)) return true;
+    return putsDocument(row) && presentOf(row) === null && !indexesWhole(row, rows, catalog.value);
+  }
+
+  /** Returns whether a row would overwrite a newer value that must stay. */
   #mustKeep(row: MarkedRow, present: Present | null): boolean {
     const name = nameOfRow(row);
     const written = this.#written.get(name);
     const isTouch = row.origin.kind === 'touch';
     if (present === null) return isTouch && written === undefined;
-    if (written === undefined ? !present.mayBeNew : written === digestOf(present)) return false;
+    if (!this.#isNewer(row, present)) return false;
+    if (!this.#choices.overwrite) return true;
     // Any value that expires may be a lease.
     if (isTouch || present.expiresAt !== 0 || present.codec === CODEC_COUNTER) return true;
     return this.#contested.has(name) || managedIn(row.keyspace) !== null;

@@ -7,7 +7,6 @@ import type { Ack } from '../../client/index.ts';
 import type { Attempt } from '../../client/transactions/index.ts';
 import { pushAll } from '../../common/arrays.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { managedIn } from '../../common/managed-keyspaces.ts';
 import { invalidArgument } from '../shared/index.ts';
 import { type BadLine, badLineOf, formatBadLine } from './bad-line.ts';
 import { BAD_LINES_KEPT } from './checkpoint.ts';
@@ -15,10 +14,11 @@ import { deleteIfExpired } from './export-row.ts';
 import { LINE_ERROR_CODES } from './importer.ts';
 import type { Input } from './input.ts';
 import { type Line, START } from './line-splitter.ts';
+import { catalogRowOf, isCollectionRow } from './lost-collections.ts';
 import { type LostTransaction, type MarkedRow, readTransactions } from './lost-input.ts';
-import { CAUSES, type Cause, LostRules, whyUnsafe } from './lost-rules.ts';
+import { CAUSES, type Cause, HARMLESS_CAUSES, LostRules, whyUnsafe } from './lost-rules.ts';
 import { type Dating, itemOf, Receipts, readDating } from './lost-target.ts';
-import { lostWarning } from './merge-warnings.ts';
+import { describeHazard, isGuarded } from './merge-rules.ts';
 import { OverwriteCounter } from './overwrites.ts';
 import { RejectedLines } from './rejected-lines.ts';
 import type { ImportOutcome, ImportReporter, ImportSummary, LeftOut, RunFlags } from './run.ts';
@@ -53,7 +53,7 @@ export class LostRun {
   readonly #flags: LostFlags;
   readonly #reporter: ImportReporter;
   readonly #startedAt = performance.now();
-  readonly #rules = new LostRules();
+  readonly #rules: LostRules;
   readonly #counts = { imported: 0, deleted: 0, importedEarlier: 0, withheld: 0, excluded: 0, bad: 0 };
   readonly #overwrites = new OverwriteCounter();
   readonly #leftOut = new Map<Cause, LeftOut>();
@@ -77,6 +77,7 @@ export class LostRun {
     this.#context = context;
     this.#open = open;
     this.#flags = flags;
+    this.#rules = new LostRules(flags);
     this.#reporter = reporter;
   }
 
@@ -105,7 +106,8 @@ export class LostRun {
       await this.#reporter.summary(this.#summary(complete), { isRefused: false, hasCheckpoint: true });
     }
     if (!complete) return 'interrupted';
-    return this.#counts.bad > 0 ? 'partial' : 'complete';
+    const lacksWrites = this.#leftOut.keys().some((cause) => !HARMLESS_CAUSES.includes(cause));
+    return this.#counts.bad > 0 || lacksWrites ? 'partial' : 'complete';
   }
 
   /** Reads the input for the first time, and then what the cluster knows of its promotion. */
@@ -214,9 +216,14 @@ export class LostRun {
   async #write(attempt: Attempt, transactions: readonly LostTransaction[]): Promise<(Cause | null)[]> {
     const keyspaceOf = (row: MarkedRow): string => this.#flags.toKeyspace ?? row.keyspace;
     const read = async (row: MarkedRow) =>
-      [row, this.#target!.dating(row.key, await attempt.get(keyspaceOf(row), row.key))] as const;
-    const present = new Map(await Promise.all(transactions.flatMap(({ rows }) => rows.map(read))));
-    const causes = this.#rules.whyLeftOut(transactions, (row) => present.get(row)!);
+      [
+        nameOf(row.keyspace, row.key),
+        this.#target!.dating(row.key, await attempt.get(keyspaceOf(row), row.key)),
+      ] as const;
+    const all = transactions.flatMap(({ rows }) => rows);
+    const catalogs = new Map(all.filter(isCollectionRow).map((row) => [row.keyspace, catalogRowOf(row)]));
+    const present = new Map(await Promise.all([...all, ...catalogs.values()].map(read)));
+    const causes = this.#rules.whyLeftOut(transactions, (row) => present.get(nameOf(row.keyspace, row.key))!);
     const now = Date.now();
     for (const [at, { rows }] of transactions.entries())
       if (causes[at] === null) for (const row of rows) attempt.write(itemOf(row, keyspaceOf(row), now));
@@ -229,8 +236,9 @@ export class LostRun {
       this.#counts.imported++;
       if (deleteIfExpired(row, Date.now()).lost === 'delete') this.#counts.deleted++;
       this.#overwrites.add(nameOf(row.keyspace, row.key));
-      const managed = managedIn(this.#flags.toKeyspace ?? row.keyspace);
-      if (managed !== null) this.#flags.warn(lostWarning(managed));
+      const { toKeyspace = row.keyspace, mergeManaged } = this.#flags;
+      if (mergeManaged && isGuarded(toKeyspace))
+        this.#flags.warn(`warning: this ${describeHazard(toKeyspace, 'part')}`);
     }
   }
 

@@ -3,14 +3,13 @@
  * complete. Normally the partial file is renamed. If a rename is impossible, or would change the owner of
  * FILE, the data is copied into FILE instead.
  * INVARIANT: FILE is unchanged until the export is complete, and keeps its mode and owner.
- * INVARIANT: If FILE exists, only its owner and the exporting user can read the partial file.
+ * INVARIANT: Only the exporting user and the owner of FILE can read the partial file, or a new FILE.
  */
 import {
   accessSync,
   constants,
   createReadStream,
   createWriteStream,
-  existsSync,
   fstatSync,
   lstatSync,
   mkdtempSync,
@@ -56,7 +55,7 @@ export class PartialFile {
     if (this.isTemporary) this.path = join(mkdtempSync(join(tmpdir(), 'ringkeep-export-')), 'part');
     // Never reuse an old partial file. It could be a link, or be held open by another user.
     else rmSync(this.path, { force: true });
-    this.handle = await open(this.path, 'wx', existsSync(this.#target) ? PRIVATE_MODE : 0o666);
+    this.handle = await open(this.path, 'wx', PRIVATE_MODE);
     this.#identity = fstatSync(this.handle.fd);
     const old = this.#statTarget();
     if (old === undefined || this.#prepareRename(old) || isWritable(this.#target)) return;
@@ -72,7 +71,7 @@ export class PartialFile {
   async reopen(): Promise<void> {
     this.handle = await open(this.path, constants.O_RDWR | constants.O_APPEND | constants.O_NOFOLLOW);
     this.#identity = fstatSync(this.handle.fd);
-    if (existsSync(this.#target) && this.#identity.mode & 0o077)
+    if (this.#identity.mode & 0o077)
       await this.handle.chmod(PRIVATE_MODE).catch((error: NodeJS.ErrnoException) => {
         // File systems without modes, such as FAT, refuse the change.
         if (error.code !== 'EPERM') throw error;

@@ -1,6 +1,6 @@
 /**
  * Converts a JSON object to the key and value to store. The object is either a user's own record or a row
- * written by `ringkeep export --with-keys`.
+ * written by `ringkeep export`.
  * INVARIANT: With the `json` codec, the value is the input line itself without surrounding whitespace.
  * Numbers that JavaScript cannot represent, the order of fields and duplicate fields are all preserved.
  */
@@ -19,7 +19,7 @@ export type RecordCodec = 'json' | 'msgpack';
 export interface RecordOptions {
   /**
    * The name or path of the field that holds the key. If this option is absent, every record must be a row
-   * written by `ringkeep export --with-keys`.
+   * written by `ringkeep export`.
    */
   readonly key?: string | undefined;
   readonly codec: RecordCodec;
@@ -27,12 +27,12 @@ export interface RecordOptions {
 }
 
 /**
- * Returns true if a row written by `ringkeep export --with-keys` (it has a `$ringkeep` field) is restored to
+ * Returns true if a row written by `ringkeep export` (it has a `$ringkeep` field) is restored to
  * its original key and value, instead of being stored whole as an ordinary record. That is the case without
  * `--key`, and also with `--key key`, because a user who imports an export that way wants the original
  * values.
  */
-export function mayRestore({ key = 'key' }: RecordOptions): boolean {
+export function mayRestore({ key = 'key' }: Pick<RecordOptions, 'key'>): boolean {
   return key === 'key';
 }
 

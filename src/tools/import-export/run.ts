@@ -13,6 +13,7 @@ import type { Input } from './input.ts';
 import { withoutLinkRows } from './link-rows.ts';
 import type { Cause } from './lost-rules.ts';
 import { RejectedLines } from './rejected-lines.ts';
+import type { Incomplete, RowTally } from './row-tally.ts';
 import { SecondHeaderError } from './table.ts';
 import { KeyspaceMismatchError, missingKeyspaceError, retarget } from './target-keyspace.ts';
 import { type WithholdingFlags, whyWithheld } from './withheld-rows.ts';
@@ -26,6 +27,8 @@ export interface RunFlags extends WithholdingFlags {
   readonly rejected?: string;
   readonly key?: string | undefined;
   readonly oldExport?: boolean;
+  /** If true, it is no failure that only a part of an export is restored. */
+  readonly partial?: boolean;
   readonly warn: (message: string) => void;
 }
 
@@ -37,6 +40,8 @@ export interface ImportStart {
   readonly input: Input;
   readonly done: ImportProgress;
   readonly checkpoint: Checkpoint | null;
+  /** Reads the rows of `input`, and has counted those before `done`. */
+  readonly tally: RowTally;
 }
 
 const CHECKPOINT_MS = 1_000;
@@ -73,6 +78,8 @@ export interface ImportSummary extends ImportCounts {
   readonly excluded?: number;
   /** The number of input lines that the `bad` records cover. Absent if each has one line. */
   readonly badInputLines?: number;
+  /** Present if the input was read to its end, and lacks rows of its export. */
+  readonly incomplete?: Incomplete;
   readonly lines: number;
   readonly bytes: number;
   /** The input line after which the import resumed from its checkpoint. 0 if it started at the beginning. */
@@ -93,12 +100,15 @@ export interface ImportReporter {
   badLine(line: BadLine): void;
   /**
    * Called once at the end, also after a failure. `isRefused` means that the input does not fit the options, so
-   * the same command would fail again.
+   * the same command would fail again. `isExport` means that the rejected lines are a part of an export.
    */
-  summary(summary: ImportSummary, end: { isRefused: boolean; hasCheckpoint: boolean }): Promise<void>;
+  summary(
+    summary: ImportSummary,
+    end: { isRefused: boolean; hasCheckpoint: boolean; isExport?: boolean },
+  ): Promise<void>;
 }
 
-/** How an import ended. `partial` means that it read the whole input, but left out bad lines. */
+/** How an import ended. `partial` means that it read the whole input, but that rows were missing or left out. */
 export type ImportOutcome = 'complete' | 'partial' | 'interrupted';
 
 /** One run of an import. It reads the input, writes the records to the cluster, and saves checkpoints. */
@@ -111,11 +121,6 @@ export class ImportRun {
   readonly #startedAt = performance.now();
   #checkpoint: Checkpoint | null;
   #rejected: RejectedLines | null;
-  /**
-   * When an export file is imported: the total row count that the file's last row declares. Undefined until
-   * that row has been read.
-   */
-  #exportedRows: number | undefined;
   /** The number of rows that `--from-keyspace` has excluded. The importer counts them as blank lines. */
   #excluded = 0;
   /** The number of lost writes that were left out. The importer counts them as blank lines too. */
@@ -124,8 +129,8 @@ export class ImportRun {
   #linkRows = 0;
   /** The number of lines that the rejected records have after their first, including those of earlier runs. */
   #furtherLines: number;
-  /** True if the input has lost writes. They have no total row count, because users remove lines from them. */
-  #hasLostWrites = false;
+  /** True if shared keys of regions were left out. Unlike the position of a link, they are the user's data. */
+  #hasSkippedShared = false;
 
   constructor(
     put: ImporterOptions['put'],
@@ -134,7 +139,7 @@ export class ImportRun {
     flags: RunFlags,
     reporter: ImportReporter,
   ) {
-    const { input, done, checkpoint } = start;
+    const { input, done, checkpoint, tally } = start;
     this.#flags = flags;
     this.#start = start;
     this.#reporter = reporter;
@@ -142,8 +147,9 @@ export class ImportRun {
     this.#furtherLines = done.furtherLines ?? 0;
     this.#checkpoint = checkpoint;
     this.#rejected = new RejectedLines(input, flags.rejected, done.bad > 0);
-    const onSkipped = (reason: string): void => {
+    const onSkipped = (reason: string, isData: boolean): void => {
       this.#linkRows++;
+      this.#hasSkippedShared ||= isData;
       flags.warn(`warning: ${reason}`);
     };
     const putCounted: ImporterOptions['put'] = (row, ttlMs, onDone) => {
@@ -154,11 +160,14 @@ export class ImportRun {
       });
     };
     this.#importer = new Importer({
-      rowOf: (line) => this.#select(input.rowOf(line)),
+      rowOf: (line) => this.#select(tally.rowOf(line)),
       concurrency: flags.concurrency,
       errorsMax: flags.maxErrors,
       done,
-      put: flags.fromKeyspace === undefined ? withoutLinkRows(putCounted, context, onSkipped) : putCounted,
+      put:
+        (flags.fromKeyspace ?? flags.toKeyspace) === undefined
+          ? withoutLinkRows(putCounted, context, onSkipped)
+          : putCounted,
       onBadLine: (line, rejectedBytes) => this.#onBadLine(line, rejectedBytes),
       onStopping: () => input.close(),
     });
@@ -169,8 +178,6 @@ export class ImportRun {
     if (row === null) return null;
     if (row.origin !== undefined)
       throw invalidArgument('the row is a lost write; import its file by itself, and without --key');
-    if (row.rows !== undefined) this.#exportedRows = (this.#exportedRows ?? 0) + row.rows;
-    if (row.lost !== undefined) this.#hasLostWrites = true;
     const target = retarget(row, this.#flags);
     if (target === null) this.#excluded++;
     const warning = target && whyWithheld(target, this.#flags);
@@ -212,10 +219,10 @@ export class ImportRun {
     }
     if (failure !== null) throw failure;
     if (!complete) return 'interrupted';
-    if (this.#flags.key === undefined && !this.#flags.oldExport && !this.#hasLostWrites)
-      this.#warnIfIncomplete();
     this.#requireSourceKeyspace();
-    return this.#importer.counts.bad > 0 ? 'partial' : 'complete';
+    const shortfall = this.#flags.partial ? undefined : this.#describeShortfall();
+    if (shortfall !== undefined) this.#flags.warn(shortfall);
+    return shortfall !== undefined || this.#importer.counts.bad + this.#withheld > 0 ? 'partial' : 'complete';
   }
 
   /** Throws INVALID_ARGUMENT if `--from-keyspace` has excluded every row, as a misspelt name does. */
@@ -226,21 +233,11 @@ export class ImportRun {
     throw missingKeyspaceError(input.name, this.#flags);
   }
 
-  /**
-   * Warns if the export file that was just imported lacks some of its rows. This is not an error, because the
-   * user may want to import only a part.
-   */
-  #warnIfIncomplete(): void {
-    const { imported, expired = 0, bad } = this.#importer.counts;
-    const { input, done } = this.#start;
-    const rowsSeen = imported + expired + bad + this.#excluded;
-    if (rowsSeen === 0 && done.end === 0) this.#flags.warn(`${input.name} is empty, so nothing was imported`);
-    else if (this.#exportedRows === undefined)
-      this.#flags.warn(
-        `${input.name} lacks the last row of its export: it is empty, cut off, or a part of one`,
-      );
-    else if (done.end === 0 && rowsSeen < this.#exportedRows)
-      this.#flags.warn(`${input.name} has ${rowsSeen} of the ${this.#exportedRows} rows that were exported`);
+  /** Returns why the import has restored only a part of its export, apart from bad lines, or undefined. */
+  #describeShortfall(): string | undefined {
+    const shared =
+      'the shared keys were not imported; pass --partial if the other keys are all that you want';
+    return this.#start.tally.findIncomplete()?.message ?? (this.#hasSkippedShared ? shared : undefined);
   }
 
   /**
@@ -284,6 +281,8 @@ export class ImportRun {
   #reportSummary(complete: boolean, isRefused: boolean): Promise<void> {
     const { position, counts, overwrites } = this.#importer;
     const rejected = this.#rejected?.path;
+    const { tally } = this.#start;
+    const incomplete = complete ? tally.findIncomplete() : null;
     const summary: ImportSummary = {
       ...counts,
       imported: counts.imported - this.#linkRows,
@@ -294,6 +293,7 @@ export class ImportRun {
       ...(overwrites.isExact && this.#start.done.end === 0 ? {} : { overwrittenIsLowerBound: true }),
       ...(this.#excluded > 0 ? { excluded: this.#excluded } : {}),
       ...(this.#furtherLines > 0 ? { badInputLines: counts.bad + this.#furtherLines } : {}),
+      ...(incomplete && { incomplete }),
       lines: position.number,
       bytes: position.end,
       resumedAfterLine: this.#start.done.number,
@@ -302,6 +302,10 @@ export class ImportRun {
       badLines: this.#badLines,
       ...(rejected ? { rejected } : {}),
     };
-    return this.#reporter.summary(summary, { isRefused, hasCheckpoint: this.#checkpoint !== null });
+    return this.#reporter.summary(summary, {
+      isRefused,
+      hasCheckpoint: this.#checkpoint !== null,
+      isExport: tally.isExport,
+    });
   }
 }

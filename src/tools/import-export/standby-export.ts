@@ -1,4 +1,7 @@
-/** Notices an export of a standby whose copy is incomplete. That is not refused, because it may be the way to save what is left. */
+/**
+ * Refuses the export of a standby whose copy is incomplete, unless it is a salvage. The nodes refuse it too, but this check needs
+ * no retries, and also notices a copy that has begun during the export.
+ */
 import { getStored } from '../../client/features/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import { isReadOnly } from '../../common/cluster-role.ts';
@@ -23,17 +26,30 @@ async function readCopy(client: RingkeepClient): Promise<History | null> {
   }
 }
 
-/** Call it before an export. Resolves with a function to call afterwards, which resolves with the warning, if there is one. */
-export async function watchStandby(client: RingkeepClient): Promise<() => Promise<string | undefined>> {
+/**
+ * Call it before an export, and the resulting function before the export's end is written. Both reject with NOT_READY if the export
+ * may lack keys. With `isSalvage`, the client reads whatever the cluster has, and the function resolves with a warning instead.
+ */
+export async function watchStandby(
+  client: RingkeepClient,
+  isSalvage: boolean,
+): Promise<() => Promise<string | undefined>> {
+  const objection = (cause: string | null): string | undefined => {
+    if (cause === null) return undefined;
+    const text = `${cause}, so the export may lack any key; export from the primary instead`;
+    if (isSalvage) return text;
+    throw new RingkeepError('NOT_READY', `${text}, or add --salvage to export what the standby has`);
+  };
+  if (isSalvage) client.salvage();
   const before = await readCopy(client);
+  const earlier = objection(before && judgeCopy(before).incomplete);
   return async () => {
-    if (before === null) return undefined;
+    const role = isSalvage ? (await client.recentTopology())?.role : undefined;
+    if (earlier === undefined && role?.kind === 'deposed')
+      return `${role.primary!.name} has replaced this cluster as the primary, so the export lacks the writes since`;
+    if (earlier !== undefined || before === null) return earlier;
     const after = (await readCopy(client)) ?? before;
     const hasCopied = after.position?.copiedAt !== before.position?.copiedAt;
-    const cause =
-      judgeCopy(before).incomplete ??
-      judgeCopy(after).incomplete ??
-      (hasCopied && 'this standby has begun a new copy');
-    return cause ? `${cause}, so the export may lack any key; export from the primary instead` : undefined;
+    return objection(judgeCopy(after).incomplete ?? (hasCopied ? 'this standby has begun a new copy' : null));
   };
 }

@@ -19,8 +19,6 @@ const ESCAPES_WARNING =
 
 /** A row is suspect if this share of its lines have as many cells as the header. */
 const JOINED_ROWS_SHARE = 0.9;
-/** The number of suspect rows that get a warning of their own. */
-const JOINED_ROWS_NAMED = 5;
 
 /** A table's header row, or a candidate for it. */
 export interface Header extends Dialect {
@@ -67,8 +65,19 @@ export function formatNames(names: readonly string[]): string {
   return [...some, ...(names.length > some.length ? ['...'] : [])].join(', ') || 'none';
 }
 
+/**
+ * Returns true if the lines of a row look like rows themselves, and the user has not said how to read quotes. Two stray
+ * quotes, as in `"Big Al` and a later `5"`, turn all rows between them into one cell.
+ */
+function mayJoinRows(lines: readonly string[], { delimiter, quotes, escapes, names }: Header): boolean {
+  if (quotes !== undefined || escapes || lines.length === 1) return false;
+  const filled = lines.filter((line) => line !== '');
+  const complete = filled.filter((line) => line.split(delimiter[0]!).length === names.length);
+  return complete.length >= JOINED_ROWS_SHARE * filled.length;
+}
+
 function parseCells(row: string, header: Header): string[] {
-  const { delimiter, quotes, escapes, names } = header;
+  const { delimiter, names } = header;
   const cells = cellsOf(row, header);
   const lines = row.split(/\r\n?|\n/);
   const lineCountText = lines.length > 1 ? `, which affects ${lines.length} lines` : '';
@@ -76,11 +85,7 @@ function parseCells(row: string, header: Header): string[] {
     throw invalidArgument(
       `a cell begins with a quote and does not end with one${lineCountText}; --no-quotes reads quotes as text`,
     );
-  // Databases write TSV without quoting, so a quote may be ordinary text. If a quoted cell spans several
-  // lines that each have a full set of cells, it is therefore unclear whether they are one row or several.
-  const isCompleteRow = (line: string): boolean => line.split('\t').length === names.length;
-  const mayBeUnquoted = delimiter === '\t' && quotes === undefined && !escapes;
-  if (mayBeUnquoted && lines.length > 1 && lines.every(isCompleteRow))
+  if (mayJoinRows(lines, header))
     throw invalidArgument(
       `${lines.length} lines are one row with --quotes, and a row each with --no-quotes; pass one of the two`,
     );
@@ -92,21 +97,6 @@ function parseCells(row: string, header: Header): string[] {
       `the header has ${names.length} cells between ${JSON.stringify(delimiter)}, this row has ${cells.length}`,
     );
   return cells.slice(0, names.length);
-}
-
-/**
- * Returns a warning if the lines of a valid row look like rows themselves, and otherwise null. Two stray quotes, as in
- * `"Big Al` and a later `5"`, turn all rows between them into one cell.
- */
-function joinedRowsWarning(row: string, { delimiter, quotes, escapes, names }: Header): string | null {
-  if (quotes !== undefined || escapes || !/[\r\n]/.test(row)) return null;
-  const lines = row.split(/[\r\n]+/);
-  const complete = lines.filter((line) => line.split(delimiter[0]!).length === names.length);
-  if (complete.length < JOINED_ROWS_SHARE * lines.length) return null;
-  return (
-    `quotes join ${lines.length} lines that look like rows into the record that begins ${formatNames([lines[0]!])}; ` +
-    'if they are separate rows, pass --no-quotes; if they are one cell, all is well, and --quotes turns this warning off'
-  );
 }
 
 /**
@@ -123,15 +113,11 @@ export function rowReader(header: Header, warn?: (message: string) => void): (ro
   if (duplicate !== undefined)
     throw invalidArgument(`the header in line ${line.number} has the column ${duplicate} twice; rename one`);
   const known = new Set(names.map(normalizeName));
-  let suspects = 0;
   return (row) => {
     if (escapes && row === END_OF_DATA) return null;
     const cells = parseCells(row, header);
     if (escapes === undefined && row.includes('\\') && cells.some((cell) => looksEscaped(cell, delimiter)))
       warn?.(ESCAPES_WARNING);
-    const joined = joinedRowsWarning(row, header);
-    if (joined !== null)
-      warn?.(++suspects <= JOINED_ROWS_NAMED ? joined : 'quotes join such lines in further records too');
     if (countNonBlank(cells) === 0) return null;
     if (
       known.size > 1 &&

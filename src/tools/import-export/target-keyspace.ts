@@ -1,14 +1,15 @@
 /**
- * Decides into which keyspace an import writes each row. A row of `export --all-keyspaces` names its
- * keyspace. Every other row goes to the keyspace of `--keyspace`.
- * INVARIANT: Rows that name different keyspaces are never written to the same keyspace.
+ * Decides into which keyspace an import writes each row. A row of an export returns to the keyspace that it names,
+ * unless the user chooses another. A user's own record goes to the keyspace of `--keyspace`.
+ * INVARIANT: The keyspaces of an export of all keyspaces are never merged.
+ * INVARIANT: A row of an export goes to the default keyspace only if it came from there, or the user has asked for that.
  */
 import { RingkeepError } from '../../common/errors.ts';
-import type { Row } from './export-row.ts';
+import { ONE_KEYSPACE_FORMAT, type Row } from './export-row.ts';
 
 /** The options of `ringkeep import` that select keyspaces. */
 export interface TargetFlags {
-  /** The value of `--keyspace`, if the user passed that option. The empty name is the default keyspace. */
+  /** The keyspace that the user has chosen with `--keyspace`, or the empty name for `--default-keyspace`. */
   readonly toKeyspace?: string;
   /** The only keyspace whose rows are restored. */
   readonly fromKeyspace?: string;
@@ -34,11 +35,17 @@ export function missingKeyspaceError(inputName: string, { fromKeyspace }: Target
  */
 export function retarget(row: Row, { toKeyspace, fromKeyspace }: TargetFlags): Row | null {
   if (fromKeyspace === undefined) {
+    if (row.keyspace === undefined && row.exportFormat !== undefined && toKeyspace === undefined)
+      throw new KeyspaceMismatchError(
+        'the input is an older export, which does not record its keyspace; ' +
+          'name the keyspace to write to with --keyspace NAME, or pass --default-keyspace',
+      );
     if (row.keyspace === undefined || toKeyspace === undefined) return row;
+    if (row.exportFormat === ONE_KEYSPACE_FORMAT) return { ...row, keyspace: toKeyspace };
     const content = row.lost === undefined ? 'is an export' : 'has the lost writes';
     throw new KeyspaceMismatchError(
       `the input ${content} of all keyspaces, which --keyspace would merge; omit --keyspace to restore ` +
-        "them all, or choose one with --from-keyspace NAME ('' is the default keyspace)",
+        'them all, or choose one with --from-keyspace NAME or --from-default-keyspace',
     );
   }
   if (row.keyspace === undefined)

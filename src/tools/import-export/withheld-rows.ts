@@ -13,8 +13,10 @@ import { describeManaged } from '../shared/index.ts';
 import type { Row } from './export-row.ts';
 import { type ImporterOptions, WITHHELD } from './importer.ts';
 import type { Input } from './input.ts';
-import { digestOf, isLockRow, isMarker } from './lost-rules.ts';
+import { isCollectionRow } from './lost-collections.ts';
+import { digestOf, isLockRow, isMarker, type LostChoices } from './lost-rules.ts';
 import { commit, type Dating, itemOf, readDating } from './lost-target.ts';
+import { describeGuarded, describeHazard, isGuarded } from './merge-rules.ts';
 import type { TargetFlags } from './target-keyspace.ts';
 
 const GUIDE = 'docs/reference/standby.md#lost-writes';
@@ -30,7 +32,7 @@ export interface Omissions {
 }
 
 /** The options that affect these rules. */
-export interface WithholdingFlags extends TargetFlags {
+export interface WithholdingFlags extends TargetFlags, LostChoices {
   readonly omissions?: Omissions;
 }
 
@@ -56,7 +58,10 @@ export async function findOmissions(input: Input, { fromKeyspace }: TargetFlags)
 }
 
 /** Returns the warning for a row that must be left out, or null if the row may be written. */
-export function whyWithheld(row: Row, { fromKeyspace, omissions }: WithholdingFlags): string | null {
+export function whyWithheld(
+  row: Row,
+  { fromKeyspace, omissions, mergeManaged }: WithholdingFlags,
+): string | null {
   if (row.lost === undefined) return null;
   const remainingMs = row.expiresAt - Date.now();
   if (isLockRow(row)) return LEASES;
@@ -64,6 +69,8 @@ export function whyWithheld(row: Row, { fromKeyspace, omissions }: WithholdingFl
     return 'warning: lost writes that expire within 5 minutes are left out, because they may be leases';
   if (omissions?.hasEffects && isMarker(row))
     return `warning: idempotency keys are left out, because this file does not show whether their transactions are imported whole; a retry applies them again (see ${GUIDE})`;
+  if (isCollectionRow(row) && !mergeManaged)
+    return `warning: lost writes of ${describeGuarded(row.keyspace!)} are left out, because this file does not mark transactions, so its indexes could break; write the documents with the SDK, or pass --merge-managed`;
   const managed = fromKeyspace === undefined ? managedIn(row.keyspace ?? '') : null;
   if (managed === null && omissions?.hasCompletions && row.codec === CODEC_COUNTER)
     return `warning: lost writes of counters are left out, because this file does not show which of them belong to messages that are delivered again; add the others yourself (see ${GUIDE})`;
@@ -75,14 +82,14 @@ export function whyWithheld(row: Row, { fromKeyspace, omissions }: WithholdingFl
   return `warning: lost writes of ${describeManaged(managed.kind, [managed.name])} are left out, because ${reason}. This file does not mark transactions, so their other writes are imported (see ${GUIDE})`;
 }
 
-/** Returns a function that writes rows with `put`. It writes a lost one itself, unless its key may have become a lease. */
+/** Returns a function that writes rows with `put`. It writes a lost one itself, unless its key has a newer value that must stay. */
 export function withLostWrites(
   put: ImporterOptions['put'],
   context: KeyspaceContext,
-  { ack, warn }: { readonly ack?: Ack; readonly warn: (message: string) => void },
+  { ack, warn, overwrite }: LostChoices & { readonly ack?: Ack; readonly warn: (message: string) => void },
 ): ImporterOptions['put'] {
   let dating: Promise<Dating> | undefined;
-  /** The digests of the expiring values that this run has written. */
+  /** The digests of the values that this run has written. */
   const written = new Map<string, number>();
   const write = async (row: Row): Promise<typeof WITHHELD | undefined> => {
     const { keyspace = context.name, key } = row;
@@ -91,15 +98,16 @@ export function withLostWrites(
     const date = await dating;
     const isWritten = await commit(context, ack, async (attempt) => {
       const present = date(key, await attempt.get(keyspace, key));
-      if (present?.mayBeNew && present.expiresAt !== 0 && written.get(name) !== digestOf(present))
-        return false;
+      const isNewer = present?.mayBeNew && written.get(name) !== digestOf(present);
+      if (isNewer && (!overwrite || present.expiresAt !== 0)) return false;
       attempt.write(itemOf(row, keyspace, Date.now()));
       return true;
     });
-    if (isWritten && row.expiresAt !== 0) written.set(name, digestOf(row));
+    if (isWritten) written.set(name, digestOf(row));
+    if (isWritten && isGuarded(keyspace)) warn(`warning: this ${describeHazard(keyspace, 'part')}`);
     if (isWritten) return undefined;
     warn(
-      'warning: lost writes are left out where their keys have newer values that expire, because these may be leases',
+      'warning: lost writes are left out where their keys have newer values; --overwrite replaces those that do not expire, and so cannot be leases',
     );
     return WITHHELD;
   };

@@ -4,12 +4,14 @@
  * INVARIANT: The configuration file is replaced atomically, and only its owner can read it.
  * INVARIANT: Error messages never quote a file's contents, because the contents may be a token.
  */
-import { existsSync, mkdirSync, readFileSync } from 'node:fs';
+import { existsSync, mkdirSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { parseSecret, secretFile } from '../../access/credentials/index.ts';
 import { messageWithoutCode, type RingkeepError } from '../../common/errors.ts';
 import { parseJson } from '../../common/json-source.ts';
+import { TEXT_FILE_BYTES_MAX } from '../../common/limits.ts';
+import { readBounded } from '../../common/read-bounded.ts';
 import { decodeText } from '../../common/text-encoding.ts';
 import { parseClusterUrl } from '../../wire/dial/index.ts';
 import { invalidArgument } from './errors.ts';
@@ -61,16 +63,21 @@ function homeOfAccount(): string {
 }
 
 /**
- * Reads a UTF-8 or UTF-16 text file, or stdin if `file` is 0. `label` names the input in error messages.
+ * Reads a UTF-8 or UTF-16 text file, or stdin if `file` is `-`. `label` names the input in error messages.
  * @throws RingkeepError INVALID_ARGUMENT
  */
-export function readTextFile(label: string, file: string | 0): string {
-  let text: string | null;
+export function readTextFile(label: string, file: string): string {
+  let bytes: Buffer | null;
   try {
-    text = decodeText(readFileSync(file));
+    bytes = readBounded(file, TEXT_FILE_BYTES_MAX);
   } catch (cause) {
     throw invalidArgument(`${label} cannot be read: ${(cause as NodeJS.ErrnoException).code}`, cause);
   }
+  if (bytes === null)
+    throw invalidArgument(
+      `${label} is larger than ${TEXT_FILE_BYTES_MAX / 2 ** 20} MiB: check that it is the right file`,
+    );
+  const text = decodeText(bytes);
   if (text === null) throw invalidArgument(`${label} is neither UTF-8 nor UTF-16: save it as UTF-8`);
   return text;
 }

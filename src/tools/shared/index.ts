@@ -6,6 +6,7 @@ export * from './errors.ts';
 export * from './exit-clean-up.ts';
 export * from './files.ts';
 export * from './format-text.ts';
+export * from './git-ignore.ts';
 export * from './host-name.ts';
 export * from './local-clusters.ts';
 export * from './managed-text.ts';

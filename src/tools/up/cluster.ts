@@ -23,7 +23,7 @@ import { type Layout, makeRoom } from './layout.ts';
 import { attachedBoots, lacksQuorum, notReadyReason, pendingRouters } from './readiness.ts';
 import { isRouter } from './routers.ts';
 import { certsIn, ensureCertificates, routerEndpoint } from './secure.ts';
-import { urlOf } from './settings.ts';
+import { hasDefaultFactor, resizeShape, urlOf } from './settings.ts';
 import {
   ANY_ADDRESS,
   type ProcessReporter,
@@ -312,7 +312,7 @@ export class Cluster {
    */
   async #scale(nodes: number): Promise<void> {
     const { shape } = this.#layout;
-    this.#layout.shape = { ...shape, nodes };
+    this.#layout.shape = resizeShape(shape, nodes);
     const names = this.#layout.nodeNames();
     if (nodes > shape.nodes) {
       try {
@@ -376,7 +376,10 @@ export class Cluster {
     const { nodes, partitions, replicationFactor } = this.#layout.shape;
     const { port, ack } = this.#flags;
     const shape = ['--initial-nodes', `${nodes}`, '--partitions', `${partitions}`];
-    const writes = ['--replication-factor', `${replicationFactor}`, ...(ack ? ['--ack', ack] : [])];
+    const factor = hasDefaultFactor(this.#layout.shape)
+      ? []
+      : ['--replication-factor', `${replicationFactor}`];
+    const writes = [...factor, ...(ack ? ['--ack', ack] : [])];
     const listen = name === 'router' ? `127.0.0.1:${port}` : (this.#layout.addresses[name] ?? ANY_ADDRESS);
     return this.#supervise(name, listen, 'router', () => [...shape, ...writes, ...this.#topologyFlags(name)]);
   }

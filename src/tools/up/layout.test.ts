@@ -70,6 +70,20 @@ describe('openLayout', () => {
     }
   });
 
+  it.each([
+    [{ nodes: 1 }, { nodes: 4 }, 3],
+    [{ nodes: 1 }, { nodes: 2 }, 2],
+    [{ nodes: 1, replicationFactor: 1 }, { nodes: 3 }, 1],
+    [{ nodes: 1 }, { nodes: 3, replicationFactor: 1 }, 1],
+  ])(
+    'gives a cluster of %o that is started with %o the replication factor %i',
+    async (first, then, factor) => {
+      await form(first);
+      await form(then);
+      expect(await withLayout({}, ({ shape }) => shape.replicationFactor)).toBe(factor);
+    },
+  );
+
   it('applies a request of `scale` once, and discards one that was meant for an earlier start', async () => {
     await form({ nodes: 3 });
     expect(readRunning(directory)).toEqual({ nodes: 3, url: 'ringkeep://127.0.0.1:7400' });

@@ -7,6 +7,7 @@
  *     DIR/up.pid      the pid of the running `up`; left behind if that process is killed
  *     DIR/console-link     the console's link with the token of the running `up`; see gateway.ts
  *     DIR/control.json     the control port and the token of the running `up`; see control-port.ts
+ *     DIR/.gitignore  hides all of these from git
  *     DIR/lock/       the lock held by the running `up`
  *     DIR/router/ DIR/router2/ ... DIR/n1/ DIR/n2/ ...     one data directory per process
  *     DIR/certs/ DIR/ringkeep.env     the credentials of a secure cluster; see secure.ts
@@ -38,7 +39,14 @@ import { makeDirectories } from '../../disk/directories.ts';
 import type { MasterKeys } from '../../disk/encryption/index.ts';
 import { type DirectoryLock, LOCK_NAME, lockDirectory, NodeDisk } from '../../disk/node-disk.ts';
 import { makeRoomToStart } from '../../node/wal/index.ts';
-import { invalidArgument, nullIfMissing, PRIVATE_MODE, replaceFile } from '../shared/index.ts';
+import {
+  GITIGNORE_NAME,
+  hideFromGit,
+  invalidArgument,
+  nullIfMissing,
+  PRIVATE_MODE,
+  replaceFile,
+} from '../shared/index.ts';
 import {
   CERTS_NAME,
   CONTROL_NAME,
@@ -80,6 +88,12 @@ import { ANY_ADDRESS } from './supervised-process.ts';
 const STOP_NAME = 'stop';
 const PID_NAME = 'up.pid';
 const SCALE_NAME = 'scale.json';
+/** The patterns of all that `up` creates. */
+const OWN_ENTRIES = [
+  ...[UP_FILE_NAME, SCALE_NAME, LINK_NAME, CONTROL_NAME, ENV_NAME].flatMap((name) => [name, `${name}.*.tmp`]),
+  ...[STOP_NAME, PID_NAME],
+  ...[LOCK_NAME, LOGS_NAME, CERTS_NAME, 'router', 'router[0-9]*', 'n[0-9]*'].map((name) => `${name}/`),
+];
 
 /** Returns true if the directory entry is one that `up` creates and that holds no cluster data. */
 function isDisposable(directory: string, name: string): boolean {
@@ -87,7 +101,9 @@ function isDisposable(directory: string, name: string): boolean {
   // A crash in `replaceFile` leaves a temporary file, whose name includes a process id and a time.
   if (name.startsWith(`${UP_FILE_NAME}.`) && name.endsWith('.tmp')) return true;
   if (name !== LOGS_NAME)
-    return [LOCK_NAME, PID_NAME, ENV_NAME, LINK_NAME, CONTROL_NAME, 'lost+found'].includes(name);
+    return [LOCK_NAME, PID_NAME, ENV_NAME, LINK_NAME, CONTROL_NAME, GITIGNORE_NAME, 'lost+found'].includes(
+      name,
+    );
   const logs = join(directory, name);
   return statSync(logs).isDirectory() && readdirSync(logs).every((file) => LOG_FILE.test(file));
 }
@@ -483,6 +499,7 @@ export async function openLayout(
     )
       layout.warnings.push('the CA was deleted or moved: a new CA was created, and clients need its ca.crt');
     layout.routers.removeStaleLocations();
+    hideFromGit(directory, OWN_ENTRIES);
     ignoreErrors(() => writeFileSync(join(directory, PID_NAME), `${process.pid}\n`));
     makeDirectories(join(directory, LOGS_NAME));
     // Write up.json now, so that a later `up` recognizes the directory as its own even if this start is

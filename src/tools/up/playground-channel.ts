@@ -1,7 +1,7 @@
 /**
  * Answers the playground's requests, which come from the gateway or through the control port.
  * INVARIANT: A request has no effect unless it carries this run's token.
- * INVARIANT: The token leaves this process only in the console's link, which is printed, and in private files.
+ * INVARIANT: The token leaves this process only in the console's link, which is printed to a terminal, and in private files.
  */
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { Server } from 'node:net';
@@ -58,8 +58,8 @@ export class PlaygroundChannel {
       if (!timingSafeEqual(digestOf(`${token}`), digestOf(this.token)))
         throw new RingkeepError(
           'PERMISSION_DENIED',
-          'the header Ringkeep-Up-Token must have the token of the running `ringkeep up`: open the link that it ' +
-            `has printed, which is also in the file ${LINK_NAME} of its data directory`,
+          'the header Ringkeep-Up-Token must have the token of the running `ringkeep up`: open the link ' +
+            `in the file ${LINK_NAME} of its data directory`,
         );
       this.#playground ??= import('./playground/index.ts').then(
         ({ Playground }) => new Playground(this.#cluster, this.#layout),

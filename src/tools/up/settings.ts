@@ -1,8 +1,8 @@
 /**
  * Validates the settings of an `up` cluster: those requested on the command line, and those saved in up.json. It does
  * no I/O; layout.ts owns the files.
- * INVARIANT: Once a cluster's nodes have started, no option changes its partition count or replication factor, or
- * lowers its node count.
+ * INVARIANT: Once a cluster's nodes have started, no option changes its partition count or a chosen replication factor,
+ * or lowers its node count.
  */
 import { RingkeepError } from '../../common/errors.ts';
 import { PARTITIONS_DEFAULT, REPLICATION_FACTOR_DEFAULT } from '../../common/limits.ts';
@@ -27,6 +27,8 @@ export type RequestedShape = Partial<Shape> &
 export interface Shape {
   readonly nodes: number;
   readonly replicationFactor: number;
+  /** Set if `--replication-factor` was given. Earlier versions have not recorded that. */
+  readonly isFactorChosen?: true;
   readonly partitions: number;
 }
 
@@ -59,14 +61,35 @@ export function nodeNames(nodes: number): string[] {
   return Array.from({ length: nodes }, (_, index) => `n${index + 1}`);
 }
 
+function defaultFactor(nodes: number): number {
+  return Math.min(REPLICATION_FACTOR_DEFAULT, nodes);
+}
+
+/** Returns whether a cluster's replication factor follows its node count. */
+export function hasDefaultFactor({ nodes, replicationFactor, isFactorChosen }: Shape): boolean {
+  return !isFactorChosen && replicationFactor === defaultFactor(nodes);
+}
+
+/** Returns the size of a cluster with another node count. */
+export function resizeShape(shape: Shape, nodes: number): Shape {
+  const { replicationFactor, partitions } = shape;
+  return hasDefaultFactor(shape)
+    ? { nodes, replicationFactor: defaultFactor(nodes), partitions }
+    : { nodes, replicationFactor, isFactorChosen: true, partitions };
+}
+
 /** Returns the size of a new cluster. Throws RingkeepError INVALID_ARGUMENT if it has too few nodes. */
 export function newShape(requested: RequestedShape): Shape {
   const { nodes = NODES_DEFAULT, partitions = PARTITIONS_DEFAULT } = requested;
-  const { replicationFactor = Math.min(REPLICATION_FACTOR_DEFAULT, nodes) } = requested;
+  const { replicationFactor = defaultFactor(nodes) } = requested;
   if (replicationFactor > nodes) {
     throw invalidArgument(`replication factor ${replicationFactor} needs as many nodes; there are ${nodes}`);
   }
-  return { nodes, replicationFactor, partitions };
+  return { nodes, replicationFactor, ...choiceOf(requested), partitions };
+}
+
+function choiceOf({ replicationFactor }: RequestedShape): Pick<Shape, 'isFactorChosen'> {
+  return replicationFactor === undefined ? {} : { isFactorChosen: true };
 }
 
 /**
@@ -88,7 +111,8 @@ const IMMUTABLE_FIELDS = [
 
 /**
  * Returns the size of an existing cluster after applying the options given to `up`. Only the node count may
- * change, and only upwards; any other change throws. `partitions` is the count after any splits, which is accepted too.
+ * change, and only upwards, and a default replication factor with it; any other change throws.
+ * `partitions` is the count after any splits, which is accepted too.
  */
 export function mergeShape(saved: UpFile, requested: RequestedShape, partitions = saved.partitions): Shape {
   const current = { ...saved, partitions };
@@ -103,7 +127,7 @@ export function mergeShape(saved: UpFile, requested: RequestedShape, partitions 
     const text = `the cluster in this directory has ${saved.nodes} nodes, and starting only ${nodes} would leave data unavailable`;
     throw invalidArgument(`${text}: start it, and then \`ringkeep scale --nodes ${nodes}\``);
   }
-  return { nodes, replicationFactor: saved.replicationFactor, partitions: saved.partitions };
+  return resizeShape({ ...saved, ...choiceOf(requested) }, nodes);
 }
 
 /** Returns true for a whole number of at least 1. */
@@ -139,6 +163,7 @@ export function parseUpFile(text: string, path: string): UpFile {
     formed,
     nodes,
     replicationFactor,
+    ...(saved?.isFactorChosen && { isFactorChosen: true }),
     partitions,
     routers,
     topology,

@@ -10,6 +10,7 @@ import {
   type ExportedPolicy,
   explain,
   type Identity,
+  isRemoval,
   missingRevocations,
   type PolicyChange,
   type PolicyRequest,
@@ -75,7 +76,7 @@ function withoutSecrets(command: PolicyRequest): object {
     roles: names(roles),
     providers: names(providers),
     tokens: tokens.map(({ id }) => id),
-    revocations: revocations?.map(({ fingerprint }) => fingerprint),
+    revocations: revocations?.filter((one) => !isRemoval(one)).map(({ fingerprint }) => fingerprint),
   };
   return { ...command, policy };
 }
@@ -168,7 +169,7 @@ export class AccessService {
     const isRevoke = command.order === 'revokeCertificate';
     const restored =
       command.order === 'replacePolicy' ? missingRevocations(policy, command.policy.revocations) : [];
-    const added = isRevoke ? [command] : restored;
+    const added = isRevoke ? [command] : restored.filter((one) => !isRemoval(one));
     if (added.length === 0) return;
     this.#store.requireRevocationSupport();
     // Sending the current policy changes nothing, but every running server shows its key in the handshake.

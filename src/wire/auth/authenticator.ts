@@ -5,7 +5,13 @@
  * was typed into the wrong field.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { findRevocation, type Identity, type Policy, type User } from '../../access/policy/index.ts';
+import {
+  findRevocation,
+  type Identity,
+  type Policy,
+  removedAt,
+  type User,
+} from '../../access/policy/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { AUTHORIZATION_BYTES_MAX } from '../../common/limits.ts';
 import type { Caller } from '../protocol/index.ts';
@@ -42,6 +48,15 @@ export class AuthenticationError extends RingkeepError {
 const findUser = ({ users }: Policy, name: string): User | undefined =>
   users.find((user) => user.name === name);
 
+/** Returns whether a credential that names its user only by name was issued to an earlier user with that name. */
+function predatesRemoval(policy: Policy, name: string, issuedAt: number): boolean {
+  const time = removedAt(policy, 'user', name);
+  return time > 0 && issuedAt <= time;
+}
+
+const removalText = (policy: Policy, name: string): string =>
+  new Date(removedAt(policy, 'user', name)).toISOString();
+
 function authenticateToken(policy: Policy, secret: string): AuthenticatedUser {
   const token = findToken(policy.tokens, secret);
   if (token === undefined)
@@ -61,19 +76,26 @@ function authenticateCertificate(
   if (certificateError !== '') throw new AuthenticationError(`the caller's certificate ${certificateError}`);
   if (certificate === null)
     throw new AuthenticationError('this cluster needs a token, a password or a certificate');
-  const { role, name, expiresAt, fingerprint } = certificate;
+  const { role, name, issuedAt, expiresAt, fingerprint } = certificate;
   if (role !== 'user')
     throw new AuthenticationError(`the caller's certificate is that of ${role} ${name}, not of a user`);
   if (findUser(policy, name) === undefined)
     throw new AuthenticationError(`the certificate's user ${name} is not known here`);
   if (expiresAt <= Date.now()) throw new AuthenticationError("the caller's certificate has expired");
+  if (predatesRemoval(policy, name, issuedAt))
+    throw new AuthenticationError(
+      `the certificate dates from before the removal of user ${name} at ${removalText(policy, name)}: ` +
+        `issue a new one, as with \`ringkeep certs user ${name} --force\``,
+    );
   return {
     kind: 'user',
     name,
     by: 'certificate',
     expiresAt,
     rolesIn: (latest) =>
-      findRevocation(latest, fingerprint) ? null : (findUser(latest, name)?.roles ?? null),
+      findRevocation(latest, fingerprint) || predatesRemoval(latest, name, issuedAt)
+        ? null
+        : (findUser(latest, name)?.roles ?? null),
   };
 }
 
@@ -130,18 +152,28 @@ export class Authenticator {
   async #authenticateJwt(policy: Policy, token: string): Promise<AuthenticatedUser> {
     const verified = await this.#jwtVerifier.verify(policy.providers, token);
     const { provider, user: name, groups, expiresAt } = verified;
+    // The claim counts whole seconds, and a token from just after a removal must work.
+    const { iat } = verified.claims;
+    const issuedAt = typeof iat === 'number' ? iat * 1_000 + 999 : Number.POSITIVE_INFINITY;
     const rolesIn = (latest: Policy) => {
       const current = latest.providers.find((one) =>
         isDeepStrictEqual({ ...one, groups: [] }, { ...provider, groups: [] }),
       );
       if (current === undefined) return null;
       const ofGroups = current.groups.filter(({ group }) => groups.includes(group)).map(({ role }) => role);
-      const user = findUser(latest, name);
+      const user = predatesRemoval(latest, name, issuedAt) ? undefined : findUser(latest, name);
       // A valid token does not show that its holder belongs here: some providers issue tokens to anybody.
       if (ofGroups.length === 0 && user === undefined && !current.allowUnknownUsers) return null;
       return [...new Set([...ofGroups, ...(user?.roles ?? [])])];
     };
-    if (rolesIn(policy) === null)
+    const isRefused = rolesIn(policy) === null;
+    if (isRefused && findUser(policy, name) !== undefined)
+      throw new AuthenticationError(
+        `the token dates from before the removal of user ${name} at ${removalText(policy, name)}: ` +
+          'get a new one from the identity provider',
+        { name },
+      );
+    if (isRefused)
       throw new RingkeepError(
         'PERMISSION_DENIED',
         `no role of user ${name} allows a login: ${explainUnmappedGroups(provider, verified.claims)}. ` +

@@ -97,7 +97,7 @@ function protectAdmin(admin: AdminHandler, context: AuthContext): AdminHandler {
         const work = links(peer, request);
         const { role } = request;
         if (!role) return work;
-        const decided = { revision: 0, isDraining: false };
+        const decided = { revision: 0, isDraining: false, isIncomplete: false, judgedAt: 0 };
         // The controller decides those fields. Any other difference means that the offer was ignored, or has been replaced.
         return auditChange(audit, actorOf(peer, 'Admin/Links'), { role }, work, (reply) =>
           isDeepStrictEqual({ ...reply.role, ...decided }, { ...role, ...decided }) ? 'applied' : 'unknown',

@@ -1,6 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { KEY_SET, SIGNING_KEY, servePages, signToken } from '../../../test/support/identity-provider.ts';
-import { INITIAL_POLICY, type Policy, type Provider, type PublicKey } from '../../access/policy/index.ts';
+import {
+  applyChange,
+  INITIAL_POLICY,
+  type Policy,
+  type Provider,
+  type PublicKey,
+} from '../../access/policy/index.ts';
 import { Authenticator } from './authenticator.ts';
 
 const PROVIDER: Provider = {
@@ -38,6 +44,22 @@ function login(settings: object, claims: object = {}, header?: object): Promise<
     (error: Error) => error.message,
   );
 }
+
+it("gives a token from before a user's removal none of the roles of a namesake", async () => {
+  const before = { ...policyWith({}), roles: [{ name: 'shop', grants: [] }] };
+  const users = [...INITIAL_POLICY.users, ...before.users];
+  const removed = applyChange({ ...before, users }, { order: 'removeUser', name: 'sso:added' }, 50_500);
+  const policy = applyChange(
+    removed,
+    { order: 'addUser', name: 'sso:added', password: null, roles: ['admin'] },
+    60_000,
+  );
+  const rolesOf = async (iat: number, ...groups: string[]) =>
+    (await authenticate(policy, { sub: 'added', iat, groups })).rolesIn(policy);
+  await expect(rolesOf(49)).rejects.toThrow('before the removal of user sso:added');
+  expect(await rolesOf(49, 'staff')).toEqual(['shop']);
+  expect(await rolesOf(50)).toEqual(['admin']);
+});
 
 describe('the groups claim', () => {
   it.each<[string, object]>([

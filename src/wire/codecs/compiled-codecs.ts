@@ -211,6 +211,7 @@ function writeRequest(writer: ProtoWriter, message: wire.Request, bytesMax: numb
   if (message.tracked) writer.bool(31, message.tracked);
   if (message.modulus) writer.uint(36, message.modulus);
   if (message.lowPriority) writer.bool(37, message.lowPriority);
+  if (message.salvage) writer.bool(38, message.salvage);
   if (message.idempotencyKey) writer.bytes(20, message.idempotencyKey);
   if (message.sharedReads) writer.uint(21, message.sharedReads);
   if (message.saltIn) writer.uint(22, message.saltIn);
@@ -221,7 +222,7 @@ function writeRequest(writer: ProtoWriter, message: wire.Request, bytesMax: numb
   if (message.userId) writer.uint(28, message.userId);
 }
 function readRequest(reader: ProtoReader, outer: number, before?: wire.Request): wire.Request {
-  const message: Writable<wire.Request> = { id: 0, timeLeftMs: 0, keyspace: '', key: EMPTY_BYTES, clientId: EMPTY_BYTES, sequence: 0, lowWater: 0, sessionTime: 0, attempt: 0, ack: 'ACK_QUORUM', traceParent: '', condition: null, operation: undefined as never, get: null, put: null, delete: null, increment: null, scan: null, touch: null, batch: null, salt: null, watch: null, gets: null, transact: null, validate: null, reserve: null, snapshot: null, sharedReads: 0, idempotencyKey: EMPTY_BYTES, saltIn: 0, saltSet: 0, beside: 0, userId: 0, timed: false, traceLinks: '', tracked: false, modulus: 0, lowPriority: false };
+  const message: Writable<wire.Request> = { id: 0, timeLeftMs: 0, keyspace: '', key: EMPTY_BYTES, clientId: EMPTY_BYTES, sequence: 0, lowWater: 0, sessionTime: 0, attempt: 0, ack: 'ACK_QUORUM', traceParent: '', condition: null, operation: undefined as never, get: null, put: null, delete: null, increment: null, scan: null, touch: null, batch: null, salt: null, watch: null, gets: null, transact: null, validate: null, reserve: null, snapshot: null, sharedReads: 0, idempotencyKey: EMPTY_BYTES, saltIn: 0, saltSet: 0, beside: 0, userId: 0, timed: false, traceLinks: '', tracked: false, modulus: 0, lowPriority: false, salvage: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.id = reader.uint();
     else if (field === 2) message.timeLeftMs = reader.uint();
@@ -260,6 +261,7 @@ function readRequest(reader: ProtoReader, outer: number, before?: wire.Request):
     else if (field === 31) message.tracked = reader.bool();
     else if (field === 36) message.modulus = reader.uint();
     else if (field === 37) message.lowPriority = reader.bool();
+    else if (field === 38) message.salvage = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -599,9 +601,10 @@ function writeWatchOperation(writer: ProtoWriter, message: wire.WatchOperation, 
   if (message.records) writer.bool(14, message.records);
   if (message.recordsExpiredAt) writer.uint(15, message.recordsExpiredAt);
   if (message.subscription) { const max = bytesMax, mark = writer.begin(16, max); writeWatchSubscription(writer, message.subscription, max); writer.end(mark); }
+  if (message.adds) writer.bool(17, message.adds);
 }
 function readWatchOperation(reader: ProtoReader, outer: number): wire.WatchOperation {
-  const message: Writable<wire.WatchOperation> = { partition: 0, after: 0, now: false, from: EMPTY_BYTES, to: EMPTY_BYTES, allKeyspaces: false, keysOnly: false, bytesMax: 0, waitMs: 0, archive: false, archiveTarget: '', archivedIndex: 0, oneEntry: false, records: false, recordsExpiredAt: 0, subscription: null };
+  const message: Writable<wire.WatchOperation> = { partition: 0, after: 0, now: false, from: EMPTY_BYTES, to: EMPTY_BYTES, allKeyspaces: false, keysOnly: false, bytesMax: 0, waitMs: 0, archive: false, archiveTarget: '', archivedIndex: 0, oneEntry: false, records: false, recordsExpiredAt: 0, subscription: null, adds: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.partition = reader.uint();
     else if (field === 2) message.after = reader.uint();
@@ -619,6 +622,7 @@ function readWatchOperation(reader: ProtoReader, outer: number): wire.WatchOpera
     else if (field === 14) message.records = reader.bool();
     else if (field === 15) message.recordsExpiredAt = reader.uint();
     else if (field === 16) message.subscription = readWatchSubscription(reader, reader.enter());
+    else if (field === 17) message.adds = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -779,7 +783,7 @@ function writeChanges(writer: ProtoWriter, message: wire.Changes, bytesMax: numb
   if (message.archive) writer.bytes(4, message.archive);
   if (message.time) writer.uint(5, message.time);
   if (message.clock) { const max = 24, mark = writer.begin(6, max); writeLeaderClock(writer, message.clock); writer.end(mark); }
-  if (message.stamp) { const max = 84, mark = writer.begin(7, max); writeLogStamp(writer, message.stamp); writer.end(mark); }
+  if (message.stamp) { const max = 96, mark = writer.begin(7, max); writeLogStamp(writer, message.stamp); writer.end(mark); }
   if (message.node) writer.text(8, message.node);
   if (message.news) { const max = bytesMax, mark = writer.begin(9, max); writeWatchNews(writer, message.news); writer.end(mark); }
 }
@@ -1511,9 +1515,10 @@ function writeLogStamp(writer: ProtoWriter, message: wire.LogStamp): void {
   if (message.hasRecords) writer.bool(5, message.hasRecords);
   if (message.earliestTime) writer.uint(6, message.earliestTime);
   if (message.latestTime) writer.uint(7, message.latestTime);
+  if (message.hasAdds) writer.bool(8, message.hasAdds);
 }
 function readLogStamp(reader: ProtoReader, outer: number): wire.LogStamp {
-  const message: Writable<wire.LogStamp> = { entryTime: 0, leadership: 0, fence: 0, oldestLock: 0, hasRecords: false, earliestTime: 0, latestTime: 0 };
+  const message: Writable<wire.LogStamp> = { entryTime: 0, leadership: 0, fence: 0, oldestLock: 0, hasRecords: false, earliestTime: 0, latestTime: 0, hasAdds: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.entryTime = reader.uint();
     else if (field === 2) message.leadership = reader.uint();
@@ -1522,6 +1527,7 @@ function readLogStamp(reader: ProtoReader, outer: number): wire.LogStamp {
     else if (field === 5) message.hasRecords = reader.bool();
     else if (field === 6) message.earliestTime = reader.uint();
     else if (field === 7) message.latestTime = reader.uint();
+    else if (field === 8) message.hasAdds = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;

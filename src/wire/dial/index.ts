@@ -25,6 +25,15 @@ export {
   writeFrame,
 } from './frames.ts';
 export { grpcTarget } from './grpc-target.ts';
+export {
+  createHostCheck,
+  createMonitoringHostCheck,
+  type HostCheck,
+  normalizeHost,
+  type OwnNames,
+  parseOrigin,
+  UNKNOWN_HOST,
+} from './host-check.ts';
 export { KEEPALIVE_MS, RECONNECT_MS_MAX, SERVER_KEEPALIVE_MS } from './intervals.ts';
 export { Outage } from './outage.ts';
 export { MESSAGE_BYTES_TARGET, Outbox, type OutboxOptions, sendAfter } from './outbox.ts';

@@ -166,6 +166,20 @@ export function packBackupEntry({ kind, index, timestamp, links, rows }: BackupE
   return packed;
 }
 
+/** Returns whether a row of these well-formed entries has a name that begins with 0xff, as that of no key does. */
+export function hasInternalRows(entries: Uint8Array): boolean {
+  const packed = asBuffer(entries);
+  for (let at = 0; at < packed.length;) {
+    const rowsBytes = packed.readUInt32LE(at + 3);
+    at += ENTRY_HEADER_BYTES + LINK_BYTES * packed.readUInt16LE(at + 1);
+    for (const end = at + rowsBytes; at < end;) {
+      if (packed[at + ROW_HEADER_BYTES] === 0xff) return true;
+      at += ROW_HEADER_BYTES + packed.readUInt16LE(at + 2) + packed.readUInt32LE(at + 4);
+    }
+  }
+  return false;
+}
+
 /** Decodes consecutive entries. Throws `RangeError` if the bytes are malformed. */
 export function* unpackBackupEntries(bytes: Uint8Array): Generator<BackupEntry> {
   const packed = asBuffer(bytes);

@@ -1,5 +1,5 @@
 /**
- * Names the records in which nodes store the results of writes with idempotency keys. A link copies them to a standby as
+ * Names the records in which nodes store the results of writes with idempotency keys. Links and backups copy them as
  * rows (backup-records.ts) with these names, which are also their keys in the store.
  *
  *   name    u8 0xff | u8 idempotency key length (1 to 64) | idempotency key | u8 keyspace length | keyspace | hash tag

@@ -32,6 +32,7 @@ export * from './request-spans.ts';
 export * from './salt-hints.ts';
 export * from './scrub.ts';
 export * from './sizes.ts';
+export * from './sub-counter-changes.ts';
 export * from './timing.ts';
 export * from './transactions.ts';
 export * from './transfer-monitor.ts';

@@ -114,6 +114,7 @@ export interface Request {
   tracked?: boolean; // For a linearizable get, gets or scan of a transaction: makes the leader keep a list of recent writes, against which the read can be validated later. Such a get may be outdated, so rely on it only after a commit or a validation has listed it. Since protocol 7.
   modulus?: number; // The modulus that the sender assumes for the partition: the request belongs to partition `hash(key) % modulus`, unless it names one. 0 means the count with which the cluster was created. Servers fill it in for unary calls. Since protocol 8.
   lowPriority?: boolean; // For bulk work: the request yields to all others, and is refused first under overload. Since protocol 9; older servers ignore it.
+  salvage?: boolean; // For reads: accepts the data of a deposed cluster or an incomplete standby, which refuse other reads. Older servers ignore it.
 }
 /** The condition that a key must meet for a put or delete to take effect. An unmet condition is not an error: nothing is written, and the receipt has `condition_failed` set. */
 export type ConditionKind = 'CONDITION_NONE' | 'CONDITION_ABSENT' | 'CONDITION_EXISTS' | 'CONDITION_VERSION';
@@ -314,6 +315,7 @@ export interface WatchOperation {
   records?: boolean; // With `archive`: the entries also have the idempotency records that they have stored. Since protocol 9; see LogStamp.has_records.
   recordsExpiredAt?: number; // With `archive`, on a standby: the primary's time in ms since 1970. The leader removes the idempotency records that have expired by then. Since protocol 9.
   subscription?: WatchSubscription | null; // Asks where any of many ranges has changed, and not for the changes. The reply has Changes.news. With `wait_ms`, the request covers all its logs, and a cancel ends its wait with a normal reply. Without, it has one log, and reads that like any watch, from `after`. Since protocol 9.
+  adds?: boolean; // With `archive`: the entries also have the increments of sub-counters, and a fold names its set. Servers up to version 0.4.0 ignore it; see LogStamp.has_adds.
 }
 /** The idle watches of one client at one node. */
 export interface WatchSubscription {
@@ -462,6 +464,7 @@ export interface LogStamp {
   hasRecords?: boolean; // True if all nodes can send and store idempotency records. Since protocol 9.
   earliestTime?: number; // With WatchOperation.now and `after`: the first timestamp in the epoch of the entry at `after`, even if that is discarded. 0 if it is unknown. Since protocol 9.
   latestTime?: number; // With the same fields: the timestamp of that entry or a later one. Since protocol 9.
+  hasAdds?: boolean; // True unless WatchOperation.adds was unset, or an older server has ignored it.
 }
 /** The clock of a partition's leader when a request arrived. */
 export interface LeaderClock {
@@ -998,6 +1001,7 @@ export interface LinkReport {
   isAdvancing: boolean; // True if the link has written a step in the last seconds.
   relation?: string; // How the target's history relates to the source's, such as "behind". Since protocol 9.
   isSourceReadOnly?: boolean; // True if the source's role refuses writes. Since protocol 9.
+  isIncomplete?: boolean; // True if the target must refuse reads. It has no meaning in the state "unknown".
 }
 export interface LinksReply {
   role: ClusterRole | null; // The stored role.

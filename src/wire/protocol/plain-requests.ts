@@ -428,6 +428,7 @@ function plainKindOf(request: Request): number {
     request.saltSet ||
     request.beside ||
     request.lowPriority ||
+    request.salvage ||
     request.tracked;
   if (isSpecial || request.condition || !isPlainKey(key) || !ACKS.includes(request.ack)) return 0;
   if (!isCount(request.id) || !isCount(request.userId ?? 0)) return 0;

@@ -96,6 +96,7 @@ export function sizeOfRequest(request: Request): number {
   if (request.userId) size += NUMBER;
   if (request.timed) size += NUMBER;
   if (request.lowPriority) size += NUMBER;
+  if (request.salvage) size += NUMBER;
   if (request.traceLinks) size += text(request.traceLinks);
   if (request.condition) size += NESTED + 2 * NUMBER;
   if (request.put) size += bytes(request.put.value) + 2 * NUMBER;

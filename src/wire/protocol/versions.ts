@@ -53,6 +53,7 @@
  *         them only once all nodes and the controller speak version 9
  *         Also TransactionItem.idempotency_key, under the same conditions; and ScanOperation.records, WatchOperation.records
  *         and records_expired_at, which earlier versions ignore. They omit `has_records` from their replies
+ *         Also WatchOperation.adds, which builds up to 0.4.0 ignore. They omit `has_adds` from their replies
  *         Also WatchOperation.subscription, which is never sent under an earlier version; and Changes.node and news
  *         Also Register.encrypted, Register.allow_unencrypted, NodeRecord.encryption and SetAckRequest.is_copy,
  *         which earlier versions ignore

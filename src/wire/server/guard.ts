@@ -15,11 +15,15 @@ export interface ConnectionInfo {
   readonly host: string;
   readonly isSecure: boolean;
   /**
-   * The identity in the client's certificate, with its expiry in ms since 1970 and the fingerprint of its key.
+   * The identity in the client's certificate, with its times of issue and expiry in ms since 1970 and the fingerprint of its key.
    * Null unless a certificate was verified.
    */
   readonly certificate:
-    | (CertificateIdentity & { readonly expiresAt: number; readonly fingerprint: string })
+    | (CertificateIdentity & {
+        readonly issuedAt: number;
+        readonly expiresAt: number;
+        readonly fingerprint: string;
+      })
     | null;
   /** Why the client's certificate was rejected. Empty if it is valid or none was presented. */
   readonly certificateError: string;

@@ -4,11 +4,19 @@
  * and ignores request bodies.
  * INVARIANT: it listens on a non-loopback address only if the gRPC port may do so too (the option
  * `insecure`).
+ * INVARIANT: a plain-text request under a foreign host name learns only the verdicts of the health checks.
  */
 import { createServer as createHttp, type IncomingMessage, type ServerResponse } from 'node:http';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import type { Registry } from '../../common/metrics.ts';
-import { checkListen, formatAddress } from '../dial/index.ts';
+import {
+  checkListen,
+  createMonitoringHostCheck,
+  formatAddress,
+  type HostCheck,
+  type OwnNames,
+  UNKNOWN_HOST,
+} from '../dial/index.ts';
 import { type Guard, isMember } from './guard.ts';
 import { Port, peerOf } from './port.ts';
 
@@ -22,6 +30,8 @@ export interface HttpOptions {
   /** The HOST:PORT to listen on. Port 0 selects a free port. */
   readonly listen: string;
   readonly insecure: boolean;
+  /** The names that requests may have in their header `Host`. */
+  readonly names: OwnNames;
   /** Provides TLS and access control. If absent, the server uses plain text and admits every caller. */
   readonly guard?: Guard | undefined;
   /** Null while the process has no metrics to report. `/metrics` then answers 503. */
@@ -40,6 +50,7 @@ export interface HttpServer {
   stop(): Promise<void>;
 }
 
+const HEALTH_PATHS = ['/healthz', '/livez', '/readyz'];
 const HEADER_TIMEOUT_MS = 5_000;
 const STATUSES: Partial<Record<ErrorCode, number>> = {
   TLS_FAILED: 400,
@@ -60,12 +71,13 @@ function sendError(error: unknown, response: ServerResponse): void {
 async function handleRequest(
   options: HttpOptions,
   port: Port,
+  isOwnHost: HostCheck,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
   const { pages = {}, guard } = options;
   const path = (request.url ?? '').split('?')[0]!;
-  const known = ['/metrics', '/healthz', '/livez', '/readyz', ...Object.keys(pages)];
+  const known = ['/metrics', ...HEALTH_PATHS, ...Object.keys(pages)];
   if (request.method !== 'GET' && request.method !== 'HEAD')
     return void response.writeHead(405, { allow: 'GET, HEAD' }).end();
   if (!known.includes(path))
@@ -74,10 +86,13 @@ async function handleRequest(
       .end(`GET one of ${known.join(', ')}\n`);
   const { authorization = '' } = request.headers;
   const peer = peerOf(request.socket);
+  // Over TLS, a browser checks the name against the certificate, and all but the health checks need credentials.
+  const isForeign = port.connectionInfo(peer)?.isSecure !== true && !isOwnHost(request);
+  if (isForeign && !HEALTH_PATHS.includes(path)) throw new RingkeepError('PERMISSION_DENIED', UNKNOWN_HOST);
   const caller = guard && (await port.admit(peer, { call: `GET ${path}`, hello: null, authorization }));
   const json = { 'content-type': 'application/json' };
   // Over TLS, only nodes and routers get details. A probe has no credentials and needs only the verdict.
-  const hidesDetails = port.connectionInfo(peer)?.isSecure !== false && !isMember(caller);
+  const hidesDetails = isForeign || (port.connectionInfo(peer)?.isSecure !== false && !isMember(caller));
   if (path === '/metrics') {
     if (options.registry === null) throw new RingkeepError('NOT_READY', 'the process has no metrics yet');
     const text = await options.registry.metrics();
@@ -107,6 +122,7 @@ async function handleRequest(
  */
 export async function createHttpServer(options: HttpOptions): Promise<HttpServer> {
   const listenAddress = checkListen(options.listen, options.insecure);
+  const isOwnHost = createMonitoringHostCheck(options.names);
   const server = createHttp({ headersTimeout: HEADER_TIMEOUT_MS, requestTimeout: HEADER_TIMEOUT_MS });
   const port = new Port({
     helloTimeoutMs: HEADER_TIMEOUT_MS,
@@ -121,7 +137,7 @@ export async function createHttpServer(options: HttpOptions): Promise<HttpServer
   });
   server.on('request', (request: IncomingMessage, response: ServerResponse) => {
     request.resume();
-    handleRequest(options, port, request, response).catch((error) => sendError(error, response));
+    handleRequest(options, port, isOwnHost, request, response).catch((error) => sendError(error, response));
   });
   const bound = await port.bind(listenAddress);
   // Node's HTTP server enforces its timeouts only after the 'listening' event. This server gets its

@@ -65,6 +65,8 @@ function topology(revision: number, full: boolean, reason = ''): Topology {
       revision: 2 ** 40,
       kind: 'standby',
       isDraining: false,
+      isIncomplete: true,
+      judgedAt: 1,
       term: 2,
       primary: { clusterId: 'cluster-2', name: 'eu' },
       standbys: [{ clusterId: 'cluster-3', name: 'us' }],

@@ -6,7 +6,7 @@
 import { constants, X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { createServer, type SecureContextOptions, type Server, type TLSSocket } from 'node:tls';
-import { keyFingerprint } from '../../access/credentials/index.ts';
+import { issueTime, keyFingerprint } from '../../access/credentials/index.ts';
 import { describeCertificateError, parseIdentity } from '../dial/index.ts';
 import type { ConnectionInfo, Guard } from './guard.ts';
 
@@ -21,10 +21,11 @@ function readConnectionInfo(socket: TLSSocket): ConnectionInfo {
   const identity = parseIdentity(peerCertificate);
   if (identity === null)
     return { ...base, certificateError: 'has no identity: it needs OU=ringkeep-ROLE and CN=NAME' };
-  const fingerprint = keyFingerprint(new X509Certificate(peerCertificate.raw));
+  const x509 = new X509Certificate(peerCertificate.raw);
+  const [fingerprint, issuedAt] = [keyFingerprint(x509), issueTime(x509)];
   return {
     ...base,
-    certificate: { ...identity, expiresAt: Date.parse(peerCertificate.valid_to), fingerprint },
+    certificate: { ...identity, issuedAt, expiresAt: Date.parse(peerCertificate.valid_to), fingerprint },
     certificateError: '',
   };
 }

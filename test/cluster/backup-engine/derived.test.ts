@@ -159,7 +159,7 @@ describe('a backup whose changes are in the archive', () => {
     expect(rowsAddedBy(await derive())).toBe(1);
   });
 
-  it('has the total of a salted counter, whose additions the archive lacks', async () => {
+  it('has the total of a salted counter, whose additions are in no layer', async () => {
     const { db, archive, derive } = await start({ nodes: ['n1', 'n2', 'n3'] });
     await db.increment(x, 100);
     await db.admin.saltCounter(x, { copies: 2, timeoutMs: 60_000 });

@@ -153,12 +153,24 @@ describe('a target that is changed behind the back of a command', () => {
 });
 
 describe('a location without a target', () => {
+  it('is not set up while the cluster knows a backup there', async () => {
+    const root = join(temporaryFolder(), 'mount');
+    const create = () => backup('create', '--to', root, '--url', cluster.url, '--json');
+    await create();
+    rmSync(root, { recursive: true });
+    await expect(create()).rejects.toThrow(`ringkeep backup forget ${root}`);
+    expect(readdirSync(join(root, '..'))).toEqual([]);
+    mkdirSync(root);
+    await expect(create()).rejects.toThrow(GONE);
+    expect(readdirSync(root)).toEqual([]);
+    await backup('forget', root, '--url', cluster.url);
+    expect((await create()).status).toBe(0);
+  });
+
   it('is not set up while the cluster knows a service there', async () => {
     const root = join(temporaryFolder(), 'mount');
     const create = () => backup('create', '--to', root, '--url', cluster.url);
-    await create();
-    rmSync(root, { recursive: true });
-    expect((await create()).stderr).toContain('check that its disk is mounted');
+    mkdirSync(root);
     const { id } = await openForWriting(await openForTest(root), null, archive.reader.clusterId);
     await db.admin.reportBackup({
       target: id,
@@ -262,7 +274,11 @@ describe('a stopping service', () => {
     expect(await archive.restored()).toEqual({ [x]: 1 });
   });
 
-  it('takes a backup for the additions to a salted counter', async () => {
+  it('takes a backup for the additions to a salted counter, which an older server leaves out of its log', async () => {
+    const log = archive.reader.log.bind(archive.reader);
+    vi.spyOn(archive.reader, 'log').mockImplementation((watch, options) =>
+      log({ ...watch, adds: false }, options),
+    );
     await db.increment(x, 100);
     await db.admin.saltCounter(x, { copies: 2, timeoutMs: 60_000 });
     onTestFinished(async () => void (await db.admin.unsalt(x, { timeoutMs: 60_000 })));

@@ -94,12 +94,7 @@ it('resumes an export with the partition count at which it began', async () => {
       .split('\n')
       .map((line) => JSON.parse(line).key)
       .sort();
-  const use = {
-    interrupt: undefined,
-    timeoutMs: 60_000,
-    onFailure: (error: Error) => expect.unreachable(error.message),
-  };
-  const snapshot = exportSnapshotChunks(db, identity, use);
+  const snapshot = exportSnapshotChunks(db, identity);
   const first = (await snapshot.next()).value;
   for (const partitions of [3, 8]) {
     const file = new ExportFile(join(directory, `${partitions}`));

@@ -35,7 +35,17 @@ async function checkChanges(world: RealWorld, target: string): Promise<void> {
 export function archive(world: RealWorld): Feature {
   const { build, cluster, directory, journal, until } = world;
   const target = join(directory, 'archived');
-  const service = ['backup', 'run', '--archive-every', '1s', '--to', target, '--url', cluster.url];
+  const service = [
+    'backup',
+    'run',
+    '--archive-every',
+    '1s',
+    '--to',
+    target,
+    '--allow-unencrypted',
+    '--url',
+    cluster.url,
+  ];
   let stop: Stop;
   const stopCleanly = async (): Promise<Period> => {
     const began = performance.now();

@@ -11,6 +11,8 @@ import { PLAIN_SPACES, slotsOf } from '../keys.ts';
 import { putOf } from '../operations.ts';
 import { type Feature, type RealWorld, TIMEOUT_MS } from '../world.ts';
 
+const keyspaceFlags = (name: string): string[] => (name === '' ? [] : ['--keyspace', name]);
+
 const LINK_DELAY_MS = 60;
 
 /** A way to copy a cluster. */
@@ -29,21 +31,21 @@ function methodsIn(directory: string): Method[] {
   ];
   return [
     {
-      label: 'export',
+      label: 'export --no-snapshot',
       isMoment: false,
-      save: ['export', file, '--all-keyspaces'],
+      save: ['export', file, '--all-keyspaces', '--no-snapshot'],
       restore: ['import', file],
     },
     {
-      label: 'export --snapshot',
+      label: 'export',
       isMoment: true,
-      save: ['export', snapshot, '--all-keyspaces', '--snapshot'],
+      save: ['export', snapshot, '--all-keyspaces'],
       restore: ['import', snapshot],
     },
     {
       label: 'backup',
       isMoment: true,
-      save: ['backup', 'create', '--to', target],
+      save: ['backup', 'create', '--to', target, '--allow-unencrypted'],
       restore: ['backup', 'restore', '--from', target, '--yes'],
     },
   ];
@@ -57,8 +59,7 @@ async function run(
   input?: string,
 ): Promise<string | null> {
   const { status, stdout, stderr } = await build.run(url, [...args, '--connect-timeout', '60000'], input);
-  // An export that took the snapshot automatically continues without it, and warns.
-  if (stderr.includes('VIEW_GONE') || (args[0] === 'export' && /warning/i.test(stderr))) return null;
+  if (stderr.includes('VIEW_GONE')) return null;
   if (status !== 0) throw new Error(`ringkeep ${args.join(' ')}: status ${status}: ${stderr}`);
   return stdout;
 }
@@ -105,14 +106,23 @@ async function load(world: RealWorld, actor: Actor): Promise<void> {
   const [space, began] = [actor.pick(PLAIN_SPACES), performance.now()];
   const records = actor.slots(30, [space]).map((slot) => ({ slot, value: actor.document(slot) }));
   const input = records.map(({ value }) => `${JSON.stringify(value)}\n`).join('');
-  await run(world, world.cluster.url, ['import', '-', '--key', 'key', '--keyspace', space.keyspace], input);
+  await run(
+    world,
+    world.cluster.url,
+    ['import', '-', '--key', 'key', ...keyspaceFlags(space.keyspace)],
+    input,
+  );
   for (const { slot, value } of records) world.history.add('import', began, { writes: [putOf(slot, value)] });
 }
 
 /** Exports one keyspace, which needs no snapshot. */
 async function dump(world: RealWorld, actor: Actor): Promise<void> {
   const [space, began] = [actor.pick(PLAIN_SPACES), performance.now()];
-  const output = await run(world, world.cluster.url, ['export', '--with-keys', '--keyspace', space.keyspace]);
+  const output = await run(world, world.cluster.url, [
+    'export',
+    '--no-snapshot',
+    ...keyspaceFlags(space.keyspace),
+  ]);
   const rows: (Seen & { key: string })[] = output!
     .split('\n')
     .filter(Boolean)

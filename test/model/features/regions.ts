@@ -26,7 +26,19 @@ export function regions(world: RealWorld): Feature {
       const serve = (name: string, url: string, peer: string): Promise<Stop> =>
         startService(
           world,
-          ['region', 'run', '--name', name, '--url', url, '--peer', peer, '--clean-every', '1s'],
+          [
+            'region',
+            'run',
+            '--name',
+            name,
+            '--url',
+            url,
+            '--peer',
+            peer,
+            '--clean-every',
+            '1s',
+            '--allow-unencrypted',
+          ],
           // The word alone is also in the cleaner's "is not following".
           '"state":"following"',
         );

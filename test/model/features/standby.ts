@@ -22,8 +22,12 @@ export function standby(world: RealWorld): Feature {
       const due = history.steps.length + actor.between(1, STEPS_BEFORE);
       cluster = await build.testing.startCluster({ partitions: actor.between(1, 4) });
       await until(() => history.steps.length >= due);
-      await run('add', cluster.url, '--of', primary.url);
-      stop = await startService(world, ['standby', 'run', primary.url, cluster.url], 'link_state');
+      await run('add', cluster.url, '--of', primary.url, '--allow-unencrypted');
+      stop = await startService(
+        world,
+        ['standby', 'run', primary.url, cluster.url, '--allow-unencrypted'],
+        'link_state',
+      );
     },
     async finish() {
       // The failure of the script is among the findings.

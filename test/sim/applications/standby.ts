@@ -52,6 +52,8 @@ export function standby(world: SimulatedWorld): Feature {
     async start(actor) {
       pair = new StandbyPair({ name: 'eu', cluster: sim }, await startSite(sim.world, 'us'));
       db = pair.standby.cluster.sdk.connect('app');
+      // Each snapshot is judged by the position that it shows.
+      db.salvage();
       if (actor.chance(0.6)) await pair.add();
       pair.services.start();
       if (actor.chance(0.5)) pair.services.start();

@@ -1,6 +1,6 @@
 /**
  * Checks what copies of a backup target restore, against the ghost logs (docs/internals/backup.md). Salted counters are left
- * out, because the archive lacks their additions.
+ * out, because the ghost logs have their parts under other keys.
  */
 
 import { withoutUncertain } from '../../../src/backup/files/index.ts';

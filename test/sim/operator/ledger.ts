@@ -236,7 +236,11 @@ export class Ledger {
   async #scan(site: Site): Promise<Set<string> | null> {
     const account = this.#of(site);
     const found = new Set<string>();
-    account.db ??= site.cluster.sdk.connect(HOST, { requestTimeoutMs: SCAN_TIMEOUT_MS });
+    if (!account.db) {
+      account.db = site.cluster.sdk.connect(HOST, { requestTimeoutMs: SCAN_TIMEOUT_MS });
+      // A deposed or incomplete site may have the last copy of a write.
+      account.db.salvage();
+    }
     try {
       for await (const { key, value } of account.db.scan()) {
         const name = String(key);

@@ -35,6 +35,8 @@ export class ScriptedCluster {
   passes: (kind: 'seal' | 'prepare' | 'push', node: string) => boolean = () => true;
   /** Of a cluster that is formed from now on. */
   replicationFactor = 3;
+  /** Whether controllers that start from now on were given no replication factor. */
+  isFactorDefault = false;
   ack: AckLevel = 'ACK_QUORUM';
   private readonly committed = new Map<number, Entry[]>();
   private readonly partitions: number;
@@ -64,6 +66,7 @@ export class ScriptedCluster {
         initialNodes: this.initialNodes,
         partitions: this.partitions,
         replicationFactor: this.replicationFactor,
+        isFactorDefault: this.isFactorDefault,
         ack: this.ack,
       },
       options,

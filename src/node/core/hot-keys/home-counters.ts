@@ -242,7 +242,7 @@ export class HomeCounters {
     return this.#leader.checkProtocolSupport(SALT_PROTOCOL);
   }
 
-  /** A link would miss the increments of sub-counters, because the logs that it reads omit them. */
+  /** A link would miss the increments of sub-counters, because it copies only keys and records. */
   #isCopiedByLink(key: Uint8Array): boolean {
     return this.#host.role.kind !== 'none' || splitUserKey(key).keyspace.startsWith(REGION_PREFIX);
   }

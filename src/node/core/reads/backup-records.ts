@@ -2,12 +2,14 @@
 
 import { NO_BYTES, toLatin1 } from '../../../common/bytes.ts';
 import { LEASE_TTL_MS_MAX } from '../../../common/limits.ts';
+import { CODEC_COUNTER } from '../../../common/text.ts';
 import {
   ACQUIRED,
   type BackupEntry,
   type BackupRow,
   EXPIRED,
   isRecordKey,
+  nameCounterSet,
   packBackupEntry,
   packBackupRows,
 } from '../../../wire/protocol/index.ts';
@@ -16,6 +18,8 @@ import {
   checksumOf,
   decodeValue,
   type Entry,
+  type KeyEffect,
+  parseSubCounterKey,
   parseTransactionId,
   rowKey,
   type StoredValue,
@@ -63,14 +67,26 @@ function changeFingerprint({ command, timestamp }: Entry): number {
   return command.expiresAt - timestamp <= LEASE_TTL_MS_MAX ? ACQUIRED : 0;
 }
 
+/** Returns the rows that describe what an entry has done to sub-counters. */
+function subCounterRows({ command, index }: Entry, effects: readonly KeyEffect[]): BackupRow[] {
+  const fields = { codec: CODEC_COUNTER, fingerprint: 0, version: index, expiresAt: 0 };
+  if (command.kind === 'fold' && effects.length > 0)
+    return [{ ...fields, ...NO_VALUE, kind: 'delete', name: nameCounterSet(command.id, command.salted) }];
+  const effect = effects.find(({ added }) => added !== undefined);
+  if (effect === undefined) return [];
+  const { counter, key } = parseSubCounterKey(effect.key);
+  const value = Buffer.from(String(effect.added));
+  return [{ ...fields, kind: 'add', name: nameCounterSet(counter.id, key), value }];
+}
+
 /**
- * Encodes an entry for the archive, with its idempotency record if `records` is set. Returns null if it has neither such a
- * record nor a key in `range`, unless it is part of a commit.
+ * Encodes an entry for the archive, with its idempotency record if `records` is set, and its change of sub-counters if `adds`
+ * is. Returns null if it has neither of those nor a key in `range`, unless it is part of a commit.
  */
 export function packArchiveEntry(
   partition: number,
   { entry, effects, isCommitted }: DecidedEntry,
-  { range, records }: { readonly range: KeyRange; readonly records: boolean },
+  { range, records, adds }: { readonly range: KeyRange; readonly records: boolean; readonly adds?: boolean },
 ): Uint8Array | null {
   const { index, timestamp } = entry;
   const fingerprint = changeFingerprint(entry);
@@ -79,6 +95,7 @@ export function packArchiveEntry(
     .map(({ key, stored, touched }) =>
       toRow(stored === null ? 'delete' : touched ? 'touch' : 'put', key, index, stored, fingerprint),
     );
+  if (adds) for (const row of subCounterRows(entry, effects)) rows.push(row);
   const isFinish = entry.command.kind === 'finish' && effects.length > 0;
   if (rows.length === 0 && !isCommitted && !isFinish) return null;
   return packBackupEntry({ ...describe(partition, entry), index, timestamp, rows });

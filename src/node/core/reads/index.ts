@@ -8,6 +8,7 @@ export { LocalReads } from './local-reads.ts';
 export { QuorumReads } from './quorum-reads.ts';
 export { ReadLimiter } from './read-limiter.ts';
 export { ReadViews, type StateView } from './read-views.ts';
+export { findReadRefusal } from './role-refusal.ts';
 export { pageBytes, scan, scanView, viewGoneError } from './scans.ts';
 export { SharedGets } from './shared-gets.ts';
 export { Subscriptions } from './subscriptions.ts';

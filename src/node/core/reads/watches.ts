@@ -72,6 +72,8 @@ interface Watcher extends WatchFilter {
   readonly hits: WatchHits | null;
   /** True if the entries for a backup include their idempotency records. */
   readonly records: boolean;
+  /** True if they include the changes of sub-counters. */
+  readonly adds: boolean;
   /** True if the reply ends after one entry of the log, whatever it has changed. */
   readonly isOneEntry: boolean;
   /** The leader's clock when the request arrived, in Unix ms. */
@@ -171,6 +173,7 @@ export class Watches {
       archive: archive ? [] : null,
       hits: subscription ? new WatchHits(subscription.ranges) : null,
       records: watch!.records === true,
+      adds: watch!.adds === true,
       isOneEntry: oneEntry,
       arrivalTime,
       scannedTime: 0,
@@ -333,6 +336,7 @@ export class Watches {
       reply.time = reply.more ? watcher.scannedTime : watcher.arrivalTime;
       reply.clock = clockAt(watcher.arrivalTime, watcher.handle);
       reply.stamp = this.#stamp(index, watcher.scannedTime, watcher.arrivalTime);
+      if (watcher.adds) reply.stamp.hasAdds = true;
     } else this.#leader.watched.onReply(index, this.#host.now);
     this.#host.reply(watcher.handle, { result: 'changes', changes: reply });
   }

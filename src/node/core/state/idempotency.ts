@@ -2,7 +2,7 @@
  * Implements application-supplied idempotency keys. The first write that is decided with a key stores a
  * record of its result. While the record is retained, a later write with the same key receives that result
  * and has no effect. Records are ordinary values under internal keys that clients cannot access, so they are
- * stored, expired and transferred like all other values. A link copies them to a standby (docs/internals/links.md).
+ * stored, expired and transferred like all other values. Links and backups copy them (docs/internals/links.md).
  * INVARIANT: a record is written by the same log entry, or the same step of a link, as the effects that it describes.
  * INVARIANT: a receipt's `index` is always a position in the present log, whichever log the recorded result is from.
  */

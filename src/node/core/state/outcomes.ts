@@ -37,6 +37,7 @@ import {
   TABLE_VALUES,
   tableOf,
 } from './layout.ts';
+import { isSubCounterKey } from './sub-counter-rows.ts';
 
 /** The effect of a log entry on one key. `stored` is the new value, or null if the key was deleted. */
 export interface KeyEffect {
@@ -47,6 +48,8 @@ export interface KeyEffect {
   readonly touched?: boolean;
   /** The id of the transaction that made the change, or an empty string. Only `decodeEffects` sets it. */
   readonly transaction?: string;
+  /** The amount that was added to a sub-counter. `stored` is null then. Only `decodeEffects` sets it. */
+  readonly added?: bigint;
 }
 
 const EXPLICIT_EFFECT_MARKER = 0xffff;
@@ -73,9 +76,15 @@ export function encodeOutcome(entry: Entry, effects: readonly KeyEffect[]): Buff
   let bytes = 0;
   let at = 0;
   for (const { key, stored } of effects) {
-    // Of the internal keys, only the writes of idempotency records are kept, for links. No range of a watch includes them.
-    if (key[0] === INTERNAL_KEY_PREFIX && (!isRecordKey(key) || entry.command.kind === 'expireKeys'))
+    // Of the internal keys, only the writes of idempotency records and the increments of sub-counters are kept, for links
+    // and backups. No range of a watch includes them.
+    if (key[0] === INTERNAL_KEY_PREFIX && (!isRecordKey(key) || entry.command.kind === 'expireKeys')) {
+      const increment = isSubCounterKey(key) ? commands.findIndex(({ kind }) => kind === 'increment') : -1;
+      if (increment < 0) continue;
+      parts.push(increment);
+      bytes += 2;
       continue;
+    }
     // The effects are in the order of the commands, and use the same key objects as the commands, so keys are
     // compared by identity.
     let position = at;
@@ -187,9 +196,10 @@ export function holdsLargeValue(batch: RowBatch, number: number): boolean {
   return false;
 }
 
-/** Returns the effect of a successful put, delete or touch. */
+/** Returns the effect of a successful put, delete or touch, or increment of a sub-counter. */
 function effectOfCommand(command: KeyCommand, { index, epoch }: Entry, transaction: string): KeyEffect {
   const { key } = command;
+  if (command.kind === 'increment') return { key, stored: null, added: command.delta };
   if (command.kind === 'touch') {
     const { expiresAt } = command;
     const stored = { kind: 'value', codec: 0, version: index, epoch, expiresAt, value: NO_BYTES } as const;

@@ -60,6 +60,11 @@ export function closedSubCounterKey(counter: CounterSet, key: Uint8Array): Buffe
 /** The common prefix of the keys of all sub-counter rows. */
 export const SUB_COUNTER_PREFIX: Uint8Array = Buffer.of(INTERNAL_KEY_PREFIX, INTERNAL_KEY_PREFIX);
 
+/** Returns whether a user key is that of a sub-counter row. */
+export function isSubCounterKey(key: Uint8Array): boolean {
+  return key[0] === INTERNAL_KEY_PREFIX && key[1] === INTERNAL_KEY_PREFIX;
+}
+
 /** The parsed key of a sub-counter row. */
 export interface SubCounterKey {
   readonly counter: CounterSet;

@@ -142,7 +142,8 @@ function formCluster(context: Context, nodes: readonly NodeState[], clusterId: s
     const acks = { ...ACK_DEFAULTS, cluster: bootstrap.ack ?? ACK_DEFAULTS.cluster };
     const moves = bootstrap.moves ?? null;
     const protocolGate = supportedProtocol(context);
-    context.store.writeCluster({ clusterId, partitions, replicationFactor, acks, moves, protocolGate });
+    const factor = { replicationFactor, isFactorChosen: !bootstrap.isFactorDefault };
+    context.store.writeCluster({ clusterId, partitions, ...factor, acks, moves, protocolGate });
     return { mode: 'forming', waitingFor: 'the cluster record' };
   }
   const placement = placePartitions({

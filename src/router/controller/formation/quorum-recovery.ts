@@ -10,6 +10,7 @@
 
 import { partitionsText } from '../../../admin/health/index.ts';
 import { maxOf } from '../../../common/arrays.ts';
+import { laterRole, withVerdict } from '../../../common/cluster-role.ts';
 import { RingkeepError } from '../../../common/errors.ts';
 import { parentOf } from '../../../common/partition-map.ts';
 import { RECOVERY_PROTOCOL } from '../../../common/protocol-versions.ts';
@@ -337,6 +338,8 @@ function recover(context: Context, loss: Loss, declared: ReadonlySet<string>): v
   checkRecovered(state.record, next);
   const lastIndex = survivor?.report.lastIndex ?? 0;
   emit(context, 'warn', 'partition_recovered', { partition, epoch, node, lastIndex, floor });
+  // A standby may have lost keys, whether or not a service runs that would notice.
+  context.pending.role = withVerdict(laterRole(context.store.cluster()?.role, context.pending.role), true);
   state.unavailableReason = `it is being recovered on ${node}`;
   state.fenced = null;
   context.store.write([{ key: `partition/${partition}`, revision: next.revision, value: next }]);

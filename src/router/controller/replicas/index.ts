@@ -3,6 +3,8 @@
  * command). `placement-rule.ts` chooses the destinations, `move-plan.ts` decides when to move, and
  * `move-steps.ts` schedules the moves. `reconfiguration.ts` changes the voters of one partition.
  */
+
+export { stepDefaultFactor } from './default-factor.ts';
 export { countHosts } from './hosts.ts';
 export { checkStandbysStayAbove, isJumpOpen, raiseVersions } from './index-jumps.ts';
 export { checkRange, MoveCommands, type PendingReply, stepConfiguration } from './move-commands.ts';

@@ -276,7 +276,8 @@ export function stepConfiguration(context: Context): void {
   if (Object.keys(pending.configuration).length === 0 || cluster === null || store.isBusy('cluster')) return;
   const { replicationFactor = cluster.replicationFactor, ...settings } = pending.configuration;
   const moves = { ...store.moveSettings(), ...settings };
-  const next = { ...cluster, replicationFactor, moves };
+  const chosen = 'replicationFactor' in pending.configuration && { isFactorChosen: true };
+  const next = { ...cluster, replicationFactor, ...chosen, moves };
   if (JSON.stringify(next) === JSON.stringify({ ...cluster, moves: store.moveSettings() })) {
     pending.configuration = {};
     return;

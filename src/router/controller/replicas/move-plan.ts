@@ -71,7 +71,8 @@ function inferGoal(context: Context): PlacementGoal {
   return { replicationFactor: store.cluster()!.replicationFactor, nodes };
 }
 
-function votingNodes({ partitions, moves }: Context): ReadonlySet<string> {
+/** Returns the ids of the nodes that hold a voter of any partition. */
+export function votingNodes({ partitions, moves }: Context): ReadonlySet<string> {
   moves.votingNodes ??= new Set(
     [...partitions.values()].flatMap(({ record }) => record?.voters.map(({ node }) => node) ?? []),
   );

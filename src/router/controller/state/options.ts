@@ -10,6 +10,8 @@ export interface BootstrapOptions {
   readonly initialNodes: number;
   readonly partitions: number;
   readonly replicationFactor: number;
+  /** True if the operator has given no replication factor. One below the default then rises as nodes join. */
+  readonly isFactorDefault?: boolean;
   /** The acknowledgement level for writes that do not specify one. Defaults to ACK_QUORUM. */
   readonly ack?: AckLevel;
   /** The initial settings for replica moves. Defaults to MOVE_SETTINGS. */

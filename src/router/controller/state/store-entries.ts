@@ -33,6 +33,11 @@ export interface ClusterRecord {
   /** The desired number of voters per partition. Initially it is capped at the number of founding nodes. */
   readonly replicationFactor: number;
   /**
+   * Whether an operator has set `replicationFactor` (see ../replicas/default-factor.ts). Absent in records of earlier versions,
+   * and in one that was rebuilt.
+   */
+  readonly isFactorChosen?: boolean;
+  /**
    * The default acknowledgement levels. If absent, as in records of earlier versions, `ACK_DEFAULTS` applies.
    */
   readonly acks?: AckDefaults | null;

@@ -1,0 +1,197 @@
+/**
+ * Restores idempotency records, with the steps that links use (docs/internals/backup.md). A record describes a request to
+ * certain keys, so none comes with keys that get other names.
+ * INVARIANT: records are written after all keys, so a retry is never answered from the record of a write that is missing.
+ */
+
+import type { RingkeepClient } from '../../client/index.ts';
+import { commitSpec } from '../../client/transactions/index.ts';
+import { fromLatin1, toLatin1 } from '../../common/bytes.ts';
+import { type ClusterRole, describeReadOnly, isReadOnly, NO_ROLE } from '../../common/cluster-role.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { hashTag } from '../../common/hash.ts';
+import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
+import { STANDBY_KEYSPACE } from '../../common/link-position.ts';
+import { slicesOf } from '../../common/partition-map.ts';
+import { type BackupRow, conflictError, type TransactionItem } from '../../wire/protocol/index.ts';
+import { ClusterReader, SlicePages } from '../capture/index.ts';
+import { FIRST_RECORD_NAME } from '../files/index.ts';
+import { checkSignal, forEachPartition, pause, type Throttle } from '../pacing/index.ts';
+import { Selection } from './selection.ts';
+import type { RestoredState } from './state.ts';
+import { itemOf, type Row, scopeOfRecord } from './step-items.ts';
+
+const CONFLICT_PAUSE_MS_MAX = 20;
+/** Takes the place of a link's position, with which a step must begin. Nothing writes this key. */
+const FIRST_ITEM: TransactionItem = {
+  keyspace: STANDBY_KEYSPACE,
+  key: Buffer.from('restore'),
+  operation: 'check',
+  check: {},
+  condition: { kind: 'CONDITION_ABSENT', version: 0 },
+};
+
+/** Splits rows into groups that fit into a step. */
+function* splitIntoSteps(rows: readonly Row[]): Generator<{ rows: Row[]; bytes: number }> {
+  let step = { rows: [] as Row[], bytes: 0 };
+  for (const row of rows) {
+    const bytes = row.name.length + row.value.length;
+    if (step.rows.length >= BATCH_OPERATIONS_MAX || step.bytes + bytes > BATCH_BYTES_MAX) {
+      yield step;
+      step = { rows: [], bytes: 0 };
+    }
+    step.rows.push(row);
+    step.bytes += bytes;
+  }
+  if (step.rows.length > 0) yield step;
+}
+
+/** The idempotency records of one restore. Call `noteKey` for every restored key, and then `plan`, `clear` and `write`. */
+export class RecordRestore {
+  readonly #client: RingkeepClient;
+  readonly #reader: ClusterReader;
+  readonly #state: RestoredState;
+  readonly #selection: Selection;
+  readonly #throttle: Throttle;
+  /** For the restore of a prefix: the hash tags of the restored keys, as the names of rows. */
+  readonly #tags = new Set<string>();
+  /** Null if this user cannot write records, or this cluster cannot store them. */
+  #role: ClusterRole | null = null;
+  #count = 0;
+
+  constructor(client: RingkeepClient, state: RestoredState, selection: Selection, throttle: Throttle) {
+    this.#client = client;
+    this.#reader = new ClusterReader(client.context);
+    this.#state = state;
+    this.#selection = selection;
+    this.#throttle = throttle;
+  }
+
+  /** Notes a restored key, whose hash tag may lie outside the selected prefix. */
+  noteKey(name: string): void {
+    if (!this.#selection.options.prefix || this.#selection.renames || !name.includes('{')) return;
+    const start = 1 + name.charCodeAt(0);
+    this.#tags.add(name.slice(0, start) + toLatin1(hashTag(fromLatin1(name.slice(start)))));
+  }
+
+  #belongsTo(selection: Selection, name: string): boolean {
+    const scope = scopeOfRecord(name);
+    return selection.has(scope) || this.#tags.has(scope);
+  }
+
+  async *#saved(partition: number): AsyncGenerator<BackupRow[]> {
+    if (this.#selection.renames) return;
+    for await (const rows of this.#state.records(partition)) {
+      const now = Date.now();
+      yield rows.filter(({ name, expiresAt }) => expiresAt > now && this.#belongsTo(this.#selection, name));
+    }
+  }
+
+  /**
+   * Reads the records, and finds out whether the cluster takes them.
+   * @throws DamagedFileError, or RingkeepError PERMISSION_DENIED or VERSION_MISMATCH if there are some and it does not
+   */
+  async plan(mustClear: boolean): Promise<void> {
+    await forEachPartition(this.#state.partitions, undefined, async (partition) => {
+      for await (const rows of this.#saved(partition)) this.#count += rows.length;
+    });
+    if (this.#count === 0 && !mustClear) return;
+    try {
+      this.#role = await this.#readRole();
+    } catch (error) {
+      if (!(error instanceof RingkeepError && /^(PERMISSION_DENIED|VERSION_MISMATCH)$/.test(error.code)))
+        throw error;
+      if (this.#count === 0) return;
+      const remedy =
+        error.code === 'PERMISSION_DENIED'
+          ? 'only an administrator of the cluster may write; restore as one'
+          : 'this cluster is too old to take; upgrade all its nodes and routers';
+      const text = `nothing was restored, because these keys come with idempotency keys, which ${remedy}, or restore a keyspace under another name with --as-keyspace`;
+      throw new RingkeepError(error.code, text, 'not_applied', { cause: error });
+    }
+  }
+
+  async #readRole(): Promise<ClusterRole> {
+    const { admin, context } = this.#client;
+    const options = { timeoutMs: context.requestTimeoutMs };
+    if (!(await this.#reader.logEnds(options)).every(({ stamp }) => stamp?.hasRecords))
+      throw new RingkeepError('VERSION_MISMATCH', 'a node or a router cannot store idempotency records');
+    const { role } = await admin.callRouter(
+      'links',
+      (transport, at, hello, ms) => transport.links(at, hello, {}, ms),
+      options,
+    );
+    return role ?? NO_ROLE;
+  }
+
+  /** Passes the records that the cluster has to `visit`, page by page. */
+  #scan(
+    outer: AbortSignal | undefined,
+    visit: (rows: BackupRow[], signal: AbortSignal) => unknown,
+  ): Promise<void> {
+    const slices = slicesOf(this.#reader.map);
+    const timeoutMs = this.#client.context.requestTimeoutMs;
+    return forEachPartition([...slices.keys()], outer, async (partition, signal) => {
+      const pages = new SlicePages(this.#reader, this.#throttle, slices[partition]!);
+      pages.rewind(FIRST_RECORD_NAME);
+      while (!pages.isDone)
+        await visit(await pages.read(Number.MAX_SAFE_INTEGER, { signal, timeoutMs }), signal);
+    });
+  }
+
+  /** Deletes the cluster's records where the restore has deleted the keys, so that the writes which it undoes can be repeated. */
+  async clear(signal: AbortSignal | undefined): Promise<void> {
+    if (this.#role === null) return;
+    const { destination } = this.#selection;
+    const cleared = destination === null ? this.#selection : new Selection(destination);
+    await this.#scan(signal, (rows, stopped) => {
+      const undone = rows.filter(({ name }) => this.#belongsTo(cleared, name));
+      return this.#store(
+        undone.map((row) => ({ ...row, kind: 'delete' })),
+        stopped,
+      );
+    });
+  }
+
+  /** Writes the records. With `keepsExisting`, it leaves out those that the cluster has. */
+  async write(keepsExisting: boolean, signal: AbortSignal | undefined): Promise<void> {
+    if (this.#count === 0) return;
+    const existing = new Set<string>();
+    if (keepsExisting)
+      await this.#scan(signal, (rows) => {
+        for (const { name, expiresAt } of rows) if (expiresAt > Date.now()) existing.add(name);
+      });
+    await forEachPartition(this.#state.partitions, signal, async (partition, stopped) => {
+      for await (const rows of this.#saved(partition))
+        await this.#store(
+          rows.filter(({ name }) => !existing.has(name)),
+          stopped,
+        );
+    });
+  }
+
+  async #store(all: readonly Row[], signal: AbortSignal): Promise<void> {
+    for (const { rows, bytes } of splitIntoSteps(all)) {
+      await this.#commit([FIRST_ITEM, ...rows.map(itemOf)], signal);
+      await this.#throttle.spend(bytes, signal);
+    }
+  }
+
+  async #commit(items: TransactionItem[], signal: AbortSignal): Promise<void> {
+    const { context } = this.#client;
+    const role = this.#role!;
+    // Nodes accept a step under any role.
+    if (isReadOnly(role)) throw new RingkeepError('READ_ONLY', describeReadOnly(role));
+    const step = { items, reads: [], reservation: '', link: { roleRevision: role.revision } };
+    for (const deadline = performance.now() + context.requestTimeoutMs; ;) {
+      checkSignal(signal);
+      const receipt = await context.runner.submit(commitSpec(context, step, 'ACK_QUORUM', { signal }));
+      if (receipt.conditionFailed)
+        throw new RingkeepError('CONFLICT', `delete the key "restore" of the keyspace ${STANDBY_KEYSPACE}`);
+      const { conflict } = receipt.transaction!;
+      if (!conflict) return;
+      if (performance.now() >= deadline) throw conflictError(conflict);
+      await pause(Math.random() * CONFLICT_PAUSE_MS_MAX, signal);
+    }
+  }
+}

@@ -1,0 +1,53 @@
+/**
+ * Keeps backups without a key from exposing what the cluster protects: values that are encrypted at rest, and the hashes
+ * of passwords and tokens.
+ */
+import { pause, readCluster } from '../../backup/index.ts';
+import type { RingkeepClient } from '../../client/index.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { nodesWithEncryption } from '../../common/topology.ts';
+import { invalidArgument } from '../shared/index.ts';
+import { hasKey, type TargetFlags } from './options.ts';
+
+/** The time between two checks of a running service. */
+const CHECK_MS = 5_000;
+
+/** The flags that decide whether backups are encrypted. */
+export interface EncryptionFlags extends TargetFlags {
+  readonly allowUnencrypted: boolean;
+}
+
+/** Resolves with the error that refuses backups with these flags, or with null. Rejects with RingkeepError. */
+export async function findRefusal(
+  client: RingkeepClient,
+  flags: EncryptionFlags,
+): Promise<RingkeepError | null> {
+  if (flags.allowUnencrypted || hasKey(flags)) return null;
+  const { topology, isSecure } = await readCluster(client);
+  const isEncrypted = nodesWithEncryption(topology, 'encrypted').length > 0;
+  if (!isEncrypted && !isSecure) return null;
+  const exposed = isEncrypted
+    ? 'values that the cluster encrypts at rest'
+    : 'the hashes of passwords and tokens';
+  return invalidArgument(
+    `backups without a key are not encrypted, and would expose ${exposed}; add --key-file (a new location takes a key ` +
+      'from `openssl rand -base64 32`), or --allow-unencrypted',
+  );
+}
+
+/** Resolves with the refusal once a cluster has become encrypted or secure, or with null once `signal` has aborted. */
+export async function awaitRefusal(
+  client: RingkeepClient,
+  flags: EncryptionFlags,
+  signal: AbortSignal,
+): Promise<RingkeepError | null> {
+  for (await pause(CHECK_MS, signal); !signal.aborted; await pause(CHECK_MS, signal)) {
+    const refusal = await findRefusal(client, flags).catch((error: unknown) => {
+      // The service itself reports a cluster that does not answer.
+      if (error instanceof RingkeepError) return null;
+      throw error;
+    });
+    if (refusal !== null) return refusal;
+  }
+  return null;
+}

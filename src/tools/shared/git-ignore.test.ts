@@ -1,0 +1,24 @@
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { hideFromGit } from './git-ignore.ts';
+
+function newFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  return folder;
+}
+
+it("keeps the lines of a user's file, and adds each pattern once", () => {
+  const folder = newFolder();
+  const file = join(folder, '.gitignore');
+  writeFileSync(file, 'node_modules');
+  hideFromGit(folder, ['ca.key']);
+  hideFromGit(folder, ['ca.key']);
+  expect(readFileSync(file, 'utf8')).toMatch(/^node_modules\n#.*\n\/ca\.key\n$/);
+});
+
+it('does not fail if the folder cannot be written', () => {
+  expect(() => hideFromGit(join(newFolder(), 'missing'), ['ca.key'])).not.toThrow();
+});

@@ -1,0 +1,185 @@
+/** Tests that a restore brings back the idempotency keys of the writes that it restores, and no others. */
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { decodeSegment, encodeSegment, sourceOf } from '../../src/backup/files/index.ts';
+import { ClusterReader, findState, openForReading, Restore, Selection } from '../../src/backup/index.ts';
+import type { Keyspace, RingkeepClient } from '../../src/client/index.ts';
+import { RingkeepError } from '../../src/common/errors.ts';
+import { startCluster } from '../../src/testing/index.ts';
+import type { BackupRow } from '../../src/wire/protocol/index.ts';
+import { backup, backupJson, temporaryFolder } from '../support/backup-command.ts';
+import { goldenTarget } from '../support/golden-target.ts';
+import { inspect } from '../support/restored-keys.ts';
+import { SteppedArchive } from '../support/stepped-archive.ts';
+import { eventually } from '../support/wait.ts';
+
+async function open(partitions: number) {
+  const cluster = await startCluster({ nodes: 1, partitions });
+  const db = cluster.connect();
+  await db.ready();
+  return { db, url: cluster.url, close: () => cluster.close() };
+}
+
+async function openForTest(partitions: number): ReturnType<typeof open> {
+  const opened = await open(partitions);
+  onTestFinished(opened.close);
+  return opened;
+}
+
+/** Adds 100 once, and resolves with the balance. */
+async function pay(db: RingkeepClient | Keyspace, key: string): Promise<unknown> {
+  await db.increment(key, 100, { idempotencyKey: 'payment' });
+  return db.get(key);
+}
+
+async function transfer(db: RingkeepClient): Promise<unknown> {
+  await db.batch(
+    [
+      { type: 'increment', key: 'bank:{7}:from', delta: -5 },
+      { type: 'increment', key: 'bank:{7}:to', delta: 5 },
+    ],
+    { idempotencyKey: 'transfer' },
+  );
+  return db.get('bank:{7}:to');
+}
+
+function folderOf({ target }: SteppedArchive): string {
+  const folder = temporaryFolder();
+  for (const [name, bytes] of target.files) {
+    mkdirSync(dirname(join(folder, name)), { recursive: true });
+    writeFileSync(join(folder, name), bytes);
+  }
+  return folder;
+}
+
+describe('a restore', () => {
+  let source: Awaited<ReturnType<typeof open>>;
+  let archive: SteppedArchive;
+  let until: string;
+
+  beforeAll(async () => {
+    source = await open(2);
+    const { db } = source;
+    await pay(db, 'in-image');
+    await pay(db.keyspace('other'), 'in-image');
+    archive = await SteppedArchive.start(db);
+    await pay(db, 'in-archive');
+    await transfer(db);
+    const time = Date.now() + 2;
+    until = new Date(time).toISOString();
+    await eventually('the clock to advance', () => Date.now() > time + 2);
+    await pay(db, 'late');
+    await archive.catchUp();
+  });
+  afterAll(() => source.close());
+
+  async function restore(url: string, ...flags: string[]): Promise<void> {
+    const result = await backupJson(
+      'restore',
+      '--from',
+      folderOf(archive),
+      '--url',
+      url,
+      '--yes',
+      '--no-settings',
+      ...flags,
+    );
+    expect(result.status).toBe(0);
+  }
+
+  it('answers the retries of single writes and batches, with any number of partitions', async () => {
+    const { db, url } = await openForTest(3);
+    await restore(url);
+    for (const key of ['in-image', 'in-archive', 'late']) expect(await pay(db, key)).toBe(100);
+    expect([await transfer(db), await pay(db.keyspace('other'), 'in-image')]).toEqual([5, 100]);
+    await expect(db.increment('late', 1, { idempotencyKey: 'payment' })).rejects.toMatchObject({
+      code: 'IDEMPOTENCY_CONFLICT',
+    });
+  });
+
+  it('lets the writes after its moment be repeated, also where it has undone them', async () => {
+    const { db, url } = await openForTest(1);
+    await restore(url);
+    await restore(url, '--until', until, '--clean');
+    expect(await db.get('late')).toBeUndefined();
+    expect([await pay(db, 'late'), await pay(db, 'in-archive')]).toEqual([100, 100]);
+  });
+
+  it('brings those of the selected keys only, and none under another name', async () => {
+    const { db, url } = await openForTest(1);
+    await restore(url, '--prefix', 'bank:');
+    await restore(url, '--keyspace', 'other', '--as-keyspace', 'copy');
+    expect([await transfer(db), await pay(db, 'in-image')]).toEqual([5, 100]);
+    expect(await pay(db.keyspace('other'), 'in-image')).toBe(100);
+    expect(await pay(db.keyspace('copy'), 'in-image')).toBe(200);
+  });
+
+  it('writes nothing if the user may not write them, unless the keys get another name', async () => {
+    const { db, url } = await openForTest(1);
+    const refusal = new RingkeepError('PERMISSION_DENIED', 'the user is no administrator');
+    const logEnds = vi.spyOn(ClusterReader.prototype, 'logEnds').mockRejectedValue(refusal);
+    onTestFinished(() => logEnds.mockRestore());
+    await expect(restore(url, '--keyspace', 'other')).rejects.toThrow('only an administrator');
+    expect(await db.keyspace('other').count()).toBe(0);
+    await restore(url, '--keyspace', 'other', '--as-keyspace', 'copy', '--clean');
+    expect(await db.keyspace('copy').get('in-image')).toBe(100);
+  });
+
+  it('keeps those that the cluster has, if it keeps the keys', async () => {
+    const { db, url } = await openForTest(1);
+    const payOne = () => db.increment('late', 1, { idempotencyKey: 'payment' });
+    await payOne();
+    await restore(url, '--keep-existing');
+    await payOne();
+    expect([await db.get('late'), await pay(db, 'in-image')]).toEqual([1, 100]);
+  });
+
+  it('has them from derived and compared layers, and neither counts nor lists them as keys', async () => {
+    const { stdout } = await backup('changes', '--from', folderOf(archive), '--since', until, '--all');
+    expect(stdout.trim().split('\n')).toEqual([expect.stringContaining('late')]);
+    const derived = await archive.backUp();
+    const compared = await archive.backUp({ mustCompare: true });
+    expect([derived.comparedAt !== undefined, derived.keys, compared.keys]).toEqual([true, 6, 6]);
+    for (const { id } of [derived, compared]) {
+      const { db, url } = await openForTest(1);
+      await restore(url, '--backup', id);
+      expect([await pay(db, 'in-image'), await pay(db, 'late')]).toEqual([100, 100]);
+    }
+  });
+});
+
+it('derives no backup from an archive that was written without them', async () => {
+  const { db } = await openForTest(1);
+  const archive = await SteppedArchive.start(db);
+  await archive.catchUp();
+  const name = (await archive.segments()).at(-1)!;
+  const { hasRecords: _, ...segment } = await archive.repository.read(name, decodeSegment);
+  await archive.repository.write(name, encodeSegment(segment));
+  const reasons: string[] = [];
+  await archive.backUp({ onArchiveUnused: (reason) => reasons.push(reason) });
+  expect(reasons).toEqual(['an older version has left the idempotency keys out']);
+});
+
+it('restores the golden sample, whose files with records have a format that earlier releases refuse', async () => {
+  const target = await goldenTarget('records-backup.json');
+  const marked = [...target.files].filter(([, bytes]) => bytes[4] === 3).map(([name]) => dirname(name));
+  expect(marked.sort()).toEqual(['archive', 'backups']);
+  const inspection = await inspect(await openForReading(target, null));
+  const { db } = await openForTest(2);
+  const selection = new Selection();
+  const { state } = await findState(inspection, {}, { selection }, async () => {});
+  onTestFinished(() => state.close());
+  // The sample's records have expired long ago.
+  const records: BackupRow[] = [];
+  for await (const rows of state.records(0)) records.push(...rows);
+  vi.spyOn(state, 'records').mockImplementation(
+    () =>
+      sourceOf(records.map((row) => ({ ...row, expiresAt: Date.now() + 600_000 }))) as AsyncGenerator<
+        BackupRow[]
+      >,
+  );
+  const restore = new Restore(db, state, { selection });
+  await restore.run(await restore.plan());
+  expect([await pay(db, 'in-image'), await pay(db, 'in-archive')]).toEqual([100, 100]);
+});
