@@ -28,6 +28,10 @@ it.each([
   ['s3://bucket/a//b', 'invalid prefix'],
   ['s3://bucket/../b', 'invalid prefix'],
   ['s3://bucket/a?secret=SECRET', 'invalid prefix'],
+  ['user@host:/backups', 'another host'],
+  ['10.0.0.5:/backups', 'another host'],
+  ['sftp:user:SECRET@host:backups', 'another host'],
+  ['offsite:bucket/prefix', 'another host'],
   ['~/backups', 'full path'],
   ['', 'a directory or s3://'],
 ])('refuses %j without quoting it', (location, advice) => {

@@ -13,6 +13,8 @@ export interface S3Location {
 /** Also matches the names with capitals or underscores that old buckets and other servers have. */
 const BUCKET = /^[a-z\d][\w.-]{1,253}[a-z\d]$/i;
 const URL_LIKE = /^\s*(s3:|s3\/\/|[a-z][a-z\d+.-]*:\/)/i;
+/** Matches the `host:path` of scp, NFS, rclone and restic, but not a name with a time of day. */
+const REMOTE_LIKE = /^[\w.@-]{2,}:(?!\d)/;
 const FORMS = 'a directory or s3://BUCKET/PREFIX';
 
 /** The message does not quote the location, because a URL may contain credentials. */
@@ -42,7 +44,13 @@ export function parseLocation(location: string): S3Location | null {
   if (location.trim() === '' || location.includes('\0')) refuse(`must be ${FORMS}`);
   if (/^~(\/|$)/.test(location))
     refuse('begins with "~", which the shell did not expand; write the full path');
-  if (!URL_LIKE.test(location)) return null;
+  if (!URL_LIKE.test(location)) {
+    if (REMOTE_LIKE.test(location))
+      refuse(
+        `looks like a path on another host, but must be ${FORMS}; mount that path, or write "./" before a local directory with this name`,
+      );
+    return null;
+  }
   if (/^\s*s3/i.test(location)) refuse('must begin with exactly "s3://" to name a bucket');
   if (/^\s*file:/i.test(location)) refuse('must be a plain path, without "file:", to name a directory');
   return refuse(`must be ${FORMS}; for a server that is compatible with S3, add --s3-endpoint URL`);

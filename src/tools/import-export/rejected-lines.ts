@@ -4,7 +4,7 @@
  * other formats are written as JSON Lines. The file is created at the first rejected line, next to the input
  * if possible and otherwise in a temporary directory.
  */
-import { appendFileSync, closeSync, fstatSync, mkdtempSync, openSync } from 'node:fs';
+import { appendFileSync, closeSync, fstatSync, mkdtempSync, openSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { CR, LF } from './boundaries.ts';
@@ -46,7 +46,7 @@ export class RejectedLines {
   #begin(): number {
     if (this.#requestedPath !== undefined) return this.#open(this.#requestedPath);
     try {
-      if (this.#input.size !== null) return this.#open(`${this.#input.name}.rejected`);
+      if (this.#input.size !== null) return this.#openBesideInput(`${this.#input.name}.rejected`);
     } catch {
       // The file cannot be created next to the input, so fall back to a temporary directory. The import's
       // summary shows the file's path.
@@ -54,9 +54,16 @@ export class RejectedLines {
     return this.#open(join(mkdtempSync(join(tmpdir(), 'ringkeep-import-')), 'rejected'));
   }
 
-  #open(path: string): number {
+  #openBesideInput(path: string): number {
+    if (this.#isResumed) return this.#open(path);
+    // Never reuse a file that the user has not named. It could be a link, or be readable by others.
+    rmSync(path, { force: true });
+    return this.#open(path, 'wx');
+  }
+
+  #open(path: string, flags: string = this.#isResumed ? 'a' : 'w'): number {
     const { header, isConverted } = this.#input;
-    const fd = openSync(path, this.#isResumed ? 'a' : 'w', 0o600);
+    const fd = openSync(path, flags, 0o600);
     if (fstatSync(fd).size === 0) {
       // The lines were converted to UTF-8, so write a byte order mark. It overrides `--encoding`, so that an
       // import with the original options reads this file as UTF-8.
