@@ -46,6 +46,8 @@ const SAVED = policyOf({
   providers: [PROVIDER],
 });
 
+const CALLER = { user: 'admin', by: 'password', roles: ['admin'] } as const;
+
 function merge(
   current: Policy,
   saved: Policy,
@@ -55,7 +57,7 @@ function merge(
   const merged = mergePolicy(current, saved, {
     overwrite,
     isSameCluster: false,
-    caller: { user: 'admin', by: 'password', roles: ['admin'], ...caller },
+    caller: { ...CALLER, ...caller },
     now: 10,
   });
   applyChange(current, { order: 'replacePolicy', policy: merged.policy, basedOn: 0 }, 10);
@@ -64,7 +66,7 @@ function merge(
 
 it('adds everything to a new cluster, and nothing the second time', () => {
   expect(merge(INITIAL_POLICY, SAVED)).toMatchObject({ policy: SAVED, changes: 5 });
-  expect(merge(SAVED, SAVED, true)).toEqual({ policy: SAVED, changes: 0, lines: [] });
+  expect(merge(SAVED, SAVED, true)).toEqual({ policy: SAVED, changes: 0, lines: [], skipped: [] });
 });
 
 const after = (policy: Policy, now: number, ...changes: PolicyChange[]): Policy =>
@@ -76,25 +78,47 @@ it.each<PolicyChange>([
   { order: 'removeUser', name: 'sso:bob' },
   { order: 'removeRole', name: 'app' },
   { order: 'removeProvider', name: 'sso' },
+])('never undoes $order, and does not count that as skipped', (change) => {
+  const current = after(SAVED, 5, change);
+  for (const overwrite of [false, true])
+    expect(merge(current, SAVED, overwrite)).toMatchObject({ policy: current, changes: 0, skipped: [] });
+});
+
+it.each<PolicyChange>([
+  { ...PROVIDER, order: 'setProvider', groups: [] },
   { order: 'revokeRole', name: 'ada', role: 'app' },
   { order: 'disallow', role: 'app', ...READ },
   { order: 'setPassword', name: 'ada', password: 'later' },
-])('does not undo $order unless it overwrites', (change) => {
+])('undoes $order only if it overwrites another cluster, which cannot know that it came later', (change) => {
   const current = after(SAVED, 5, change);
-  expect(merge(current, SAVED)).toMatchObject({ policy: current, changes: 0 });
+  expect(merge(current, SAVED)).toMatchObject({ policy: current, changes: 0, skipped: [] });
   expect(merge(current, SAVED, true).changes).toBeGreaterThan(0);
+  const own = mergePolicy(current, SAVED, { overwrite: true, isSameCluster: true, caller: CALLER, now: 10 });
+  expect(own).toMatchObject({ policy: current, changes: 0, skipped: [] });
 });
 
-it("gives a namesake none of a removed user's tokens, and restores no login", () => {
+it("takes later rights away if it overwrites the backup's own cluster", () => {
+  const current = after(
+    SAVED,
+    5,
+    { order: 'grantRole', name: 'ada', role: 'admin' },
+    { order: 'allow', role: 'app', ...ALL },
+  );
+  const own = mergePolicy(current, SAVED, { overwrite: true, isSameCluster: true, caller: CALLER, now: 10 });
+  expect(own.policy).toEqual(SAVED);
+});
+
+it("gives a namesake none of a removed user's credentials, and restores no login", () => {
   const current = after(
     SAVED,
     5,
     { order: 'removeUser', name: 'ada' },
-    { order: 'addUser', ...user('ada', 'app') },
+    { order: 'addUser', ...user('ada', 'app'), password: 'of the namesake' },
   );
-  expect(merge(current, SAVED).policy.tokens).toEqual([]);
+  for (const overwrite of [false, true]) expect(merge(current, SAVED, overwrite).policy).toEqual(current);
   const withLogin = { ...SAVED, tokens: [{ ...token('t2', 'ada'), isLogin: true }] };
-  expect(merge(INITIAL_POLICY, withLogin).policy.tokens).toEqual([]);
+  for (const overwrite of [false, true])
+    expect(merge(INITIAL_POLICY, withLogin, overwrite).policy.tokens).toEqual([]);
 });
 
 it("adds nothing to the backup's own cluster or a former standby, even without a record of removals", () => {
@@ -102,9 +126,7 @@ it("adds nothing to the backup's own cluster or a former standby, even without a
   const saved = { ...SAVED, users: SAVED.users.map((one) => ({ ...one, password: 'earlier' })) };
   const own = mergePolicy(INITIAL_POLICY, saved, { overwrite: false, isSameCluster: true, caller, now: 10 });
   expect(own).toMatchObject({ policy: INITIAL_POLICY, changes: 0 });
-  expect(own.lines).toContain(
-    'Skip user ada: it may have been removed here. --overwrite-settings restores it.',
-  );
+  expect(own.lines).toContain('Skip user ada: it may have been removed here.');
   expect(merge({ ...INITIAL_POLICY, copied: { source: 'eu', revision: 1, items: [] } }, SAVED).changes).toBe(
     0,
   );
@@ -122,10 +144,10 @@ it("brings the backup's removals to a new cluster, and users who were added agai
 
 it('withholds a role that has other rights in the cluster from users and groups, unless it overwrites it', () => {
   const current = policyOf({ roles: [{ name: 'app', grants: [ALL] }] });
-  const { policy, lines } = merge(current, SAVED);
+  const { policy, skipped } = merge(current, SAVED);
   expect(policy).toMatchObject({ roles: current.roles, providers: [{ groups: [] }] });
   expect(policy.users.slice(1)).toEqual([user('ada'), user('sso:bob')]);
-  expect(lines).toContain(
+  expect(skipped).toContain(
     'Withhold role app from user ada: the role has other rights here than in the backup.',
   );
   expect(merge(current, SAVED, true).policy).toEqual(SAVED);

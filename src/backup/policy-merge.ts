@@ -5,7 +5,8 @@
  * INVARIANT: the user who restores remains an administrator, and keeps the password or the identity provider with
  * which they signed in.
  * INVARIANT: a certificate that is revoked in the cluster or in the backup is revoked in the result.
- * INVARIANT: without `overwrite`, nothing returns that the cluster has removed, revoked or changed.
+ * INVARIANT: nothing returns that the cluster has removed or revoked. If the backup is the cluster's own past, neither does
+ * an earlier password or right. Without `overwrite`, nothing that the cluster has is replaced.
  */
 import { isDeepStrictEqual } from 'node:util';
 import {
@@ -28,11 +29,14 @@ import {
   type User,
   withRevocations,
 } from '../access/policy/index.ts';
+import { withoutWithdrawn } from './later-withdrawals.ts';
 
 /** The result of a merge. `changes` counts the items that are added or overwritten. */
 export interface MergedPolicy {
   readonly policy: Policy;
   readonly lines: readonly string[];
+  /** Those of `lines` about what the restore should bring back, but cannot. What was revoked or has expired does not count. */
+  readonly skipped: readonly string[];
   readonly changes: number;
 }
 
@@ -61,6 +65,7 @@ function grantsOf(role: Role | undefined): string[] | undefined {
 /** One pass over a saved policy. Each step depends on the results of the steps before it. */
 class Merge {
   readonly #lines: string[] = [];
+  readonly #skipped: string[] = [];
   #changes = 0;
   readonly #current: Policy;
   readonly #saved: Policy;
@@ -70,11 +75,12 @@ class Merge {
   /** The roles and the providers that mean the same in the result as in the backup. */
   readonly #faithfulRoles = new Set([ADMIN]);
   readonly #faithfulProviders = new Set<string>();
+  readonly #removedRoles = new Set<string>();
 
   constructor(current: Policy, saved: Policy, options: MergeOptions, protectedLabels: ReadonlySet<string>) {
     this.#current = current;
-    this.#saved = saved;
     this.#options = options;
+    this.#saved = options.overwrite && this.#isOwnPast ? this.#narrow(saved) : saved;
     this.#protected = protectedLabels;
   }
 
@@ -90,7 +96,36 @@ class Merge {
         this.#mergeRevocations(),
       ),
     );
-    return { policy, lines: this.#lines, changes: this.#changes };
+    return { policy, lines: this.#lines, skipped: this.#skipped, changes: this.#changes };
+  }
+
+  #skip(line: string): void {
+    this.#lines.push(line);
+    this.#skipped.push(line);
+  }
+
+  /** Returns `saved`, in which the items that the cluster still has lack the passwords and rights that it has withdrawn. */
+  #narrow(saved: Policy): Policy {
+    const remaining = withoutWithdrawn(saved, this.#current);
+    const narrow = <T extends { readonly name: string }>(
+      kind: string,
+      olds: readonly T[],
+      nexts: readonly T[],
+    ): T[] => {
+      const narrowed = byName(nexts);
+      return olds.map((old) => {
+        const next = narrowed.get(old.name) ?? old;
+        if (!isDeepStrictEqual(next, old))
+          this.#lines.push(`Skip what was withdrawn from ${kind} ${old.name} after the backup.`);
+        return next;
+      });
+    };
+    return {
+      ...saved,
+      roles: narrow('role', saved.roles, remaining.roles),
+      providers: narrow('identity provider', saved.providers, remaining.providers),
+      users: narrow('user', saved.users, remaining.users),
+    };
   }
 
   /** Adds, overwrites or keeps one item, and says which. Returns whether `items` now holds `item`. */
@@ -104,10 +139,8 @@ class Merge {
     const existing = items.get(key);
     if (isDeepStrictEqual(existing, item)) return true;
     if (existing !== undefined && (!mayOverwrite || this.#protected.has(label))) {
-      const reason = mayOverwrite
-        ? 'overwriting it could lock out the administrators'
-        : 'it exists and differs from the backup';
-      this.#lines.push(`Keep ${label}: ${reason}.`);
+      if (mayOverwrite) this.#skip(`Keep ${label}: overwriting it could lock out the administrators.`);
+      else this.#lines.push(`Keep ${label}: it exists and differs from the backup.`);
       return false;
     }
     this.#lines.push(`${existing === undefined ? 'Add' : 'Overwrite'} ${label}.`);
@@ -124,29 +157,33 @@ class Merge {
     return this.#options.isSameCluster || this.#current.copied !== undefined;
   }
 
-  /** Returns whether an item that the cluster lacks must stay absent, and says so. */
-  #staysRemoved(label: string, ...items: (readonly [RemovedKind, string])[]): boolean {
-    if (this.#options.overwrite) return false;
+  /** Returns whether the cluster may have removed an item since the backup, and says so. If it `exists`, that is a namesake. */
+  #staysRemoved(label: string, exists: boolean, ...items: (readonly [RemovedKind, string])[]): boolean {
+    if (exists && !this.#options.overwrite) return false;
     const isRemoved =
-      this.#isOwnPast || items.some(([kind, name]) => isRemovedSince(this.#current, this.#saved, kind, name));
-    if (isRemoved)
-      this.#lines.push(`Skip ${label}: it may have been removed here. --overwrite-settings restores it.`);
+      (!exists && this.#isOwnPast) ||
+      items.some(([kind, name]) => isRemovedSince(this.#current, this.#saved, kind, name));
+    if (isRemoved) this.#lines.push(`Skip ${label}: it may have been removed here.`);
     return isRemoved;
   }
 
   #mayAssign(role: string, holder: string): boolean {
     if (this.#faithfulRoles.has(role)) return true;
-    this.#lines.push(
-      `Withhold role ${role} from ${holder}: the role has other rights here than in the backup.`,
-    );
+    if (this.#removedRoles.has(role))
+      this.#lines.push(`Withhold role ${role} from ${holder}: the role stays removed.`);
+    else
+      this.#skip(`Withhold role ${role} from ${holder}: the role has other rights here than in the backup.`);
     return false;
   }
 
   #mergeRoles(): Role[] {
     const roles = byName(this.#current.roles);
     for (const role of this.#saved.roles) {
-      if (!roles.has(role.name) && this.#staysRemoved(`role ${role.name}`, ['role', role.name])) continue;
       const isSame = isDeepStrictEqual(grantsOf(roles.get(role.name)), grantsOf(role));
+      if (!isSame && this.#staysRemoved(`role ${role.name}`, roles.has(role.name), ['role', role.name])) {
+        this.#removedRoles.add(role.name);
+        continue;
+      }
       if (isSame || this.#put(roles, role.name, role, `role ${role.name}`))
         this.#faithfulRoles.add(role.name);
     }
@@ -158,10 +195,10 @@ class Merge {
     for (const provider of this.#saved.providers) {
       const { name, issuer } = provider;
       const label = `identity provider ${name}`;
-      if (!providers.has(name) && this.#staysRemoved(label, ['provider', name])) continue;
+      if (this.#staysRemoved(label, providers.has(name), ['provider', name])) continue;
       const rival = [...providers.values()].find((other) => other.issuer === issuer && other.name !== name);
       if (rival !== undefined) {
-        this.#lines.push(`Skip ${label}: provider ${rival.name} has the same issuer.`);
+        this.#skip(`Skip ${label}: provider ${rival.name} has the same issuer.`);
         continue;
       }
       const isKept = providers.has(name) && !this.#options.overwrite;
@@ -193,9 +230,9 @@ class Merge {
     const mayOverwrite = overwrite || (!this.#isOwnPast && isDeepStrictEqual(this.#current, INITIAL_POLICY));
     for (const user of this.#saved.users) {
       const label = `user ${user.name}`;
-      if (!users.has(user.name) && this.#staysRemoved(label, ['user', user.name])) continue;
+      if (this.#staysRemoved(label, users.has(user.name), ['user', user.name])) continue;
       if (this.#hasForeignProvider(user.name)) {
-        this.#lines.push(`Skip ${label}: its identity provider is not restored.`);
+        if (!users.has(user.name)) this.#skip(`Skip ${label}: its identity provider is not restored.`);
         continue;
       }
       const existing = users.get(user.name);
@@ -203,7 +240,7 @@ class Merge {
       const roles = user.roles.filter((role) => isKept || this.#mayAssign(role, label));
       const isInUse = existing !== undefined && this.#isPasswordInUse(user.name);
       if (isInUse && !isKept && existing.password !== user.password)
-        this.#lines.push(`Keep the password of ${label}: this restore signs in with it.`);
+        this.#skip(`Keep the password of ${label}: this restore signs in with it.`);
       const password = isInUse && !isKept ? existing.password : user.password;
       this.#put(users, user.name, { ...user, roles, password }, label, mayOverwrite);
     }
@@ -221,18 +258,15 @@ class Merge {
       if (tokens.has(token.id)) continue;
       const label = `token ${token.id} of user ${token.user}`;
       const [user, savedUser] = [users.get(token.user), saved.get(token.user)];
+      if (this.#staysRemoved(label, false, ['token', token.id], ['user', token.user])) continue;
       if ((token.expiresAt ?? Number.POSITIVE_INFINITY) < this.#options.now)
         this.#lines.push(`Skip ${label}: it has expired.`);
+      else if (token.isLogin) this.#lines.push(`Skip ${label}: it is a login, which may have ended.`);
       else if (user === undefined || savedUser === undefined || this.#hasForeignProvider(user.name))
-        this.#lines.push(`Skip ${label}: the user is not restored.`);
+        this.#skip(`Skip ${label}: the user is not restored.`);
       else if (!user.roles.every((role) => savedUser.roles.includes(role) && this.#faithfulRoles.has(role)))
-        this.#lines.push(`Skip ${label}: the user has other rights here than in the backup.`);
-      else if (token.isLogin && user.password !== savedUser.password)
-        this.#lines.push(`Skip ${label}: it is a login with another password.`);
-      else if (token.isLogin && !this.#options.overwrite)
-        this.#lines.push(`Skip ${label}: it is a login, which may have ended.`);
-      else if (!this.#staysRemoved(label, ['token', token.id], ['user', token.user]))
-        this.#put(tokens, token.id, token, label);
+        this.#skip(`Skip ${label}: the user has other rights here than in the backup.`);
+      else this.#put(tokens, token.id, token, label);
     }
     return [...tokens.values()];
   }

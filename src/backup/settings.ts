@@ -25,6 +25,7 @@ import {
   type AckLevel,
   MOVE_SETTINGS,
   type MoveSettings,
+  nodesWithEncryption,
   type Topology,
 } from '../common/topology.ts';
 import { readCluster } from './capture/index.ts';
@@ -43,12 +44,16 @@ export interface ClusterSettings {
   readonly access: Policy | null;
   /** Only for a former primary: the name of the cluster that has replaced it. A restore warns of that. */
   readonly replacedBy?: string | undefined;
+  /** Only for a cluster in which a node encrypts values at rest. Versions before 0.5.0 do not record that. */
+  readonly encryptsAtRest?: true;
 }
 
 /** What restoring the settings would do. */
 export interface SettingsPlan {
   /** What will be added, overwritten, kept or skipped, for people. Users' text is escaped for a terminal. */
   readonly lines: string[];
+  /** Those of `lines` about what the restore should bring back, but cannot. What was revoked or has expired does not count. */
+  readonly skipped: string[];
   /** The number of items that `apply` adds or overwrites. */
   readonly changes: number;
   /** Carries out the plan. Rejects with RingkeepError; a new plan then covers what is left. */
@@ -69,6 +74,7 @@ interface Draft {
   readonly client: RingkeepClient;
   readonly overwrite: boolean;
   readonly lines: string[];
+  readonly skipped: string[];
   readonly steps: (() => Promise<unknown>)[];
   changes: number;
 }
@@ -137,6 +143,7 @@ export async function readSettings(
     moves: movesOf(topology.moves),
     access: exported && withoutCopyRecord(exported.policy),
     ...(topology.role?.kind === 'deposed' && { replacedBy: topology.role.primary?.name }),
+    ...(nodesWithEncryption(topology, 'encrypted').length > 0 && { encryptsAtRest: true }),
     revisions: { topology: topology.revision, ...(exported && { access: exported.revision }) },
   };
 }
@@ -175,6 +182,11 @@ function findDefect(saved: unknown): string | null {
   return defect && `the access policy is not valid: ${defect}`;
 }
 
+function skip(draft: Draft, line: string): void {
+  draft.lines.push(line);
+  draft.skipped.push(line);
+}
+
 /** Plans one setting. Its values are given as they are shown. Returns whether the setting will change. */
 function planValue(
   draft: Draft,
@@ -206,9 +218,7 @@ function planAcks(draft: Draft, current: AckDefaults, saved: AckDefaults): void 
   for (const { keyspace, ack } of saved.keyspaces) {
     const label = `the acknowledgement level of keyspace ${JSON.stringify(keyspace)}`;
     if (!overrides.has(keyspace) && overrides.size >= limits.ACK_KEYSPACES_MAX)
-      draft.lines.push(
-        `Skip ${label}: ${limits.ACK_KEYSPACES_MAX} keyspaces already have a level of their own.`,
-      );
+      skip(draft, `Skip ${label}: ${limits.ACK_KEYSPACES_MAX} keyspaces already have a level of their own.`);
     else if (
       planValue(draft, label, [overrides.get(keyspace) ?? '', ACK_NAMES[ack], ''], setAck(keyspace, ack))
     )
@@ -227,11 +237,11 @@ function planMoves(
   );
   for (const [name, label] of Object.entries(MOVE_LABELS) as [keyof MoveSettings, string][]) {
     if (name === 'leaderZone' && leaderZone !== '' && !hasZone) {
-      draft.lines.push(`Skip ${label}: no node is in zone ${JSON.stringify(leaderZone)}.`);
+      skip(draft, `Skip ${label}: no node is in zone ${JSON.stringify(leaderZone)}.`);
       continue;
     }
     if (name === 'ignoreSickNodes' && saved.ignoreSickNodes && protocolGate < CONDITION_PROTOCOL) {
-      draft.lines.push(`Skip ${label}: the cluster must be upgraded first.`);
+      skip(draft, `Skip ${label}: the cluster must be upgraded first.`);
       continue;
     }
     const values = [movesOf(moves), saved, movesOf(null)].map((each) => JSON.stringify(each[name]));
@@ -244,15 +254,13 @@ function planMoves(
   }
 }
 
-/** Returns the saved policy without what the `later` settings have withdrawn. An overwrite takes only their revocations. */
+/** Returns the saved policy without what the `later` settings have withdrawn. */
 function applyLater(draft: Draft, saved: Policy, later: unknown): Policy {
   if (!isFields(later) || findPolicyDefect(later.access) !== null) return saved;
   const policy = later.access as Policy;
-  const remaining = draft.overwrite ? saved : withoutWithdrawn(saved, policy);
+  const remaining = withoutWithdrawn(saved, policy);
   if (!isDeepStrictEqual(remaining, saved))
-    draft.lines.push(
-      'Skip the users, passwords, tokens and rights that were withdrawn after this moment. --overwrite-settings restores them.',
-    );
+    draft.lines.push('Skip the users, passwords, tokens and rights that were withdrawn after this moment.');
   return withLaterRevocations(remaining, policy);
 }
 
@@ -271,17 +279,14 @@ async function planAccess(draft: Draft, saved: Policy, isSameCluster: boolean): 
       applyChange(policy, { order: 'replacePolicy', policy: merged.policy, basedOn: revision }, options.now);
     } catch (error) {
       if (!(error instanceof RingkeepError)) throw error;
-      return {
-        policy,
-        basedOn: revision,
-        changes: 0,
-        lines: [`Skip users, roles and tokens: ${messageWithoutCode(error)}.`],
-      };
+      const lines = [`Skip users, roles and tokens: ${messageWithoutCode(error)}.`];
+      return { policy, basedOn: revision, changes: 0, lines, skipped: lines };
     }
     return { ...merged, basedOn: revision };
   };
   const planned = await merge();
   pushAll(draft.lines, planned.lines);
+  pushAll(draft.skipped, planned.skipped);
   draft.changes += planned.changes;
   if (planned.changes === 0) return;
   draft.steps.push(async () => {
@@ -298,7 +303,7 @@ async function planAccess(draft: Draft, saved: Policy, isSameCluster: boolean): 
 
 /**
  * Plans the restore of `saved`, an untrusted result of `readSettings`. Without `overwrite`, the plan only adds what
- * the cluster lacks and has not removed, and changes only settings that still have their defaults. It removes nothing.
+ * the cluster lacks, and changes only settings that still have their defaults. It removes nothing, and undoes no revocation.
  * Rejects with RingkeepError: INVALID_ARGUMENT if `saved` is malformed, or the errors of `readSettings`.
  */
 export async function planSettings(
@@ -311,7 +316,7 @@ export async function planSettings(
     throw new RingkeepError('INVALID_ARGUMENT', `the settings in the backup cannot be restored: ${defect}`);
   const { replicationFactor, acks, moves, access } = saved as ClusterSettings;
   const { topology, isSecure } = await readCluster(client);
-  const draft: Draft = { client, overwrite, lines: [], steps: [], changes: 0 };
+  const draft: Draft = { client, overwrite, lines: [], skipped: [], steps: [], changes: 0 };
   if (replicationFactor !== topology.replicationFactor)
     draft.lines.push(
       `Keep the replication factor at ${topology.replicationFactor}. The backup's cluster had ${replicationFactor}.`,
@@ -321,11 +326,13 @@ export async function planSettings(
   if (access !== null && isSecure)
     await planAccess(draft, applyLater(draft, access, await readLater?.()), clusterId === topology.clusterId);
   else if (access !== null)
-    draft.lines.push(
+    skip(
+      draft,
       'Skip users, roles and tokens: this cluster is open, so everybody can read the restored data.',
     );
   return {
     lines: draft.lines.map((line) => escapeText(line)),
+    skipped: draft.skipped.map((line) => escapeText(line)),
     changes: draft.changes,
     async apply(): Promise<void> {
       for (const step of draft.steps) await step();

@@ -38,8 +38,13 @@ function keyFlags(content: string | Uint8Array): string[] {
   return ['--key-file', file];
 }
 
-function restore(from: string, ...flags: string[]) {
+function restoreAll(from: string, ...flags: string[]) {
   return backupJson('restore', '--from', from, '--url', cluster.url, '--yes', ...flags);
+}
+
+/** The samples have users, which this open cluster cannot take. */
+function restore(from: string, ...flags: string[]) {
+  return restoreAll(from, '--no-settings', ...flags);
 }
 
 it.each(
@@ -63,7 +68,8 @@ it.each(
     [moments.archived, ['--until', moments.archived.time]],
     [moments.incremental, ['--backup', backups[1].id]],
   ] as const) {
-    const { settings } = await restore(from, '--clean', ...key, ...flags);
+    const { settings, ...result } = await restoreAll(from, '--clean', ...key, ...flags);
+    expect(result).toMatchObject({ status: 3, complete: false, skippedSettings: [settings.at(-1)] });
     expect(settings.at(-1)).toMatch(/^Skip users, roles and tokens: this cluster is open/);
     await expectRestored(db, moment.entries);
   }
@@ -127,7 +133,8 @@ it('refuses a location that is missing, is empty, or belongs to another cluster'
   await expect(backup('list', '--from', join(empty, 'typo'))).rejects.toThrow('it does not exist');
   await expect(restore(empty)).rejects.toThrow('has no Ringkeep backups');
   const create = (to: string) => backup('create', '--to', to, '--url', cluster.url);
-  await expect(create('')).rejects.toThrow('must be a directory or s3://');
+  await expect(create('')).rejects.toThrow("option '--to' is empty");
+  await expect(create('ftp://backups')).rejects.toThrow('must be a directory or s3://');
   await expect(create(copyGoldenBackup('plain'))).rejects.toThrow(/^WRONG_CLUSTER.*its own directory/);
   expect(readdirSync(empty)).toEqual([]);
 });
@@ -147,6 +154,7 @@ it('lists the same periods as verify if a segment is empty', async () => {
   truncateSync(join(from, file));
   const { periods } = await backupJson('verify', '--from', from);
   expect(await backupJson('list', '--from', from)).toMatchObject({
+    status: 3,
     periods,
     problems: [{ file, problem: 'is empty' }],
   });

@@ -106,6 +106,50 @@ describe('a restore', () => {
     expect([await pay(db, 'late'), await pay(db, 'in-archive')]).toEqual([100, 100]);
   });
 
+  it('lets the writes that it overwrites be repeated, and no others', async () => {
+    const { db, url } = await openForTest(2);
+    await restore(url);
+    const payAgain = (into: RingkeepClient | Keyspace) =>
+      into.increment('in-image', 1, { idempotencyKey: 'later' });
+    await payAgain(db);
+    await restore(url, '--until', until, '--overwrite');
+    expect(await db.get('in-image')).toBe(100);
+    await payAgain(db);
+    expect([await pay(db, 'in-image'), await pay(db, 'late')]).toEqual([101, 100]);
+
+    const copy = db.keyspace('copy');
+    await payAgain(copy);
+    await restore(url, '--keyspace', 'other', '--as-keyspace', 'copy', '--overwrite');
+    await payAgain(copy);
+    expect(await copy.get('in-image')).toBe(101);
+  });
+
+  it.each<[string, (db: RingkeepClient) => Promise<unknown>]>([
+    [
+      'batch',
+      (db) =>
+        db.batch(
+          ['bank:{7}:to', 'bank:{7}:new'].map((key) => ({ type: 'increment', key, delta: 1 })),
+          { idempotencyKey: 'later' },
+        ),
+    ],
+    [
+      'transaction',
+      (db) => db.transaction((tx) => tx.increment('bank:{7}:to', 1), { idempotencyKey: 'later' }),
+    ],
+  ])('refuses to overwrite what may be a part of a later %s', async (_, write) => {
+    const { db, url } = await openForTest(1);
+    await restore(url);
+    await write(db);
+    await expect(restore(url, '--overwrite')).rejects.toThrow(
+      'may undo a part of a later batch or transaction',
+    );
+    expect(await db.get('bank:{7}:to')).toBe(6);
+    await restore(url, '--clean');
+    await write(db);
+    expect(await db.get('bank:{7}:to')).toBe(6);
+  });
+
   it('brings those of the selected keys only, and none under another name', async () => {
     const { db, url } = await openForTest(1);
     await restore(url, '--prefix', 'bank:');
@@ -124,6 +168,10 @@ describe('a restore', () => {
     expect(await db.keyspace('other').count()).toBe(0);
     await restore(url, '--keyspace', 'other', '--as-keyspace', 'copy', '--clean');
     expect(await db.keyspace('copy').get('in-image')).toBe(100);
+    for (const existing of ['--clean', '--overwrite'])
+      await expect(restore(url, '--keyspace', 'other', '--as-keyspace', 'copy', existing)).rejects.toThrow(
+        'the writes that it would undo may have idempotency keys',
+      );
   });
 
   it('keeps those that the cluster has, if it keeps the keys', async () => {

@@ -211,7 +211,11 @@ it('refuses a restore that can break a queue, a group or a collection, and warns
     ['--partitions 1 --overwrite', all(PARTIAL)],
     ['--keyspace @queue:jobs --prefix schedule: --clean', [`${PARTIAL} the queue "jobs"`]],
     ['--default-keyspace --as-keyspace @collection:new', [`${PARTIAL} the collection "new"`]],
-    ['--keyspace @queue:jobs --clean', ['restores, without the other keyspaces, the queue "jobs"']],
+    ['--keyspace @queue:jobs --clean', ['brings the queue "jobs" back into a cluster that has keys']],
+    [
+      '--keyspace @queue:jobs --as-keyspace @queue:new',
+      ['restores, without the other keyspaces, the queue "new"'],
+    ],
     ['--clean --salvage', ['restores the group "totals"']],
     ['--keyspace @collection:users --as-keyspace @collection:before', []],
     ['--keyspace @queue:jobs --prefix schedule: --as-keyspace bodies', []],

@@ -65,7 +65,9 @@ it('revives no revoked token, in the same cluster or from an earlier backup into
   await source.accessCommand({ order: 'revokeToken', id: token!.id });
   const readAs = (cluster: SecureCluster, credentials: object) =>
     outcomeOf(cluster.client('r1', credentials).get('k'));
-  expect(await admin.ok('backup restore --from bk --yes --clean')).toContain(`Skip token ${token!.id}`);
+  expect(await admin.ok('backup restore --from bk --yes --clean --overwrite-settings')).toContain(
+    `Skip token ${token!.id}`,
+  );
   expect(await readAs(source, { token: token!.secret })).toMatch(/^UNAUTHENTICATED/);
 
   await admin.ok('backup create --to bk --allow-unencrypted');
@@ -76,7 +78,7 @@ it('revives no revoked token, in the same cluster or from an earlier backup into
       [`RINGKEEP_${name}`]: userOf(target).env[`RINGKEEP_${name}`],
     })),
   );
-  expect(await admin.ok(`backup restore --from bk --backup ${id} --yes`)).toContain(
+  expect(await admin.ok(`backup restore --from bk --backup ${id} --yes --overwrite-settings`)).toContain(
     'withdrawn after this moment',
   );
   expect(await readAs(target, kept)).toBe('allowed');

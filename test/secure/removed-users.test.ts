@@ -23,7 +23,9 @@ it("refuses a removed user's certificate, also when renewed or restored, and acc
   await renew(cluster.certs, { shouldRenew: (file) => file === 'user-sam.crt' });
   expect(await logIn()).toMatch(refusal);
   await cluster.accessCommand({ order: 'removeUser', name: 'sam' });
-  expect((await planSettings(db, saved, { overwrite: false })).changes).toBe(0);
+  for (const overwrite of [false, true])
+    expect((await planSettings(db, saved, { overwrite })).changes).toBe(0);
+  await addSam();
   await (await planSettings(db, saved, { overwrite: true })).apply();
   expect(await logIn()).toMatch(refusal);
 

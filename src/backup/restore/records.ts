@@ -2,14 +2,14 @@
  * Restores idempotency records, with the steps that links use (docs/internals/backup.md). A record describes a request to
  * certain keys, so none comes with keys that get other names.
  * INVARIANT: records are written after all keys, so a retry is never answered from the record of a write that is missing.
+ * INVARIANT: for the same reason, the records of the writes that a restore undoes are deleted before it writes a key.
  */
 
 import type { RingkeepClient } from '../../client/index.ts';
 import { commitSpec } from '../../client/transactions/index.ts';
-import { fromLatin1, toLatin1 } from '../../common/bytes.ts';
+import { NO_BYTES } from '../../common/bytes.ts';
 import { type ClusterRole, describeReadOnly, isReadOnly, NO_ROLE } from '../../common/cluster-role.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { hashTag } from '../../common/hash.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
 import { STANDBY_KEYSPACE } from '../../common/link-position.ts';
 import { slicesOf } from '../../common/partition-map.ts';
@@ -17,9 +17,10 @@ import { type BackupRow, conflictError, type TransactionItem } from '../../wire/
 import { ClusterReader, SlicePages } from '../capture/index.ts';
 import { FIRST_RECORD_NAME } from '../files/index.ts';
 import { checkSignal, forEachPartition, pause, type Throttle } from '../pacing/index.ts';
-import { Selection } from './selection.ts';
+import { type Destination, Selection } from './selection.ts';
 import type { RestoredState } from './state.ts';
 import { itemOf, type Row, scopeOfRecord } from './step-items.ts';
+import { findUndoneWrites, scopeOfKey } from './undone-writes.ts';
 
 const CONFLICT_PAUSE_MS_MAX = 20;
 /** Takes the place of a link's position, with which a step must begin. Nothing writes this key. */
@@ -30,6 +31,13 @@ const FIRST_ITEM: TransactionItem = {
   check: {},
   condition: { kind: 'CONDITION_ABSENT', version: 0 },
 };
+
+/** How a restore undoes the cluster's writes: it deletes all keys of its destinations, or overwrites some. */
+type Undoing = 'clean' | 'overwrite' | null;
+
+function deletionOf(name: string): Row {
+  return { kind: 'delete', name, codec: 0, value: NO_BYTES, expiresAt: 0 };
+}
 
 /** Splits rows into groups that fit into a step. */
 function* splitIntoSteps(rows: readonly Row[]): Generator<{ rows: Row[]; bytes: number }> {
@@ -58,6 +66,9 @@ export class RecordRestore {
   /** Null if this user cannot write records, or this cluster cannot store them. */
   #role: ClusterRole | null = null;
   #count = 0;
+  #undoing: Undoing = null;
+  /** The names of the records whose writes are overwritten. */
+  #overwritten: readonly string[] = [];
 
   constructor(client: RingkeepClient, state: RestoredState, selection: Selection, throttle: Throttle) {
     this.#client = client;
@@ -70,8 +81,7 @@ export class RecordRestore {
   /** Notes a restored key, whose hash tag may lie outside the selected prefix. */
   noteKey(name: string): void {
     if (!this.#selection.options.prefix || this.#selection.renames || !name.includes('{')) return;
-    const start = 1 + name.charCodeAt(0);
-    this.#tags.add(name.slice(0, start) + toLatin1(hashTag(fromLatin1(name.slice(start)))));
+    this.#tags.add(scopeOfKey(name));
   }
 
   #belongsTo(selection: Selection, name: string): boolean {
@@ -88,27 +98,65 @@ export class RecordRestore {
   }
 
   /**
-   * Reads the records, and finds out whether the cluster takes them.
-   * @throws DamagedFileError, or RingkeepError PERMISSION_DENIED or VERSION_MISMATCH if there are some and it does not
+   * Reads the records, and finds out whether the cluster takes them. Resolves with the keyspaces in which overwriting may
+   * undo a part of a write that has an idempotency key.
+   * @throws DamagedFileError, or RingkeepError PERMISSION_DENIED or VERSION_MISMATCH if records must change and cannot
    */
-  async plan(mustClear: boolean): Promise<void> {
+  async plan(undoing: Undoing, occupied: readonly Destination[]): Promise<readonly string[]> {
+    this.#undoing = undoing;
     await forEachPartition(this.#state.partitions, undefined, async (partition) => {
       for await (const rows of this.#saved(partition)) this.#count += rows.length;
     });
-    if (this.#count === 0 && !mustClear) return;
+    if (this.#count === 0 && undoing === null) return [];
     try {
       this.#role = await this.#readRole();
     } catch (error) {
       if (!(error instanceof RingkeepError && /^(PERMISSION_DENIED|VERSION_MISMATCH)$/.test(error.code)))
         throw error;
-      if (this.#count === 0) return;
-      const remedy =
-        error.code === 'PERMISSION_DENIED'
-          ? 'only an administrator of the cluster may write; restore as one'
-          : 'this cluster is too old to take; upgrade all its nodes and routers';
-      const text = `nothing was restored, because these keys come with idempotency keys, which ${remedy}, or restore a keyspace under another name with --as-keyspace`;
-      throw new RingkeepError(error.code, text, 'not_applied', { cause: error });
+      if (this.#count === 0 && occupied.length === 0) return [];
+      throw this.#refusal(error);
     }
+    if (undoing !== 'overwrite') return [];
+    const source = { state: this.#state, selection: this.#selection };
+    const { records, uncertain } = await findUndoneWrites(
+      this.#client,
+      source,
+      occupied,
+      await this.#readLater(),
+    );
+    this.#overwritten = records;
+    return uncertain;
+  }
+
+  #refusal(cause: RingkeepError): RingkeepError {
+    const need =
+      this.#count > 0
+        ? 'these keys come with idempotency keys'
+        : 'the writes that it would undo may have idempotency keys';
+    const remedy =
+      cause.code === 'PERMISSION_DENIED'
+        ? 'only an administrator of the cluster may change; restore as one'
+        : 'this cluster is too old to let a restore change; upgrade all its nodes and routers';
+    const text = `nothing was restored, because ${need}, which ${remedy}, or restore a keyspace under a new name with --as-keyspace`;
+    return new RingkeepError(cause.code, text, 'not_applied', { cause });
+  }
+
+  /** Resolves with the names of the records that the cluster has and that have not expired. */
+  async #readExisting(signal: AbortSignal | undefined): Promise<Set<string>> {
+    const names = new Set<string>();
+    await this.#scan(signal, (rows) => {
+      for (const { name, expiresAt } of rows) if (expiresAt > Date.now()) names.add(name);
+    });
+    return names;
+  }
+
+  /** Resolves with the names of the cluster's records that the restore does not write. */
+  async #readLater(): Promise<string[]> {
+    const names = await this.#readExisting(undefined);
+    await forEachPartition(this.#state.partitions, undefined, async (partition) => {
+      for await (const rows of this.#saved(partition)) for (const { name } of rows) names.delete(name);
+    });
+    return [...names];
   }
 
   async #readRole(): Promise<ClusterRole> {
@@ -139,15 +187,17 @@ export class RecordRestore {
     });
   }
 
-  /** Deletes the cluster's records where the restore has deleted the keys, so that the writes which it undoes can be repeated. */
+  /** Deletes the cluster's records where the restore deletes or overwrites the keys, so that those writes can be repeated. */
   async clear(signal: AbortSignal | undefined): Promise<void> {
     if (this.#role === null) return;
+    if (this.#undoing !== 'clean')
+      return this.#store(this.#overwritten.map(deletionOf), signal ?? new AbortController().signal);
     const { destination } = this.#selection;
     const cleared = destination === null ? this.#selection : new Selection(destination);
     await this.#scan(signal, (rows, stopped) => {
       const undone = rows.filter(({ name }) => this.#belongsTo(cleared, name));
       return this.#store(
-        undone.map((row) => ({ ...row, kind: 'delete' })),
+        undone.map(({ name }) => deletionOf(name)),
         stopped,
       );
     });
@@ -156,11 +206,7 @@ export class RecordRestore {
   /** Writes the records. With `keepsExisting`, it leaves out those that the cluster has. */
   async write(keepsExisting: boolean, signal: AbortSignal | undefined): Promise<void> {
     if (this.#count === 0) return;
-    const existing = new Set<string>();
-    if (keepsExisting)
-      await this.#scan(signal, (rows) => {
-        for (const { name, expiresAt } of rows) if (expiresAt > Date.now()) existing.add(name);
-      });
+    const existing = keepsExisting ? await this.#readExisting(signal) : new Set<string>();
     await forEachPartition(this.#state.partitions, signal, async (partition, stopped) => {
       for await (const rows of this.#saved(partition))
         await this.#store(

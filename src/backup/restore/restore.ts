@@ -37,6 +37,8 @@ export interface RestorePlan {
   readonly expired: number;
   /** The destinations that have keys in the cluster. For `clean`, also the keyspaces that the backup lacks. */
   readonly occupied: readonly Destination[];
+  /** The keyspaces in which `overwrite` may undo a part of a write that has an idempotency key. */
+  readonly uncertain: readonly string[];
   /**
    * How versions, and with them fencing tokens, relate to those of the backup. They `continue` in the same cluster and in
    * one whose versions are already far higher, are `raised` in another one that is empty, and may be `lower` otherwise.
@@ -90,17 +92,19 @@ export class Restore {
   async plan(): Promise<RestorePlan> {
     const { selection, existing } = this.#options;
     const { keyspaces, expired } = await this.#survey();
-    await this.#records.plan(existing === 'clean');
     const used = await listKeyspaces(this.#client.context, {});
     const restored = new Set(keyspaces.map(({ keyspace }) => keyspace));
-    const occupied = used
+    const inUse = used
       .filter((name) => !selection.spares(name))
       .filter((name) => existing === 'clean' || restored.has(name))
       .map((keyspace) => ({ keyspace, prefix: '' }));
+    const occupied = selection.destination === null ? inUse : await this.#ifOccupied(selection.destination);
+    const undoes = existing === 'clean' || (existing === 'overwrite' && occupied.length > 0);
     return {
       keyspaces,
       expired,
-      occupied: selection.destination === null ? occupied : await this.#ifOccupied(selection.destination),
+      occupied,
+      uncertain: await this.#records.plan(undoes ? existing : null, occupied),
       versions: await this.#planVersions(used.length === 0),
     };
   }
@@ -174,10 +178,9 @@ export class Restore {
   async run({ occupied, versions }: RestorePlan, signal?: AbortSignal): Promise<void> {
     const { existing } = this.#options;
     if (versions === 'raised') await this.#client.admin.raiseVersions(this.#safeVersion);
-    if (existing === 'clean') {
+    if (existing === 'clean')
       for (const destination of occupied) await this.#loader.clear(destination, signal);
-      await this.#records.clear(signal);
-    }
+    await this.#records.clear(signal);
     const [loading] = await Promise.allSettled([
       forEachPartition(this.#state.partitions, signal, async (partition, stopped) => {
         for await (const rows of this.#state.rows(partition)) await this.#loader.write(rows, stopped);

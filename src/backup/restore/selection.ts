@@ -37,6 +37,12 @@ export function splitName(name: string): { keyspace: string; key: Uint8Array } {
   return { keyspace: bytes.toString('utf8', 1, end), key: bytes.subarray(end) };
 }
 
+/** Reverses `splitName`, for a key that is given as latin1. */
+export function joinName(keyspace: string, key: string): string {
+  const name = Buffer.from(keyspace);
+  return String.fromCharCode(name.length) + toLatin1(name) + key;
+}
+
 /** Answers which rows are restored, and where. */
 export class Selection {
   readonly options: SelectionOptions;
@@ -53,10 +59,7 @@ export class Selection {
     this.options = options;
     const { keyspace, prefix, asKeyspace, asPrefix } = options;
     const isAll = (keyspace ?? prefix ?? asKeyspace ?? asPrefix) === undefined;
-    const name = Buffer.from(keyspace ?? '');
-    this.#namePrefix = isAll
-      ? ''
-      : toLatin1(Buffer.concat([Buffer.of(name.length), name, Buffer.from(prefix ?? '')]));
+    this.#namePrefix = isAll ? '' : joinName(keyspace ?? '', toLatin1(Buffer.from(prefix ?? '')));
     this.destination = isAll
       ? null
       : { keyspace: asKeyspace ?? keyspace ?? '', prefix: asPrefix ?? prefix ?? '' };

@@ -1,10 +1,11 @@
 /**
  * Keeps backups without a key from exposing what the cluster protects: values that are encrypted at rest, and the hashes
- * of passwords and tokens.
+ * of passwords and tokens. It also keeps a restore from storing such values in plain text.
  */
-import { pause, readCluster } from '../../backup/index.ts';
+import { pause, type RestoredState, readCluster } from '../../backup/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import { isFields } from '../../common/json-shape.ts';
 import { nodesWithEncryption } from '../../common/topology.ts';
 import { invalidArgument } from '../shared/index.ts';
 import { hasKey, type TargetFlags } from './options.ts';
@@ -50,4 +51,33 @@ export async function awaitRefusal(
     if (refusal !== null) return refusal;
   }
   return null;
+}
+
+/**
+ * Refuses to restore the values of a cluster that encrypts them at rest into another cluster that does not. `deploy` and the
+ * chart give the backups of plain clusters a key too, so the key alone decides nothing.
+ * @throws RingkeepError INVALID_ARGUMENT, or PERMISSION_DENIED if the user may not find out
+ */
+export async function refusePlainCluster(
+  client: RingkeepClient,
+  { settings, point }: RestoredState,
+  flags: EncryptionFlags,
+): Promise<void> {
+  if (flags.allowUnencrypted || !hasKey(flags) || !isFields(settings) || settings.encryptsAtRest !== true)
+    return;
+  if (point.backup.clusterId === client.context.cluster.clusterId) return;
+  const cause = 'nothing was restored, because the backed-up cluster encrypts its values at rest, and';
+  const { topology } = await readCluster(client).catch((error: unknown) => {
+    if (!(error instanceof RingkeepError && error.code === 'PERMISSION_DENIED')) throw error;
+    const text = `${cause} this user may not check that this one does; restore as an administrator, or add --allow-unencrypted`;
+    throw new RingkeepError(error.code, text);
+  });
+  const [encrypted, plain] = [
+    nodesWithEncryption(topology, 'encrypted'),
+    nodesWithEncryption(topology, 'plain'),
+  ];
+  if (encrypted.length > 0 && plain.length === 0) return;
+  throw invalidArgument(
+    `${cause} this one has nodes without a master key; restore into an encrypted cluster, or add --allow-unencrypted`,
+  );
 }

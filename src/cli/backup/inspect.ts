@@ -44,11 +44,14 @@ interface PruneFlags extends TargetFlags {
   readonly dryRun: boolean;
 }
 
+const LIST_HELP =
+  'Exit status: 3 if it notices a damaged or missing file. It reads only a few files; `backup verify` reads all.';
+
 const PRUNE_HELP = `With --keep 7d,4w, every moment of the last 7 days stays restorable, and so does the last backup of each of the
 last 4 weeks. The units are h, d, w, mo and y. The newest backup is always kept. If a kept backup is damaged, an
 intact older one is kept too, with the archive between them.`;
 
-async function list(repository: Repository, flags: TargetFlags): Promise<void> {
+async function list(repository: Repository, flags: TargetFlags): Promise<number> {
   const catalog = await readCatalog(repository);
   const inspection = new Inspection(repository, catalog);
   const { periods } = inspection;
@@ -80,6 +83,7 @@ async function list(repository: Repository, flags: TargetFlags): Promise<void> {
     problems,
   };
   await printResult(flags, result, lines.join('\n'));
+  return problems.length === 0 ? EXIT.OK : EXIT.UNDECIDED;
 }
 
 /** Advises a new backup, unless the damage concerns only older moments, which no new backup brings back. */
@@ -150,8 +154,10 @@ export function addInspectCommands(backup: Command, setStatus: SetStatus): void 
   const add = (name: string, effects: Effects, text: string): Command =>
     withJson(withTarget(declareCommand(backup, name, effects).description(text), 'from'));
   add('list', READS, 'list the backups, and the periods that the archive covers')
-    .addHelpText('after', formatHelp(['backup list --from /mnt/backups']))
-    .action((flags: TargetFlags) => readingBackups(flags, (repository) => list(repository, flags)));
+    .addHelpText('after', formatHelp(['backup list --from /mnt/backups'], LIST_HELP))
+    .action(async (flags: TargetFlags) =>
+      setStatus(await readingBackups(flags, (repository) => list(repository, flags))),
+    );
   const verifyHelp =
     'Exit status: 0 if all files are intact; 1 if one is not, or there is no backup; 4 if one cannot be read, or after another error.';
   add('verify', READS, 'read every file, and say which moments can be restored')

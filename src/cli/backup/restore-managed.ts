@@ -18,11 +18,13 @@ export interface RestoreScope {
 }
 
 const ONE_AT_A_TIME =
-  'Restore other keyspaces one at a time with --keyspace or --default-keyspace, and replace this one whole with --keyspace and --clean';
+  'Restore other keyspaces one at a time with --keyspace or --default-keyspace, and replace this one whole with --keyspace and --clean, a queue also with --merge-managed';
 const ADVICE: Readonly<Record<Hazard, string>> = {
   part: `${ONE_AT_A_TIME}. --merge-managed restores the part anyway`,
   merge: `${ONE_AT_A_TIME}. --merge-managed merges anyway, which is safe if it finishes an interrupted restore that no program has used`,
-  replay: `${ONE_AT_A_TIME}. --merge-managed restores everything anyway, which is safe if no message of the backup was handled in this cluster`,
+  replay:
+    'Restore other keyspaces one at a time with --keyspace or --default-keyspace, and this one as a new queue with --keyspace and ' +
+    '--as-keyspace @queue:NEW. --merge-managed restores it anyway, which is safe if no message of the backup was handled in this cluster',
 };
 
 const GAP =
@@ -41,9 +43,12 @@ async function readRemaining(
   plan: RestorePlan,
   { selection, existing }: RestoreScope,
 ): Promise<string[]> {
-  if (existing === 'clean' || !hasGuardedKeyspace(plan)) return [];
-  if (selection.destination !== null) return plan.occupied.map(({ keyspace }) => keyspace);
-  return (await listKeyspaces(context, {})).filter((keyspace) => !selection.spares(keyspace));
+  const isCleaned = (keyspace: string): boolean =>
+    existing === 'clean' && plan.occupied.some((place) => place.keyspace === keyspace);
+  if (!hasGuardedKeyspace(plan)) return [];
+  return (await listKeyspaces(context, {})).filter(
+    (keyspace) => !selection.spares(keyspace) && !isCleaned(keyspace),
+  );
 }
 
 /** Returns the warnings about the queues and groups among keyspaces that are restored whole. */
@@ -75,7 +80,8 @@ export async function checkManaged(
   const [warnings, whole]: [string[], string[]] = [[], []];
   for (const { keyspace } of plan.keyspaces.filter((each) => isGuarded(each.keyspace))) {
     const source = isNamed ? (options.keyspace ?? '') : keyspace;
-    const hazard = hazardOf({ keyspace, source, isPart, isNamed }, remaining);
+    // Only under a new name does a queue have no workers that could handle its messages again.
+    const hazard = hazardOf({ keyspace, source, isPart, isNamed: source !== keyspace }, remaining);
     if (hazard !== null && !scope.mergeManaged)
       throw invalidArgument(
         `nothing was restored, because this ${describeHazard(keyspace, hazard)} ${ADVICE[hazard]}`,

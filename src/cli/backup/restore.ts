@@ -25,7 +25,7 @@ import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { BACKUP_REQUEST_TIMEOUT_MS } from '../../common/limits.ts';
 import { maskUrl } from '../../common/secrets.ts';
 import { refuseLinkedKeyspace, whyRegionsAreKept } from '../../tools/import-export/link-state.ts';
-import { MERGE_MANAGED_HELP } from '../../tools/import-export/merge-rules.ts';
+import { isGuarded, MERGE_MANAGED_HELP } from '../../tools/import-export/merge-rules.ts';
 import {
   type ClusterOptions,
   clusterStatus,
@@ -48,6 +48,7 @@ import {
   withFlagForEmpty,
 } from '../shared/index.ts';
 import { beforeRecovery } from './before-recovery.ts';
+import { type EncryptionFlags, refusePlainCluster } from './encryption.ts';
 import { formatKeys, formatMoment, summarizeDamage, withProgress } from './format.ts';
 import {
   describeOccupied,
@@ -56,13 +57,13 @@ import {
   summarizeLoss,
   versionWarnings,
 } from './format-restore.ts';
-import { note, rateOption, readingBackups, type TargetFlags, withTarget } from './options.ts';
+import { note, rateOption, readingBackups, withTarget } from './options.ts';
 import { checkManaged, hasGuardedKeyspace } from './restore-managed.ts';
 import { resolvePartitions } from './restore-partitions.ts';
 import { damageRefusal, shortfallWarnings } from './restore-shortfall.ts';
 import { isBehindMoment, refuseIncomplete, replacedWarnings, standbyWarnings } from './restore-standby.ts';
 
-interface RestoreFlags extends ClusterOptions, TargetFlags, SelectionOptions {
+interface RestoreFlags extends ClusterOptions, EncryptionFlags, SelectionOptions {
   readonly until?: number;
   readonly backup?: string;
   readonly beforeRecovery?: true;
@@ -81,10 +82,11 @@ interface RestoreFlags extends ClusterOptions, TargetFlags, SelectionOptions {
 const HELP = `The command reads and checks everything before it writes. If a backup is damaged, it uses an older one and the archive.
 It refuses a keyspace or prefix that has keys, unless --keep-existing, --overwrite or --clean says what happens to them.
 It refuses to merge into a queue, a group or a collection, and to restore a part of one.
-Users and settings are part of a whole restore only.
+Users and settings are part of a whole restore only. No restore brings back a removed user or a revoked token.
 
 Exit status: 0 if everything is restored; 1 if the restore is refused, declined or has failed; 3 if it has left something out:
-a salvage has losses, the state is older than the one asked for, or a region has kept its shared keyspaces.`;
+a salvage has losses, the state is older than the one asked for, a region has kept its shared keyspaces, or the cluster
+cannot take some users or settings.`;
 
 const EXAMPLES = [
   'backup restore --from /mnt/backups',
@@ -116,6 +118,18 @@ function checkPlan(
   throw invalidArgument(
     `the cluster has keys in ${describeOccupied(occupied)}, so nothing was restored; restore under another name with ` +
       '--as-keyspace or --as-prefix, or say what happens to those keys with --keep-existing, --overwrite or --clean',
+  );
+}
+
+/** Refuses to overwrite a part of a write that has an idempotency key. `checkManaged` decides about guarded keyspaces. */
+function refuseUncertain({ uncertain }: RestorePlan): void {
+  const places = uncertain
+    .filter((keyspace) => !isGuarded(keyspace))
+    .map((keyspace) => ({ keyspace, prefix: '' }));
+  if (places.length === 0) return;
+  throw invalidArgument(
+    `nothing was restored, because --overwrite may undo a part of a later batch or transaction in ${describeOccupied(places)}, ` +
+      'whose idempotency key would then drop its retry; use --clean or --keep-existing, or restore under another name with --as-keyspace',
   );
 }
 
@@ -201,6 +215,8 @@ async function restoreState(
   checkPlan(plan, state, selection, flags);
   const hasLosses = state.losses.length > 0;
   const managed = await checkManaged(client.context, plan, { selection, existing, mergeManaged, hasLosses });
+  refuseUncertain(plan);
+  await refusePlainCluster(client, state, flags);
   const overwrite = flags.overwriteSettings === true;
   const settings =
     flags.settings && selection.isEverything
@@ -214,8 +230,7 @@ async function restoreState(
   const tooOld = await shortfallWarnings(client, inspection, state);
   const shortfall = [...tooOld, ...standbyWarnings(state), ...replacedWarnings(state), ...selectionWarnings];
   const warnings = [...shortfall, ...managed];
-  const complete =
-    !hasLosses && tooOld.length === 0 && !isBehindMoment(state) && !selection.options.keepsRegions;
+  const skipped = settings?.skipped ?? [];
   const text = describePlan(plan, {
     state,
     selection,
@@ -226,7 +241,7 @@ async function restoreState(
   });
   if (!json) await print(text);
   else if (!yes && !dryRun) printNote(text);
-  else if (!dryRun) for (const warning of shortfall) printNote(warning);
+  else if (!dryRun) for (const warning of [...shortfall, ...skipped]) printNote(warning);
   if (!dryRun && !yes) {
     if (!process.stdin.isTTY)
       throw invalidArgument('cannot ask for confirmation without a terminal: add --yes to restore');
@@ -239,6 +254,10 @@ async function restoreState(
   const { restored, kept, expired } = restore.counts;
   const { keyspaces, versions } = plan;
   const lost = state.losses.map(summarizeLoss);
+  const complete =
+    lost.length + tooOld.length + skipped.length === 0 &&
+    !isBehindMoment(state) &&
+    !selection.options.keepsRegions;
   const { holding } = state;
   const moment = {
     backup: state.point.backup.id,
@@ -255,6 +274,7 @@ async function restoreState(
     keyspaces,
     versions,
     settings: settings?.lines ?? [],
+    skippedSettings: skipped,
     lost,
     avoided: summarizeDamage(state.point.avoided),
     warnings: [...versionWarnings(plan), ...warnings],
@@ -263,6 +283,11 @@ async function restoreState(
   else if (!dryRun)
     await print(
       `Restored ${formatKeys(restored)}${kept > 0 ? `, and kept ${formatKeys(kept)} that existed` : ''}.`,
+    );
+  if (skipped.length > 0)
+    note(
+      flags,
+      'The cluster cannot take all users and settings, as the plan says. --no-settings restores only the keys.',
     );
   return complete ? EXIT.OK : EXIT.UNDECIDED;
 }
@@ -366,12 +391,15 @@ export function addRestoreCommand(backup: Command, setStatus: SetStatus): void {
     .option('--merge-managed', MERGE_MANAGED_HELP, false)
     .option('--no-settings', 'restore no users, roles or settings')
     .addOption(
-      new Option('--overwrite-settings', 'replace users, roles and settings that exist').conflicts([
-        'settings',
-        'keyspace',
-        'prefix',
-        'partitions',
-      ]),
+      new Option(
+        '--overwrite-settings',
+        'replace users, roles and settings that exist, but undo no revocation',
+      ).conflicts(['settings', 'keyspace', 'prefix', 'partitions']),
+    )
+    .option(
+      '--allow-unencrypted',
+      'restore the backup of a cluster that is encrypted at rest into one that is not',
+      false,
     )
     .option('--salvage', 'go on after damaged or missing files, and list what is lost', false)
     .addOption(rateOption('that the restore writes'))
