@@ -5,6 +5,8 @@ import { maskSecrets } from './secrets.ts';
 it.each([
   ['at ringkeeps://ada:p@ss/w@h:1,i:2 now', 'at ringkeeps://***@h:1,i:2 now'],
   ['https://h/x?a=1&access_token=abc&b=2', 'https://h/x?a=1&access_token=***&b=2'],
+  ["unknown option '--password=two words'", "unknown option '--password=***'"],
+  ['ringkeep login -- --password=hunter2', 'ringkeep login -- --password=***'],
   ['Bearer rk_0123456789abcdef_a-B_c', 'Bearer ***'],
   ['"eyJhbGciOiJub25lIn0.eyJzdWIiOiJhIn0."', '"***"'],
   ['ringkeep://h:1 is asked by ada@example.com', 'ringkeep://h:1 is asked by ada@example.com'],
