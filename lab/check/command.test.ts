@@ -3,13 +3,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
-import { releaseExitOne } from '#src/cli/shared/index.ts';
+import { resetExitStatus } from '#src/cli/shared/index.ts';
 import type { AnyHistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
 import { get, open, put } from '../../test/support/generators/histories.ts';
 import { append, read, transaction } from '../../test/support/generators/transaction-histories.ts';
 import type { CheckReport } from './check.ts';
 import { addCheckHistoryCommand } from './command.ts';
+import { loadHistory } from './history-input.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -35,7 +36,7 @@ async function run(...args: readonly string[]) {
     return true;
   });
   let status = -1;
-  releaseExitOne();
+  resetExitStatus();
   const program = new Command().exitOverride();
   addCheckHistoryCommand(program, (result) => {
     status = result;
@@ -54,6 +55,12 @@ describe('check-history', () => {
     expect(stdout).toMatch(
       /^k: ok, 2 operations, [\d.]+ ms\nok: 2 operations on 1 key checked in 0\.\d s\n$/,
     );
+  });
+
+  it('refuses a file or an endless stream that is too large', async () => {
+    await expect(loadHistory(fileOf(legal), 1_000)).resolves.toHaveLength(2);
+    await expect(loadHistory(fileOf(legal), 10)).rejects.toThrow('--max-old-space-size');
+    await expect(loadHistory('/dev/zero', 1_000_000)).rejects.toThrow('--max-old-space-size');
   });
 
   it('exits with 1 for an illegal history, and prints the smallest illegal sub-history', async () => {

@@ -4,7 +4,6 @@
  * INVARIANT: the exit status is 0 only if the check of every key finished and found the key linearizable, and
  * the transactions are strictly serializable.
  */
-import { createReadStream } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { type Command, InvalidArgumentError } from 'commander';
 import {
@@ -21,7 +20,6 @@ import {
   withJson,
 } from '#src/cli/shared/index.ts';
 import { minOf, pushAll } from '#src/common/arrays.ts';
-import type { AnyHistoryEvent } from '#src/common/history.ts';
 import { toJson } from '#src/common/text.ts';
 import { formatColumns } from '#src/common/text-table.ts';
 import { CHECK_TIMEOUT_MS, type CheckReport, checkHistory } from './check.ts';
@@ -33,7 +31,7 @@ import {
   describeKey,
   describeTimes,
 } from './describe.ts';
-import { readHistory } from './history-file.ts';
+import { loadHistory } from './history-input.ts';
 import type { Counterexample, KeyReport } from './key-check.ts';
 import { renderTimeline } from './timeline.ts';
 import { formatTransactionReport } from './transactions/check.ts';
@@ -55,13 +53,6 @@ function parseSeconds(text: string): number {
   const value = Number(text);
   if (text.trim() !== '' && value > 0 && value <= SECONDS_MAX) return value;
   throw new InvalidArgumentError(`It must be a number of seconds, above 0 and at most ${SECONDS_MAX}.`);
-}
-
-async function readEvents(file: string): Promise<AnyHistoryEvent[]> {
-  const chunks: AsyncIterable<Uint8Array> = file === '-' ? process.stdin : createReadStream(file);
-  const events: AnyHistoryEvent[] = [];
-  for await (const event of readHistory(chunks)) events.push(event);
-  return events;
 }
 
 function formatIllegal({ events, order, stuck, reason }: Counterexample): string[] {
@@ -107,7 +98,7 @@ export function formatReport({ result, keys, operations, transactions, elapsedMs
 async function check(file: string, flags: CheckFlags): Promise<number> {
   if (file !== '-') requireFile(file);
   requireWritable(flags.html);
-  const events = await readEvents(file);
+  const events = await loadHistory(file);
   const report = await checkHistory(events, { timeoutMs: flags.timeout * 1_000 });
   if (flags.html !== undefined) {
     await writeFile(flags.html, renderTimeline(report, `History ${file === '-' ? 'from stdin' : file}`));

@@ -13,8 +13,9 @@ import {
   checkGivenValues,
   EXIT,
   exitOnClosedOutput,
+  finalStatus,
   printError,
-  releaseExitOne,
+  resetExitStatus,
   type SetStatus,
   writeStderr,
 } from './shared/index.ts';
@@ -33,10 +34,14 @@ function wantsJson(argv: readonly string[]): boolean {
 
 /**
  * Builds the commander program, loading only the commands that `argv` needs. `argv` has the format of
- * `process.argv`.
+ * `process.argv`. `onEnd` receives the exit status of a command that ends without throwing.
  */
-export async function buildProgram(argv: readonly string[], setStatus: SetStatus): Promise<Command> {
-  releaseExitOne();
+export async function buildProgram(argv: readonly string[], onEnd: SetStatus): Promise<Command> {
+  resetExitStatus();
+  let status: number = EXIT.OK;
+  const setStatus: SetStatus = (result) => {
+    status = result;
+  };
   const json = wantsJson(argv);
   const [name = '', ...args] = argv.slice(2);
   let invoked: Command | undefined;
@@ -57,6 +62,7 @@ export async function buildProgram(argv: readonly string[], setStatus: SetStatus
         write(`${JSON.stringify({ error: { code: 'INVALID_ARGUMENT', message } })}\n`);
       },
     })
+    .hook('postAction', () => onEnd(finalStatus(status)))
     .showSuggestionAfterError(true)
     .addHelpText(
       'after',

@@ -159,6 +159,7 @@ const CALLS: [string, Prepare][] = [
     delete: ({ letters, id }) => letters.delete(id),
     retryAll: ({ letters }) => letters.retryAll(),
     deleteAll: ({ letters }) => letters.deleteAll(),
+    applyAllOnce: ({ letters }) => letters.applyAllOnce('retry', Buffer.from('once'), {}),
   }),
   ...callsOf(
     'group',

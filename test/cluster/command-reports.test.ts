@@ -3,7 +3,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { freePort } from '../../lab/chaos/cluster/ports.ts';
-import type { RingkeepClient } from '../../src/client/index.ts';
+import { Keyspace, type RingkeepClient } from '../../src/client/index.ts';
 import { temporaryFolder } from '../support/backup-command.ts';
 import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import { startWithUsers } from '../support/cluster-users.ts';
@@ -55,6 +55,29 @@ describe('del', () => {
     expect(await db.get('once')).toBe(2);
   });
 
+  it('repeats the result for an absent key with an idempotency key', async () => {
+    expect(await json('del never --idempotency-key i')).toMatchObject({ deleted: false });
+    await db.put('never', 1);
+    expect(await json('del never --idempotency-key i')).toMatchObject({ deleted: false, repeated: true });
+    expect(await db.get('never')).toBe(1);
+  });
+
+  it('takes one request for a key that exists, and deletes one that appears between its requests', async () => {
+    const original = Keyspace.prototype.delete;
+    const spy = vi.spyOn(Keyspace.prototype, 'delete');
+    onTestFinished(() => spy.mockRestore());
+    await db.put('raced', 1);
+    expect(await json('del raced')).toMatchObject({ deleted: true });
+    expect(spy).toHaveBeenCalledOnce();
+    spy.mockImplementationOnce(async function (this: Keyspace, key, options) {
+      const receipt = await original.call(this, key, options);
+      await db.put('raced', 2);
+      return receipt;
+    });
+    expect(await json('del raced')).toMatchObject({ deleted: true });
+    expect(await db.get('raced')).toBeUndefined();
+  });
+
   it('claims no deletion that it cannot know of', async () => {
     await db.put('fast', 1);
     expect(await json('del fast --ack leader')).toMatchObject({ deleted: null });
@@ -95,6 +118,17 @@ it('prints a warning as JSON with --json', async () => {
   );
 });
 
+it('ends a change of access with status 3 if a node has not confirmed it', async () => {
+  const { run: asAdmin, site } = await startWithUsers();
+  expect((await asAdmin('role add shop')).status).toBe(0);
+  await site.revoke(site.fingerprint('node', 'n3'), { force: true });
+  for (const line of ['user add ada --no-password', 'token create ada', 'role allow shop send --queue q']) {
+    const { status, stdout } = await asAdmin(`${line} --json`);
+    expect([status, JSON.parse(stdout).behind], line).toEqual([3, ['n3']]);
+  }
+  expect((await asAdmin('user list')).status).toBe(0);
+});
+
 it.each([
   ['password', 1],
   ['token', 0],
@@ -128,9 +162,23 @@ it('ends a rebalance with status 3 if a replica has nowhere to go, and a salt if
   expect(await statusOf('rebalance')).toBe(3);
 });
 
-// While no node can hold replicas, the controller plans nothing, and lists no voter as stuck.
-it.fails('ends a rebalance with status 3 while the last node is leaving', async () => {
+it('ends a report with status 3 if a node did not answer', async () => {
+  const three = await sharedCluster({ nodes: 3, partitions: 3 });
+  onTestFinished(() => three.close());
+  const statuses = async () => {
+    const found = [];
+    for (const name of ['hot', 'slow', 'transactions'])
+      found.push((await runInProcess(name, '--url', three.url, '--json')).status);
+    return found;
+  };
+  expect(await statuses()).toEqual([0, 0, 0]);
+  await three.node('n3').kill();
+  expect(await statuses()).toEqual([3, 3, 3]);
+});
+
+it('ends a rebalance with status 3 while the last node is leaving', async () => {
   await run('drain n1 --no-wait');
   onTestFinished(async () => void (await run('drain n1 --undo')));
   expect((await run('rebalance')).status).toBe(3);
+  expect((await run('rebalance --no-wait')).status).toBe(3);
 });

@@ -113,7 +113,7 @@ it('separates the senders, consumers and inspectors of a queue', async () => {
   expect(await mail(consumer).deadLetters.delete(second!.id)).toBe(true);
   await admin.queue('open').send(1);
   expect(await sender.run('queue')).toEqual({
-    status: 0,
+    status: 3,
     stdout: expect.stringMatching(/\nmail +- +- +- +-\nopen +1 +0 +0 +0\n$/),
     stderr: expect.stringContaining('cannot inspect queue "mail": PERMISSION_DENIED'),
   });

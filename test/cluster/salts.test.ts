@@ -187,6 +187,7 @@ it('explains an invalid command', async () => {
   const cluster = await openCluster({ nodes: 1, partitions: 4 });
   const wrong = [
     ['salt'],
+    ['salt', ''],
     ['salt', 'k', '--copies', '0'],
     ['salt', 'k', '--copies', '9'],
     ['unsalt', 'k', '--copies', '1'],
@@ -197,7 +198,6 @@ it('explains an invalid command', async () => {
     expect(status, args.join(' ')).toBe(1);
     return stderr;
   };
-  expect(await failed(['salt', ''])).toContain('the key has 0 bytes');
   expect(await failed(['salt', 'k', '--keyspace', 'x'.repeat(65)])).toContain('keyspace');
   expect(await failed(['salt', 'k', '--timeout', '10000'])).toContain('no other node leads a partition');
   // Nothing is wrong with a key that has no copies.

@@ -109,9 +109,9 @@ it('warns each caller of the command line and of HTTP of an ambiguous declaratio
     '--url',
     url,
   );
-  expect([JSON.parse(stdout).cron, stderr]).toEqual([
+  expect([JSON.parse(stdout).cron, JSON.parse(stderr)]).toEqual([
     '0 0 */2 * 1',
-    expect.stringMatching(/warning: .*both match/),
+    { event: 'warning', message: expect.stringContaining('both match') },
   ]);
 });
 

@@ -85,6 +85,7 @@ it('reports a transaction whose home has no quorum, aborts it on request, and su
     keys: [{ keyspace: '', key: new TextEncoder().encode(key), partition: participant }],
   });
   const listed = await cluster.run(['transactions']);
+  expect(listed.status).toBe(3);
   expect(listed.stdout).toMatch(
     new RegExp(
       `^${id} .* unknown +${participant} +partition ${home} \\(its home\\), which has no quorum +"${key}"$`,
@@ -111,7 +112,7 @@ it('reports a transaction whose home has no quorum, aborts it on request, and su
   });
   expect(await db.get(key)).toBe(1);
   const repeated = await settle(cluster, id, '--abort', '--yes');
-  expect(repeated).toMatchObject({ status: 0, stdout: expect.stringContaining('nothing to settle') });
+  expect(repeated).toMatchObject({ status: 3, stdout: expect.stringContaining('nothing to settle') });
   for (const node of killed) expect(repeated.stdout).toContain(`No data from ${node.id}`);
   expect((await db.admin.events()).filter(({ kind }) => kind === 'transaction_settled')).toMatchObject([
     { message: `An operator aborted transaction ${id} in 1 partition.` },

@@ -165,7 +165,7 @@ it('names a failover, and the node that it could not ask', async () => {
   });
   expect(slowest.causes[0]).toBe('failover');
   const { status, stdout } = await runCommand(['slow', '--url', cluster.url]);
-  expect([status, stdout]).toEqual([0, expect.stringContaining(`No data from ${leader.name}: `)]);
+  expect([status, stdout]).toEqual([3, expect.stringContaining(`No data from ${leader.name}: `)]);
 });
 
 it('exports histograms that count every call, and follows --slow-request-ms', async () => {

@@ -68,7 +68,10 @@ it('grants and revokes rights, and says whether a user may make a call', async (
   expect(await admin.ok('user list')).toMatch(/app +admin +no +0/);
 
   await site.kill('n3');
-  expect((await admin.run('user remove app')).stderr).toContain('not confirmed by n3');
+  expect(await admin.run('user remove app')).toMatchObject({
+    status: 3,
+    stderr: expect.stringContaining('not confirmed by n3'),
+  });
 });
 
 it('sets and removes providers and rates', async () => {

@@ -19,5 +19,5 @@ export async function startWithUsers() {
     writeFileSync(tokenFile, access.token);
     return { db: site.client('r1', access), run: (line: string) => run(line, ['--token-file', tokenFile]) };
   };
-  return { admin: site.client('r1'), run, addUser, directory: site.directory };
+  return { admin: site.client('r1'), run, addUser, directory: site.directory, site };
 }

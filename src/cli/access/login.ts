@@ -24,6 +24,7 @@ import {
   formatTime,
   hasIdentity,
   type LoginCredentials,
+  markIncomplete,
   printResult,
   printWarning,
   READS,
@@ -95,6 +96,7 @@ async function obtainToken(
     order: 'login',
     ttlMs: flags.ttl,
   });
+  // The status stays 0: a server that lacks the token only refuses it, and operators log in during outages.
   warnOfServersBehind(flags, result);
   return { token: result.token!.secret, tokenBy: 'password' };
 }
@@ -158,6 +160,7 @@ async function revoke(flags: RequestFlags, target: ClusterTarget, token: string)
   try {
     const result = await sendPolicyRequest(withLogin(flags, target, { token }), { order: 'logout' });
     warnOfServersBehind(flags, result);
+    markIncomplete(result.behind);
     return null;
   } catch (error) {
     if (!(error instanceof RingkeepError)) throw error;
@@ -234,7 +237,7 @@ export function addLoginCommands(program: Command, setStatus: SetStatus): void {
     declareCommand(program, 'logout', WRITES),
     'log out of a secure cluster',
     ['logout', 'logout --context prod'],
-    'Exit status: 1 if the token that `login` created could not be revoked. The saved token is deleted anyway.',
+    'Exit status: 1 if the token that `login` created could not be revoked; 3 if a node or router has not\nconfirmed the revocation. The saved token is deleted anyway.',
   ).action(async (flags: RequestFlags) => setStatus(await logout(flags)));
   defineAccessCommand(declareCommand(program, 'whoami', READS), 'show the current user and cluster', [
     'whoami',

@@ -12,7 +12,7 @@ import {
   type TargetKind,
 } from '../../access/policy/index.ts';
 import { escapeText, invalidArgument, printNote, printResult, printWarning } from '../shared/index.ts';
-import { type RequestFlags, sendPolicyRequest, warnIfUnconfirmed } from './requests.ts';
+import { type RequestFlags, reportUnconfirmed, sendPolicyRequest } from './requests.ts';
 
 /** The rights of a role that a command names. */
 export interface ManagedChange {
@@ -41,7 +41,7 @@ async function changeGrants(
   for (const grant of grants) result = await sendPolicyRequest(flags, { order, role, ...grant });
   // A process that has confirmed the last change has the earlier ones too.
   await printResult(flags, { ...result, grants }, successText);
-  warnIfUnconfirmed(flags, result!);
+  reportUnconfirmed(flags, result!);
 }
 
 async function readGrants(flags: RequestFlags, role: string): Promise<readonly Grant[]> {

@@ -21,6 +21,7 @@ import {
   formatHelp,
   formatTable,
   invalidArgument,
+  markIncomplete,
   printResult,
   printWarning,
   resolveCluster,
@@ -91,8 +92,12 @@ export function warnOfServersBehind(flags: ClusterOptions, { behind }: ChangeRes
   );
 }
 
-/** Works like `warnOfServersBehind`, for a command whose JSON result already lists them. */
-export function warnIfUnconfirmed(flags: ClusterOptions, result: ChangeResult): void {
+/**
+ * Makes a command exit with 3 if a node or router has not confirmed its change, and warns about that. With `--json`,
+ * the caller's result must list them.
+ */
+export function reportUnconfirmed(flags: ClusterOptions, result: ChangeResult): void {
+  markIncomplete(result.behind);
   if (!flags.json) warnOfServersBehind(flags, result);
 }
 
@@ -107,7 +112,7 @@ export async function changePolicy(
 ): Promise<void> {
   const result = (await sendPolicyRequest(flags, request)) as ChangeResult;
   await printResult(flags, result, escapeText(successText));
-  warnIfUnconfirmed(flags, result);
+  reportUnconfirmed(flags, result);
 }
 
 /**

@@ -19,8 +19,8 @@ import {
   defineAccessCommand,
   printTable,
   type RequestFlags,
+  reportUnconfirmed,
   sendPolicyRequest,
-  warnIfUnconfirmed,
 } from './requests.ts';
 
 interface CreateFlags extends RequestFlags {
@@ -44,7 +44,7 @@ async function create(user: string, flags: CreateFlags): Promise<void> {
   await printResult(flags, result, secret);
   const validity = expiresAt === null ? 'until it is revoked' : `until ${formatTime(expiresAt)}`;
   if (!flags.json) printNote(`Token ${id} of ${user} is valid ${validity}. It is not shown again.`);
-  warnIfUnconfirmed(flags, result);
+  reportUnconfirmed(flags, result);
 }
 
 async function list(user: string | undefined, flags: RequestFlags): Promise<void> {

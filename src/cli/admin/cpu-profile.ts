@@ -54,7 +54,6 @@ export async function saveCpuProfile(
   durationMs: number,
   file = defaultFile(id),
 ): Promise<void> {
-  if (file === '') throw invalidArgument('--output is empty; name a file');
   requireWritable(file);
   const address = await addressOf(flags, id);
   if (!flags.json) printNote(escapeText(`Profiling ${id} for ${durationMs / 1_000} s.`));

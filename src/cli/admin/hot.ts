@@ -13,6 +13,7 @@ import {
   escapeText,
   formatTable,
   integerParser,
+  markIncomplete,
   print,
   READS,
   withAdmin,
@@ -74,10 +75,14 @@ export function addHotCommand(program: Command): void {
       integerParser(1, HOT_REPORTED_MAX),
       HOT_REPORTED_DEFAULT,
     )
-    .addHelpText('after', '\nRates are operations per second over about the last half minute.\n')
+    .addHelpText(
+      'after',
+      '\nRates are operations per second over about the last half minute.\nExit status: 3 if a node did not answer.\n',
+    )
     .action(async (flags: HotFlags) => {
       const { limit, timeout } = flags;
       const stats = await withAdmin(flags, (client) => client.admin.hot({ limit, timeoutMs: timeout }));
       await print(flags.json ? escapeJsonControls(formatHotJson(stats)) : hotText(stats));
+      markIncomplete(stats.nodes.filter(({ problem }) => problem !== ''));
     });
 }

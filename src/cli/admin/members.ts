@@ -3,12 +3,10 @@
  * which removes an empty node or a retired router from the cluster. The controller executes the moves, so they
  * continue after the command exits.
  */
-import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { type MovesSummary, summarizeMoves } from '../../admin/reports/index.ts';
 import {
   type ClusterOptions,
-  clusterStatus,
   declareCommand,
   EXIT,
   plural,
@@ -35,21 +33,6 @@ export interface DrainResult {
   readonly replicasLeft: number;
 }
 
-/** How long a router's topology may lag behind the controller's last move, in ms. */
-const TOPOLOGY_LAG_MS = 3_000;
-const POLL_MS = 200;
-
-/** Resolves with the number of partitions in which the topology still lists `node` as a voter. */
-async function countVoters(flags: ClusterOptions, node: string): Promise<number> {
-  const deadline = performance.now() + TOPOLOGY_LAG_MS;
-  for (;;) {
-    const { records = [] } = (await clusterStatus(flags)).topology ?? {};
-    const count = records.filter(({ voters }) => voters.some((voter) => voter.node === node)).length;
-    if (count === 0 || performance.now() >= deadline) return count;
-    await delay(POLL_MS);
-  }
-}
-
 /**
  * Starts moving all replicas off a node, even if automatic moves are off, and waits until the moves end. The
  * caller must already have marked the node as `NODE_LEAVING`. Rejects with RingkeepError.
@@ -58,9 +41,7 @@ export async function drainNode(flags: ClusterOptions, node: string): Promise<Dr
   const summary = await moveAll(flags);
   const { moves, stuck } = await requestMoves(flags, { order: 'MOVES_PREVIEW' });
   const holders = [...stuck.map((voter) => voter.node), ...moves.map(({ from }) => from)];
-  const planned = holders.filter((holder) => holder === node).length;
-  // An empty plan does not prove that the node is empty: nothing is planned while no other member exists.
-  return { summary, replicasLeft: planned || (await countVoters(flags, node)) };
+  return { summary, replicasLeft: holders.filter((holder) => holder === node).length };
 }
 
 /** Formats the outcome of a drain as readable text. */

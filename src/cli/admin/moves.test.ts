@@ -1,6 +1,7 @@
 import { Command } from 'commander';
 import { afterEach, describe, expect, it } from 'vitest';
 import { listen } from '../../../test/support/fixtures/wire.ts';
+import { runInProcess } from '../../../test/support/in-process-command.ts';
 import { MOVE_SETTINGS } from '../../common/topology.ts';
 import type { MovesReply, MovesRequest } from '../../wire/protocol/messages.ts';
 import { drainNode, formatDrainResult } from './members.ts';
@@ -98,6 +99,16 @@ it.each(['on', 'off'])(
     });
   },
 );
+
+it('rebalances with further plans until no moves remain', async () => {
+  let plans = 2;
+  const { asked, flags } = await router(() =>
+    plans-- > 0 ? { ...IDLE, state: 'done', plan: `p${plans}`, moves: [{ ...LEFT, state: 'done' }] } : IDLE,
+  );
+  const { status, stdout } = await runInProcess('rebalance', '--url', flags.url, '--json');
+  expect([status, JSON.parse(stdout).plan]).toEqual([0, 'p0']);
+  expect(asked).toEqual(['MOVES_RUN', 'MOVES_RUN', 'MOVES_RUN']);
+});
 
 describe('draining a node', () => {
   it('starts one plan of moves after another, and ends when no moves remain', async () => {

@@ -88,10 +88,14 @@ async function requestWithRetries(flags: ClusterOptions, call: MovesCall): Promi
 /**
  * Has the controller run one plan of replica moves after another until no more replicas can be moved. It also
  * waits for a plan that someone else started. Resolves with the summary of the last plan, which may have been
- * aborted, or with the state `none` if nothing needed moving. Rejects with RingkeepError.
+ * aborted, or with the state `none` if nothing needed moving. `earlier` is a plan that the caller has already waited
+ * for. Rejects with RingkeepError.
  */
-export async function moveAll(flags: ClusterOptions): Promise<MovesSummary> {
-  let last: MovesSummary | null = null;
+export async function moveAll(
+  flags: ClusterOptions,
+  earlier: MovesSummary | null = null,
+): Promise<MovesSummary> {
+  let last = earlier;
   for (;;) {
     const reply = await requestWithRetries(flags, { order: 'MOVES_RUN' });
     if (reply.plan === '')
@@ -211,12 +215,18 @@ Examples:
  */
 async function startOrAbort(flags: RebalanceFlags): Promise<number> {
   const reply = await requestMoves(flags, { order: flags.abort ? 'MOVES_ABORT' : 'MOVES_RUN' });
-  const summary = flags.wait ? await waitForMoves(flags, reply) : summarizeMoves(reply);
+  let summary = flags.wait ? await waitForMoves(flags, reply) : summarizeMoves(reply);
+  // A plan holds a limited number of moves, so more may be needed after it.
+  if (flags.wait && !flags.abort && summary.state === 'done') summary = await moveAll(flags, summary);
   const end = planOutcomeText(summary, flags.abort ? 'No moves are under way.' : 'No replicas need to move.');
-  await printResult(flags, summary, flags.wait ? end : progressText(summary) || end);
+  await printResult(
+    flags,
+    summary,
+    flags.wait || !progressText(summary) ? end : movesLines(summary).join('\n'),
+  );
   if (flags.abort) return EXIT.OK;
   if (summary.state === 'aborted') return EXIT.FAILED;
-  return flags.wait && summary.stuck.length > 0 ? EXIT.UNDECIDED : EXIT.OK;
+  return summary.stuck.length > 0 ? EXIT.UNDECIDED : EXIT.OK;
 }
 
 async function rebalance(flags: RebalanceFlags): Promise<number> {

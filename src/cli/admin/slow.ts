@@ -22,6 +22,7 @@ import {
   escapeText,
   formatTable,
   integerParser,
+  markIncomplete,
   print,
   READS,
   withAdmin,
@@ -85,6 +86,7 @@ export function addSlowCommand(program: Command): void {
       'after',
       `\nA request is slow if it takes ${SLOW_REQUEST_MS} ms or more; --slow-request-ms of up, node and router\n` +
         'changes that. Each process keeps its entries in memory until it stops.\n' +
+        'Exit status: 3 if a process did not answer.\n' +
         '\nExamples:\n  ringkeep slow\n  ringkeep slow --profile n1 --seconds 30 --output n1.cpuprofile\n',
     )
     .action(async (flags: SlowFlags, command: Command) => {
@@ -100,5 +102,6 @@ export function addSlowCommand(program: Command): void {
         command.error("error: options '--seconds' and '--output' require '--profile'");
       const slow = await withAdmin(flags, (client) => client.admin.slow({ limit, timeoutMs: timeout }));
       await print(flags.json ? escapeJsonControls(JSON.stringify(slow)) : slowText(slow));
+      markIncomplete(slow.missing);
     });
 }

@@ -18,6 +18,7 @@ import {
   formatHelp,
   integerParser,
   invalidArgument,
+  markIncomplete,
   print,
   printNote,
   printResult,
@@ -43,7 +44,8 @@ const HELP = `A transaction waits, and keeps its keys locked, while one of its p
 when that partition returns. If its home, the partition that decides it, is lost for good, \`settle\` commits or
 aborts it in the other partitions. That can leave half a transaction, so the command first says what is at risk.
 
-Exit status of settle: 0 if no reachable node has a lock left; 1 if it is refused or not confirmed; 3 if it must be repeated.`;
+Exit status: 3 if a node did not answer. For settle: 0 if no lock is left; 1 if it is refused or not confirmed;
+3 if it must be repeated, or if it found no lock while a node did not answer.`;
 
 async function list(flags: TransactionsFlags): Promise<void> {
   const figures = await requestTransactions(flags, { limit: flags.limit });
@@ -52,6 +54,7 @@ async function list(flags: TransactionsFlags): Promise<void> {
       ? escapeJsonControls(JSON.stringify(summarizeTransactions(figures)))
       : transactionsText(figures),
   );
+  markIncomplete(figures.missing);
 }
 
 async function confirmSettle(id: string, commit: boolean): Promise<boolean> {
@@ -71,7 +74,7 @@ async function settle(id: string, flags: TransactionsFlags): Promise<number> {
   if (waiting === undefined) {
     const result = { id, outcome, settled: [], remaining: [], missing };
     await printResult(flags, result, nothingToSettleText(id, figures));
-    return EXIT.OK;
+    return missing.length > 0 ? EXIT.UNDECIDED : EXIT.OK;
   }
   const refusal = findSettleRefusal(waiting, commit);
   if (refusal !== null) throw invalidArgument(refusal);

@@ -47,12 +47,7 @@ interface DoctorFlags extends ClusterOptions {
   readonly listen?: readonly string[];
 }
 
-function collectDirectory(text: string, earlier: readonly string[] = []): readonly string[] {
-  if (text === '') throw new InvalidArgumentError('It must be a path.');
-  return collect(text, earlier);
-}
-
-function collectAddress(text: string, earlier: readonly string[] = []): readonly string[] {
+function collectAddress(text: string, earlier: readonly string[] | undefined): readonly string[] {
   try {
     parseAddress(text, { listen: true });
   } catch {
@@ -95,11 +90,7 @@ export function addDoctorCommand(program: Command, setStatus: SetStatus): void {
     ),
   )
     .option('--host', 'check this machine instead of a cluster', false)
-    .option(
-      '--data <dir>',
-      'with --host: a data directory, which need not exist yet; repeatable',
-      collectDirectory,
-    )
+    .option('--data <dir>', 'with --host: a data directory, which need not exist yet; repeatable', collect)
     .option('--listen <host:port>', 'with --host: an address to listen on; repeatable', collectAddress)
     .addHelpText('after', HELP)
     .action(async (flags: DoctorFlags, command: Command) => {

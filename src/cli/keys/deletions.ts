@@ -79,19 +79,25 @@ function printDeleted(deleted: number, client: RingkeepClient, flags: DeletionFl
 /** A delete's receipt, and whether the key had a value. `deleted` is null if the cluster does not say. */
 type Deletion = Receipt & { readonly deleted: boolean | null };
 
-/** Deletes a key, and finds out whether it existed. */
+/** Deletes a key, and finds out whether it existed. That takes one request, or two for an absent key. */
 async function deleteAndTell(keys: KeyOperations, key: Key, options: ConditionalOptions): Promise<Deletion> {
-  const { idempotencyKey: _, ...repeatable } = options;
+  let receipt: Receipt;
   try {
-    // Deleting an absent key keeps a running `getOrLoad` from storing its value. A failed condition does not.
-    await keys.delete(key, { ...repeatable, ifAbsent: true });
+    receipt = await keys.delete(key, { ...options, ifExists: true });
   } catch (error) {
     // A condition needs the right to read, and a quorum's acknowledgement.
     if (!(error instanceof RingkeepError && /^(PERMISSION_DENIED|CONDITION_UNSUPPORTED)$/.test(error.code)))
       throw error;
     return { ...(await keys.delete(key, options)), deleted: null };
   }
-  const receipt = await keys.delete(key, { ...options, ifExists: true });
+  const { idempotencyKey: _, ...unidentified } = options;
+  // Deleting an absent key keeps a running `getOrLoad` from storing its value. A failed condition does not. So the key
+  // counts as absent only once such a delete has applied; until then, someone has written it in between.
+  while (!receipt.applied) {
+    const { applied: isAbsent } = await keys.delete(key, { ...unidentified, ifAbsent: true });
+    if (isAbsent || receipt.repeated) break;
+    receipt = await keys.delete(key, { ...unidentified, ifExists: true });
+  }
   return { ...receipt, deleted: receipt.applied };
 }
 

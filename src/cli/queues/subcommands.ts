@@ -165,7 +165,9 @@ async function list<Stats extends object>(listing: Listing<Stats>, flags: Cluste
   for (const { name, error } of flags.json ? [] : entries)
     if (error)
       printNote(`cannot inspect ${describe(kind, name)}: ${error.code} ${escapeText(error.message)}`);
-  return entries.some(({ error }) => error && error.code !== 'PERMISSION_DENIED') ? EXIT.FAILED : EXIT.OK;
+  const codes = entries.flatMap(({ error }) => error?.code ?? []);
+  if (codes.length === 0) return EXIT.OK;
+  return codes.every((code) => code === 'PERMISSION_DENIED') ? EXIT.UNDECIDED : EXIT.FAILED;
 }
 
 /** Adds the subcommand `list`, which also runs if no subcommand is named. */
@@ -176,7 +178,7 @@ export function addListCommand<Stats extends object>(
   setStatus: SetStatus,
 ): void {
   const { kind } = listing;
-  const help = `A ${kind} that cannot be inspected is listed without numbers. Unless the reason is a missing right,\nthe exit status is then 1.`;
+  const help = `A ${kind} that cannot be inspected is listed without numbers. The exit status is then 3 if the\nreason is a missing right, and otherwise 1.`;
   withCluster(declareCommand(parent, 'list', READS, { isDefault: true }).description(description))
     .addHelpText('after', formatHelp([kind, `${kind} list --json`], help))
     .allowExcessArguments()

@@ -137,6 +137,11 @@ it.each(everyCommand)(
       if (typeof result === 'string') {
         expect(result).toContain(option.long);
         expect(result).toMatch(/is repeated|only one/);
+        expect(option.description, option.long).not.toMatch(/repeatable|repeat it/);
+        if (!isRepeatable(option))
+          expect(option.parseArg?.(values[1]!, [values[0]]), option.long).toEqual(
+            option.parseArg?.(values[1]!, undefined),
+          );
       } else {
         expect(isRepeatable(option), option.long).toBe(true);
         expect([...(result[option.attributeName()] as Iterable<unknown>)], option.long).toHaveLength(2);

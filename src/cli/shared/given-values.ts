@@ -43,7 +43,10 @@ interface Use {
 const hasOption = (command: Command, flag: string): boolean =>
   command.options.some(({ long }) => long === flag);
 
-/** Returns whether an option may be repeated, because its parser takes the earlier values as well. */
+/**
+ * Returns whether an option may be repeated, because its parser takes the earlier values as well. That parameter must
+ * have no default value, which would hide it from the function's `length`.
+ */
 export function isRepeatable({ variadic, parseArg, argChoices }: Option): boolean {
   return variadic || (argChoices === undefined && (parseArg?.length ?? 0) > 1);
 }

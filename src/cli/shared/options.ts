@@ -130,8 +130,8 @@ export function parseOnOff(text: string): boolean {
 }
 
 /** Collects the values of an option that may be given several times. */
-export function collect(text: string, earlier: readonly string[]): readonly string[] {
-  return [...earlier, text];
+export function collect(text: string, earlier: readonly string[] | undefined): readonly string[] {
+  return [...(earlier ?? []), text];
 }
 
 /** Adds `--json`. */

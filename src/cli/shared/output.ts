@@ -20,7 +20,7 @@ import { forTerminal } from './terminal.ts';
  *   operational errors.
  * - `UNANSWERED`: an operational error in a command that uses `FAILED` for a negative answer.
  * - `USAGE`: an invalid command line.
- * - `UNDECIDED`: a check that did not reach a conclusion.
+ * - `UNDECIDED`: a check that did not reach a conclusion, or a command that has done or verified only a part.
  */
 export const EXIT = {
   OK: 0,
@@ -39,6 +39,7 @@ let isLineShown = false;
 /** The line that `printSubject` printed, and whether other output has followed it. */
 const subject = { line: '', isBuried: false };
 let errorStatus: number = EXIT.FAILED;
+let isIncomplete = false;
 
 /**
  * Reserves exit status 1 for the command's negative answer, such as `get` finding no key. After this call, an
@@ -48,9 +49,23 @@ export function reserveExitOne(): void {
   errorStatus = EXIT.UNANSWERED;
 }
 
-/** Undoes `reserveExitOne`, so that it does not affect a later command in the same process. */
-export function releaseExitOne(): void {
+/**
+ * Makes the command exit with `EXIT.UNDECIDED` instead of 0 if anything is `missing`, such as processes that did not
+ * answer. The command's output must name what is missing, also with `--json`.
+ */
+export function markIncomplete(missing: readonly unknown[]): void {
+  isIncomplete ||= missing.length > 0;
+}
+
+/** Returns the exit status of a command whose action has ended with `status`. */
+export function finalStatus(status: number): number {
+  return status === EXIT.OK && isIncomplete ? EXIT.UNDECIDED : status;
+}
+
+/** Undoes `reserveExitOne` and `markIncomplete`, so that they do not affect a later command in the same process. */
+export function resetExitStatus(): void {
   errorStatus = EXIT.FAILED;
+  isIncomplete = false;
 }
 
 /** Writes to stdout, escaped if that is a terminal. Resolves when the stream can accept more data. */

@@ -149,7 +149,12 @@ export function knownVoters(context: Context, moves: readonly VoterMove[] = []):
  * that balance load.
  */
 function planFor(context: Context, goal: PlacementGoal, kept: readonly VoterMove[] = []): PlacementPlan {
-  if (goal.nodes.length === 0) return { moves: [], stuck: [] };
+  if (goal.nodes.length === 0) {
+    const stuck = knownVoters(context).flatMap((nodes, partition) =>
+      nodes.map((node) => ({ partition, node })),
+    );
+    return { moves: [], stuck };
+  }
   const current = knownVoters(context, kept);
   const avoided = new Set(avoidedNodes(context, goal));
   const knownNodes = context.store.nodes();
