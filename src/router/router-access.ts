@@ -17,10 +17,12 @@ export interface AccessSources extends AdminSources {
 }
 
 /**
- * The timeout for sending a new access policy to a node or router. The reply to the operator lists the
- * servers that have not confirmed the policy in time.
+ * The timeout for sending a new access policy to a node or router. The reply to the operator lists the servers that
+ * have not confirmed the policy in time, and the command then fails, so a server that is only busy needs enough time.
  */
-const PUSH_TIMEOUT_MS = 1_500;
+const PUSH_TIMEOUT_MS = 5_000;
+/** The same timeout for a node that counts as dead, which should not hold up every change during an outage. */
+const DEAD_PUSH_TIMEOUT_MS = 1_500;
 
 function requireAccess(access: StoredAccess | null): StoredAccess {
   if (access === null) throw new RingkeepError('INVALID_ARGUMENT', 'the policy is missing');
@@ -60,7 +62,7 @@ export function createAccessHandlers(
           sources.addressOf(one),
           { ...hello(), expectedNode: one.id },
           access,
-          PUSH_TIMEOUT_MS,
+          'alive' in one && !one.alive ? DEAD_PUSH_TIMEOUT_MS : PUSH_TIMEOUT_MS,
         ),
       ),
     );

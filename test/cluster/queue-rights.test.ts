@@ -148,7 +148,7 @@ it('revokes one right to a queue and leaves the others, and stops a worker that 
   for (const [rest, reason] of [
     ['send', 'Use one or more of read,write,watch,administer'],
     ['send --group g', 'Use one or more of consume,inspect'],
-    ['send --queue=', 'must not be empty'],
+    ['send --queue=', "'--queue' is empty"],
     ['send --queue mail --prefix a', 'cannot be used with'],
     ['consume --queue mail --group g', 'cannot be used with'],
   ])

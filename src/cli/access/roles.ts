@@ -5,7 +5,7 @@
  * than intended. A grant for all keyspaces requires `--all-keyspaces`, and an empty keyspace name or prefix
  * is rejected.
  */
-import { Argument, type Command, InvalidArgumentError, Option } from 'commander';
+import { Argument, type Command, Option } from 'commander';
 import {
   EVERY_REGION,
   type Grant,
@@ -58,29 +58,25 @@ function parseRights<Name extends string>(command: Command, text: string, known:
   );
 }
 
-function parseNonEmpty(text: string): string {
-  if (text === '') throw new InvalidArgumentError('It must not be empty. Omit the option instead.');
-  return text;
-}
-
 function keysText({ keyspace, prefix }: Grant): string {
   const keys = prefix === '' ? 'all keys' : `keys that begin with ${JSON.stringify(prefix)}`;
   return `${keys} in ${keyspace === EVERY_REGION ? 'the keyspaces of all regions' : keyspaceText(keyspace)}`;
 }
 
 function managedOption(flags: string, kind: TargetKind): Option {
-  return new Option(flags, `for this ${kindText(kind)}, whose rights are ${managedRights(kind).join(',')}`)
-    .argParser(kind === 'shared' ? parseSharedName : parseNonEmpty)
-    .conflicts(['keyspace', 'allKeyspaces', 'prefix', ...TARGET_KINDS.filter((other) => other !== kind)]);
+  const text = `for this ${kindText(kind)}, whose rights are ${managedRights(kind).join(',')}`;
+  const others = TARGET_KINDS.filter((other) => other !== kind);
+  const option = new Option(flags, text).conflicts(['keyspace', 'allKeyspaces', 'prefix', ...others]);
+  return kind === 'shared' ? option.argParser(parseSharedName) : option;
 }
 
 function addGrantCommand(command: Command, action: 'allow' | 'disallow'): void {
   command
     .argument('<role>', 'the role')
     .argument('<rights>', `one or more of ${RIGHTS.join(',')}, or of those that an option below names`)
-    .option('--keyspace <name>', 'in this keyspace instead of the default one', parseNonEmpty)
+    .option('--keyspace <name>', 'in this keyspace instead of the default one')
     .addOption(new Option('--all-keyspaces', 'in all keyspaces, future ones too').conflicts('keyspace'))
-    .option('--prefix <prefix>', 'only for keys with this prefix', parseNonEmpty)
+    .option('--prefix <prefix>', 'only for keys with this prefix')
     .addOption(managedOption('--queue <name>', 'queue'))
     .addOption(managedOption('--group <name>', 'group'))
     .addOption(managedOption('--collection <name>', 'collection'))
