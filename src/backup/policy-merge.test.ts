@@ -127,9 +127,10 @@ it("adds nothing to the backup's own cluster or a former standby, even without a
   const own = mergePolicy(INITIAL_POLICY, saved, { overwrite: false, isSameCluster: true, caller, now: 10 });
   expect(own).toMatchObject({ policy: INITIAL_POLICY, changes: 0 });
   expect(own.lines).toContain('Skip user ada: it may have been removed here.');
-  expect(merge({ ...INITIAL_POLICY, copied: { source: 'eu', revision: 1, items: [] } }, SAVED).changes).toBe(
-    0,
-  );
+  expect(own.skipped).toEqual([]);
+  const standby = merge({ ...INITIAL_POLICY, copied: { source: 'eu', revision: 1, items: [] } }, SAVED, true);
+  expect(standby.changes).toBe(0);
+  expect(standby.skipped).toContainEqual(expect.stringContaining('Skip user ada'));
 });
 
 it("brings the backup's removals to a new cluster, and users who were added again after them", () => {

@@ -160,11 +160,13 @@ class Merge {
   /** Returns whether the cluster may have removed an item since the backup, and says so. If it `exists`, that is a namesake. */
   #staysRemoved(label: string, exists: boolean, ...items: (readonly [RemovedKind, string])[]): boolean {
     if (exists && !this.#options.overwrite) return false;
-    const isRemoved =
-      (!exists && this.#isOwnPast) ||
-      items.some(([kind, name]) => isRemovedSince(this.#current, this.#saved, kind, name));
-    if (isRemoved) this.#lines.push(`Skip ${label}: it may have been removed here.`);
-    return isRemoved;
+    const isRecorded = items.some(([kind, name]) => isRemovedSince(this.#current, this.#saved, kind, name));
+    if (!isRecorded && (exists || !this.#isOwnPast)) return false;
+    // A standby cannot tell a backup of its primary from one of any other cluster.
+    if (isRecorded || this.#options.isSameCluster)
+      this.#lines.push(`Skip ${label}: it may have been removed here.`);
+    else this.#skip(`Skip ${label}: this cluster is or was a standby, whose primary may have removed it.`);
+    return true;
   }
 
   #mayAssign(role: string, holder: string): boolean {
@@ -258,10 +260,10 @@ class Merge {
       if (tokens.has(token.id)) continue;
       const label = `token ${token.id} of user ${token.user}`;
       const [user, savedUser] = [users.get(token.user), saved.get(token.user)];
-      if (this.#staysRemoved(label, false, ['token', token.id], ['user', token.user])) continue;
       if ((token.expiresAt ?? Number.POSITIVE_INFINITY) < this.#options.now)
         this.#lines.push(`Skip ${label}: it has expired.`);
       else if (token.isLogin) this.#lines.push(`Skip ${label}: it is a login, which may have ended.`);
+      else if (this.#staysRemoved(label, false, ['token', token.id], ['user', token.user])) continue;
       else if (user === undefined || savedUser === undefined || this.#hasForeignProvider(user.name))
         this.#skip(`Skip ${label}: the user is not restored.`);
       else if (!user.roles.every((role) => savedUser.roles.includes(role) && this.#faithfulRoles.has(role)))

@@ -1,6 +1,5 @@
 /** Tests that a restore brings back the idempotency keys of the writes that it restores, and no others. */
-import { mkdirSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { decodeSegment, encodeSegment, sourceOf } from '../../src/backup/files/index.ts';
 import { ClusterReader, findState, openForReading, Restore, Selection } from '../../src/backup/index.ts';
@@ -8,7 +7,7 @@ import type { Keyspace, RingkeepClient } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import type { BackupRow } from '../../src/wire/protocol/index.ts';
-import { backup, backupJson, temporaryFolder } from '../support/backup-command.ts';
+import { backup, backupJson, folderOf } from '../support/backup-command.ts';
 import { goldenTarget } from '../support/golden-target.ts';
 import { inspect } from '../support/restored-keys.ts';
 import { SteppedArchive } from '../support/stepped-archive.ts';
@@ -44,15 +43,6 @@ async function transfer(db: RingkeepClient): Promise<unknown> {
   return db.get('bank:{7}:to');
 }
 
-function folderOf({ target }: SteppedArchive): string {
-  const folder = temporaryFolder();
-  for (const [name, bytes] of target.files) {
-    mkdirSync(dirname(join(folder, name)), { recursive: true });
-    writeFileSync(join(folder, name), bytes);
-  }
-  return folder;
-}
-
 describe('a restore', () => {
   let source: Awaited<ReturnType<typeof open>>;
   let archive: SteppedArchive;
@@ -78,7 +68,7 @@ describe('a restore', () => {
     const result = await backupJson(
       'restore',
       '--from',
-      folderOf(archive),
+      folderOf(archive.target),
       '--url',
       url,
       '--yes',
@@ -184,7 +174,7 @@ describe('a restore', () => {
   });
 
   it('has them from derived and compared layers, and neither counts nor lists them as keys', async () => {
-    const { stdout } = await backup('changes', '--from', folderOf(archive), '--since', until, '--all');
+    const { stdout } = await backup('changes', '--from', folderOf(archive.target), '--since', until, '--all');
     expect(stdout.trim().split('\n')).toEqual([expect.stringContaining('late')]);
     const derived = await archive.backUp();
     const compared = await archive.backUp({ mustCompare: true });

@@ -1,12 +1,13 @@
 /** Runs `ringkeep backup` in the test's own process, which saves the start of a process for each call. */
 
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { scanEverything } from './all-keys.ts';
 import type { CommandResult } from './command.ts';
+import type { MemoryTarget } from './doubles/memory-target.ts';
 import type { GoldenEntry } from './golden.ts';
 import { runInProcess } from './in-process-command.ts';
 
@@ -39,6 +40,16 @@ export function temporaryFolder(): string {
 export function copyGoldenBackup(name: 'plain' | 'encrypted' | 'set-back', sample = 'format-1'): string {
   const folder = temporaryFolder();
   cpSync(join(GOLDEN, sample, name), folder, { recursive: true });
+  return folder;
+}
+
+/** Returns the path of a temporary directory with the files of a target. */
+export function folderOf({ files }: MemoryTarget): string {
+  const folder = temporaryFolder();
+  for (const [name, bytes] of files) {
+    mkdirSync(dirname(join(folder, name)), { recursive: true });
+    writeFileSync(join(folder, name), bytes);
+  }
   return folder;
 }
 

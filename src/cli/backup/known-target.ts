@@ -2,8 +2,8 @@
  * Keeps `backup create` and `backup run` from setting a new target up where the cluster knows another one, as on the
  * empty mount point of a disk that is not mounted.
  */
-import { stat } from 'node:fs/promises';
-import { isAbsolute } from 'node:path';
+import { realpath, stat } from 'node:fs/promises';
+import { basename, dirname, isAbsolute, join } from 'node:path';
 import type { BackupStatus } from '../../admin/health/index.ts';
 import { targetGoneError } from '../../backup/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
@@ -22,9 +22,18 @@ function readKnownTargets({ admin }: RingkeepClient): Promise<readonly BackupSta
   });
 }
 
+/** Resolves with a location without symbolic links, as far as its directories exist on this machine. */
+async function withoutLinks(location: string): Promise<string> {
+  const parent = dirname(location);
+  if (!isAbsolute(location) || parent === location) return location;
+  return realpath(location).catch(async () => join(await withoutLinks(parent), basename(location)));
+}
+
 /** Resolves with the id of the target at `location` that has a service or a backup, as far as the cluster knows. */
 export async function findKnownTarget(client: RingkeepClient, location: string): Promise<string | undefined> {
-  const known = (await readKnownTargets(client)).filter((each) => each.location === location);
+  const [all, real] = [await readKnownTargets(client), await withoutLinks(location)];
+  const places = await Promise.all(all.map((each) => withoutLinks(each.location)));
+  const known = all.filter((_, at) => places[at] === real);
   const served = known.find(({ service }) => service !== null);
   return (served ?? known.find(({ lastBackupAt }) => lastBackupAt !== null))?.target;
 }

@@ -100,12 +100,8 @@ function existingKeysOf({ keepExisting, overwrite, clean }: RestoreFlags): Exist
 }
 
 /** Refuses a restore that would touch existing keys without permission, or that selects nothing. */
-function checkPlan(
-  { occupied, keyspaces, expired }: RestorePlan,
-  state: RestoredState,
-  selection: Selection,
-  flags: RestoreFlags,
-): void {
+function checkPlan(plan: RestorePlan, state: RestoredState, selection: Selection, flags: RestoreFlags): void {
+  const { occupied, keyspaces, expired } = plan;
   if (!selection.isEverything && keyspaces.length + expired + state.losses.length === 0) {
     const source = selection.destination === null ? 'the selected partitions' : describeSource(selection);
     const advice =
@@ -115,9 +111,11 @@ function checkPlan(
     throw invalidArgument(`${source} had no keys at ${formatMoment(state.time)}${advice}`);
   }
   if (occupied.length === 0 || existingKeysOf(flags) !== undefined) return;
+  const advice = occupied.some(({ keyspace }) => isGuarded(keyspace))
+    ? 'restore one keyspace at a time with --keyspace or --default-keyspace, or under another name with --as-keyspace, or delete those keys first with --clean'
+    : 'restore under another name with --as-keyspace or --as-prefix, or say what happens to those keys with --keep-existing, --overwrite or --clean';
   throw invalidArgument(
-    `the cluster has keys in ${describeOccupied(occupied)}, so nothing was restored; restore under another name with ` +
-      '--as-keyspace or --as-prefix, or say what happens to those keys with --keep-existing, --overwrite or --clean',
+    `the cluster has keys in ${describeOccupied(occupied)}, so nothing was restored; ${advice}`,
   );
 }
 
