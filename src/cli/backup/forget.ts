@@ -12,16 +12,21 @@ import {
   withAdmin,
   withCluster,
 } from '../shared/index.ts';
+import { findKnownTarget } from './known-target.ts';
 import { displayLocation } from './options.ts';
 
 const HELP = `The cluster stops warning about the target, and the nodes stop keeping their logs for its archive. No backup
 is deleted. Stop \`ringkeep backup run\` first, because a running service adds its target again.`;
 
 async function forget(location: string, flags: ClusterOptions): Promise<void> {
-  const forgotten = await withAdmin(flags, async ({ admin }) => {
-    const exact = await admin.forgetBackup(location);
+  const forgotten = await withAdmin(flags, async (client) => {
+    const exact = await client.admin.forgetBackup(location);
     if (exact.length > 0) return exact;
-    return admin.forgetBackup(displayLocation(location));
+    const shown = displayLocation(location);
+    const direct = await client.admin.forgetBackup(shown);
+    // The cluster may know a directory under another path, through a symbolic link.
+    const id = direct.length > 0 ? undefined : await findKnownTarget(client, shown);
+    return id === undefined ? direct : client.admin.forgetBackup(id);
   });
   if (forgotten.length === 0)
     throw invalidArgument(

@@ -10,7 +10,7 @@ import type { RingkeepClient } from '../../client/index.ts';
 import { followersOf, NO_ROLE } from '../../common/cluster-role.ts';
 import { RingkeepError } from '../../common/errors.ts';
 
-function readKnownTargets({ admin }: RingkeepClient): Promise<readonly BackupStatus[]> {
+function readKnownTargets({ admin }: Pick<RingkeepClient, 'admin'>): Promise<readonly BackupStatus[]> {
   return admin.callRouter('backups', async (transport, endpoint, hello, timeoutMs) => {
     const { topology, json } = await transport.adminStatus(endpoint, hello, { recordsTag: '' }, timeoutMs);
     const { backups } = JSON.parse(json || '{}') as { backups?: BackupStatus[] | null };
@@ -30,7 +30,10 @@ async function withoutLinks(location: string): Promise<string> {
 }
 
 /** Resolves with the id of the target at `location` that has a service or a backup, as far as the cluster knows. */
-export async function findKnownTarget(client: RingkeepClient, location: string): Promise<string | undefined> {
+export async function findKnownTarget(
+  client: Pick<RingkeepClient, 'admin'>,
+  location: string,
+): Promise<string | undefined> {
   const [all, real] = [await readKnownTargets(client), await withoutLinks(location)];
   const places = await Promise.all(all.map((each) => withoutLinks(each.location)));
   const known = all.filter((_, at) => places[at] === real);

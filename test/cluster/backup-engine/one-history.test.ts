@@ -1,5 +1,5 @@
 /** The archive while its target is unmounted, replaced or changed, while the cluster is idle, and when the service stops. */
-import { mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { decodeSegment } from '../../../src/backup/files/index.ts';
@@ -163,6 +163,12 @@ describe('a location without a target', () => {
     mkdirSync(root);
     await expect(create()).rejects.toThrow(GONE);
     expect(readdirSync(root)).toEqual([]);
+    const link = `${root}-link`;
+    symlinkSync(root, link);
+    await expect(backup('create', '--to', link, '--url', cluster.url)).rejects.toThrow(GONE);
+    await backup('forget', link, '--url', cluster.url);
+    expect((await create()).status).toBe(0);
+    rmSync(root, { recursive: true });
     await backup('forget', root, '--url', cluster.url);
     expect((await create()).status).toBe(0);
   });
