@@ -255,7 +255,7 @@ describe('the playground', () => {
 });
 
 describe('with --secure', () => {
-  it('signs the administrator in with one token, which it creates on demand, and runs a load', async () => {
+  it('signs the administrator in once for each link, with a token that it creates on demand, and runs a load', async () => {
     vi.stubEnv('RINGKEEP_CONFIG', join(newFolder(), 'config.json'));
     const up = await startUp([...ONE_NODE, '--ephemeral', '--secure']);
     const { http, send, until } = playgroundOf(up);
@@ -264,7 +264,11 @@ describe('with --secure', () => {
     expect((await http.send('POST', '/v1/playground/login')).status).toBe(403);
     expect(await tokens()).toEqual([]);
     for (let signIns = 0; signIns < 2; signIns += 1) {
-      const [{ json }] = await Promise.all([send('POST', '/login'), send('POST', '/login')]);
+      const link = playgroundOf(up);
+      const replies = await Promise.all([link.send('POST', '/login'), link.send('POST', '/login')]);
+      expect(replies.map(({ status }) => status).sort()).toEqual([200, 403]);
+      expect((await link.send('POST', '/login')).text).toContain('only once');
+      const { json } = replies.find(({ status }) => status === 200)!;
       const headers = { authorization: `Bearer ${json.token}` };
       expect((await http.send('GET', '/v1/whoami', { headers })).json).toMatchObject({ user: 'admin' });
       const [token, ...others] = await tokens();

@@ -37,7 +37,8 @@ interface SavedToken {
 const TOKEN = 'ringkeep.token';
 const UP_TOKEN = 'ringkeep.upToken';
 const ENDED = 'Your session has expired or was revoked. Sign in again.';
-const OUTDATED_LINK = 'This link is no longer valid. “ringkeep up” prints a new one each time it starts.';
+const OUTDATED_LINK =
+  'This link is no longer valid, because each signs in once. The file “console-link” in the data directory of “ringkeep up” has the next one.';
 /** `setTimeout` fires at once if it gets a longer delay. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
@@ -56,7 +57,7 @@ function savedToken(): SavedToken | null {
 function showLogin(info: Info, notice: string | null): void {
   clearTimeout(expiryTimer);
   sessionStorage.removeItem(TOKEN);
-  // The link's token could sign the administrator in again.
+  // The link's token would still control the playground.
   sessionStorage.removeItem(UP_TOKEN);
   upToken.set(null);
   setCredential(null);

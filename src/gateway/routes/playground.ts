@@ -166,6 +166,8 @@ const LOGIN = defineOperation({
   method: 'POST',
   path: '/playground/login',
   summary: "Exchange the token of `up` for a token of a secure cluster's administrator",
+  description:
+    'Each link signs in once. The file `console-link` of the data directory then has the next one.',
   responses: {
     200: {
       description: 'A token of the user admin, for the header `Authorization: Bearer TOKEN`.',

@@ -38,7 +38,7 @@ export class LocalGateway {
   readonly #flags: LocalGatewayFlags;
   readonly #reporter: ProcessReporter;
   readonly #process: SupervisedProcess;
-  readonly #token: string;
+  readonly #channel: PlaygroundChannel;
   #isStopped = false;
 
   constructor(
@@ -50,7 +50,7 @@ export class LocalGateway {
   ) {
     const { port, isRequired, logLevel } = flags;
     this.#layout = layout;
-    this.#token = channel.token;
+    this.#channel = channel;
     this.#flags = flags;
     this.#reporter = reporter;
     this.#process = new SupervisedProcess(
@@ -92,7 +92,7 @@ export class LocalGateway {
       if (ready === null)
         throw new RingkeepError('NOT_READY', `the gateway did not start within ${startMs} ms`);
       const { id, address, pid, http } = ready;
-      return { url: http!, link: `${http}/#token=${this.#token}`, process: { id, address, pid } };
+      return { url: http!, link: this.#linkTo(http!), process: { id, address, pid } };
     } catch (error) {
       if (this.#isStopped) return null;
       this.#process.kill();
@@ -102,10 +102,19 @@ export class LocalGateway {
     }
   }
 
-  /** Saves the console's link in a file that only this user can read. A failure only causes a warning. */
-  saveLink({ link }: ReadyGateway): void {
+  #linkTo(url: string): string {
+    return `${url}/#token=${this.#channel.linkToken}`;
+  }
+
+  /** Keeps an unused link to the console in a file that only this user can read. A failure only causes a warning. */
+  keepLinkSaved({ url }: ReadyGateway): void {
+    this.#channel.onNewLink = () => this.#saveLink(url);
+    this.#saveLink(url);
+  }
+
+  #saveLink(url: string): void {
     try {
-      this.#layout.savePrivate(LINK_NAME, link);
+      this.#layout.savePrivate(LINK_NAME, this.#linkTo(url));
     } catch (error) {
       this.#reporter.warn(`the console's link is not saved: ${asError(error).message}`);
     }
