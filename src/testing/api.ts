@@ -8,7 +8,7 @@ import type { Ack, ConnectOptions, Key, RingkeepClient } from '../client/index.t
 export interface ClusterOptions {
   /** The number of storage nodes, from 1 to 16. Default: 1. */
   readonly nodes?: number | undefined;
-  /** The number of nodes that hold a replica of each partition. Default: 3, or `nodes` if that is smaller. */
+  /** The number of nodes that hold a replica of each partition. Default: 3, or the number of nodes as long as that is smaller. */
   readonly replicationFactor?: number | undefined;
   /** The number of partitions. Default: 3, or `nodes` if that is larger. */
   readonly partitions?: number | undefined;

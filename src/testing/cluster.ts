@@ -237,7 +237,7 @@ export class LocalCluster implements TestCluster {
       listen: `127.0.0.1:${port}`,
       initialNodes: nodes,
       partitions,
-      replicationFactor,
+      ...(replicationFactor !== undefined && { replicationFactor }),
       ack: ACKS[ack],
       controller: CONTROLLER,
       hooks: {

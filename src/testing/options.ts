@@ -3,11 +3,13 @@ import { randomInt } from 'node:crypto';
 import { inspect } from 'node:util';
 import { checkOptionNames } from '../client/calls/index.ts';
 import { RingkeepError } from '../common/errors.ts';
-import { PARTITIONS_MAX, REPLICATION_FACTOR_DEFAULT, REPLICATION_FACTOR_MAX } from '../common/limits.ts';
+import { PARTITIONS_MAX, REPLICATION_FACTOR_MAX } from '../common/limits.ts';
 import { LOG_LEVELS } from '../common/log.ts';
 import type { ClusterOptions } from './api.ts';
 
-export type Settings = { readonly [Name in keyof ClusterOptions]-?: NonNullable<ClusterOptions[Name]> };
+export type Settings = Pick<ClusterOptions, 'replicationFactor'> & {
+  readonly [Name in Exclude<keyof ClusterOptions, 'replicationFactor'>]: NonNullable<ClusterOptions[Name]>;
+};
 
 /**
  * The maximum number of nodes. It is low because every node connects to every other node, and all share one
@@ -62,8 +64,11 @@ function checkOneOf<const T>(name: string, value: T, allowed: readonly T[]): T {
 export function checkOptions(options: ClusterOptions): Settings {
   checkOptionNames('startCluster', options, NAMES);
   const nodes = checkInteger('nodes', options.nodes ?? 1, 1, NODES_MAX);
-  const { replicationFactor = Math.min(nodes, REPLICATION_FACTOR_DEFAULT) } = options;
-  if (checkInteger('replicationFactor', replicationFactor, 1, REPLICATION_FACTOR_MAX) > nodes)
+  const { replicationFactor } = options;
+  if (
+    replicationFactor !== undefined &&
+    checkInteger('replicationFactor', replicationFactor, 1, REPLICATION_FACTOR_MAX) > nodes
+  )
     throwInvalid(`a replicationFactor of ${replicationFactor} needs as many nodes, not ${nodes}`);
   return {
     nodes,

@@ -135,7 +135,7 @@ it('a slow node delays messages in both directions until it is healed', async ()
 });
 
 it('added nodes take over all replicas of drained nodes, during writes', async () => {
-  const cluster = await openCluster({ nodes: 1 });
+  const cluster = await openCluster({ nodes: 1, replicationFactor: 1 });
   const db = cluster.connect({ requestTimeoutMs: 60_000 });
   // So much log for so few rows that these are sent instead.
   for (let round = 0; round < 12; round++) await db.put('{a}large', Buffer.alloc(1_000_000, round));
@@ -155,4 +155,15 @@ it('added nodes take over all replicas of drained nodes, during writes', async (
   await cluster.node('n1').kill();
   expect(await db.getMany(entries.map(([key]) => key))).toEqual(entries.map(([, value]) => value));
   expect((await db.get<Buffer>('{a}large'))!.equals(Buffer.alloc(1_000_000, 11))).toBe(true);
+});
+
+it('added nodes raise a default replication factor', async () => {
+  const cluster = await openCluster({ nodes: 1 });
+  const db = cluster.connect();
+  await db.put('a', 1);
+  await cluster.addNode();
+  await cluster.addNode();
+  expect(await cluster.run(['rebalance'])).toMatchObject({ status: 0 });
+  await cluster.leaderOf('a').kill();
+  expect(await db.get('a')).toBe(1);
 });

@@ -55,8 +55,8 @@ function gatewayLines(
   if (!secure) return [...opening, '', 'Or over HTTP:', `  curl ${url}/v1/keys/user:1`];
   return [
     ...opening,
-    'The link signs you in as admin. Your browser will warn about the certificate, because it does not know this',
-    `cluster's own CA, ${ca}. Choose to continue to 127.0.0.1.`,
+    'The link signs you in as admin, once; the file then has the next one. Your browser will warn about the certificate,',
+    `because it does not know this cluster's own CA, ${ca}. Choose to continue to 127.0.0.1.`,
     '',
     'Or over HTTP:',
     `  TOKEN=$(npx ringkeep token create admin${urlFlag})`,
@@ -71,7 +71,8 @@ function formatBanner(
   background: boolean,
   isTerminal: boolean,
 ): string {
-  const { nodes, replicationFactor } = layout.shape;
+  const { nodes } = layout.shape;
+  const { replicationFactor } = ready;
   const url = isFoundByDefault(ready.url) ? '' : ` --url ${ready.url}`;
   const retentionText = layout.ephemeral
     ? 'removed when this ends'
@@ -151,9 +152,10 @@ export class UpReporter implements ProcessReporter {
     const { pid } = process;
     this.log.info('ready', { url: ready.url, pid, ...(gateway && { http: gateway.url }) });
     const files = secure ? { certs: join(data, CERTS_NAME), envFile: join(data, ENV_NAME) } : {};
+    const { replicationFactor: _, ...cluster } = ready;
     const line = {
       event: 'ready',
-      ...ready,
+      ...cluster,
       http: gateway?.url ?? null,
       // Scripts log this line, so it names the file of the link instead of containing its token.
       linkFile: gateway && join(data, LINK_NAME),

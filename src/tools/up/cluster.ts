@@ -57,6 +57,8 @@ export interface RunningProcess extends ReadyLine {
 export interface ReadyCluster {
   readonly url: string;
   readonly clusterId: string;
+  /** The present factor, which `ringkeep rebalance` may have changed since up.json was written. */
+  readonly replicationFactor: number;
   readonly nodes: readonly RunningProcess[];
   readonly routers: readonly RunningProcess[];
   /**
@@ -191,6 +193,7 @@ export class Cluster {
     return {
       url: this.url,
       clusterId: topology?.clusterId ?? '',
+      replicationFactor: topology?.replicationFactor ?? this.#layout.shape.replicationFactor,
       nodes: this.#nodes
         .filter((node) => !unattached.includes(node))
         .map((node) => this.#describeProcess(node)),

@@ -14,8 +14,8 @@
  *     DIR/logs/       NAME.log and NAME.log.1 of every process, and of `up` itself
  *
  * INVARIANT: A directory that contains unrelated files is rejected and never written to.
- * INVARIANT: Once a cluster's nodes have started, the partition count and replication factor in up.json never
- * change. The node count decreases only at the request of `ringkeep scale`, which has verified that the
+ * INVARIANT: Once a cluster's nodes have started, the partition count and a chosen replication factor in up.json
+ * never change. The node count decreases only at the request of `ringkeep scale`, which has verified that the
  * removed nodes hold no replicas.
  * INVARIANT: A cluster that has once been secure is never started without security.
  * INVARIANT: Master keys that do not fit the cluster are refused before any file changes.
