@@ -43,10 +43,11 @@ describe('a promotion raises the versions', () => {
     expect(await promote(pair.eu, { signal })).toMatchObject({ term: 3, areVersionsHigher: true });
     await expectAbove(eu, earlier);
 
-    await clusters[0].nodes[1]!.restart();
-    await soon(async () => expect(await findUnreadyVersions(pair.eu, earlier)).toBeNull());
+    // The node returns afterwards: it gets a snapshot, and as a leader it would lack the log since the promotion.
     const lost = { save: async () => {}, giveUp: expect.fail, signal };
     expect(await rejoin(pair.us, pair.eu, lost)).toMatchObject({ copiesEverything: false });
+    await clusters[0].nodes[1]!.restart();
+    await soon(async () => expect(await findUnreadyVersions(pair.eu, earlier)).toBeNull());
   });
 
   it('of a deposed primary above those of its successor', async () => {
