@@ -44,7 +44,7 @@ export interface ClusterRole {
    */
   readonly isDraining?: boolean;
   /**
-   * True while a standby's copy may lack any key. A change of the role can set it, and the reports of the link's service set and
+   * True while a standby's copy may lack any key. A change of the role can set it, and the verdicts of the link's service set and
    * clear it. Those leave `revision` as it is, so that they disturb neither the link nor a command, and raise `judgedAt` instead.
    */
   readonly isIncomplete?: boolean;
@@ -82,9 +82,12 @@ export function isLaterRole(role?: ClusterRole | null, known?: ClusterRole | nul
   return (revisions || (role?.judgedAt ?? 0) - (known?.judgedAt ?? 0)) > 0;
 }
 
-/** Returns a standby's role with a new verdict on its copy. Any other role is returned as it is. */
+/**
+ * Returns a standby's role with a new verdict on its copy. Any other role is returned as it is. A repeated "incomplete" counts
+ * too, because it outdates all findings that the copy is complete.
+ */
 export function withVerdict(role: ClusterRole, isIncomplete: boolean): ClusterRole {
-  if (role.kind !== 'standby' || Boolean(role.isIncomplete) === isIncomplete) return role;
+  if (role.kind !== 'standby' || !(isIncomplete || role.isIncomplete)) return role;
   return { ...role, isIncomplete, judgedAt: (role.judgedAt ?? 0) + 1 };
 }
 

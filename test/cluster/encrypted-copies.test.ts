@@ -3,11 +3,12 @@ import { existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { createLog, type Log } from '../../src/common/log.ts';
-import { Member, runRegionService, runStandbyService } from '../../src/link/index.ts';
+import { Member, readPairStatus, runRegionService, runStandbyService } from '../../src/link/index.ts';
 import { temporaryFolder } from '../support/backup-command.ts';
 import { masterKeysOf } from '../support/encryption.ts';
 import { InProcessCluster } from '../support/in-process-cluster.ts';
 import { runInProcess } from '../support/in-process-command.ts';
+import { signal } from '../support/linked-pair.ts';
 
 const POLL = { timeout: 30_000 };
 const REFUSAL = /is encrypted at rest, but .* unencrypted on n1; .*--allow-unencrypted/;
@@ -51,7 +52,7 @@ it('copies to a plain standby only if the command and the service allow it', asy
 
   const refusing = serve((options) => runStandbyService([eu.member(), us.member()], options));
   await expect.poll(refusing.logged, POLL).toMatch(REFUSAL);
-  expect(await us.db.count()).toBe(0);
+  expect(await us.db.get('card', { read: 'stale' })).toBeUndefined();
   await refusing.stop();
   serve((options) => runStandbyService([eu.member(), us.member()], { ...options, allowUnencrypted: true }));
   await expect.poll(() => us.db.get('card'), POLL).toBe(4000);
@@ -66,7 +67,7 @@ it('lets an encrypted standby follow a plain primary, but not exchange roles wit
   await expect.poll(() => us.db.get('card'), POLL).toBe(4000);
 });
 
-it('stops a running link when its source becomes encrypted', async () => {
+it('stops a running link when its source becomes encrypted, and shows that at once', async () => {
   const [eu, us] = await Promise.all([startSite('eu'), startSite('us')]);
   await eu.db.put('card', 4000);
   await runInProcess('standby', 'add', us.url, '--of', eu.url);
@@ -74,6 +75,20 @@ it('stops a running link when its source becomes encrypted', async () => {
   await expect.poll(() => us.db.get('card'), POLL).toBe(4000);
   await eu.site.startNodes(['r1'], ['n2'], ENCRYPTED);
   await expect.poll(service.logged, POLL).toMatch(REFUSAL);
+  await eu.db.put('card', 5000);
+  for (const { db } of [eu, us])
+    await expect
+      .poll(async () => (await db.admin.status()).links?.links, POLL)
+      .toMatchObject([{ state: 'unknown', waitingFor: expect.stringMatching(REFUSAL) }]);
+  expect(await readPairStatus([eu.member(), us.member()], signal)).toMatchObject({
+    isServiceRunning: true,
+    waitingFor: expect.stringMatching(REFUSAL),
+  });
+  expect(await us.db.get('card')).toBe(4000);
+
+  await service.stop();
+  serve((options) => runStandbyService([eu.member(), us.member()], { ...options, allowUnencrypted: true }));
+  await expect.poll(() => us.db.get('card'), POLL).toBe(5000);
 });
 
 it('copies an encrypted region to a plain one only if the service of that allows it', async () => {

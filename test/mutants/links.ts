@@ -63,6 +63,12 @@ export const LINK_MUTANTS: readonly Mutant[] = [
     ...STANDBY,
   },
   mutant(
+    'a deposed or incomplete cluster answers reads',
+    { in: 'findReadRefusal', returns: 'null' },
+    'refuses the reads of a standby until each copy is complete',
+    { ...ROLE_CHANGES, reason: /link invariant 8/ },
+  ),
+  mutant(
     'a copy ends with its last page',
     { in: 'describeCopy', call: 'hasPassed', to: 'true' },
     'lets no late page restore an overwritten value',

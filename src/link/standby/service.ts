@@ -29,6 +29,7 @@ import {
   reopen,
 } from './roles.ts';
 import { copySettings } from './settings.ts';
+import { Verdicts } from './verdict.ts';
 import { maintainVersions } from './versions.ts';
 
 const TICK_MS = 500;
@@ -49,6 +50,8 @@ class StandbyService {
   readonly #pair: readonly [Member, Member];
   readonly #options: StandbyServiceOptions;
   #task: LinkTask | null = null;
+  /** The verdicts on the target of the task. */
+  #verdicts: Verdicts | null = null;
   /** The error of the last request for a role, or null if both clusters have answered. */
   #unanswered: string | null = null;
   /** What the upkeep of the standby has found. */
@@ -72,6 +75,14 @@ class StandbyService {
     } finally {
       await this.#task?.stop();
     }
+    // A standby whose copy has just become complete must not wait for the next service to answer reads.
+    await this.#judge(new AbortController().signal);
+  }
+
+  /** Resolves with why the standby has not got a verdict that is due, or with an empty string. */
+  async #judge(signal: AbortSignal): Promise<string> {
+    if (this.#task === null || this.#task.isSpare) return '';
+    return this.#verdicts!.update(this.#task.target, signal).then(() => '', describeError);
   }
 
   async #tick(): Promise<void> {
@@ -88,10 +99,10 @@ class StandbyService {
     await this.#chooseDirection();
     if (this.#task === null) return this.#reportIdle();
     this.#linkedAt = performance.now();
+    const unjudged = await this.#judge(this.#options.signal);
     if (this.#unanswered === null && !this.#task.isSpare) await this.#maintain(this.#task);
-    this.#task.report(
-      this.#unanswered ?? (this.#notes.limits || this.#notes.versions || this.#notes.settings),
-    );
+    const { limits, versions, settings } = this.#notes;
+    this.#task.report(this.#unanswered ?? (unjudged || limits || versions || settings));
   }
 
   async #correctRole(member: Member, other: Member): Promise<void> {
@@ -143,12 +154,15 @@ class StandbyService {
         : `the copy has not begun; run ${addCommand(source, standby)}`;
     };
     const { log, copyAgain = false, allowUnencrypted } = this.#options;
+    const verdicts = new Verdicts(standby);
+    this.#verdicts = verdicts;
     this.#task = new LinkTask({
       source,
       target: new Target(standby),
       copiesAgain: copyAgain,
       allowUnencrypted,
       findObstacle,
+      beforeCopying: () => verdicts.markIncomplete(),
       log,
     });
     this.#loggedAdvice = '';

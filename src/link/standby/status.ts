@@ -90,7 +90,8 @@ async function describeLink(
     return { ...UNKNOWN, relation, waitingFor: urgent || begin };
   }
   const report = links?.links.find(
-    ({ state, silentMs }) => state !== 'unknown' && silentMs <= LINK_SILENT_MS,
+    ({ state, silentMs, waitingFor }) =>
+      (state !== 'unknown' || waitingFor !== '') && silentMs <= LINK_SILENT_MS,
   );
   const service = `the service; run \`ringkeep standby run ${primary.name} ${standby.name}\``;
   const isBroken = incomplete !== null && position.copy === undefined;

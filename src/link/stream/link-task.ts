@@ -12,7 +12,6 @@ import { LINK_SILENT_MS } from '../../common/limits.ts';
 import { describeLogBreak, findBreak, type HistoryRelation } from '../../common/link-history.ts';
 import type { LinkPosition } from '../../common/link-position.ts';
 import type { Log } from '../../common/log.ts';
-import type { LinkReport } from '../../wire/protocol/index.ts';
 import { beginCopy, copyUntil, describeCopy } from './copy.ts';
 import { type EncryptionOptions, findPlainCopy } from './encryption.ts';
 import { compareHistories, historyOf } from './histories.ts';
@@ -28,8 +27,6 @@ const HISTORY_MS = 1_000;
 const HISTORY_MS_PER_PARTITION = 10;
 /** The time between two checks of the encryption, which can be turned on or off while a link runs. */
 const ENCRYPTION_MS = 5_000;
-
-type LinkDescription = Omit<LinkReport, 'direction' | 'peerId'>;
 
 /** How a link runs. */
 export interface LinkTaskOptions extends EncryptionOptions {
@@ -89,6 +86,8 @@ export class LinkTask {
   #problem = { text: '', at: 0 };
   /** Why the target's own history could not be read the last time. */
   #targetTrouble = '';
+  /** True while the copy would be unencrypted. No wait ends that, so the link is reported as blocked and not as lagging. */
+  #isRefused = false;
   /** After a gap, the histories are not compared again before this time, by `performance.now()`. */
   #judgeAgainAt = 0;
   /** An error that is a bug. */
@@ -119,13 +118,9 @@ export class LinkTask {
   }
 
   /** Resolves when no request is pending. */
-  async stop(): Promise<void> {
+  stop(): Promise<void> {
     this.#stopping.abort();
-    await this.#ended;
-    // A standby whose copy has just become complete must not wait for the next service to serve reads.
-    const { member, position } = this.target;
-    if (member.role.isIncomplete && this.#link !== null && position?.copy === undefined && !this.isOutdated)
-      await this.#tellTarget(this.#describe());
+    return this.#ended;
   }
 
   async #keepRunning(signal: AbortSignal): Promise<void> {
@@ -141,6 +136,8 @@ export class LinkTask {
     const { source, target, findObstacle } = this.#options;
     try {
       const position = await this.#readPosition(signal);
+      // A gap is the more urgent news.
+      this.#isRefused &&= position?.gap === undefined;
       const obstacle = findObstacle(position);
       if (obstacle !== null) return obstacle;
       if (position?.source !== source.id)
@@ -205,12 +202,9 @@ export class LinkTask {
   async #follow(signal: AbortSignal): Promise<string> {
     const { source, target } = this;
     const refusal = await findPlainCopy(source, target.member, this.#options);
-    if (refusal !== null) return refusal;
-    if (target.position!.copy !== undefined) {
-      // A standby refuses reads from this report on.
-      if (target.member.role.kind === 'standby') await this.#tellTarget(this.#describe());
-      await this.#options.beforeCopying?.(signal);
-    }
+    this.#isRefused = refusal !== null;
+    if (refusal !== null) return `${refusal} to the link's service`;
+    if (target.position!.copy !== undefined) await this.#options.beforeCopying?.(signal);
     const ending = new AbortController();
     const running = AbortSignal.any([signal, ending.signal]);
     const link = new Link(source, target, running);
@@ -297,58 +291,37 @@ export class LinkTask {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
-  get #writtenAt(): number {
-    return this.#link?.steps.writtenAt ?? Number.NEGATIVE_INFINITY;
-  }
-
-  /** What keeps the link from running, or an empty string. */
-  get #trouble(): string {
-    return (
-      this.target.position?.gap ||
-      (this.#problem.at > this.#writtenAt && this.#problem.text) ||
-      this.#link?.logs.waitingFor ||
-      this.#targetTrouble
-    );
-  }
-
-  #describe(note = ''): LinkDescription {
-    const { source } = this;
-    const { position } = this.target;
-    const link = this.#link;
-    const state = position === null || position.promotion || position.rejoin ? 'unknown' : stateOf(position);
-    const time = Math.max(position?.time ?? 0, link?.time ?? 0);
-    return {
-      state,
-      ...(state !== 'unknown' && { relation: relationOf(position!) }),
-      isIncomplete: position?.copy !== undefined,
-      isSourceReadOnly: isReadOnly(source.role),
-      lagMs: Math.max(0, Math.round((link?.logs.clusterTime ?? Date.now()) - time)),
-      waitingFor: this.#trouble || (position && describeCopy(position)) || note,
-      isAdvancing: performance.now() - this.#writtenAt < LINK_SILENT_MS,
-    };
-  }
-
-  #tellTarget(report: LinkDescription): Promise<void> {
-    const { member, position } = this.target;
-    return member.report({ ...report, direction: 'in', peerId: this.source.id || (position?.source ?? '') });
-  }
-
   /** Logs the link's state if it has changed, and tells both clusters. `note` is shown if the link itself waits for nothing. */
   report(note = ''): void {
     this.check();
     if (this.isSpare) return;
-    const report = this.#describe(note);
-    const { state } = report;
+    const { source, target } = this;
+    const { position, member } = target;
+    const link = this.#link;
+    const writtenAt = link?.steps.writtenAt ?? Number.NEGATIVE_INFINITY;
+    const isBlocked = position === null || position.promotion || position.rejoin || this.#isRefused;
+    const state = isBlocked ? 'unknown' : stateOf(position);
+    const problem =
+      position?.gap ||
+      (this.#problem.at > writtenAt && this.#problem.text) ||
+      link?.logs.waitingFor ||
+      this.#targetTrouble;
+    const time = Math.max(position?.time ?? 0, link?.time ?? 0);
+    const report = {
+      state,
+      ...(state !== 'unknown' && { relation: relationOf(position!) }),
+      isSourceReadOnly: isReadOnly(source.role),
+      lagMs: Math.max(0, Math.round((link?.logs.clusterTime ?? Date.now()) - time)),
+      waitingFor: problem || (position && describeCopy(position)) || note,
+      isAdvancing: performance.now() - writtenAt < LINK_SILENT_MS,
+    };
     // The texts of errors differ in their numbers from one attempt to the next.
     const summary = `${state} ${report.waitingFor.replace(/\d+/g, '')}`;
     if (summary !== this.#logged)
-      this.#log[this.#trouble === '' ? 'info' : 'warn']('link_state', {
-        state,
-        waitingFor: report.waitingFor,
-      });
+      this.#log[problem === '' ? 'info' : 'warn']('link_state', { state, waitingFor: report.waitingFor });
     this.#logged = summary;
     // A cluster that does not answer must not delay the reports to the other one.
-    void this.source.report({ ...report, direction: 'out', peerId: this.target.member.id });
-    void this.#tellTarget(report);
+    void source.report({ ...report, direction: 'out', peerId: member.id });
+    void member.report({ ...report, direction: 'in', peerId: source.id || (position?.source ?? '') });
   }
 }

@@ -14,7 +14,12 @@ import { type ClusterRole, followersOf, type LinkedCluster, NO_ROLE } from '../.
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { CONNECT_TIMEOUT_MS, VALUE_BYTES_CEILING } from '../../common/limits.ts';
 import { partitionMapOf } from '../../common/partition-map.ts';
-import { connectionFailureReason, type LinkReport, type LinksCall } from '../../wire/protocol/index.ts';
+import {
+  type CopyVerdict,
+  connectionFailureReason,
+  type LinkReport,
+  type LinksCall,
+} from '../../wire/protocol/index.ts';
 
 const RETRY_MS = 20;
 const CONTROLLER_RETRY_MS = 200;
@@ -83,6 +88,10 @@ export class Member {
   }
 
   async #call(request: LinksCall, timeoutMs: number): Promise<void> {
+    this.role = await this.#send(request, timeoutMs);
+  }
+
+  async #send(request: LinksCall, timeoutMs: number): Promise<ClusterRole> {
     try {
       if (this.id === '') await this.client.ready({ timeoutMs });
       const { role } = await this.client.admin.callRouter(
@@ -90,7 +99,7 @@ export class Member {
         (transport, at, hello, ms) => transport.links(at, hello, request, ms),
         { timeoutMs },
       );
-      this.role = role ?? NO_ROLE;
+      return role ?? NO_ROLE;
     } catch (error) {
       throw this.blame(error);
     }
@@ -158,9 +167,16 @@ export class Member {
     throw new RingkeepError('CONFLICT', text, 'unknown');
   }
 
+  /** Tells a standby whether its copy is complete. Resolves with the role that it has stored, and leaves `role` as it is. */
+  judge(verdict: CopyVerdict): Promise<ClusterRole> {
+    return this.#send({ verdict }, CONNECT_TIMEOUT_MS);
+  }
+
   /** Tells the cluster the state of a link. A lost report is not repeated, because the next one follows soon. */
   async report(report: LinkReport): Promise<void> {
-    const request = { report: { ...report, waitingFor: displayText(report.waitingFor) } };
+    const request = {
+      report: { ...report, waitingFor: displayText(report.waitingFor), sendsVerdicts: true },
+    };
     await this.client.admin
       .callRouter('links', (transport, at, hello, ms) => transport.links(at, hello, request, ms), {
         timeoutMs: CONNECT_TIMEOUT_MS,

@@ -21,7 +21,7 @@ import { isCount } from '../../common/json-shape.ts';
 import { LINK_SILENT_MS, LINK_TEXT_LENGTH_MAX, REGIONS_MAX, STANDBYS_MAX } from '../../common/limits.ts';
 import { RELATIONS } from '../../common/link-history.ts';
 import { DRAIN_PROTOCOL, LINK_PROTOCOL } from '../../common/protocol-versions.ts';
-import type { LinkReport, LinksCall, LinksReply } from '../../wire/protocol/index.ts';
+import type { CopyVerdict, LinkReport, LinksCall, LinksReply } from '../../wire/protocol/index.ts';
 import type { PendingReply } from './replicas/index.ts';
 import { type Context, emit, protocolGate, refuse } from './state/index.ts';
 
@@ -32,6 +32,10 @@ const keyOf = ({ direction, peerId }: Pick<LinkName, 'direction' | 'peerId'>): s
 
 function storedRole({ store }: Context): ClusterRole {
   return store.cluster()?.role ?? NO_ROLE;
+}
+
+function latestRole(context: Context): ClusterRole {
+  return laterRole(storedRole(context), context.pending.role);
 }
 
 function linksOf(role: ClusterRole): LinkName[] {
@@ -74,7 +78,7 @@ function checkRole(context: Context, next: ClusterRole, current: ClusterRole): v
 /** Accepts a role whose `revision` is that of the current one. Ignores any other. */
 function offerRole(context: Context, offered: ClusterRole, now: number, wallMs: number): void {
   const { pending, linkReports } = context;
-  const current = laterRole(storedRole(context), pending.role);
+  const current = latestRole(context);
   if (offered.revision !== current.revision) return;
   checkRole(context, offered, current);
   const { isDraining, isIncomplete, judgedAt: _, ...role } = offered;
@@ -101,12 +105,16 @@ function recordReport(context: Context, report: LinkReport, now: number): void {
     );
   if (!linksOf(storedRole(context)).map(keyOf).includes(keyOf(report))) return;
   context.linkReports.set(keyOf(report), { at: now, report });
-  if (direction === 'in' && state !== 'unknown')
-    context.pending.role = withVerdict(
-      laterRole(storedRole(context), context.pending.role),
-      report.isIncomplete === true,
-    );
+  if (direction === 'in' && state !== 'unknown' && !report.sendsVerdicts)
+    context.pending.role = withVerdict(latestRole(context), false);
   if (direction === 'out' && report.isAdvancing) context.archiveProgressAt.set(peerId, now);
+}
+
+/** Records a verdict on a standby's copy. "Complete" is ignored if the role has changed since the service read it. */
+function recordVerdict(context: Context, { isIncomplete, revision, judgedAt }: CopyVerdict): void {
+  const role = latestRole(context);
+  if (isIncomplete || (revision === role.revision && judgedAt === (role.judgedAt ?? 0)))
+    context.pending.role = withVerdict(role, isIncomplete);
 }
 
 /** Writes the pending role to the cluster record if that has an older one, and no request for the record is pending. */
@@ -123,11 +131,12 @@ export function stepRole(context: Context): void {
  */
 export function handleLinks(
   context: Context,
-  { role, report }: LinksCall,
+  { role, report, verdict }: LinksCall,
   now: number,
   wallMs: number,
 ): PendingReply<LinksReply> {
   if (report) recordReport(context, report, now);
+  if (verdict) recordVerdict(context, verdict);
   if (role) offerRole(context, role, now, wallMs);
   stepRole(context);
   return {

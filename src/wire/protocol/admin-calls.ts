@@ -138,7 +138,7 @@ export const ADMIN_CALLS = {
   },
   /** Replaces the cluster's role by compare-and-swap, or records a report on a link. Resolves with the stored role. */
   links: {
-    defaults: { role: null, report: null },
+    defaults: { role: null, report: null, verdict: null },
     since: LINK_PROTOCOL,
     ifUnhandled: "a node does not change the cluster's role: send the request to a router",
   },

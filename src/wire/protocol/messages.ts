@@ -990,6 +990,13 @@ export interface LinksRequest {
   hello: Hello | null;
   role: ClusterRole | null; // Replaces the role, if its revision is that of the current one.
   report: LinkReport | null;
+  verdict?: CopyVerdict | null; // Servers up to version 0.4.0 ignore it.
+}
+/** What the service of a standby has found out about the copy. It sets ClusterRole.is_incomplete. */
+export interface CopyVerdict {
+  isIncomplete: boolean;
+  revision: number; // "Complete" counts only while the role still has this revision and this `judged_at`.
+  judgedAt: number;
 }
 /** What the service of a link tells its source and its target. */
 export interface LinkReport {
@@ -1001,7 +1008,7 @@ export interface LinkReport {
   isAdvancing: boolean; // True if the link has written a step in the last seconds.
   relation?: string; // How the target's history relates to the source's, such as "behind". Since protocol 9.
   isSourceReadOnly?: boolean; // True if the source's role refuses writes. Since protocol 9.
-  isIncomplete?: boolean; // True if the target must refuse reads. It has no meaning in the state "unknown".
+  sendsVerdicts?: boolean; // False from a service up to version 0.4.0, which cannot copy to a standby that refuses reads.
 }
 export interface LinksReply {
   role: ClusterRole | null; // The stored role.

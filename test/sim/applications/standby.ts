@@ -4,18 +4,20 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { RingkeepClient } from '../../../src/client/index.ts';
+import { RingkeepError } from '../../../src/common/errors.ts';
 import { type LinkPosition, POSITION_KEY, STANDBY_KEYSPACE } from '../../../src/common/link-position.ts';
 import type { Actor } from '../../model/actor.ts';
 import { readLaggingMoment } from '../../model/lagging-moment.ts';
 import type { Feature } from '../../model/world.ts';
 import { isConsistent } from '../checks/link-checks.ts';
 import { changeRoles, ROLE_CHANGES } from '../links/role-changes.ts';
-import { disturbSite, startSite } from '../links/sites.ts';
+import { disturbSite, type Site, startSite } from '../links/sites.ts';
 import { StandbyPair } from '../links/standby-pair.ts';
 import type { SimulatedWorld } from './world.ts';
 
 const SNAPSHOT_PAUSE_MS_MAX = 1_500;
 const COMMAND_PAUSE_MS_MAX = 1_000;
+const PROBE_PAUSE_MS = 200;
 
 export function standby(world: SimulatedWorld): Feature {
   const { sim, history, healed } = world;
@@ -41,6 +43,16 @@ export function standby(world: SimulatedWorld): Feature {
     }
   }
 
+  /** Reads from a site until `end`, so that link invariant 8 has reads to judge. */
+  async function probe({ cluster }: Site, end: Promise<unknown>): Promise<void> {
+    const reader = cluster.sdk.connect('probe');
+    while (await Promise.race([end.then(() => false), delay(PROBE_PAUSE_MS, true)]))
+      await reader.get('probe', { timeoutMs: PROBE_PAUSE_MS }).catch((error: unknown) => {
+        if (!(error instanceof RingkeepError)) throw error;
+      });
+    await reader.close();
+  }
+
   /** Begins the first copy, or sometimes a second one, while the applications write. */
   async function copy(actor: Actor): Promise<void> {
     await delay(actor.between(1, COMMAND_PAUSE_MS_MAX));
@@ -62,6 +74,7 @@ export function standby(world: SimulatedWorld): Feature {
       await Promise.all([
         copy(actor.fork()),
         checkSnapshots(actor),
+        probe(pair.standby, healed),
         disturbSite(pair.standby, healed),
         pair.services.disturb(healed),
       ]);
@@ -87,7 +100,7 @@ export function standby(world: SimulatedWorld): Feature {
     async audit() {
       if (!sim.shape.roleChanges) return;
       pair.services.start();
-      await pair.rejoin();
+      await probe(pair.standby, pair.rejoin());
       await changeRoles(pair, [sim.world.pick(ROLE_CHANGES)]);
       pair.services.kill();
     },

@@ -6,6 +6,7 @@
  * 3. A position never goes back, and never reports a rollback, because no simulated source loses a committed entry.
  * 4. Nothing is written between the cut that a promotion stores and that promotion.
  * 5. The lost writes of a former primary lead from the promoted position to its last state.
+ * 7. A standby is marked as incomplete, or deposed, whenever a step of a copy changes its keys.
  */
 import { maxOf, minOf } from '../../../src/common/arrays.ts';
 import { toLatin1 } from '../../../src/common/bytes.ts';
@@ -97,15 +98,20 @@ export class LinkChecks {
     this.#target.world.check(problem === null, () => `link invariant ${invariant}: ${context} ${problem}`);
   }
 
+  #checkMarked(changed: readonly string[]): void {
+    const { kind, isIncomplete } = this.#target.storedRecord?.role ?? {};
+    const isOpen = kind === 'standby' && !isIncomplete && changed.some(this.#covers);
+    this.#forbid(7, 'a step of a copy', isOpen ? 'changes a standby that answers reads' : null);
+  }
+
   #afterEntry(step: GhostEntry): void {
     const { command } = step.entry;
     if (command.kind !== 'commit' || step.effect !== 'applied') return;
     const { world, checks } = this.#target;
+    const futures = () => checks.transactions.commits.get(command.id)!.parts.map(({ future }) => future);
     const row =
       step.changes.find(({ key }) => key === this.#positionName)?.state ??
-      checks.transactions.commits
-        .get(command.id)!
-        .parts.flatMap(({ future }) => future.get(this.#positionName) ?? [])[0];
+      futures().flatMap((future) => future.get(this.#positionName) ?? [])[0];
     if (row === undefined) return;
     const [before, position] = [this.position, decodePosition(Buffer.from(row.content, 'latin1'))];
     world.trace(`link step ${this.#positionName.slice(1)} ${row.content}`);
@@ -113,6 +119,11 @@ export class LinkChecks {
     this.position = position;
     this.#forbid(3, 'the link says that', position.isRolledBack ? position.gap! : null);
     if (!isConsistent(before)) this.#copiedAt = world.now;
+    if (!isConsistent(position))
+      this.#checkMarked([
+        ...step.changes.map(({ key }) => key),
+        ...futures().flatMap((one) => [...one.keys()]),
+      ]);
     if (!isConsistent(position)) return world.count('link step of a copy');
     if (before?.source === position.source && !hasPassed(position, before.indexes))
       this.#forbid(3, 'a step goes back', `from ${before.indexes} to ${position.indexes}`);

@@ -7,6 +7,7 @@ import type { NodeCore } from '../../../src/node/core/index.ts';
 import type { Wal } from '../../../src/node/wal/contract.ts';
 import type { Reply, Request } from '../../../src/wire/protocol/messages.ts';
 import type { ClientChecks } from '../checks/client-checks.ts';
+import { RoleChecks } from '../checks/role-checks.ts';
 import type { World } from '../world.ts';
 
 /** The rules for disk space that refuse writes, by the messages of their errors. */
@@ -29,6 +30,7 @@ export class NodeSessions {
   private readonly node: string;
   private readonly world: World;
   private readonly checks: ClientChecks;
+  private readonly roleChecks: RoleChecks;
   private readonly sessions = new Map<number, Session>();
   private next = 1;
 
@@ -36,6 +38,7 @@ export class NodeSessions {
     this.node = node;
     this.world = world;
     this.checks = checks;
+    this.roleChecks = new RoleChecks(world);
   }
 
   /** Opens a connection and returns its number. */
@@ -52,6 +55,7 @@ export class NodeSessions {
   /** Notes a request that the node takes up now, and returns the id of its client. */
   begin(core: NodeCore, connection: number, request: Request): Uint8Array {
     this.checks.expiry.onRequest(core, request);
+    this.roleChecks.onRequest(core, request);
     const session = this.sessions.get(connection);
     session?.open.set(request.id, request);
     return session?.clientId ?? new Uint8Array(0);
@@ -74,6 +78,7 @@ export class NodeSessions {
     session.open.delete(reply.id);
     // A router passes on whose request it is.
     const clientId = request.clientId.length > 0 ? request.clientId : session.clientId;
+    this.roleChecks.onReply(request, reply);
     this.checks.expiry.onReply(core, request, reply);
     this.checks.onReply(this.node, request, clientId, reply);
     if (reply.failure?.code === 'TOO_OLD') this.checkTooOld(request, wal);
