@@ -120,10 +120,10 @@ async function steps(operator: Operator, { directory, file, records }: Round, ti
   await timed('countAfterBusyKill', count);
   await operator.waitUntilIdle();
   await timed('count', count);
-  await timed('export', () => operator.run('export', output, '--values-only'));
+  await timed('values', () => operator.run('export', output, '--values-only'));
   requireSame('the size of the export in bytes', statSync(output).size, statSync(file).size);
   rmSync(output);
-  await timed('backup', () => operator.run('export', output));
+  await timed('export', () => operator.run('export', output));
   rmSync(output);
   await operator.killAll();
   await timed('upAfterKill', () => start(operator));

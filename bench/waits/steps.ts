@@ -10,8 +10,8 @@ export const STEPS = {
   upAfterBusyKill: 'up after kill -9 right after an import',
   countAfterBusyKill: 'scan --count right after import, kill -9 and up',
   count: 'scan --count',
+  values: 'export --values-only',
   export: 'export',
-  backup: 'export --with-keys',
   upAfterKill: 'up after kill -9 of all processes',
   rejoin: 'recovery of a killed node',
   upAfterStop: 'up after a clean stop',
@@ -22,7 +22,7 @@ export const STEPS = {
 export type Step = keyof typeof STEPS;
 
 /** The steps that process every record, and so have a rate. */
-const STEPS_WITH_RATE: readonly Step[] = ['import', 'countAfterBusyKill', 'count', 'export', 'backup'];
+const STEPS_WITH_RATE: readonly Step[] = ['import', 'countAfterBusyKill', 'count', 'values', 'export'];
 
 /** The table of the study's only section. */
 export const TABLE: Table = {

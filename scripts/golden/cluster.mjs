@@ -68,7 +68,11 @@ export class GoldenCluster {
 
   /** Adds an export of all keyspaces to the sample, runs `beforeKill`, and kills all processes. */
   async exportAndKill(url, beforeKill) {
-    this.run(['export', join(this.directory, EXPORT), '--all-keyspaces', '--url', url]);
+    // Releases before 0.5.0 lack this option.
+    const plain = this.run(['export', '--help']).includes('--allow-unencrypted')
+      ? ['--allow-unencrypted']
+      : [];
+    this.run(['export', join(this.directory, EXPORT), '--all-keyspaces', ...plain, '--url', url]);
     await beforeKill?.();
     await this.stop('SIGKILL');
   }

@@ -1,4 +1,4 @@
-/** No backup, standby or region of an encrypted cluster is plain, unless the operator allows it. */
+/** No backup, export, standby or region of an encrypted cluster is plain, unless the operator allows it. */
 import { existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -12,6 +12,7 @@ import { signal } from '../support/linked-pair.ts';
 
 const POLL = { timeout: 30_000 };
 const REFUSAL = /is encrypted at rest, but .* unencrypted on n1; .*--allow-unencrypted/;
+const PLAIN_TEXT = /is encrypted at rest, but .* plain text; .*--allow-unencrypted/;
 const ENCRYPTED = { masterKeys: masterKeysOf('a') };
 
 async function startSite(name: string, options: Partial<typeof ENCRYPTED> = {}) {
@@ -121,6 +122,32 @@ it('backs up an encrypted cluster only with a key, or if plain backups are allow
     '"encrypted":true',
   );
   expect((await backUp('create', 'plain', '--allow-unencrypted')).stdout).toContain('"encrypted":false');
+});
+
+it('exports an encrypted cluster only if plain text is allowed', async () => {
+  const { url, db } = await startSite('eu', ENCRYPTED);
+  await db.put('card', 4000);
+  const folder = temporaryFolder();
+  for (const flags of [[join(folder, 'all')], ['-'], ['--values-only', '--no-snapshot'], ['--salvage']])
+    await expect(runInProcess('export', '--url', url, ...flags)).rejects.toThrow(PLAIN_TEXT);
+  expect(readdirSync(folder)).toEqual([]);
+  expect((await runInProcess('export', '--url', url, '--allow-unencrypted')).stdout).toContain('4000');
+});
+
+it('fences an encrypted former primary, but saves its lost writes only if plain text is allowed', async () => {
+  const [eu, us] = await Promise.all([startSite('eu', ENCRYPTED), startSite('us', ENCRYPTED)]);
+  await eu.db.put('card', 4000);
+  await runInProcess('standby', 'add', us.url, '--of', eu.url);
+  const service = serve((options) => runStandbyService([eu.member(), us.member()], options));
+  await expect.poll(() => us.db.get('card'), POLL).toBe(4000);
+  await service.stop();
+  await eu.db.put('card', 5000);
+  await runInProcess('standby', 'promote', us.url, '--yes');
+  const folder = temporaryFolder();
+  const rejoin = ['standby', 'rejoin', eu.url, '--of', us.url, '--lost', join(folder, 'lost')];
+  await expect(runInProcess(...rejoin)).rejects.toThrow(PLAIN_TEXT);
+  expect([readdirSync(folder), (await eu.member().readRole()).kind]).toEqual([[], 'deposed']);
+  expect((await runInProcess(...rejoin, '--allow-unencrypted')).stdout).toContain('Saved 1 lost write');
 });
 
 it('stops a backup service without a key when its cluster becomes encrypted', async () => {

@@ -178,7 +178,7 @@ describe('an export that cannot show one moment', () => {
     expect(await runCommand(['export', '--all-keyspaces'], { env })).toEqual({
       status: 1,
       stdout: '',
-      stderr: expect.stringMatching(/^error: PERMISSION_DENIED.*needs administer.*--no-snapshot/),
+      stderr: expect.stringMatching(/^error: PERMISSION_DENIED.*needs administer.*--no-snapshot[^;]*$/),
     });
     expect(await runCommand(['export', '--all-keyspaces', '--no-snapshot'], { env })).toEqual({
       status: 0,

@@ -2,6 +2,7 @@
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { IMPORT_LINE_BYTES_MAX } from '../../src/common/limits.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
@@ -126,13 +127,30 @@ describe('an export', () => {
     ['follows a part of another', [rows[0]!, ...rows], { rows: 6, exportedRows: 5 }, []],
     ['is followed by a part of another', [...rows, rows[0]!], { rows: 6 }, []],
   ])('fails without --partial if it %s', async (_, lines, incomplete, flags) => {
+    await cluster.clear();
     const { status, stdout } = await restore(lines, '--json', ...flags);
     expect([status, JSON.parse(stdout).incomplete]).toEqual([
       1,
       { ...incomplete, message: expect.stringContaining('--partial') },
     ]);
+    expect(await cluster.connect().keyspaces()).toEqual([]);
     expect(await restore(lines, '--dry-run', ...flags)).toMatchObject({ status: 1 });
     expect(await restore(lines, '--partial', ...flags)).toMatchObject({ status: 0, stderr: '' });
+  });
+
+  it('is refused before its first write if its gzip data is cut off', async () => {
+    await cluster.clear();
+    writeFileSync(file, gzipSync(rows.join('').repeat(1_000)).subarray(0, -20));
+    expect(await runInProcess('import', file, '--url', cluster.url)).toMatchObject({
+      status: 1,
+      stderr: expect.stringMatching(/^nothing was imported.*gzip/),
+    });
+    expect(await cluster.connect().keyspaces()).toEqual([]);
+  });
+
+  it('is imported despite a stray line, which is reported', async () => {
+    const { status, stdout } = await restore(rows.toSpliced(2, 0, 'stray\n'), '--json');
+    expect([status, JSON.parse(stdout)]).toMatchObject([1, { bad: 1, complete: true }]);
   });
 
   it.each([
@@ -146,9 +164,11 @@ describe('an export', () => {
     [0, rows],
     [1, rows.slice(1)],
   ])('has its rows counted across an interruption (status %i)', async (status, lines) => {
-    await expect(restore([...lines.slice(0, 2), 'torn'], '--max-errors', '0')).rejects.toThrow('bad lines');
-    expect(statSync(`${file}.ringkeep-import`).mode & 0o777).toBe(0o600);
-    const result = await restore(lines, '--json');
+    const pipe = (text: string, ...flags: string[]) =>
+      cluster.run(['import', '-', '--resume', `${file}.progress`, ...flags], text);
+    expect((await pipe(`${lines[0]}${lines[1]}torn`, '--max-errors', '0')).stderr).toContain('bad lines');
+    expect(statSync(`${file}.progress`).mode & 0o777).toBe(0o600);
+    const result = await pipe(lines.join(''), '--json');
     expect([result.status, JSON.parse(result.stdout).resumedAfterLine]).toEqual([status, 2]);
   });
 });

@@ -2,11 +2,13 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { CODEC_TAGS, type RingkeepClient } from '../../src/client/index.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { lostLine } from '../../src/tools/import-export/export-row.ts';
+import { saveLostWrites } from '../../src/tools/import-export/lost-file.ts';
 import type { CommandResult } from '../support/command.ts';
 import { runInProcess } from '../support/in-process-command.ts';
 
@@ -79,8 +81,14 @@ it('shows in a dry run what it would delete and leave out', async () => {
 it('fails for an empty file, which may be an export that was cut off', async () => {
   expect(await runImport('')).toMatchObject({
     status: 1,
-    stderr: expect.stringContaining('is empty, so nothing'),
+    stderr: expect.stringContaining('is empty'),
   });
+});
+
+it('succeeds for the file of a rejoin that has lost nothing', async () => {
+  const none = join(folder, 'none.jsonl');
+  await saveLostWrites(none, Readable.from([]));
+  expect(await runInProcess('import', none, '--url', cluster.url)).toMatchObject({ status: 0, stderr: '' });
 });
 
 it('leaves a lock with its new holder', async () => {

@@ -57,19 +57,56 @@ describe.each([
   });
 });
 
-it('resumes an import in the middle of a collection', async () => {
-  const [source, { db, run, path }] = [await start(), await start()];
+/** Stops the import of five documents before the sixth line. */
+async function interruptImport() {
+  const [source, target] = [await start(), await start()];
+  const { run, path } = target;
   for (const number of numbers(5)) await usersOf(source.db).put(`${number}`, { email: `${number}` });
   await source.run(`export --all-keyspaces ${path}`);
   const lines = readFileSync(path, 'utf8').split('\n');
   writeFileSync(path, lines.toSpliced(5, 0, '{broken').join('\n'));
   await expect(run(`import ${path} --max-errors 0`)).rejects.toThrow('line 6');
   writeFileSync(path, lines.join('\n'));
+  return { ...target, rows: lines.filter(Boolean).map((line) => JSON.parse(line) as { key: string }) };
+}
+
+it('resumes an import in the middle of a collection', async () => {
+  const { db, run, path } = await interruptImport();
   expect(await run(`import ${path}`)).toMatchObject({
     status: 0,
     stderr: expect.stringContaining('resuming'),
   });
   expect(await usersOf(db).verify()).toMatchObject({ ok: true, documents: 5 });
+});
+
+it.each(['added', 'changed', 'deleted'])(
+  'does not resume if a key of its collection was %s meanwhile',
+  async (use) => {
+    const { db, run, path, rows } = await interruptImport();
+    const keys = db.keyspace('@collection:users');
+    const { key } = rows.find((row) => typeof row.key === 'string')!;
+    await (use === 'deleted'
+      ? keys.delete(key)
+      : keys.put(use === 'added' ? 'doc:eve' : key, { email: '4' }));
+    await expect(run(`import ${path}`)).rejects.toThrow(/not resumed.*collection "users"/);
+    expect(await run(`import ${path} --merge-managed`)).toMatchObject({
+      status: 0,
+      stderr: expect.stringContaining('resuming'),
+    });
+  },
+);
+
+it('refuses a merge with any option that restores rows, and after an export without rows', async () => {
+  const { db, run, path } = await start();
+  await run(`export ${path}.empty`);
+  await db.put('plain', 'old');
+  await usersOf(db).put('ada', { email: 'a' });
+  await run(`export --all-keyspaces ${path}`);
+  await db.put('plain', 'new');
+  writeFileSync(`${path}.both`, readFileSync(`${path}.empty`, 'utf8') + readFileSync(path, 'utf8'));
+  for (const words of [`${path} --key key`, `${path} --old-export`, `${path}.both`])
+    await expect(run(`import ${words}`)).rejects.toThrow(/nothing was imported.*collection "users"/);
+  expect(await db.get('plain')).toBe('new');
 });
 
 it('accepts --partial for a collection only if the export is whole', async () => {

@@ -65,10 +65,14 @@ interface ApplicationFacts {
 }
 
 /** Expects exactly the lasting rows that the release has exported. */
-async function expectExported({ directory }: InProcessCluster, url: string): Promise<void> {
+async function expectExported(
+  { directory }: InProcessCluster,
+  url: string,
+  ...flags: string[]
+): Promise<void> {
   const rowsIn = (file: string): string[] => lastingRowsOf(readFileSync(file, 'utf8'));
   const file = join(temporaryFolder(), 'now.jsonl');
-  await runInProcess('export', file, '--all-keyspaces', '--url', url);
+  await runInProcess('export', file, '--all-keyspaces', '--allow-unencrypted', '--url', url, ...flags);
   expect(rowsIn(file)).toEqual(rowsIn(join(directory, 'export.jsonl')));
 }
 
@@ -85,7 +89,7 @@ async function start(
 }
 
 /** Starts a sample. Expects the entries of its manifest, exactly the rows that the release has exported, and equal replicas. */
-async function open(golden: Golden, clocks?: ShiftedClocks): Promise<Opened> {
+async function open(golden: Golden, clocks?: ShiftedClocks, ...exportFlags: string[]): Promise<Opened> {
   const site = new InProcessCluster();
   await unpackGolden(golden, site.directory);
   await start(site, golden, clocks);
@@ -103,7 +107,7 @@ async function open(golden: Golden, clocks?: ShiftedClocks): Promise<Opened> {
     Object.fromEntries(Object.entries(golden.stalled ?? {}).filter(([, value]) => value !== null)),
   );
   await db.keyspace('stalled').deleteMany(stalled.map(({ key }) => key));
-  await expectExported(site, url);
+  await expectExported(site, url, ...exportFlags);
 
   if (golden.nodes.length > 1) {
     const { stdout } = await runInProcess('scrub', '--json', '--url', url);
@@ -359,7 +363,9 @@ describe.each(WITH_FORMAT_7)('the application data of $commit', ({ commit }) => 
 describe.each(WITH_FORMAT_7)('the promoted standby of $commit', ({ commit }) => {
   it('imports its lost writes once, and the former primary follows it', async () => {
     const golden = goldenDirectory<{ lost: string }>(`${commit}-promoted`);
-    const [us, eu] = [await open(golden), await open(goldenDirectory(`${commit}-promoted-peer`))];
+    const us = await open(golden);
+    // The former primary is incomplete until it has caught up with the keys that its rejoin has undone.
+    const eu = await open(goldenDirectory(`${commit}-promoted-peer`), undefined, '--salvage');
     const keys = ['replaced', 'deleted', 'sold'];
     expect(await us.db.getMany(keys)).toEqual(['copied', 'copied', undefined]);
     const file = join(us.site.directory, 'lost.jsonl');

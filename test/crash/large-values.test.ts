@@ -146,7 +146,8 @@ const STEPS: Record<string, (scene: Scene) => Promise<unknown>> = {
   'a backup': ({ cluster }) =>
     runCommand(cluster, 'backup', 'create', '--to', join(cluster.directory, 'backups')),
 
-  'an export': ({ cluster }) => runCommand(cluster, 'export', join(cluster.directory, 'export.jsonl')),
+  'an export': ({ cluster }) =>
+    runCommand(cluster, 'export', join(cluster.directory, 'export.jsonl'), '--allow-unencrypted'),
 
   async 'a crash of all nodes during renewals and puts'({ cluster, db }) {
     await forAllKeys((key) => db.persist(key));

@@ -85,7 +85,10 @@ it('serves intact keys, lists the lost ones, never reports them as absent, and g
   await db.put(other, 'from a backup');
   expect(await db.get(other)).toBe('from a backup');
 
-  expect(await run('export')).toMatchObject({ status: 1, stderr: expect.stringContaining('DAMAGED') });
+  expect(await run('export', '--allow-unencrypted')).toMatchObject({
+    status: 1,
+    stderr: expect.stringContaining('DAMAGED'),
+  });
   expect((await run('status')).stdout).toMatch(/lost/);
   expect(await run('damage')).toMatchObject({
     status: 1,

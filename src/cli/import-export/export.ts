@@ -14,7 +14,9 @@ import {
   type ExportPosition,
 } from '../../tools/import-export/export-pages.ts';
 import { ExportReader } from '../../tools/import-export/export-reader.ts';
+import { SnapshotError } from '../../tools/import-export/export-snapshot.ts';
 import type { ExportOutcome, SinkFlags } from '../../tools/import-export/export-writer.ts';
+import { checkPlainCopy, type PlainCopyFlags } from '../../tools/import-export/plain-copies.ts';
 import { watchStandby } from '../../tools/import-export/standby-export.ts';
 import {
   declareCommand,
@@ -36,7 +38,7 @@ import {
 } from '../shared/index.ts';
 import { openSink, type Sink } from './export-sink.ts';
 
-interface ExportFlags extends PriorityFlags, KeyspaceFlags, SinkFlags {
+interface ExportFlags extends PriorityFlags, KeyspaceFlags, SinkFlags, PlainCopyFlags {
   readonly salvage: boolean;
 }
 
@@ -93,11 +95,6 @@ function showExportProgress(
   return showProgress(() => ({ count: position().rows, of: 'records', total }));
 }
 
-/** Returns the rights that the export's options need, for the message of a refusal. */
-function rightsAdvice({ allKeyspaces }: ExportFlags): string | null {
-  return allKeyspaces ? '--all-keyspaces needs read on all keyspaces; export your own with --keyspace' : null;
-}
-
 /** Writes the export, and resolves with its outcome, the number of rows written, and any warning about its content. */
 async function writeExport(
   client: RingkeepClient,
@@ -108,6 +105,7 @@ async function writeExport(
   let position = EXPORT_START;
   let hide = (): void => {};
   let standbyWarning: string | undefined;
+  await checkPlainCopy(client, 'the export', flags);
   const checkStandby = await watchStandby(client, flags.salvage);
   async function* chunks(start: ExportPosition, signal?: AbortSignal): AsyncGenerator<ExportChunk> {
     position = start;
@@ -126,9 +124,9 @@ async function writeExport(
     const warning = [standbyWarning, reader.warning].filter(Boolean).join('; ') || undefined;
     return { outcome, rows: position.rows, warning };
   } catch (error) {
-    const advice = rightsAdvice(flags);
-    if (advice === null || !(error instanceof RingkeepError) || error.code !== 'PERMISSION_DENIED')
-      throw error;
+    const isDenied = error instanceof RingkeepError && error.code === 'PERMISSION_DENIED';
+    if (!isDenied || !flags.allKeyspaces || error instanceof SnapshotError) throw error;
+    const advice = '--all-keyspaces needs read on all keyspaces; export your own with --keyspace';
     throw new RingkeepError(error.code, `${messageWithoutCode(error)}; ${advice}`);
   } finally {
     hide();
@@ -236,6 +234,7 @@ export function addExportCommand(program: Command, setStatus: SetStatus): void {
     .option('--snapshot', 'export one moment (the default); needs the right administer')
     .option('--no-snapshot', 'needs only the right to read, but may export a part of a transaction')
     .option('--salvage', 'export what a deposed primary or an incomplete standby has', false)
+    .option('--allow-unencrypted', 'export a cluster that is encrypted at rest, as plain text', false)
     .option('--gzip', 'compress the output', false)
     .option('--allow-empty', 'replace an existing file even if there are no keys to export', false)
     .option('--resume', 'continue an export with --no-snapshot that was interrupted by Ctrl-C', false)

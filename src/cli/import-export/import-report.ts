@@ -1,6 +1,7 @@
 /** Prints the warnings, the progress and the summary of `ringkeep import`. */
 
 import { formatBadLine } from '../../tools/import-export/bad-line.ts';
+import type { Incomplete } from '../../tools/import-export/row-tally.ts';
 import type { ImportReporter, ImportSummary, LeftOut } from '../../tools/import-export/run.ts';
 import { plural, print, printJson, printNote, showProgress } from '../shared/index.ts';
 
@@ -58,6 +59,17 @@ function summaryText(
   if (leftOut !== undefined) return text + causesText(leftOut, rejected);
   if (rejected === undefined) return text;
   return `${text}; fix the bad lines in ${rejected}, and import that file${isExport ? ' with --partial' : ''}`;
+}
+
+/** Reports that nothing was imported, because the file lacks rows of its export. */
+export async function reportIncomplete(
+  incomplete: Incomplete,
+  { json, warn }: { readonly json: boolean; readonly warn: (message: string) => void },
+): Promise<void> {
+  warn(`nothing was imported, because ${incomplete.message}`);
+  const counts = { imported: 0, blank: 0, bad: 0, lines: 0, bytes: 0, resumedAfterLine: 0, ms: 0 };
+  const summary: ImportSummary = { ...counts, incomplete, complete: false, badLines: [] };
+  if (json) await printJson({ event: 'imported', ...summary });
 }
 
 /** Returns the reporter that prints an import's results as text, or as JSON. */

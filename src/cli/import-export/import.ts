@@ -11,6 +11,7 @@ import { isJson } from '../../common/json-source.ts';
 import { Checkpoint, NO_PROGRESS } from '../../tools/import-export/checkpoint.ts';
 import { isEncoding } from '../../tools/import-export/decoding.ts';
 import { EXPORT_MARKER, LOST_FORMAT } from '../../tools/import-export/export-row.ts';
+import { surveyExport } from '../../tools/import-export/export-survey.ts';
 import { FORMATS } from '../../tools/import-export/formats.ts';
 import type { ImporterOptions } from '../../tools/import-export/importer.ts';
 import { firstLines, type Input, isInputFile, openInput, skipTo } from '../../tools/import-export/input.ts';
@@ -48,7 +49,7 @@ import {
   withKeyspace,
 } from '../shared/index.ts';
 import { dryRun, dryRunLost } from './dry-run.ts';
-import { createImportReporter, createWarnOnce } from './import-report.ts';
+import { createImportReporter, createWarnOnce, reportIncomplete } from './import-report.ts';
 
 interface ImportFlags extends PriorityFlags, KeyspaceFlags, MergeFlags {
   readonly ack?: Ack;
@@ -67,7 +68,7 @@ Format, gzip, UTF-16, delimiter and header are detected from the content. Cells 
 A key is text or a whole number below 2^53 in plain digits. The last record of a key wins.
 To resume an interrupted import of a file, run the same command again.
 The status is 1 if any line was left out as bad, by this run or an earlier one of the same import,
-or if rows of an export are missing.
+or if rows of an export are missing. Such a file is refused before anything is written.
 
 Examples:
   ringkeep import users.jsonl.gz --key id --keyspace users
@@ -153,6 +154,12 @@ async function findStart(input: Input, flags: ImportFlags): Promise<ImportStart>
 }
 
 async function importRows(input: Input, flags: ImportFlags): Promise<number> {
+  const survey = await surveyExport(input, flags);
+  if (survey?.incomplete && !flags.partial) {
+    input.close();
+    await reportIncomplete(survey.incomplete, flags);
+    return EXIT.FAILED;
+  }
   if (flags.dryRun) return dryRun(input, flags);
   const start = await findStart(input, flags);
   return inKeyspace(
@@ -166,7 +173,7 @@ async function importRows(input: Input, flags: ImportFlags): Promise<number> {
         put,
         context,
         start,
-        flags,
+        { ...flags, survey },
         async (guarded) => STATUSES[await new ImportRun(guarded, context, start, flags, reporter).run()],
       );
     },

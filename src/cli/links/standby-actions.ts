@@ -13,6 +13,7 @@ import {
   switchOver,
 } from '../../link/index.ts';
 import { saveLostWrites } from '../../tools/import-export/lost-file.ts';
+import { checkPlainCopy } from '../../tools/import-export/plain-copies.ts';
 import {
   confirm,
   EXIT,
@@ -235,7 +236,9 @@ export async function rejoinPrimary(
   const { lostWrites, copiesEverything } = await using([former, primary], (signal) =>
     rejoin(former, primary, {
       save: async (writes) => {
-        found.count = await saveLostWrites(flags.lost, writes);
+        // By now the former primary is fenced, so a refusal cannot leave two clusters that take writes.
+        const check = () => checkPlainCopy(former.client, 'the file of lost writes', flags);
+        found.count = await saveLostWrites(flags.lost, writes, check);
       },
       giveUp,
       warn: (warning) => warnOfCopy(flags, warning),

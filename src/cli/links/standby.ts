@@ -86,7 +86,8 @@ function addRoleCommands(standby: Command, setStatus: SetStatus): void {
     .action(repeatable(promoteStandby, setStatus));
 
   const rejoinHelp =
-    'The writes that the promotion has lost are saved to a file, and then undone in this cluster.';
+    'The writes that the promotion has lost are saved to a file, and then undone in this cluster.\n' +
+    'The file is plain text, so the lost writes of an encrypted cluster need --allow-unencrypted.';
   declare(standby, 'rejoin', 'make a former primary the standby', 'eu --of us --lost lost.jsonl', rejoinHelp)
     .argument('<cluster>', 'the former primary')
     .requiredOption('--of <primary>', 'the cluster that was promoted')

@@ -55,6 +55,7 @@ import {
   NearCache,
   type PageOptions,
   PendingCalls,
+  readTopology,
   recentTopologyOf,
   resolveCacheOptions,
   Scheduler,
@@ -108,6 +109,7 @@ function checkListener(callName: string, event: keyof ClientEvents, listener: un
 export class RingkeepClient extends DefaultKeyspace {
   readonly #runner: OperationRunner;
   readonly #recentTopology: ReturnType<typeof recentTopologyOf>;
+  readonly #readTopology: () => ReturnType<typeof readTopology>;
   readonly #reporter: ClientReporter;
   readonly #closeController: AbortController;
   readonly #destroyController: AbortController;
@@ -176,6 +178,8 @@ export class RingkeepClient extends DefaultKeyspace {
     this.defaultSession = session;
     this.#reporter = reporter;
     this.#recentTopology = recentTopologyOf(transport, endpoints);
+    this.#readTopology = () =>
+      readTopology(transport, { endpoints, connectTimeoutMs: options.requestTimeoutMs });
     this.#runner = runner;
     closeController.signal.addEventListener('abort', () => admin.close?.());
     allowManyListeners(this.#destroyController.signal);
@@ -378,6 +382,11 @@ export class RingkeepClient extends DefaultKeyspace {
   /** @internal For `ringkeep export --salvage`. From now on, reads accept data that is outdated or incomplete. */
   salvage(): void {
     Object.assign(this.context, forSalvage(this.context));
+  }
+
+  /** @internal For commands that must know the topology. Rejects with an AggregateError of RingkeepErrors. */
+  readTopology(): ReturnType<typeof readTopology> {
+    return this.#readTopology();
   }
 
   /** @internal For `ringkeep export`. Resolves with null if no endpoint sends the topology. */

@@ -15,14 +15,21 @@ import {
   type PageSource,
 } from './export-pages.ts';
 
+/** The codes with which a cluster may refuse reads without a snapshot too. Their messages have their own advice. */
+const READ_REFUSALS: readonly string[] = ['READ_ONLY', 'NOT_READY'];
+
+/** Reports that an export could not take or keep its snapshot. */
+export class SnapshotError extends RingkeepError {}
+
 /** Returns the error with advice, if its cause may be the snapshot. */
 function withAdvice(error: unknown, isTaken: boolean): unknown {
   if (!(error instanceof RingkeepError) || (isTaken && error.code !== 'VIEW_GONE')) return error;
+  if (READ_REFUSALS.includes(error.code)) return error;
   let advice = isTaken
     ? 'the export is incomplete, and repeating the command starts it over'
     : 'the export could not take its snapshot';
   if (error.code === 'PERMISSION_DENIED') advice += ', which needs administer on the cluster';
-  return new RingkeepError(
+  return new SnapshotError(
     error.code,
     `${messageWithoutCode(error)}; ${advice}; --no-snapshot exports without a snapshot, but may include a part of a transaction`,
   );

@@ -8,23 +8,28 @@ import { createReadStream, existsSync, statSync } from 'node:fs';
 import { link, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { followLinks, invalidArgument, isDescriptorPath, PRIVATE_MODE } from '../shared/index.ts';
-import { type LostRow, lostLine } from './export-row.ts';
+import { EMPTY_EXPORT_LINE, type LostRow, lostLine } from './export-row.ts';
 
 /** Lines are collected until they have this many characters, and are then written together. */
 const CHUNK_LENGTH = 64 * 1024;
 
-async function writeLines(path: string, writes: AsyncIterable<LostRow>): Promise<number> {
+async function writeLines(
+  path: string,
+  writes: AsyncIterable<LostRow>,
+  check: () => Promise<void>,
+): Promise<number> {
   const handle = await open(path, 'wx', PRIVATE_MODE);
   try {
     let [count, chunk] = [0, ''];
     for await (const write of writes) {
-      count++;
+      if (count++ === 0) await check();
       chunk += `${lostLine(write)}\n`;
       if (chunk.length < CHUNK_LENGTH) continue;
       await handle.writeFile(chunk);
       chunk = '';
     }
-    await handle.writeFile(chunk);
+    // An empty file would look like one that was cut off.
+    await handle.writeFile(count === 0 ? `${EMPTY_EXPORT_LINE}\n` : chunk);
     await handle.sync();
     return count;
   } finally {
@@ -57,11 +62,16 @@ async function sync(path: string): Promise<void> {
 
 /**
  * Saves lost writes in their order, in a file that only its owner can read. Resolves with their number once the file is
- * durable. An identical file, which an interrupted run has left, is accepted.
+ * durable. An identical file, which an interrupted run has left, is accepted. `check` is called before the first write is saved, and
+ * rejects to refuse the file.
  * @throws RingkeepError INVALID_ARGUMENT if `path` has other content or is no regular file. The errors of `writes` and
  * of the operating system pass unchanged.
  */
-export async function saveLostWrites(path: string, writes: AsyncIterable<LostRow>): Promise<number> {
+export async function saveLostWrites(
+  path: string,
+  writes: AsyncIterable<LostRow>,
+  check = async (): Promise<void> => {},
+): Promise<number> {
   const target = followLinks(path);
   if (
     path === '-' ||
@@ -71,7 +81,7 @@ export async function saveLostWrites(path: string, writes: AsyncIterable<LostRow
     throw invalidArgument(`${path} is not a regular file; name a new file with --lost`);
   const part = `${target}.${randomUUID().slice(0, 8)}.part`;
   try {
-    const count = await writeLines(part, writes);
+    const count = await writeLines(part, writes, check);
     if (!(await publish(part, target)) && (await digestOf(part)) !== (await digestOf(target)))
       throw invalidArgument(
         `${path} exists with other content, perhaps earlier lost writes; name a new file with --lost`,

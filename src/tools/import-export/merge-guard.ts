@@ -2,24 +2,26 @@
  * Stops an import that would break a queue, a consumer group, a collection or shared data (merge-rules.ts).
  * INVARIANT: the keyspaces that have keys are listed before the first write, and a file is refused before it. A pipe
  * cannot be read twice, so it is refused at the first row of such a keyspace.
- * INVARIANT: a refused import leaves no checkpoint, so one that resumes has put the existing keys there itself.
+ * INVARIANT: a refused import leaves no new checkpoint. One that resumes accepts only the keys that it has written itself, and
+ * for a pipe it cannot tell those apart.
  */
 
 import { type KeyspaceContext, listKeyspaces } from '../../client/features/index.ts';
-import { asBuffer, toLatin1 } from '../../common/bytes.ts';
-import { RingkeepError } from '../../common/errors.ts';
+import { toLatin1 } from '../../common/bytes.ts';
 import { isFields } from '../../common/json-shape.ts';
 import { parseJson } from '../../common/json-source.ts';
 import { belongsToRegions, managedIn } from '../../common/managed-keyspaces.ts';
 import { invalidArgument } from '../shared/index.ts';
+import type { Survey } from './export-survey.ts';
 import type { ReaderOptions } from './formats.ts';
 import type { ImporterOptions } from './importer.ts';
-import { type Input, openInput } from './input.ts';
+import { openInput } from './input.ts';
 import { whyRegionsAreKept } from './link-state.ts';
 import { describeGuarded, describeHazard, type Hazard, hazardOf, isGuarded } from './merge-rules.ts';
-import { RowTally } from './row-tally.ts';
+import { mayRestore } from './records.ts';
 import type { ImportStart, RunFlags } from './run.ts';
 import { KeyspaceMismatchError } from './target-keyspace.ts';
+import { findUsedKeyspaces } from './used-keyspaces.ts';
 
 type Put = ImporterOptions['put'];
 
@@ -29,6 +31,8 @@ export interface MergeFlags extends RunFlags, ReaderOptions {
   readonly keyspace: string;
   /** The keyspace that the first row of the input names. */
   readonly source?: string | undefined;
+  /** Null unless the input is the file of an export. */
+  readonly survey?: Survey | null;
 }
 
 const ADVICE: Readonly<Record<Hazard, string>> = {
@@ -75,47 +79,28 @@ export function refuseLostMerge({ fromKeyspace, toKeyspace = fromKeyspace, merge
   );
 }
 
-/** Yields the guarded keyspaces that the rows of an export file name, and `fallback` if they name none. */
-async function* guardedKeyspacesIn(
-  file: string,
-  fallback: string,
-  flags: MergeFlags,
-): AsyncGenerator<string> {
-  const input = await openInput(file, flags);
-  let hasRow = false;
-  try {
-    for await (const line of input.lines) {
-      // Parsing every line would double the time of the import.
-      if (hasRow && !(line.bytes && asBuffer(line.bytes).includes('"@'))) continue;
-      let row: ReturnType<typeof input.rowOf> = null;
-      try {
-        row = input.rowOf(line);
-      } catch (error) {
-        // The import itself reports the line.
-        if (!(error instanceof RingkeepError)) throw error;
-      }
-      if (row === null) continue;
-      hasRow = true;
-      const { keyspace = fallback } = row;
-      if (isGuarded(keyspace)) yield keyspace;
-      if (row.keyspace === undefined) return;
-    }
-  } finally {
-    input.close();
-  }
+/** Resolves with the guarded keyspaces to which the import is known to write. */
+async function findTargets(
+  context: KeyspaceContext,
+  named: string | undefined,
+  survey: Survey | null,
+): Promise<string[]> {
+  if (named !== undefined) return [named];
+  const all = [...(survey?.guarded ?? [])];
+  const keepsRegions = all.some(belongsToRegions) && (await whyRegionsAreKept(context)) !== null;
+  return keepsRegions ? all.filter((keyspace) => !belongsToRegions(keyspace)) : all;
 }
 
-/** Resolves with whether an input may lack rows of its export. A pipe cannot be checked in advance. */
-async function mayLackRows({ name, size }: Input, flags: MergeFlags): Promise<boolean> {
-  if (size === null) return true;
-  const input = await openInput(name, flags);
-  const tally = new RowTally(input, flags);
-  try {
-    for await (const line of input.lines) tally.skip(line);
-  } finally {
-    input.close();
-  }
-  return tally.findIncomplete() !== null;
+/** Resolves with the keyspaces that have keys, or for a file that is resumed, with those of `targets` that others have changed. */
+async function findOccupied(
+  context: KeyspaceContext,
+  targets: readonly string[],
+  { input, done }: ImportStart,
+  flags: MergeFlags,
+): Promise<Set<string>> {
+  if (done.end === 0 || input.size === null) return new Set(await listKeyspaces(context, {}));
+  if (targets.length === 0) return new Set();
+  return findUsedKeyspaces(context, targets, await openInput(input.name, flags), done, flags);
 }
 
 /**
@@ -125,17 +110,19 @@ async function mayLackRows({ name, size }: Input, flags: MergeFlags): Promise<bo
 export async function guardingMerges<R>(
   put: Put,
   context: KeyspaceContext,
-  { input, done, checkpoint }: ImportStart,
+  start: ImportStart,
   flags: MergeFlags,
   run: (put: Put) => Promise<R>,
 ): Promise<R> {
-  const { fromKeyspace, mergeManaged } = flags;
+  const { input, done, checkpoint } = start;
+  const { fromKeyspace, mergeManaged, survey = null } = flags;
   const named = flags.toKeyspace ?? fromKeyspace;
-  const isExport = flags.key === undefined && !flags.oldExport && flags.omissions === undefined;
-  if (!isExport || (named !== undefined && !isGuarded(named))) return run(put);
-  const occupied = new Set(done.end > 0 ? [] : await listKeyspaces(context, {}));
+  const hasExportRows = mayRestore(flags) && flags.omissions === undefined;
+  if (!hasExportRows || (named !== undefined && !isGuarded(named))) return run(put);
+  const targets = await findTargets(context, named, survey);
+  const occupied = await findOccupied(context, targets, start, flags);
   // An import into a region needs --partial for a whole export too.
-  const isPart = flags.partial === true && (await mayLackRows(input, flags));
+  const isPart = flags.partial === true && survey?.incomplete !== null;
   const accepted = new Set<string>();
   const refusalOf = (keyspace: string, outcome: string): MergeRefusal | undefined => {
     if (!isGuarded(keyspace) || accepted.has(keyspace)) return undefined;
@@ -154,18 +141,13 @@ export async function guardingMerges<R>(
     accepted.add(keyspace);
     return undefined;
   };
-  const check = (keyspace: string): void => {
-    const refusal = refusalOf(keyspace, 'nothing was imported');
-    if (refusal !== undefined) throw refusal;
-  };
   try {
-    if (named !== undefined) check(named);
-    else if (input.size !== null && !mergeManaged && (isPart || occupied.size > 0)) {
-      let keepsRegions: boolean | undefined;
-      for await (const keyspace of guardedKeyspacesIn(input.name, context.name, flags)) {
-        if (belongsToRegions(keyspace)) keepsRegions ??= (await whyRegionsAreKept(context)) !== null;
-        if (!(keepsRegions && belongsToRegions(keyspace))) check(keyspace);
-      }
+    for (const keyspace of targets) {
+      const refusal = refusalOf(
+        keyspace,
+        done.end > 0 ? 'the import was not resumed' : 'nothing was imported',
+      );
+      if (refusal !== undefined) throw refusal;
     }
     return await run((row, ttlMs, onDone) => {
       const { keyspace = context.name } = row;
@@ -177,7 +159,7 @@ export async function guardingMerges<R>(
       else onDone(refusal);
     });
   } catch (error) {
-    if (error instanceof MergeRefusal) checkpoint?.remove();
+    if (error instanceof MergeRefusal && done.end === 0) checkpoint?.remove();
     input.close();
     throw error;
   }

@@ -2,7 +2,7 @@
  * Counts the rows of an export as an import reads them, and compares their number with the total in the export's last row.
  * The input may consist of several exports.
  * INVARIANT: An input without `--key` is whole only if it has lost writes, or rows that record no total, or exactly the rows
- * that its exports declare.
+ * that its exports declare, apart from bad lines.
  */
 import { RingkeepError } from '../../common/errors.ts';
 import { EMPTY_EXPORT, LEGACY_FORMAT, type Row } from './export-row.ts';
@@ -20,13 +20,16 @@ export interface Incomplete {
   readonly message: string;
 }
 
-const ADVICE = 'import the whole export, or pass --partial if a part is what you want';
+/** What to do about an input that lacks rows. */
+export const PARTIAL_ADVICE = 'import the whole export, or pass --partial if a part is what you want';
 
 /** Reads the rows of one input, and notices if rows of an export are missing. */
 export class RowTally {
   readonly #input: Input;
   readonly #options: Pick<RecordOptions, 'key'>;
   #rows = 0;
+  /** The number of those that could not be parsed. Each is a damaged row, or a stray line. */
+  #bad = 0;
   /** The sum of the totals that were read. Undefined before the first. */
   #exportedRows: number | undefined;
   /** True if the latest valid row has ended an export. */
@@ -43,11 +46,18 @@ export class RowTally {
     return this.#isExport;
   }
 
+  /** The number of rows so far, including bad ones. */
+  get rows(): number {
+    return this.#rows;
+  }
+
   /** Counts a line, and returns its row, or null if it has none. Throws like `Input.rowOf`. */
   rowOf(line: Line): Row | null {
     // Count first, because a bad line is a row too.
     this.#rows++;
+    this.#bad++;
     const row = this.#input.rowOf(line);
+    this.#bad--;
     if (row !== null && row.exportFormat !== undefined && row.exportFormat !== LEGACY_FORMAT) {
       this.#isExport = true;
       this.#isAtEnd = row.rows !== undefined;
@@ -58,15 +68,21 @@ export class RowTally {
     return null;
   }
 
-  /** Counts a line that an earlier run of the import has processed. */
-  skip(line: Line): void {
-    if (!mayRestore(this.#options)) return;
+  /** Counts a line that is not to be written or reported now. Returns its row if it is valid, and the input may be an export. */
+  skip(line: Line): Row | null {
+    if (!mayRestore(this.#options)) return null;
     try {
-      this.rowOf(line);
+      return this.rowOf(line);
     } catch (error) {
-      // The earlier run has reported the bad line.
       if (!(error instanceof RingkeepError)) throw error;
+      return null;
     }
+  }
+
+  /** Counts a row of an export that is not its last, without parsing it. */
+  countUnread(): void {
+    this.#rows++;
+    this.#isAtEnd = false;
   }
 
   /** Returns what is missing, or null if nothing is. Call it after the input's last line. */
@@ -76,19 +92,20 @@ export class RowTally {
       if (rows > 0 || this.#options.key !== undefined) return null;
       return {
         rows,
-        message: `${name} is empty, so nothing was imported; repeat the export, or pass --partial to accept that`,
+        message: `${name} is empty; repeat the export, or pass --partial to accept that`,
       };
     }
-    if (exportedRows === undefined || (!this.#isAtEnd && rows !== exportedRows))
+    // The import reports bad lines by themselves.
+    if (exportedRows !== undefined && rows >= exportedRows && rows - this.#bad <= exportedRows) return null;
+    if (exportedRows === undefined || !this.#isAtEnd)
       return {
         rows,
-        message: `${name} lacks the last row of its export: it is cut off, or a part of one; ${ADVICE}`,
+        message: `${name} lacks the last row of its export: it is cut off, or a part of one; ${PARTIAL_ADVICE}`,
       };
-    if (rows === exportedRows) return null;
     const count =
       rows < exportedRows
         ? `${rows} of the ${exportedRows} rows that were exported`
         : `${rows} rows, but its export had ${exportedRows}, so it includes a part of another`;
-    return { rows, exportedRows, message: `${name} has ${count}; ${ADVICE}` };
+    return { rows, exportedRows, message: `${name} has ${count}; ${PARTIAL_ADVICE}` };
   }
 }

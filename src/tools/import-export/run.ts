@@ -78,7 +78,7 @@ export interface ImportSummary extends ImportCounts {
   readonly excluded?: number;
   /** The number of input lines that the `bad` records cover. Absent if each has one line. */
   readonly badInputLines?: number;
-  /** Present if the input was read to its end, and lacks rows of its export. */
+  /** Present if the input lacks rows of its export. */
   readonly incomplete?: Incomplete;
   readonly lines: number;
   readonly bytes: number;
@@ -176,7 +176,7 @@ export class ImportRun {
   /** Returns the row to write for a row of the input, or null if there is none. */
   #select(row: Row | null): Row | null {
     if (row === null) return null;
-    if (row.origin !== undefined)
+    if (row.origin !== undefined || (row.lost !== undefined && this.#flags.omissions === undefined))
       throw invalidArgument('the row is a lost write; import its file by itself, and without --key');
     const target = retarget(row, this.#flags);
     if (target === null) this.#excluded++;

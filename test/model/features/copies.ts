@@ -33,13 +33,13 @@ function methodsIn(directory: string): Method[] {
     {
       label: 'export --no-snapshot',
       isMoment: false,
-      save: ['export', file, '--all-keyspaces', '--no-snapshot'],
+      save: ['export', file, '--all-keyspaces', '--no-snapshot', '--allow-unencrypted'],
       restore: ['import', file],
     },
     {
       label: 'export',
       isMoment: true,
-      save: ['export', snapshot, '--all-keyspaces'],
+      save: ['export', snapshot, '--all-keyspaces', '--allow-unencrypted'],
       restore: ['import', snapshot],
     },
     {
@@ -121,6 +121,7 @@ async function dump(world: RealWorld, actor: Actor): Promise<void> {
   const output = await run(world, world.cluster.url, [
     'export',
     '--no-snapshot',
+    '--allow-unencrypted',
     ...keyspaceFlags(space.keyspace),
   ]);
   const rows: (Seen & { key: string })[] = output!
