@@ -20,6 +20,7 @@ export {
   readCluster,
   readHeldMoment,
   readHistory,
+  SlicePages,
 } from './capture/index.ts';
 export * from './changes/index.ts';
 export {
@@ -28,6 +29,7 @@ export {
   chainOf,
   DamagedFileError,
   DESCRIPTOR_FILE,
+  FIRST_RECORD_NAME,
   filesOf,
   joinPeriods,
   type Manifest,
@@ -42,7 +44,7 @@ export {
   UnreadableFileError,
 } from './files/index.ts';
 export { readLaterSettings } from './later-withdrawals.ts';
-export { checkSignal, pause } from './pacing/index.ts';
+export { checkSignal, pause, Throttle } from './pacing/index.ts';
 export { prune } from './prune.ts';
 export { Inspection } from './restorable/index.ts';
 export * from './restore/index.ts';

@@ -98,6 +98,18 @@ describe('an export shows one moment', () => {
     },
   );
 
+  it('of idempotency keys, so that each retry has exactly one effect', async () => {
+    const cluster = await openCluster(ONE_NODE);
+    const pay = (db: RingkeepClient, idempotencyKey: string) => db.increment('paid', 1, { idempotencyKey });
+    await cluster.connect().putMany(IDS.map((id) => [`${id}`, PADDING]));
+    await pay(cluster.connect(), 'before');
+    const { stdout } = await exportAround(cluster, ['--all-keyspaces'], () =>
+      pay(cluster.connect(), 'after'),
+    );
+    const db = await importInto([], stdout);
+    expect([await pay(db, 'before'), await pay(db, 'after')]).toMatchObject([{ value: 1 }, { value: 2 }]);
+  });
+
   it('of a collection whose documents and index change', async () => {
     const cluster = await openCluster(ONE_NODE);
     const items = itemsOf(cluster.connect());

@@ -5,18 +5,18 @@ import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { IMPORT_LINE_BYTES_MAX } from '../../src/common/limits.ts';
-import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { BAD_LINES_KEPT } from '../../src/tools/import-export/checkpoint.ts';
+import { type OperatedCluster, sharedCluster } from '../support/cluster.ts';
 import type { CommandResult } from '../support/command.ts';
 import { runInProcess } from '../support/in-process-command.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'ringkeep-test-'));
 /** A hundred such cells exceed the longest record. */
 const LONG = 'x'.repeat(IMPORT_LINE_BYTES_MAX / 99);
-let cluster: TestCluster;
+let cluster: OperatedCluster;
 
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 1 });
+  cluster = await sharedCluster({ nodes: 1 });
 });
 afterAll(async () => {
   rmSync(folder, { recursive: true });

@@ -100,7 +100,7 @@ const WAYS: Record<string, (from: TestCluster, to: TestCluster) => Promise<unkno
   },
 };
 
-it.each(Object.entries(WAYS))('%s keeps what applications can observe', async (way, move) => {
+it.each(Object.entries(WAYS))('%s keeps what applications can observe', async (_, move) => {
   const from = await temporaryCluster({ nodes: 3 });
   const to = await temporaryCluster({ partitions: 5 });
   const [source, db] = [from.connect(), to.connect()];
@@ -110,11 +110,8 @@ it.each(Object.entries(WAYS))('%s keeps what applications can observe', async (w
   await move(from, to);
   expect(await observe(db)).toEqual(expected);
 
-  // An export holds keys, and the idempotency keys of single writes and batches are records of a partition.
-  if (way !== 'export') {
-    await callOnce(db);
-    expect(await observe(db)).toEqual(expected);
-  }
+  await callOnce(db);
+  expect(await observe(db)).toEqual(expected);
   await expect(usersOf(db).put('eve', { email: 'ada@example.com' })).rejects.toMatchObject({
     code: 'UNIQUE_VIOLATION',
   });

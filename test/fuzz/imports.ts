@@ -56,6 +56,7 @@ export const imports = oneOf([
   files([golden(1)], { codec: 'json', oldExport: true }),
   files([golden(4), golden(4).replaceAll(/,"crc":\d+/g, '')], { codec: 'json' }),
   files([golden(5), golden(5).replaceAll(/,"crc":\d+/g, '')], { codec: 'json' }),
+  files([golden(7)], { codec: 'json' }),
   files([golden(2), golden(2).replaceAll(/,"crc":\d+/g, '')], { codec: 'json' }),
   { samples: () => [Buffer.from(RECORD)], read: (bytes) => encodeInput(bytes, 'msgpack') },
 ]);

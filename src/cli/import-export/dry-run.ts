@@ -51,7 +51,7 @@ export async function dryRun(input: Input, flags: RunFlags & { readonly json: bo
       const read = tally.rowOf(line);
       const row = read && retarget(read, flags);
       if (read !== null && row === null) excluded++;
-      if (row === null) continue;
+      if (row === null || row.idempotencyKey !== undefined) continue;
       good++;
       const warning = whyWithheld(row, flags);
       if (warning !== null) flags.warn(warning);

@@ -39,7 +39,7 @@ function summaryText(
   isExport: boolean,
 ): string {
   const { imported, deleted, withheld, linkRows, expired, bad, ms, lines, complete, rejected } = summary;
-  const { blank, excluded, badInputLines, leftOut, importedEarlier } = summary;
+  const { blank, excluded, badInputLines, leftOut, importedEarlier, idempotencyKeysLeftOut } = summary;
   const rate = Math.round(imported / Math.max(ms / 1_000, 0.001)).toLocaleString('en');
   let text = `imported ${imported.toLocaleString('en')} records in ${(ms / 1_000).toFixed(1)} s (${rate}/s)`;
   if (deleted !== undefined) text += `, ${deleted.toLocaleString('en')} of them deletions`;
@@ -49,6 +49,8 @@ function summaryText(
   if (withheld !== undefined)
     text += `, ${withheld.toLocaleString('en')}${leftOut ? '' : ' lost writes'} left out`;
   if (linkRows !== undefined) text += `, ${linkRows.toLocaleString('en')} of standbys or regions left out`;
+  if (idempotencyKeysLeftOut !== undefined)
+    text += `, ${plural(idempotencyKeysLeftOut, 'idempotency key')} left out`;
   if (expired !== undefined) text += `, ${expired} left out because they have expired`;
   if (excluded !== undefined) text += `, ${excluded.toLocaleString('en')} of other keyspaces left out`;
   if (isTable && blank > 0) text += `, ${blank.toLocaleString('en')} empty rows or repeated headers skipped`;

@@ -13,6 +13,7 @@ import { isEncoding } from '../../tools/import-export/decoding.ts';
 import { EXPORT_MARKER, LOST_FORMAT } from '../../tools/import-export/export-row.ts';
 import { surveyExport } from '../../tools/import-export/export-survey.ts';
 import { FORMATS } from '../../tools/import-export/formats.ts';
+import { withIdempotencyRows } from '../../tools/import-export/idempotency-rows.ts';
 import type { ImporterOptions } from '../../tools/import-export/importer.ts';
 import { firstLines, type Input, isInputFile, openInput, skipTo } from '../../tools/import-export/input.ts';
 import { refuseLinkedKeyspace } from '../../tools/import-export/link-state.ts';
@@ -164,10 +165,14 @@ async function importRows(input: Input, flags: ImportFlags): Promise<number> {
   const start = await findStart(input, flags);
   return inKeyspace(
     flags,
-    async (keys) => {
+    async (keys, client) => {
       const { context } = keys;
       await refuseLinkedKeyspace(context, flags.toKeyspace ?? flags.fromKeyspace ?? flags.keyspace);
-      const put = withLostWrites(createWriter(keys, flags), context, flags);
+      const put = withIdempotencyRows(
+        withLostWrites(createWriter(keys, flags), context, flags),
+        client,
+        flags,
+      );
       const reporter = createImportReporter(flags.json, input.header !== null);
       return guardingMerges(
         put,

@@ -6,7 +6,7 @@
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { READ_VIEW_IDLE_MS } from '../../common/limits.ts';
-import { sliceOfKey } from '../../common/partition-map.ts';
+import { type Slice, sliceOfKey, slicesOf } from '../../common/partition-map.ts';
 import {
   checkKeyspaceName,
   checkOptionNames,
@@ -122,6 +122,11 @@ class Views {
     context.closeSignal.addEventListener('abort', this.#stopRenewing, { once: true });
   }
 
+  /** Returns the log index of a partition's state in the snapshot. */
+  indexOf(partition: number): number {
+    return this.#partitions.get(partition)!.index;
+  }
+
   async readPage(spec: OperationSpec<ScanPage>, priority?: OperationPriority): Promise<ScanPage> {
     if (this.#end !== null) throw new RingkeepError('VIEW_GONE', `the snapshot has ended: ${this.#end}`);
     const scan = spec.scan!;
@@ -204,6 +209,18 @@ export class Snapshot extends SnapshotKeyspace {
    */
   pages(options: PageOptions): AsyncGenerator<ScanPage, void, undefined> {
     return scanPages(forBulkCommand(this.#context), copyOptions(options));
+  }
+
+  /**
+   * Returns the slice and the log index of each partition at the snapshot's moment.
+   *
+   * @internal For `ringkeep export`.
+   */
+  positions(): { readonly slice: Slice; readonly index: number }[] {
+    return slicesOf(this.#context.cluster).map((slice) => ({
+      slice,
+      index: this.#views.indexOf(slice.partition),
+    }));
   }
 
   /**

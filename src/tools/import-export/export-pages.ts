@@ -55,7 +55,10 @@ export interface ExportOptions {
 }
 
 /** What an export reads from: a client, or a snapshot of its cluster. */
-export type PageSource = Pick<RingkeepClient, 'context' | 'pages'>;
+export interface PageSource extends Pick<RingkeepClient, 'context' | 'pages'> {
+  /** The pages that follow those of the keys. An export that has them cannot be resumed. */
+  readonly idempotencyRows?: AsyncIterable<readonly ScanRow[]> | undefined;
+}
 
 /** A non-empty page of scanned rows, and the position from which the export continues after this page. */
 interface Page {
@@ -91,6 +94,11 @@ async function* pagesFrom(
       };
       if (rows.length > 0) yield { rows, position };
     }
+  }
+  for await (const rows of source.idempotencyRows ?? []) {
+    rowCount += rows.length;
+    if (rows.length > 0)
+      yield { rows, position: { partition: partitions, cursor: NO_BYTES, rows: rowCount } };
   }
 }
 

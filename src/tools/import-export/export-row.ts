@@ -7,6 +7,11 @@
  * An export of one keyspace has format 6. It has the same fields, and its number tells an import that the rows may go to
  * another keyspace. An export without rows is the single line EMPTY_EXPORT_LINE, so that it differs from a file that was cut off.
  *
+ * After its keys, an export of all keyspaces has the records of idempotency keys, in format 7. `tag` is the hash tag of the
+ * written keys, or the whole key.
+ *
+ *   {"keyspace":S,"tag":K,"idempotencyKey":K,"$ringkeep":{"format":7,"codec":0,"expiresAt":MS,"bytes":"BASE64","crc":N,"rows":N}}
+ *
  * Older exports of one keyspace do not name it. Format 2 lacks `keyspace`, and format 1 has only `key`, `value` and `version`.
  *
  * The lost writes of `standby rejoin` have format 5. It is format 3 without `version` and `rows`, and with deletions and the
@@ -43,8 +48,10 @@ export const EXPORT_MARKER = '$ringkeep';
 export const LEGACY_FORMAT = 1;
 const UNNAMED_KEYSPACE_FORMAT = 2;
 const ALL_KEYSPACES_FORMAT = 3;
-/** The format of an export of one keyspace. It is the latest format. */
+/** The format of an export of one keyspace. */
 export const ONE_KEYSPACE_FORMAT = 6;
+/** The format of the record of an idempotency key. It is the latest format. */
+const IDEMPOTENCY_FORMAT = 7;
 const EXPORT_FORMATS: readonly unknown[] = [
   UNNAMED_KEYSPACE_FORMAT,
   ALL_KEYSPACES_FORMAT,
@@ -69,6 +76,8 @@ export interface Row extends Pick<ScanRow, 'key' | 'value' | 'codec' | 'expiresA
   readonly exportFormat?: number;
   /** The export's total row count. Set only on its last row. */
   readonly rows?: number;
+  /** Present in the record of an idempotency key. Its `key` is the hash tag of the write, and its `value` the result. */
+  readonly idempotencyKey?: Uint8Array | undefined;
   /** The kind of a lost write. Absent in all other rows. A deletion has an empty value. */
   readonly lost?: 'put' | 'delete';
   /** Present in a lost write of format 5. */
@@ -169,8 +178,27 @@ function withOrigin(crc: number, origin: LostOrigin | undefined): number {
   return crc32c(Buffer.from(JSON.stringify([promotion, transaction, keys, follows, kind, onceUntil])), crc);
 }
 
+function idempotencyCrcOf(row: Row): number {
+  return crcOf(row, asBuffer(row.idempotencyKey!).toString('hex'), row.keyspace);
+}
+
+function idempotencyLine(row: Row): string {
+  const { keyspace, key, idempotencyKey, codec, expiresAt, rows } = row;
+  const bytes = asBuffer(row.value).toString('base64');
+  const mark = JSON.stringify({
+    format: IDEMPOTENCY_FORMAT,
+    codec,
+    expiresAt,
+    bytes,
+    crc: idempotencyCrcOf(row),
+    rows,
+  });
+  return `{"keyspace":${JSON.stringify(keyspace)},"tag":${keyJson(key)},"idempotencyKey":${keyJson(idempotencyKey!)},"${EXPORT_MARKER}":${mark}}`;
+}
+
 /** Formats a row as one line, without a newline, of an export of one keyspace or of all. */
 export function rowLine(row: Row & { readonly version: number }, allKeyspaces = false): string {
+  if (row.idempotencyKey !== undefined) return idempotencyLine(row);
   const { keyspace = '' } = row;
   const { source, isExact } = formatRowValue(row);
   const expiry = row.expiresAt ? `,"expiresAt":${row.expiresAt}` : '';
@@ -220,9 +248,10 @@ function valueSource({ value }: Fields, line: string): string {
   return value === undefined ? refuse('the row has no field "value"') : fieldSource(line, 'value');
 }
 
-function keyOf({ key }: Fields): Uint8Array {
+function keyOf(fields: Fields, name = 'key'): Uint8Array {
+  const key = fields[name];
   if (typeof key === 'string') return encodeValue('string', key);
-  return bytesOf(key) ?? refuse('field "key" of the row is neither text nor bytes');
+  return bytesOf(key) ?? refuse(`field "${name}" of the row is neither text nor bytes`);
 }
 
 function keyspaceOf({ keyspace }: Fields): string {
@@ -270,14 +299,27 @@ function parseDeletion(fields: Fields, crc: unknown, place: Pick<Row, 'origin'>)
   return row;
 }
 
+function parseIdempotencyRow(fields: Fields): Row {
+  const { codec, expiresAt, bytes, crc, rows } = fields[EXPORT_MARKER] as Fields;
+  const value = bytesOf({ $base64: bytes });
+  if (!isCount(codec) || !isCount(expiresAt) || value === null)
+    refuse(`field "${EXPORT_MARKER}" does not have the format that export writes`);
+  const [key, idempotencyKey] = [keyOf(fields, 'tag'), keyOf(fields, 'idempotencyKey')];
+  const row = { keyspace: keyspaceOf(fields), key, idempotencyKey, value, codec, expiresAt };
+  if (crc !== idempotencyCrcOf(row))
+    refuse('the record of an idempotency key fails its checksum; it cannot be edited');
+  return { ...row, exportFormat: IDEMPOTENCY_FORMAT, ...(isCount(rows) && { rows }) };
+}
+
 /**
  * Parses an exported row that has the `$ringkeep` marker. `fields` is the parsed JSON of `line`.
  * @throws RingkeepError INVALID_ARGUMENT
  */
 export function parseMarkedRow(fields: Fields, line: string): Row {
   const [place, { format, codec, expiresAt = 0, bytes, crc, rows, ...others }] = splitMarker(fields);
-  if (isCount(format) && format > ONE_KEYSPACE_FORMAT)
+  if (isCount(format) && format > IDEMPOTENCY_FORMAT)
     refuse(`the row has format ${format}, which needs a later Ringkeep`);
+  if (format === IDEMPOTENCY_FORMAT) return parseIdempotencyRow(fields);
   if (rows === 0 && JSON.stringify(fields) === EMPTY_EXPORT_LINE) return EMPTY_EXPORT;
   const isLost = format === LOST_FORMAT || format === UNMARKED_LOST_FORMAT;
   if (isLost && 'deleted' in fields && Object.keys(others).length === 0)

@@ -14,6 +14,7 @@ import {
   exportChunks,
   type PageSource,
 } from './export-pages.ts';
+import { readIdempotencyRows } from './idempotency-rows.ts';
 
 /** The codes with which a cluster may refuse reads without a snapshot too. Their messages have their own advice. */
 const READ_REFUSALS: readonly string[] = ['READ_ONLY', 'NOT_READY'];
@@ -63,6 +64,8 @@ export async function* exportSnapshotChunks(
     const source: PageSource = {
       context: client.context,
       pages: (request) => snapshot.pages({ ...request, timeoutMs }),
+      // Reading them needs the right to read all keyspaces.
+      idempotencyRows: options.allKeyspaces ? readIdempotencyRows(client, snapshot, signal) : undefined,
     };
     yield* exportChunks(source, options, EXPORT_START, signal);
   } catch (error) {

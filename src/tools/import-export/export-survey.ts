@@ -40,7 +40,8 @@ export async function surveyExport({ name, size }: Input, options: ReaderOptions
       }
       const row = tally.skip(line);
       if (row !== null && !tally.isExport) return null;
-      if (row?.keyspace !== undefined && isGuarded(row.keyspace)) guarded.add(row.keyspace);
+      if (row?.keyspace !== undefined && row.idempotencyKey === undefined && isGuarded(row.keyspace))
+        guarded.add(row.keyspace);
     }
   } catch (error) {
     if (!(error instanceof RingkeepError)) throw error;

@@ -84,8 +84,10 @@ export const LINE_ERROR_CODES: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 /** Returns a string that is equal for two rows if they have the same keyspace and key. */
-function identityOf({ keyspace, key }: Row): string {
-  // The separator is outside Latin-1, so it occurs in no key.
+function identityOf({ keyspace, key, idempotencyKey }: Row): string {
+  // The separators are outside Latin-1, so they occur in no key.
+  if (idempotencyKey !== undefined)
+    return `${keyspace}\u0100${toLatin1(key)}\u0101${toLatin1(idempotencyKey)}`;
   return keyspace ? `${keyspace}\u0100${toLatin1(key)}` : toLatin1(key);
 }
 
@@ -103,6 +105,8 @@ export class Importer {
   #bad: number;
   #failure: unknown = null;
   #stopped = false;
+  /** True if the latest write was of the record of an idempotency key. */
+  #isPastKeys = false;
   #wake: (() => void) | null = null;
 
   constructor(options: ImporterOptions) {
@@ -159,7 +163,7 @@ export class Importer {
           await this.#waitForChange();
         const row = this.#isStopping ? null : this.#read(line);
         const key = row === null ? '' : identityOf(row);
-        while (row !== null && !this.#isStopping && !this.#canWrite(key)) await this.#waitForChange();
+        while (row !== null && !this.#isStopping && !this.#canWrite(key, row)) await this.#waitForChange();
         if (row !== null && !this.#isStopping) this.#write(line, key, row);
         if (this.#isStopping) break;
       }
@@ -191,7 +195,9 @@ export class Importer {
     return null;
   }
 
-  #canWrite(key: string): boolean {
+  #canWrite(key: string, { idempotencyKey }: Row): boolean {
+    // A retry must not be answered from a record before the keys of its write are stored.
+    if (idempotencyKey !== undefined && !this.#isPastKeys && this.#inFlightKeys.size > 0) return false;
     const isFull = this.#inFlightKeys.size >= this.#options.concurrency || this.#window.isFull;
     return !isFull && !this.#inFlightKeys.has(key);
   }
@@ -209,6 +215,7 @@ export class Importer {
     // stays in memory until the write finishes, in case it has to be saved in the file of rejected lines.
     const bytes = Math.max(row.value.length, line.bytes!.length);
     this.#inFlightKeys.add(key);
+    this.#isPastKeys = row.idempotencyKey !== undefined;
     this.#window.start(bytes);
     const startedAt = performance.now();
     this.#options.put(row, ttlMs, (error) => {

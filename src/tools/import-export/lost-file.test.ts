@@ -14,7 +14,7 @@ import { Readable } from 'node:stream';
 import * as fc from 'fast-check';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { isFields } from '../../common/json-shape.ts';
-import { type LostRow, lostLine } from './export-row.ts';
+import { EMPTY_EXPORT_LINE, type LostRow, lostLine } from './export-row.ts';
 import { openReader } from './formats.ts';
 import { saveLostWrites } from './lost-file.ts';
 
@@ -135,7 +135,7 @@ it('accepts an identical file, and keeps any other', async () => {
 it('follows a symbolic link, and refuses what is no regular file', async () => {
   symlinkSync('real', file);
   expect(await save([])).toBe(0);
-  expect(readFileSync(join(folder, 'real'), 'utf8')).toBe('');
+  expect(readFileSync(join(folder, 'real'), 'utf8')).toBe(`${EMPTY_EXPORT_LINE}\n`);
   for (const path of ['-', folder])
     await expect(saveLostWrites(path, Readable.from([]))).rejects.toThrow('not a regular file');
 });
@@ -179,7 +179,7 @@ it.each([
   ['"keys":2', '"keys":1', 'fails its checksum'],
   ['"follows":"0:10",', '', 'fails its checksum'],
   ['"transaction":"3:17",', '', 'does not describe its transaction'],
-  ['"format":5', '"format":7', 'later Ringkeep'],
+  ['"format":5', '"format":8', 'later Ringkeep'],
 ])('rejects a row in which %s has become %s', async (from, to, message) => {
   await expect(read(GOLDEN.replace(from, to))).rejects.toThrow(message);
 });

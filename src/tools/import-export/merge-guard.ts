@@ -150,7 +150,8 @@ export async function guardingMerges<R>(
       if (refusal !== undefined) throw refusal;
     }
     return await run((row, ttlMs, onDone) => {
-      const { keyspace = context.name } = row;
+      const { keyspace = context.name, idempotencyKey } = row;
+      if (idempotencyKey !== undefined) return put(row, ttlMs, onDone);
       // An older export does not name its keyspace, so only its keys show that it is not of a collection.
       if (row.keyspace === undefined && !mergeManaged && isForeignToCollection(keyspace, row.key))
         return onDone(new MergeRefusal(`the import has stopped, because ${describeRecords(keyspace)}`));

@@ -74,6 +74,8 @@ export interface ImportSummary extends ImportCounts {
   readonly importedEarlier?: number;
   /** The number of rows of `@standby`, `@regions` and `@region:NAME` that were left out. Absent if 0. */
   readonly linkRows?: number;
+  /** The number of idempotency keys that the cluster did not take, or whose keyspace got another name. Absent if 0. */
+  readonly idempotencyKeysLeftOut?: number;
   /** The number of rows of other keyspaces that `--from-keyspace` left out. Absent if 0. */
   readonly excluded?: number;
   /** The number of input lines that the `bad` records cover. Absent if each has one line. */
@@ -125,6 +127,8 @@ export class ImportRun {
   #excluded = 0;
   /** The number of lost writes that were left out. The importer counts them as blank lines too. */
   #withheld = 0;
+  /** The numbers of idempotency keys that were left out, by cause. The importer counts them as blank lines too. */
+  readonly #idempotencyKeys = { refused: 0, renamed: 0 };
   /** The number of rows of links that were left out. The importer counts them as imported. */
   #linkRows = 0;
   /** The number of lines that the rejected records have after their first, including those of earlier runs. */
@@ -153,9 +157,10 @@ export class ImportRun {
       flags.warn(`warning: ${reason}`);
     };
     const putCounted: ImporterOptions['put'] = (row, ttlMs, onDone) => {
-      if (row.lost === undefined) return put(row, ttlMs, onDone);
+      if (row.lost === undefined && row.idempotencyKey === undefined) return put(row, ttlMs, onDone);
       put(row, ttlMs, (error) => {
-        if (error === WITHHELD) this.#withheld++;
+        if (error === WITHHELD && row.lost === undefined) this.#idempotencyKeys.refused++;
+        else if (error === WITHHELD) this.#withheld++;
         onDone(error);
       });
     };
@@ -180,6 +185,11 @@ export class ImportRun {
       throw invalidArgument('the row is a lost write; import its file by itself, and without --key');
     const target = retarget(row, this.#flags);
     if (target === null) this.#excluded++;
+    // A record describes a request to its own keyspace.
+    if (target?.idempotencyKey !== undefined && target.keyspace !== row.keyspace) {
+      this.#idempotencyKeys.renamed++;
+      return null;
+    }
     const warning = target && whyWithheld(target, this.#flags);
     if (warning === null) return target;
     this.#withheld++;
@@ -235,9 +245,11 @@ export class ImportRun {
 
   /** Returns why the import has restored only a part of its export, apart from bad lines, or undefined. */
   #describeShortfall(): string | undefined {
-    const shared =
-      'the shared keys were not imported; pass --partial if the other keys are all that you want';
-    return this.#start.tally.findIncomplete()?.message ?? (this.#hasSkippedShared ? shared : undefined);
+    const incomplete = this.#start.tally.findIncomplete();
+    if (incomplete !== null) return incomplete.message;
+    if (!this.#hasSkippedShared && this.#idempotencyKeys.refused === 0) return undefined;
+    const kind = this.#hasSkippedShared ? 'shared' : 'idempotency';
+    return `the ${kind} keys were not imported; pass --partial if the other keys are all that you want`;
   }
 
   /**
@@ -283,11 +295,13 @@ export class ImportRun {
     const rejected = this.#rejected?.path;
     const { tally } = this.#start;
     const incomplete = complete ? tally.findIncomplete() : null;
+    const idempotencyKeysLeftOut = this.#idempotencyKeys.refused + this.#idempotencyKeys.renamed;
     const summary: ImportSummary = {
       ...counts,
       imported: counts.imported - this.#linkRows,
       ...(this.#linkRows > 0 ? { linkRows: this.#linkRows } : {}),
-      blank: counts.blank - this.#excluded - this.#withheld,
+      blank: counts.blank - this.#excluded - this.#withheld - idempotencyKeysLeftOut,
+      ...(idempotencyKeysLeftOut > 0 ? { idempotencyKeysLeftOut } : {}),
       ...(this.#withheld > 0 ? { withheld: this.#withheld } : {}),
       ...(overwrites.count > 0 ? { overwritten: overwrites.count } : {}),
       ...(overwrites.isExact && this.#start.done.end === 0 ? {} : { overwrittenIsLowerBound: true }),

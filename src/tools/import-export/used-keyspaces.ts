@@ -42,7 +42,7 @@ export async function findUsedKeyspaces(
   try {
     for await (const line of input.lines) {
       const read = tally.skip(line);
-      const row = read && retarget(read, flags);
+      const row = read === null || read.idempotencyKey !== undefined ? null : retarget(read, flags);
       const name = row?.keyspace ?? context.name;
       if (row !== null && matches.has(name) && !used.has(name))
         waiting.push([name, row, line.end <= done.end]);
