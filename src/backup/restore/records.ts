@@ -6,52 +6,24 @@
  */
 
 import type { RingkeepClient } from '../../client/index.ts';
-import { commitSpec } from '../../client/transactions/index.ts';
 import { NO_BYTES } from '../../common/bytes.ts';
-import { type ClusterRole, describeReadOnly, isReadOnly, NO_ROLE } from '../../common/cluster-role.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
-import { STANDBY_KEYSPACE } from '../../common/link-position.ts';
 import { slicesOf } from '../../common/partition-map.ts';
-import { type BackupRow, conflictError, type TransactionItem } from '../../wire/protocol/index.ts';
+import type { BackupRow } from '../../wire/protocol/index.ts';
 import { ClusterReader, SlicePages } from '../capture/index.ts';
 import { FIRST_RECORD_NAME } from '../files/index.ts';
-import { checkSignal, forEachPartition, pause, type Throttle } from '../pacing/index.ts';
+import { forEachPartition, type Throttle } from '../pacing/index.ts';
+import { RecordWriter } from './record-writer.ts';
 import { type Destination, Selection } from './selection.ts';
 import type { RestoredState } from './state.ts';
-import { itemOf, type Row, scopeOfRecord } from './step-items.ts';
+import { type Row, scopeOfRecord } from './step-items.ts';
 import { findUndoneWrites, scopeOfKey } from './undone-writes.ts';
-
-const CONFLICT_PAUSE_MS_MAX = 20;
-/** Takes the place of a link's position, with which a step must begin. Nothing writes this key. */
-const FIRST_ITEM: TransactionItem = {
-  keyspace: STANDBY_KEYSPACE,
-  key: Buffer.from('restore'),
-  operation: 'check',
-  check: {},
-  condition: { kind: 'CONDITION_ABSENT', version: 0 },
-};
 
 /** How a restore undoes the cluster's writes: it deletes all keys of its destinations, or overwrites some. */
 type Undoing = 'clean' | 'overwrite' | null;
 
 function deletionOf(name: string): Row {
   return { kind: 'delete', name, codec: 0, value: NO_BYTES, expiresAt: 0 };
-}
-
-/** Splits rows into groups that fit into a step. */
-function* splitIntoSteps(rows: readonly Row[]): Generator<{ rows: Row[]; bytes: number }> {
-  let step = { rows: [] as Row[], bytes: 0 };
-  for (const row of rows) {
-    const bytes = row.name.length + row.value.length;
-    if (step.rows.length >= BATCH_OPERATIONS_MAX || step.bytes + bytes > BATCH_BYTES_MAX) {
-      yield step;
-      step = { rows: [], bytes: 0 };
-    }
-    step.rows.push(row);
-    step.bytes += bytes;
-  }
-  if (step.rows.length > 0) yield step;
 }
 
 /** The idempotency records of one restore. Call `noteKey` for every restored key, and then `plan`, `clear` and `write`. */
@@ -64,7 +36,7 @@ export class RecordRestore {
   /** For the restore of a prefix: the hash tags of the restored keys, as the names of rows. */
   readonly #tags = new Set<string>();
   /** Null if this user cannot write records, or this cluster cannot store them. */
-  #role: ClusterRole | null = null;
+  #writer: RecordWriter | null = null;
   #count = 0;
   #undoing: Undoing = null;
   /** The names of the records whose writes are overwritten. */
@@ -109,7 +81,7 @@ export class RecordRestore {
     });
     if (this.#count === 0 && undoing === null) return [];
     try {
-      this.#role = await this.#readRole();
+      this.#writer = await RecordWriter.open(this.#client, this.#throttle);
     } catch (error) {
       if (!(error instanceof RingkeepError && /^(PERMISSION_DENIED|VERSION_MISMATCH)$/.test(error.code)))
         throw error;
@@ -159,19 +131,6 @@ export class RecordRestore {
     return [...names];
   }
 
-  async #readRole(): Promise<ClusterRole> {
-    const { admin, context } = this.#client;
-    const options = { timeoutMs: context.requestTimeoutMs };
-    if (!(await this.#reader.logEnds(options)).every(({ stamp }) => stamp?.hasRecords))
-      throw new RingkeepError('VERSION_MISMATCH', 'a node or a router cannot store idempotency records');
-    const { role } = await admin.callRouter(
-      'links',
-      (transport, at, hello, ms) => transport.links(at, hello, {}, ms),
-      options,
-    );
-    return role ?? NO_ROLE;
-  }
-
   /** Passes the records that the cluster has to `visit`, page by page. */
   #scan(
     outer: AbortSignal | undefined,
@@ -189,14 +148,13 @@ export class RecordRestore {
 
   /** Deletes the cluster's records where the restore deletes or overwrites the keys, so that those writes can be repeated. */
   async clear(signal: AbortSignal | undefined): Promise<void> {
-    if (this.#role === null) return;
-    if (this.#undoing !== 'clean')
-      return this.#store(this.#overwritten.map(deletionOf), signal ?? new AbortController().signal);
+    if (this.#writer === null) return;
+    if (this.#undoing !== 'clean') return this.#writer.store(this.#overwritten.map(deletionOf), signal);
     const { destination } = this.#selection;
     const cleared = destination === null ? this.#selection : new Selection(destination);
     await this.#scan(signal, (rows, stopped) => {
       const undone = rows.filter(({ name }) => this.#belongsTo(cleared, name));
-      return this.#store(
+      return this.#writer!.store(
         undone.map(({ name }) => deletionOf(name)),
         stopped,
       );
@@ -209,35 +167,10 @@ export class RecordRestore {
     const existing = keepsExisting ? await this.#readExisting(signal) : new Set<string>();
     await forEachPartition(this.#state.partitions, signal, async (partition, stopped) => {
       for await (const rows of this.#saved(partition))
-        await this.#store(
+        await this.#writer!.store(
           rows.filter(({ name }) => !existing.has(name)),
           stopped,
         );
     });
-  }
-
-  async #store(all: readonly Row[], signal: AbortSignal): Promise<void> {
-    for (const { rows, bytes } of splitIntoSteps(all)) {
-      await this.#commit([FIRST_ITEM, ...rows.map(itemOf)], signal);
-      await this.#throttle.spend(bytes, signal);
-    }
-  }
-
-  async #commit(items: TransactionItem[], signal: AbortSignal): Promise<void> {
-    const { context } = this.#client;
-    const role = this.#role!;
-    // Nodes accept a step under any role.
-    if (isReadOnly(role)) throw new RingkeepError('READ_ONLY', describeReadOnly(role));
-    const step = { items, reads: [], reservation: '', link: { roleRevision: role.revision } };
-    for (const deadline = performance.now() + context.requestTimeoutMs; ;) {
-      checkSignal(signal);
-      const receipt = await context.runner.submit(commitSpec(context, step, 'ACK_QUORUM', { signal }));
-      if (receipt.conditionFailed)
-        throw new RingkeepError('CONFLICT', `delete the key "restore" of the keyspace ${STANDBY_KEYSPACE}`);
-      const { conflict } = receipt.transaction!;
-      if (!conflict) return;
-      if (performance.now() >= deadline) throw conflictError(conflict);
-      await pause(Math.random() * CONFLICT_PAUSE_MS_MAX, signal);
-    }
   }
 }
