@@ -27,6 +27,7 @@ import {
   isProgressVisible,
   type KeyspaceFlags,
   type PriorityFlags,
+  plural,
   printNote,
   printWarning,
   priorityOption,
@@ -95,12 +96,16 @@ function showExportProgress(
   return showProgress(() => ({ count: position().rows, of: 'records', total }));
 }
 
-/** Writes the export, and resolves with its outcome, the number of rows written, and any warning about its content. */
+/** Writes the export, and resolves with its outcome, its last position, and any warning about its content. */
 async function writeExport(
   client: RingkeepClient,
   sink: Sink,
   flags: ExportFlags,
-): Promise<{ readonly outcome: ExportOutcome; readonly rows: number; readonly warning: string | undefined }> {
+): Promise<{
+  readonly outcome: ExportOutcome;
+  readonly position: ExportPosition;
+  readonly warning: string | undefined;
+}> {
   const reader = new ExportReader(client, flags);
   let position = EXPORT_START;
   let hide = (): void => {};
@@ -122,7 +127,7 @@ async function writeExport(
   try {
     const outcome = await sink.write(chunks, client.context.cluster.clusterId);
     const warning = [standbyWarning, reader.warning].filter(Boolean).join('; ') || undefined;
-    return { outcome, rows: position.rows, warning };
+    return { outcome, position, warning };
   } catch (error) {
     const isDenied = error instanceof RingkeepError && error.code === 'PERMISSION_DENIED';
     if (!isDenied || !flags.allKeyspaces || error instanceof SnapshotError) throw error;
@@ -171,8 +176,10 @@ async function runExport(name: string, flags: ExportFlags, command: Command): Pr
   return withClient(
     flags,
     async (client) => {
-      const { outcome, rows, warning } = await writeExport(client, sink, flags);
-      const values = `${rows.toLocaleString('en')} ${rows === 1 ? 'value' : 'values'}`;
+      const { outcome, position, warning } = await writeExport(client, sink, flags);
+      const { rows, idempotencyKeys = 0 } = position;
+      const records = idempotencyKeys === 0 ? '' : ` and ${plural(idempotencyKeys, 'idempotency key')}`;
+      const values = plural(rows - idempotencyKeys, 'value') + records;
       if (outcome === 'interrupted' || outcome === 'discarded') {
         const obstacle = flags.snapshot
           ? 'its snapshot has ended'

@@ -30,6 +30,8 @@ export interface ExportPosition {
   readonly rows: number;
   /** The count to which `partition` refers: that at the export's beginning. Absent if nothing had been split by then. */
   readonly partitions?: number;
+  /** The number of `rows` that are records of idempotency keys. Absent if 0. */
+  readonly idempotencyKeys?: number;
 }
 
 /** The position at which a new export starts. */
@@ -95,10 +97,16 @@ async function* pagesFrom(
       if (rows.length > 0) yield { rows, position };
     }
   }
+  let idempotencyKeys = 0;
   for await (const rows of source.idempotencyRows ?? []) {
-    rowCount += rows.length;
-    if (rows.length > 0)
-      yield { rows, position: { partition: partitions, cursor: NO_BYTES, rows: rowCount } };
+    idempotencyKeys += rows.length;
+    const position = {
+      partition: partitions,
+      cursor: NO_BYTES,
+      rows: rowCount + idempotencyKeys,
+      idempotencyKeys,
+    };
+    if (rows.length > 0) yield { rows, position };
   }
 }
 
