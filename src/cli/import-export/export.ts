@@ -179,7 +179,8 @@ async function runExport(name: string, flags: ExportFlags, command: Command): Pr
       const { outcome, position, warning } = await writeExport(client, sink, flags);
       const { rows, idempotencyKeys = 0 } = position;
       const records = idempotencyKeys === 0 ? '' : ` and ${plural(idempotencyKeys, 'idempotency key')}`;
-      const values = plural(rows - idempotencyKeys, 'value') + records;
+      const keys = rows - idempotencyKeys;
+      const values = `${keys.toLocaleString('en')} ${keys === 1 ? 'value' : 'values'}${records}`;
       if (outcome === 'interrupted' || outcome === 'discarded') {
         const obstacle = flags.snapshot
           ? 'its snapshot has ended'
