@@ -12,8 +12,8 @@ import {
   announceChanges,
   checkGivenValues,
   EXIT,
-  exitOnClosedOutput,
   finalStatus,
+  handleOutputErrors,
   printError,
   resetExitStatus,
   type SetStatus,
@@ -109,13 +109,13 @@ async function run(argv: readonly string[]): Promise<number> {
 
 /** Runs the command line `argv` (as `process.argv`) and exits the process with its status. */
 export async function main(argv: readonly string[]): Promise<void> {
-  exitOnClosedOutput();
+  handleOutputErrors();
   startThreadPoolWatchdog();
   process.on('unhandledRejection', (error) => {
     process.exit(printError(error, wantsJson(argv)));
   });
   const status = await run(argv);
   // Exit only after stdout has been flushed. Writes to a pipe are asynchronous, so exiting earlier would
-  // truncate the output.
-  process.stdout.write('', () => process.exit(status));
+  // truncate the output. A failed write calls back before its error event, which may choose another status.
+  process.stdout.write('', () => setImmediate(() => process.exit(status)));
 }

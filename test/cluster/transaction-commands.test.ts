@@ -194,7 +194,7 @@ describe('export --snapshot', () => {
   it('closes its snapshot if its pipe is closed', async () => {
     const child = await startBlockedExport();
     child.stdout.destroy();
-    expect(await once(child, 'exit')).toEqual([0, null]);
+    expect(await once(child, 'exit')).toEqual([141, null]);
     expect(openViews()).toBe(0);
   });
 

@@ -379,7 +379,7 @@ describe('import and export', () => {
     expect(ended.status).toBe(1);
   });
 
-  it('leave no partial file behind, and exit quietly when the reader closes the pipe', async () => {
+  it('leave no partial file behind, and exit quietly with 141 when the reader closes the pipe', async () => {
     const target = join(root, 'none', 'exported.jsonl');
     const { status, stderr } = await run(['export', target, '--json']);
     expect(status).toBe(1);
@@ -395,7 +395,7 @@ describe('import and export', () => {
     });
     child.stdout.once('data', () => child.stdout.destroy());
     const ended = await new Promise((resolve) => child.on('close', resolve));
-    expect({ ended, errors }).toEqual({ ended: 0, errors: '' });
+    expect({ ended, errors }).toEqual({ ended: 141, errors: '' });
   });
 });
 

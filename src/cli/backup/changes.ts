@@ -23,6 +23,7 @@ import {
   READS,
   type SetStatus,
   showStatusLine,
+  stopOnClosedOutput,
   withFlagForEmpty,
   withJson,
 } from '../shared/index.ts';
@@ -115,6 +116,7 @@ export function addChangesCommand(backup: Command, setStatus: SetStatus): void {
     .addOption(new Option('--all', 'print every change on a line, instead of a summary').conflicts('limit'));
   withJson(command)
     .addHelpText('after', formatHelp(EXAMPLES, HELP))
+    .hook('preAction', stopOnClosedOutput)
     .action(async (flags: ChangesFlags) => {
       if (flags.since !== undefined && flags.until !== undefined && flags.since > flags.until)
         command.error("error: the time of '--since' is after that of '--until'");

@@ -11,6 +11,7 @@ import {
   writeToFile,
 } from '../../tools/import-export/export-writer.ts';
 import {
+  failOnClosedOutput,
   followLinks,
   forTerminal,
   isDescriptorPath,
@@ -31,6 +32,7 @@ const STDOUT_PATHS: readonly string[] = ['-', '/dev/stdout', '/dev/fd/1', `/proc
 
 /** Warns if escaping changes the export, because `ssh -t` and `docker exec -t` save a terminal's output as if it were a pipe's. */
 async function writeToStdout(chunks: AsyncIterable<Buffer>, json: boolean): Promise<void> {
+  failOnClosedOutput();
   let isChanged = false;
   for await (const bytes of chunks) {
     if (process.stdout.isTTY) isChanged ||= forTerminal(bytes) !== bytes.toString();

@@ -26,6 +26,7 @@ import {
   printNote,
   printResult,
   READS,
+  stopOnClosedOutput,
   withKeyspace,
 } from '../shared/index.ts';
 import { countKeys } from './counting.ts';
@@ -155,6 +156,7 @@ export function addRangeCommands(program: Command): void {
         '\nExamples:\n  ringkeep scan user:\n  ringkeep scan user: --keys --limit 10 --reverse\n' +
         '  ringkeep scan --gte 2026-01 --lt 2026-02 --keyspace days --count\n',
     )
+    .hook('preAction', stopOnClosedOutput)
     .action(scan);
   const from = new Option('--from <token>', 'resume an earlier watch of the same keys');
   withRange(declareCommand(program, 'watch', READS))
@@ -168,5 +170,6 @@ export function addRangeCommands(program: Command): void {
         'With --json, the changes that a transaction has made have its id in the field `transaction`.\n' +
         '\nExamples:\n  ringkeep watch user:\n  ringkeep watch --snapshot --keyspace orders --json\n',
     )
+    .hook('preAction', stopOnClosedOutput)
     .action(watch);
 }

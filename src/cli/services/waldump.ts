@@ -10,6 +10,7 @@ import { type DumpLine, dumpWal } from '../../node/wal/index.ts';
 import {
   declareCommand,
   EXIT,
+  failOnClosedOutput,
   integerParser,
   invalidArgument,
   print,
@@ -85,6 +86,7 @@ export function addWaldumpCommand(program: Command, setStatus: SetStatus): void 
         '\nExample:\n  ringkeep waldump ringkeep-data/n1 --partition 7\n',
     )
     .hook('preAction', reserveExitOne)
+    .hook('preAction', failOnClosedOutput)
     .action(async (directory: string, flags: WaldumpFlags) => {
       let bad = false;
       for (const line of dumpWal(locate(directory), WAL_NAME)) {

@@ -6,6 +6,7 @@
 export { formatTable } from '../../common/text-table.ts';
 export * from '../../tools/shared/index.ts';
 export { announceChanges } from './changing-commands.ts';
+export * from './closed-output.ts';
 export { announceCluster } from './cluster-name.ts';
 export * from './connection.ts';
 export * from './effects.ts';
@@ -17,9 +18,7 @@ export { type PriorityFlags, priorityOption } from './options.ts';
 export {
   confirm,
   EXIT,
-  exitOnClosedOutput,
   finalStatus,
-  ignoreClosedOutput,
   isInteractive,
   markIncomplete,
   print,

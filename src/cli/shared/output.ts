@@ -3,14 +3,12 @@
  * to stderr.
  * INVARIANT: With `--json`, every line on stdout and every error line on stderr is one JSON value.
  * INVARIANT: `--json` drops no warning. Unless the result contains it, it goes through `printWarning`.
- * INVARIANT: If the reader of the output closes the pipe (as in `| head`), a short-lived command exits
- * quietly, but a node, a router or `up` keeps running.
  * INVARIANT: Output to a terminal passes through `forTerminal`. Results for a pipe or a file are not changed.
  */
 
 import { isJson } from '../../common/json-source.ts';
 import { maskSecrets } from '../../common/secrets.ts';
-import { exitAfterCleanUp, summarizeError } from '../../tools/shared/index.ts';
+import { summarizeError } from '../../tools/shared/index.ts';
 import { forTerminal } from './terminal.ts';
 
 /**
@@ -21,6 +19,7 @@ import { forTerminal } from './terminal.ts';
  * - `UNANSWERED`: an operational error in a command that uses `FAILED` for a negative answer.
  * - `USAGE`: an invalid command line.
  * - `UNDECIDED`: a check that did not reach a conclusion, or a command that has done or verified only a part.
+ * - `CLOSED_PIPE`: the output was not read to its end. A shell reports the same status for SIGPIPE.
  */
 export const EXIT = {
   OK: 0,
@@ -30,6 +29,7 @@ export const EXIT = {
   UNANSWERED: 4,
   BUG: 70,
   INTERRUPTED: 130,
+  CLOSED_PIPE: 141,
 } as const;
 
 const REDRAW_MS = 200;
@@ -136,25 +136,6 @@ export function showStatusLine(text: () => string): () => void {
     isLineShown = false;
     process.stderr.write(ERASE);
   };
-}
-
-/** Makes the process exit quietly when the reader of its stdout closes the pipe. */
-export function exitOnClosedOutput(): void {
-  process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-    exitAfterCleanUp(() =>
-      process.exit(error.code === 'EPIPE' ? EXIT.OK : printError(error, process.argv.includes('--json'))),
-    );
-  });
-  process.stderr.on('error', () => {});
-}
-
-/**
- * Ignores errors on stdout, so that a node, a router or `up` keeps running after the reader of its output has
- * gone.
- */
-export function ignoreClosedOutput(): void {
-  process.stdout.removeAllListeners('error');
-  process.stdout.on('error', () => {});
 }
 
 /** Writes an error to stderr, and returns the exit status with which the process should end because of it. */

@@ -21,6 +21,7 @@ import {
   READS,
   resolveCluster,
   type SetStatus,
+  stopOnClosedOutput,
   withAdmin,
   withCluster,
   writeVerbatim,
@@ -124,6 +125,7 @@ export function addTopCommand(program: Command, setStatus: SetStatus): void {
     .addOption(interval.argParser(durationParser('100ms', '1h')).default(1_000, '1s'))
     .option('--count <n>', 'print this many frames and exit', integerParser(1, 2 ** 31))
     .addHelpText('after', formatHelp(['top', 'top --count 1', 'top --json --interval 10s | jq .total'], HELP))
+    .hook('preAction', stopOnClosedOutput)
     .action((flags: TopFlags) =>
       withAdmin(flags, async ({ admin }) => {
         const monitor = new Monitor(admin, { hotKeys: HOT_KEYS, timeoutMs: flags.timeout });

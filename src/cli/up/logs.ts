@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type Command, InvalidArgumentError } from 'commander';
 import { entryJson, entryText } from '../../tools/up/log-lines.ts';
 import { ClusterLogs } from '../../tools/up/logs.ts';
-import { declareCommand, print, printNote, READS, withJson } from '../shared/index.ts';
+import { declareCommand, print, printNote, READS, stopOnClosedOutput, withJson } from '../shared/index.ts';
 import { withDataOption } from './data-option.ts';
 
 interface LogsFlags {
@@ -44,6 +44,7 @@ export function addLogsCommand(program: Command): void {
     .option('-n, --lines <n>', 'how many of the newest lines, or all', parseLineCount, LINES_DEFAULT)
     .option('-f, --follow', 'keep printing new lines until Ctrl-C', false)
     .addHelpText('after', HELP)
+    .hook('preAction', stopOnClosedOutput)
     .action(async (names: string[], { data, lines, follow, json }: LogsFlags) => {
       const logs = new ClusterLogs(data, names);
       let entries = logs.read(lines, !follow);
