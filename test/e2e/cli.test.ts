@@ -323,7 +323,7 @@ describe('import and export', () => {
     const summary = JSON.parse(stdout);
     expect(summary).toMatchObject({ imported: 2, bad: 2, blank: 1, complete: true });
     expect(summary.badLines.map(({ line }: { line: number }) => line)).toEqual([2, 4]);
-    expect(sortedLines(await exportOf('bad'))).toEqual(['{"id":"a"}', '{"id":"b"}']);
+    expect(sortedLines(await exportOf('bad', '--values-only'))).toEqual(['{"id":"a"}', '{"id":"b"}']);
     const strict = await run(['import', '-', ...flags, '--max-errors', '0', '--json'], input);
     expect(strict.status).toBe(1);
     expect(JSON.parse(strict.stderr)).toMatchObject({ error: { code: 'INVALID_ARGUMENT' } });
@@ -358,7 +358,7 @@ describe('import and export', () => {
       complete: true,
     });
     expect(existsSync(checkpoint)).toBe(false);
-    expect(sortedLines(await exportOf('resumed'))).toEqual([...lines].sort());
+    expect(sortedLines(await exportOf('resumed', '--values-only'))).toEqual([...lines].sort());
   });
 
   it('remember the bad lines of an earlier run after resuming', async () => {
