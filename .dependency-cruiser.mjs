@@ -220,7 +220,8 @@ export const PURE = [
   '^bench/study/(render|report)\\.ts$',
 ];
 const library = (names) => `(^|/)node_modules/(${names})/`;
-const PURE_LIBRARIES = library('msgpackr|@node-rs|hdr-histogram-js');
+/** Of `node:crypto`, scripts/check-source.mjs allows only `hash`. */
+const PURE_LIBRARIES = [library('msgpackr|@node-rs|hdr-histogram-js'), '^(node:)?crypto$'];
 
 /** A library, and the only files of the product that may import it. */
 const OWNERS = [
@@ -239,7 +240,7 @@ const OWNERS = [
   [library('prom-client'), '^src/common/metrics'],
   [
     '^(node:)?fs(/promises)?$',
-    '^src/(backup/(targets/|files/change-sorter)|disk/(directories|host-report|node-disk|rotating-file)|access/credentials/(source|secret)|disk/tables/files|wire/dial/direct-writes|cli/|tools/|gateway/console-files|testing/|telemetry/server/settings)',
+    '^src/(common/read-bounded|backup/(targets/|files/change-sorter)|disk/(directories|host-report|node-disk|rotating-file)|access/credentials/(source|secret)|disk/tables/files|wire/dial/direct-writes|cli/|tools/|gateway/console-files|testing/|telemetry/server/settings)',
   ],
 ];
 
@@ -263,7 +264,7 @@ const rules = [
   {
     name: 'pure',
     from: { path: PURE },
-    to: { pathNot: [...PURE, PURE_LIBRARIES], dependencyTypesNot: ['type-only'] },
+    to: { pathNot: [...PURE, ...PURE_LIBRARIES], dependencyTypesNot: ['type-only'] },
   },
   // `level` would load any 3.x of classic-level, instead of the pinned one.
   { name: 'pinned-engine', from: {}, to: { path: library('level'), dependencyTypesNot: ['type-only'] } },

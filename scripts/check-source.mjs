@@ -45,6 +45,10 @@ function checkPurity(file, source) {
     if (ts.isCallExpression(node) && node.expression.kind === ts.SyntaxKind.ImportKeyword) {
       say(file, lineOf(source, node), 'dynamic import in a pure file');
     }
+    const importsCrypto = ts.isImportDeclaration(node) && node.moduleSpecifier.text === 'node:crypto';
+    if (importsCrypto && node.importClause.getText(source) !== '{ hash }') {
+      say(file, lineOf(source, node), 'a pure file may import only `hash` from node:crypto');
+    }
     const named = ts.isIdentifier(node) && BANNED_IN_PURE.has(node.text);
     const member = named && ts.isPropertyAccessExpression(node.parent) && node.parent.name === node;
     const type = named && ts.isTypeReferenceNode(node.parent);
