@@ -57,6 +57,22 @@ describe.each([
   });
 });
 
+it.each([
+  ['--all-keyspaces', ' --from-keyspace @queue:pay'],
+  ['--keyspace @queue:pay', ''],
+  ['--keyspace @queue:pay', ' --keyspace @queue:pay'],
+])('imports a handled queue only under a new name: export %s, import%s', async (saved, flags) => {
+  const { db, run, path } = await start();
+  await db.queue('pay').send(10);
+  await run(`export ${saved} ${path}`);
+  await payAll(db);
+  await db.keyspace('@queue:pay').clear('');
+  await expect(run(`import ${path}${flags}`)).rejects.toThrow(/nothing was.*queue "pay".*@queue:NEW/);
+  await run(`import ${path} --from-keyspace @queue:pay --keyspace @queue:new`);
+  expect(await db.queue('new').stats()).toMatchObject({ ready: 1 });
+  expect(await db.queue('pay').stats()).toMatchObject({ ready: 0 });
+});
+
 /** Stops the import of five documents before the sixth line. */
 async function interruptImport() {
   const [source, target] = [await start(), await start()];

@@ -153,6 +153,15 @@ describe('deploy render', () => {
     expect(filesIn('.', /\.key$/)).toEqual(keys);
   });
 
+  it('gives a user whose certificate was deleted a new key', async () => {
+    await init();
+    await render();
+    const key = read('private/certs/user-admin.key');
+    rmSync(path('private/certs/user-admin.crt'));
+    await render();
+    expect(read('private/certs/user-admin.key')).not.toBe(key);
+  });
+
   it('adds a node without touching the other hosts', async () => {
     await init();
     await render();

@@ -27,6 +27,11 @@ it('reads and writes the golden record, which has the last removal of a name and
   expect(summarizePolicy(golden, 1)).not.toHaveProperty('revocations');
 });
 
+it('takes the last of several removals of one name', () => {
+  const revocations = [1, 3, 2].flatMap((time) => addAndRemove(INITIAL_POLICY, 'sam', time).revocations!);
+  expect(removedAt({ ...INITIAL_POLICY, revocations }, 'user', 'sam')).toBe(3);
+});
+
 it('bounds the record without letting a forgotten user return, or affecting those who stayed', () => {
   let policy = add(addAndRemove(INITIAL_POLICY, 'sam', 1), 'sam');
   for (let time = 2; time < REMOVALS_MAX + 12; time++) policy = addAndRemove(policy, `user-${time}`, time);

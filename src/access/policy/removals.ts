@@ -39,7 +39,10 @@ function namesOf(policy: Policy, kind: RemovedKind): string[] {
 /** Returns when an item with this name was last removed, in ms since the Unix epoch, or 0 if none is recorded. */
 export function removedAt({ revocations = [] }: Policy, kind: RemovedKind, name: string): number {
   const holder = holderOf(kind, name);
-  return revocations.find((one) => one.holder === holder && isRemoval(one))?.revokedAt ?? 0;
+  // A policy that `boundRemovals` has not seen can have several removals of one name.
+  return revocations
+    .filter((one) => one.holder === holder && isRemoval(one))
+    .reduce((latest, { revokedAt }) => Math.max(latest, revokedAt), 0);
 }
 
 /** Returns whether `current` may have removed an item since the state `earlier`, which has it. */

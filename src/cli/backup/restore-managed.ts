@@ -80,8 +80,7 @@ export async function checkManaged(
   const [warnings, whole]: [string[], string[]] = [[], []];
   for (const { keyspace } of plan.keyspaces.filter((each) => isGuarded(each.keyspace))) {
     const source = isNamed ? (options.keyspace ?? '') : keyspace;
-    // Only under a new name does a queue have no workers that could handle its messages again.
-    const hazard = hazardOf({ keyspace, source, isPart, isNamed: source !== keyspace }, remaining);
+    const hazard = hazardOf({ keyspace, source, isPart }, remaining);
     if (hazard !== null && !scope.mergeManaged)
       throw invalidArgument(
         `nothing was restored, because this ${describeHazard(keyspace, hazard)} ${ADVICE[hazard]}`,

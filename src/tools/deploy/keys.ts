@@ -85,8 +85,10 @@ export class Keys {
   async #provide(holder: Holder, hosts: readonly string[]): Promise<string> {
     const { cert, key } = this.#pathsOf(holder);
     const current = () => new X509Certificate(readFileSync(cert));
+    // A user's old key may be that of a removed namesake, which a new certificate would let in again.
+    const keepKey = existsSync(key) && holder.role !== 'user';
     if (!existsSync(cert) || !existsSync(key) || !namesExactly(current(), hosts))
-      await issue(join(this.#folder, holder.authority), { ...holder, hosts, keepKey: existsSync(key) });
+      await issue(join(this.#folder, holder.authority), { ...holder, hosts, keepKey });
     return current().serialNumber;
   }
 

@@ -41,8 +41,9 @@ const ADVICE: Readonly<Record<Hazard, string>> = {
     'Import into an empty cluster, or choose keyspaces without keys with --from-keyspace and --keyspace. --merge-managed ' +
     'merges anyway, which is safe if it finishes an interrupted import that no program has used',
   replay:
-    'Import into an empty cluster, or name each keyspace with --from-keyspace. --merge-managed imports everything anyway, ' +
-    'which is safe if no message of the export was handled in this cluster',
+    'Import into an empty cluster. Or import other keyspaces one at a time with --from-keyspace, and this one as a new queue ' +
+    'with --keyspace @queue:NEW, if the export names it. --merge-managed imports it anyway, which is safe if no message of ' +
+    'the export was handled in this cluster',
 };
 
 class MergeRefusal extends KeyspaceMismatchError {}
@@ -130,7 +131,6 @@ export async function guardingMerges<R>(
       keyspace,
       source: named === undefined ? keyspace : (fromKeyspace ?? flags.source ?? keyspace),
       isPart,
-      isNamed: named !== undefined,
     };
     const hazard = hazardOf(arrival, occupied);
     if (hazard !== null && !mergeManaged)

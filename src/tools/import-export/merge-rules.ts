@@ -14,8 +14,6 @@ export interface Arrival {
   readonly source: string;
   /** True if only some of the source's keys arrive, or if they are renamed. */
   readonly isPart: boolean;
-  /** True if the user has named the keyspace. */
-  readonly isNamed: boolean;
 }
 
 /**
@@ -38,14 +36,15 @@ export function isGuarded(keyspace: string): boolean {
 
 /** Returns the hazard of an arrival, or null. `occupied` has the keyspaces whose keys stay in the cluster. */
 export function hazardOf(
-  { keyspace, source, isPart, isNamed }: Arrival,
+  { keyspace, source, isPart }: Arrival,
   occupied: ReadonlySet<string>,
 ): Hazard | null {
   const kind = kindOf(keyspace);
   if (kind === undefined) return null;
   if (isPart || kindOf(source) !== kind) return 'part';
   if (occupied.has(keyspace)) return 'merge';
-  return kind === 'queue' && !isNamed && occupied.size > 0 ? 'replay' : null;
+  // Only under a new name does a queue have no workers that could handle its messages again.
+  return kind === 'queue' && source === keyspace && occupied.size > 0 ? 'replay' : null;
 }
 
 /** Returns a phrase such as `the queue "mail"` for a guarded keyspace. */
