@@ -22,6 +22,10 @@ import { soon } from '../support/wait.ts';
 const EXPORTS = join(import.meta.dirname, '../golden/exports');
 const EXPORT_COMMAND = ['export', '--keyspace', 'exported'];
 
+/** The samples have format 2, which does not name the keyspace. */
+const inFormat6 = (row: string): string =>
+  row.replace('{', '{"keyspace":"exported",').replace('"format":2', '"format":6');
+
 async function startOn(golden: Golden): Promise<{ cluster: ProcessCluster; db: RingkeepClient }> {
   const cluster = await prepareCluster({ nodes: golden.nodes.length, partitions: golden.partitions });
   await unpackGolden(golden, cluster.directory);
@@ -42,7 +46,7 @@ describe.each(WITH_SAMPLES)('the data of $commit', ({ commit }) => {
     await expectGolden(db, golden, 'linearizable');
     await expectGolden(db, golden, 'quorum');
     const exported = await runCommand([...EXPORT_COMMAND, '--url', cluster.url]);
-    expect(rowsOf(exported.stdout)).toEqual(rowsOf(readFileSync(exportFile, 'utf8')));
+    expect(rowsOf(exported.stdout)).toEqual(rowsOf(readFileSync(exportFile, 'utf8')).map(inFormat6));
     const { salts } = await db.admin.hot();
     expect(salts.map(({ key }) => Buffer.from(key).toString()).sort()).toEqual(['salted', 'salted counter']);
 
@@ -79,9 +83,6 @@ describe.each(WITH_SAMPLES)('the data of $commit', ({ commit }) => {
     const importMs = Date.now() - began;
     expect(JSON.parse(stdout)).toMatchObject({ imported: rows.length, bad: 0 });
     const restored = rowsOf((await cluster.run(EXPORT_COMMAND)).stdout);
-    // The sample has format 2, which does not name the keyspace.
-    const inFormat6 = (row: string) =>
-      row.replace('{', '{"keyspace":"exported",').replace('"format":2', '"format":6');
     const withoutTime = (row: string) => row.replace(/(?<="expiresAt":)\d+/, '0');
     expect(restored.map(withoutTime)).toEqual(rows.map(inFormat6).map(withoutTime));
     // An import sends the time that is left, so a key expires later by as long as its request took.
