@@ -1,7 +1,8 @@
 /** Tests that a restore brings back the idempotency keys of the writes that it restores, and no others. */
 import { dirname } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { decodeSegment, encodeSegment, sourceOf } from '../../src/backup/files/index.ts';
+import { LogFollower } from '../../src/backup/capture/index.ts';
+import { decodeSegment, encodeSegment, isInternalName, sourceOf } from '../../src/backup/files/index.ts';
 import { ClusterReader, findState, openForReading, Restore, Selection } from '../../src/backup/index.ts';
 import type { Keyspace, RingkeepClient } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
@@ -184,6 +185,126 @@ describe('a restore', () => {
       await restore(url, '--backup', id);
       expect([await pay(db, 'in-image'), await pay(db, 'late')]).toEqual([100, 100]);
     }
+  });
+});
+
+/** Backs a cluster up, and returns a function that restores that backup into it. */
+async function backUp(db: RingkeepClient, url: string) {
+  const from = folderOf((await SteppedArchive.start(db)).target);
+  return (...flags: string[]) =>
+    backupJson('restore', '--from', from, '--url', url, '--yes', '--no-settings', ...flags);
+}
+
+describe('the restore of a part', () => {
+  const REFUSAL = /nothing was restored.*--allow-partial-undo/;
+
+  it('keeps the record of a payment outside its prefix, under the same hash tag', async () => {
+    const { db, url } = await openForTest(2);
+    await db.put('cart:{u1}', 'old');
+    await db.increment('balance:{u1}', 1);
+    const restore = await backUp(db, url);
+    await db.put('cart:{u1}', 'new');
+    await pay(db, 'balance:{u1}');
+    await expect(restore('--prefix', 'cart:', '--clean')).rejects.toThrow(REFUSAL);
+    expect(await db.get('cart:{u1}')).toBe('new');
+    expect(await restore('--prefix', 'cart:', '--clean', '--allow-partial-undo')).toMatchObject({
+      status: 0,
+    });
+    expect([await db.get('cart:{u1}'), await pay(db, 'balance:{u1}')]).toEqual(['old', 101]);
+  });
+
+  it('forgets the later writes that --clean deletes, and no others', async () => {
+    const { db, url } = await openForTest(2);
+    await pay(db, 'cart:{u1}');
+    const restore = await backUp(db, url);
+    const keys = ['cart:{u1}', 'cart:{u2}', 'cart:deleted', 'balance:{u3}', 'balance:{cart:4}'];
+    for (const key of keys) await pay(db, key);
+    await db.delete('cart:deleted');
+    await restore('--prefix', 'cart:', '--clean');
+    expect(await db.get('cart:{u2}')).toBeUndefined();
+    for (const key of keys) expect([key, await pay(db, key)]).toEqual([key, 100]);
+  });
+
+  it.each([
+    ['--prefix acct: --overwrite', ''],
+    ['--prefix acct: --clean', ''],
+    ['--keyspace bank --clean', 'bank'],
+    ['--partitions 0,1 --overwrite', ''],
+  ])('with %s is refused only after a later transaction, and names a way through', async (text, keyspace) => {
+    const { db, url } = await openForTest(4);
+    const flags = text.split(' ');
+    const keys = Array.from({ length: 8 }, (_, at) => `acct:${at}`);
+    const credit = (idempotencyKey: string) =>
+      db.transaction(
+        (tx) => {
+          for (const key of keys) (keyspace ? tx.keyspace(keyspace) : tx).increment(key, 1);
+        },
+        { idempotencyKey },
+      );
+    const values = () => Promise.all(keys.map((key) => (keyspace ? db.keyspace(keyspace) : db).get(key)));
+    for (const key of keys.slice(4)) await credit(key);
+    const archive = await SteppedArchive.start(db);
+    for (const key of keys.slice(0, 4)) await credit(key);
+    await archive.catchUp();
+    const from = folderOf(archive.target);
+    const restore = (...more: string[]) =>
+      backupJson('restore', '--from', from, '--url', url, '--yes', ...flags, ...more);
+    expect(await restore()).toMatchObject({ status: 0 });
+    await credit('later');
+    await expect(restore()).rejects.toThrow(REFUSAL);
+    expect(await values()).toEqual(keys.map(() => 9));
+    expect(await restore('--allow-partial-undo')).toMatchObject({ status: 0 });
+    expect(await values()).toContain(8);
+  });
+});
+
+describe('a backup of version 0.4.0, which has no records,', () => {
+  async function backUpWithoutRecords(db: RingkeepClient): Promise<string> {
+    const { page } = ClusterReader.prototype;
+    const { take } = LogFollower.prototype;
+    using _pages = vi.spyOn(ClusterReader.prototype, 'page').mockImplementation(async function (
+      this: ClusterReader,
+      ...args
+    ) {
+      const found = await page.apply(this, args);
+      return { ...found, rows: found.rows.filter(({ name }) => !isInternalName(name)) };
+    });
+    using _segments = vi.spyOn(LogFollower.prototype, 'take').mockImplementation(function (
+      this: LogFollower,
+    ) {
+      const { hasRecords: _, ...segment } = take.call(this);
+      return segment;
+    });
+    const archive = await SteppedArchive.start(db);
+    await archive.catchUp();
+    return folderOf(archive.target);
+  }
+  const restore = (from: string, url: string, ...flags: string[]) =>
+    backupJson('restore', '--from', from, '--url', url, '--yes', '--no-settings', ...flags);
+
+  it.each(['--clean', '--overwrite'])(
+    'keeps those of its writes in its own cluster with %s',
+    async (flag) => {
+      const { db, url } = await openForTest(2);
+      const keys = ['a', 'b', 'c', 'd'];
+      for (const key of keys) await pay(db, key);
+      const from = await backUpWithoutRecords(db);
+      const payLater = () => db.increment('a', 1, { idempotencyKey: 'later' });
+      await payLater();
+      expect(await restore(from, url, flag)).toMatchObject({ status: 0, warnings: [] });
+      expect(await Promise.all(keys.map((key) => pay(db, key)))).toEqual([100, 100, 100, 100]);
+      await payLater();
+      expect(await db.get('a')).toBe(101);
+    },
+  );
+
+  it('is restored into another cluster with a warning', async () => {
+    const { db } = await openForTest(1);
+    await pay(db, 'a');
+    expect(await restore(await backUpWithoutRecords(db), (await openForTest(1)).url)).toMatchObject({
+      status: 0,
+      warnings: [expect.stringContaining('has left out the idempotency keys')],
+    });
   });
 });
 

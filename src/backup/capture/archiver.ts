@@ -121,6 +121,13 @@ export class Archiver {
   #lapses = new LapseFinder(null, 0);
   /** The last lapse that this process has recorded. */
   #lapse: Period | null = null;
+  /** False if the last segment may lack the increments of sub-counters. */
+  #hasAdds = true;
+  /**
+   * How often a segment with `hasAdds` has followed one without. Such segments still lack the increments that a node had applied
+   * before its upgrade.
+   */
+  upgrades = 0;
   /** The newest stored segment of this process's chain. Null before the first step. */
   last: SegmentName | null = null;
   /** The cluster's time up to which that segment is complete. */
@@ -258,6 +265,7 @@ export class Archiver {
       return this.#beginChain(signal, { reason: messageWithoutCode(segment), until: newest.until });
     const positions = await positionsAfter(this.#repository, segment);
     this.last = newest;
+    this.#hasAdds = segment.hasAdds === true;
     this.until = segment.until;
     this.#beganAt ??= segment.until;
     this.#loss = null;
@@ -303,7 +311,9 @@ export class Archiver {
     const { clockChange, isFull: wasFull } = follower;
     const takenAt = performance.now();
     const segment = follower.take();
-    const { until } = segment;
+    const { until, hasAdds = false } = segment;
+    if (hasAdds && !this.#hasAdds) this.upgrades++;
+    this.#hasAdds = hasAdds;
     if (clockChange !== null) this.#options.onClockChanged?.(clockChange);
     const name = nameSegment(Math.max(until, namedUntil), sequence + 1, chain, this.#writer);
     const bytes = encodeSegment({ ...segment, previous, settings });

@@ -15,5 +15,6 @@ export {
   HistoryLostError,
   type LogPosition,
 } from './log-position.ts';
+export { settledCut } from './settled-cut.ts';
 export { SlicePages } from './slice-pages.ts';
 export { readHeldMoment, readHolding } from './standby.ts';

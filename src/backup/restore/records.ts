@@ -8,16 +8,17 @@
 import type { RingkeepClient } from '../../client/index.ts';
 import { NO_BYTES } from '../../common/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
-import { slicesOf } from '../../common/partition-map.ts';
+import { ownerOf, type PartitionMap, type Slice, sliceOf, slicesOf } from '../../common/partition-map.ts';
 import type { BackupRow } from '../../wire/protocol/index.ts';
 import { ClusterReader, SlicePages } from '../capture/index.ts';
 import { FIRST_RECORD_NAME } from '../files/index.ts';
 import { forEachPartition, type Throttle } from '../pacing/index.ts';
+import { difference } from './difference.ts';
 import { RecordWriter } from './record-writer.ts';
-import { type Destination, Selection } from './selection.ts';
+import { type Destination, Selection, splitName } from './selection.ts';
 import type { RestoredState } from './state.ts';
 import { type Row, scopeOfRecord } from './step-items.ts';
-import { findUndoneWrites, scopeOfKey } from './undone-writes.ts';
+import { findUndoneWrites, hasLaterMarker, isLive, type Replacement, scopeOfKey } from './undone-writes.ts';
 
 /** How a restore undoes the cluster's writes: it deletes all keys of its destinations, or overwrites some. */
 type Undoing = 'clean' | 'overwrite' | null;
@@ -26,27 +27,44 @@ function deletionOf(name: string): Row {
   return { kind: 'delete', name, codec: 0, value: NO_BYTES, expiresAt: 0 };
 }
 
-/** The idempotency records of one restore. Call `noteKey` for every restored key, and then `plan`, `clear` and `write`. */
+function partitionOfRecord(name: string, map: PartitionMap): number {
+  return ownerOf(splitName(scopeOfRecord(name)).key, map);
+}
+
+/** Returns the selection of all scopes under which a restore can change keys. A prefix says nothing about their hash tags. */
+function areaOf({ options, destination, renames }: Selection): Selection {
+  const { partitions, map, keepsRegions } = options;
+  return new Selection({
+    keyspace: destination?.keyspace,
+    keepsRegions,
+    ...(!renames && { partitions, map }),
+  });
+}
+
+/** The idempotency records of one restore. Call `noteKey` for every restored key, and then the other methods in their order. */
 export class RecordRestore {
   readonly #client: RingkeepClient;
   readonly #reader: ClusterReader;
   readonly #state: RestoredState;
   readonly #selection: Selection;
+  readonly #area: Selection;
   readonly #throttle: Throttle;
   /** For the restore of a prefix: the hash tags of the restored keys, as the names of rows. */
   readonly #tags = new Set<string>();
   /** Null if this user cannot write records, or this cluster cannot store them. */
   #writer: RecordWriter | null = null;
   #count = 0;
-  #undoing: Undoing = null;
-  /** The names of the records whose writes are overwritten. */
-  #overwritten: readonly string[] = [];
+  /** True if the restore deletes all keys of its keyspaces. */
+  #emptiesArea = false;
+  /** Otherwise, the names of the records whose writes it undoes, in batches. */
+  readonly #undone: (readonly string[])[] = [];
 
   constructor(client: RingkeepClient, state: RestoredState, selection: Selection, throttle: Throttle) {
     this.#client = client;
     this.#reader = new ClusterReader(client.context);
     this.#state = state;
     this.#selection = selection;
+    this.#area = areaOf(selection);
     this.#throttle = throttle;
   }
 
@@ -56,28 +74,31 @@ export class RecordRestore {
     this.#tags.add(scopeOfKey(name));
   }
 
-  #belongsTo(selection: Selection, name: string): boolean {
-    const scope = scopeOfRecord(name);
-    return selection.has(scope) || this.#tags.has(scope);
+  get #replacement(): Replacement {
+    return { client: this.#client, state: this.#state, selection: this.#selection };
   }
 
-  async *#saved(partition: number): AsyncGenerator<BackupRow[]> {
+  #isSelected(name: string): boolean {
+    const scope = scopeOfRecord(name);
+    return this.#selection.has(scope) || this.#tags.has(scope);
+  }
+
+  /** Yields the records that the restore writes. */
+  async *#saved(images: readonly number[]): AsyncGenerator<BackupRow[]> {
     if (this.#selection.renames) return;
-    for await (const rows of this.#state.records(partition)) {
-      const now = Date.now();
-      yield rows.filter(({ name, expiresAt }) => expiresAt > now && this.#belongsTo(this.#selection, name));
-    }
+    for (const image of images)
+      for await (const rows of this.#state.records(image))
+        yield rows.filter((row) => isLive(row) && this.#isSelected(row.name));
   }
 
   /**
-   * Reads the records, and finds out whether the cluster takes them. Resolves with the keyspaces in which overwriting may
-   * undo a part of a write that has an idempotency key.
+   * Reads the records, and finds out whether the cluster takes them. Resolves with the keyspaces in which the restore may
+   * undo a part of a single write or a batch that has an idempotency key.
    * @throws DamagedFileError, or RingkeepError PERMISSION_DENIED or VERSION_MISMATCH if records must change and cannot
    */
-  async plan(undoing: Undoing, occupied: readonly Destination[]): Promise<readonly string[]> {
-    this.#undoing = undoing;
+  async plan(undoing: Undoing, occupied: readonly Destination[]): Promise<string[]> {
     await forEachPartition(this.#state.partitions, undefined, async (partition) => {
-      for await (const rows of this.#saved(partition)) this.#count += rows.length;
+      for await (const rows of this.#saved([partition])) this.#count += rows.length;
     });
     if (this.#count === 0 && undoing === null) return [];
     try {
@@ -88,16 +109,25 @@ export class RecordRestore {
       if (this.#count === 0 && occupied.length === 0) return [];
       throw this.#refusal(error);
     }
-    if (undoing !== 'overwrite') return [];
-    const source = { state: this.#state, selection: this.#selection };
-    const { records, uncertain } = await findUndoneWrites(
-      this.#client,
-      source,
-      occupied,
-      await this.#readLater(),
-    );
-    this.#overwritten = records;
-    return uncertain;
+    const cleaned = undoing === 'clean' ? this.#selection.destination : null;
+    this.#emptiesArea = undoing === 'clean' && !cleaned?.prefix;
+    if (undoing === null || this.#emptiesArea) return [];
+    const keyspaces: string[] = [];
+    for await (const rows of this.#later()) {
+      const names = rows.map(({ name }) => name);
+      const { records, uncertain } = await findUndoneWrites(this.#replacement, cleaned, names);
+      this.#undone.push(records);
+      keyspaces.push(...uncertain);
+    }
+    return keyspaces;
+  }
+
+  /** Resolves with those of the `keyspaces` that have the idempotency key of a transaction that the restored state lacks. */
+  async findLaterTransactions(keyspaces: readonly string[]): Promise<string[]> {
+    const found: string[] = [];
+    for (const keyspace of keyspaces)
+      if (await hasLaterMarker(this.#replacement, keyspace)) found.push(keyspace);
+    return found;
   }
 
   #refusal(cause: RingkeepError): RingkeepError {
@@ -113,64 +143,70 @@ export class RecordRestore {
     return new RingkeepError(cause.code, text, 'not_applied', { cause });
   }
 
-  /** Resolves with the names of the records that the cluster has and that have not expired. */
-  async #readExisting(signal: AbortSignal | undefined): Promise<Set<string>> {
-    const names = new Set<string>();
-    await this.#scan(signal, (rows) => {
-      for (const { name, expiresAt } of rows) if (expiresAt > Date.now()) names.add(name);
-    });
-    return names;
+  /** Yields the records that a slice of the cluster has where the restore writes. */
+  async *#existing(slice: Slice, signal = new AbortController().signal): AsyncGenerator<BackupRow[]> {
+    const options = { signal, timeoutMs: this.#client.context.requestTimeoutMs };
+    const pages = new SlicePages(this.#reader, this.#throttle, slice);
+    pages.rewind(FIRST_RECORD_NAME);
+    while (!pages.isDone) {
+      const rows = await pages.read(Number.MAX_SAFE_INTEGER, options);
+      yield rows.filter((row) => isLive(row) && this.#area.has(scopeOfRecord(row.name)));
+    }
   }
 
-  /** Resolves with the names of the cluster's records that the restore does not write. */
-  async #readLater(): Promise<string[]> {
-    const names = await this.#readExisting(undefined);
-    await forEachPartition(this.#state.partitions, undefined, async (partition) => {
-      for await (const rows of this.#saved(partition)) for (const { name } of rows) names.delete(name);
-    });
-    return [...names];
+  /** Yields the same records, except those of writes that an older version has backed up without them. */
+  async *#replaceable(slices: readonly Slice[], signal?: AbortSignal): AsyncGenerator<BackupRow[]> {
+    const state = this.#state;
+    const isOwn = state.point.backup.clusterId === this.#reader.clusterId && !this.#selection.renames;
+    // Saved records are the better evidence, because a cluster that was rolled back issues its versions again.
+    const goesByVersion = isOwn && state.mayLackRecords;
+    for (const slice of slices)
+      for await (const rows of this.#existing(slice, signal))
+        yield goesByVersion ? rows.filter(({ version }) => !state.hasEntry(slice.partition, version)) : rows;
   }
 
-  /** Passes the records that the cluster has to `visit`, page by page. */
-  #scan(
-    outer: AbortSignal | undefined,
-    visit: (rows: BackupRow[], signal: AbortSignal) => unknown,
-  ): Promise<void> {
+  /** Yields the cluster's records of the writes that the restored state lacks, in batches. */
+  #later(): AsyncGenerator<BackupRow[]> {
+    const [state, { renames }] = [this.#state, this.#selection];
+    return difference(this.#replaceable(slicesOf(this.#reader.map)), {
+      partitionOf: (name) => state.imageOf(scopeOfRecord(name)),
+      async *read(image) {
+        if (!renames) for await (const rows of state.records(image)) yield rows.filter(isLive);
+      },
+    });
+  }
+
+  /** Deletes the records that `plan` has found. Call it before any key changes: a repeated restore finds them by their keys. */
+  async deleteUndone(signal: AbortSignal | undefined): Promise<void> {
+    for (const names of this.#undone) await this.#writer!.store(names.map(deletionOf), signal);
+  }
+
+  /** Deletes the records of the keyspaces that the restore has emptied, so that their writes can be repeated. */
+  async clear(outer: AbortSignal | undefined): Promise<void> {
+    if (!this.#emptiesArea) return;
     const slices = slicesOf(this.#reader.map);
-    const timeoutMs = this.#client.context.requestTimeoutMs;
-    return forEachPartition([...slices.keys()], outer, async (partition, signal) => {
-      const pages = new SlicePages(this.#reader, this.#throttle, slices[partition]!);
-      pages.rewind(FIRST_RECORD_NAME);
-      while (!pages.isDone)
-        await visit(await pages.read(Number.MAX_SAFE_INTEGER, { signal, timeoutMs }), signal);
-    });
-  }
-
-  /** Deletes the cluster's records where the restore deletes or overwrites the keys, so that those writes can be repeated. */
-  async clear(signal: AbortSignal | undefined): Promise<void> {
-    if (this.#writer === null) return;
-    if (this.#undoing !== 'clean') return this.#writer.store(this.#overwritten.map(deletionOf), signal);
-    const { destination } = this.#selection;
-    const cleared = destination === null ? this.#selection : new Selection(destination);
-    await this.#scan(signal, (rows, stopped) => {
-      const undone = rows.filter(({ name }) => this.#belongsTo(cleared, name));
-      return this.#writer!.store(
-        undone.map(({ name }) => deletionOf(name)),
-        stopped,
-      );
+    await forEachPartition([...slices.keys()], outer, async (partition, signal) => {
+      for await (const rows of this.#replaceable([slices[partition]!], signal))
+        await this.#writer!.store(
+          rows.map(({ name }) => deletionOf(name)),
+          signal,
+        );
     });
   }
 
   /** Writes the records. With `keepsExisting`, it leaves out those that the cluster has. */
-  async write(keepsExisting: boolean, signal: AbortSignal | undefined): Promise<void> {
+  async write(keepsExisting: boolean, outer: AbortSignal | undefined): Promise<void> {
     if (this.#count === 0) return;
-    const existing = keepsExisting ? await this.#readExisting(signal) : new Set<string>();
-    await forEachPartition(this.#state.partitions, signal, async (partition, stopped) => {
-      for await (const rows of this.#saved(partition))
-        await this.#writer!.store(
-          rows.filter(({ name }) => !existing.has(name)),
-          stopped,
-        );
+    const { partitions } = this.#state;
+    if (!keepsExisting)
+      return forEachPartition(partitions, outer, async (partition, signal) => {
+        for await (const rows of this.#saved([partition])) await this.#writer!.store(rows, signal);
+      });
+    const { map } = this.#reader;
+    const missing = difference(this.#saved(partitions), {
+      partitionOf: (name) => partitionOfRecord(name, map),
+      read: (partition) => this.#existing(sliceOf(partition, map), outer),
     });
+    for await (const rows of missing) await this.#writer!.store(rows, outer);
   }
 }

@@ -37,7 +37,7 @@ export interface RestorePlan {
   readonly expired: number;
   /** The destinations that have keys in the cluster. For `clean`, also the keyspaces that the backup lacks. */
   readonly occupied: readonly Destination[];
-  /** The keyspaces in which `overwrite` may undo a part of a write that has an idempotency key. */
+  /** The keyspaces with the idempotency key of a later write that `overwrite` or `clean` may undo in part. Sorted. */
   readonly uncertain: readonly string[];
   /**
    * How versions, and with them fencing tokens, relate to those of the backup. They `continue` in the same cluster and in
@@ -51,6 +51,8 @@ export interface RestoreOptions {
   readonly selection: Selection;
   /** Without it, the restore must not run if a destination is occupied. */
   readonly existing?: ExistingKeys | undefined;
+  /** True if the caller accepts such writes as `uncertain` lists. The plan then lists none. */
+  readonly allowsPartialUndo?: boolean | undefined;
   readonly bytesPerSecond?: number | undefined;
 }
 
@@ -99,14 +101,27 @@ export class Restore {
       .filter((name) => existing === 'clean' || restored.has(name))
       .map((keyspace) => ({ keyspace, prefix: '' }));
     const occupied = selection.destination === null ? inUse : await this.#ifOccupied(selection.destination);
-    const undoes = existing === 'clean' || (existing === 'overwrite' && occupied.length > 0);
     return {
       keyspaces,
       expired,
       occupied,
-      uncertain: await this.#records.plan(undoes ? existing : null, occupied),
+      uncertain: await this.#planRecords(used, occupied),
       versions: await this.#planVersions(used.length === 0),
     };
+  }
+
+  async #planRecords(used: readonly string[], occupied: readonly Destination[]): Promise<string[]> {
+    const { selection, existing, allowsPartialUndo } = this.#options;
+    const undoes = existing === 'clean' || (existing === 'overwrite' && occupied.length > 0);
+    const mixed = await this.#records.plan(undoes ? existing : null, occupied);
+    if (!undoes || allowsPartialUndo) return [];
+    // A transaction can write to any keyspace, so only the deletion of all keys is sure to undo it whole.
+    const all = used.filter((name) => !selection.spares(name));
+    const emptied = new Set(occupied.filter(({ prefix }) => prefix === '').map(({ keyspace }) => keyspace));
+    const isCertain =
+      occupied.length === 0 || (existing === 'clean' && all.every((name) => emptied.has(name)));
+    const marked = isCertain ? [] : await this.#records.findLaterTransactions(all);
+    return [...new Set([...mixed, ...marked])].sort();
   }
 
   /** The version above which the backed-up cluster is taken to have issued none, even after the backup. */
@@ -178,6 +193,7 @@ export class Restore {
   async run({ occupied, versions }: RestorePlan, signal?: AbortSignal): Promise<void> {
     const { existing } = this.#options;
     if (versions === 'raised') await this.#client.admin.raiseVersions(this.#safeVersion);
+    await this.#records.deleteUndone(signal);
     if (existing === 'clean')
       for (const destination of occupied) await this.#loader.clear(destination, signal);
     await this.#records.clear(signal);

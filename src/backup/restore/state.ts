@@ -7,6 +7,7 @@
  */
 
 import { maxOf } from '../../common/arrays.ts';
+import { TRANSACTION_MARKER_PREFIX } from '../../common/internal-keys.ts';
 import type { Holding } from '../../common/link-history.ts';
 import { ownerOf, type PartitionMap, parentOf } from '../../common/partition-map.ts';
 import { type BackupEntry, type BackupRow, unpackBackupRows } from '../../wire/protocol/index.ts';
@@ -63,6 +64,10 @@ function recordsOf(image: number): number {
   return -1 - image;
 }
 
+function isMarker(name: string): boolean {
+  return name.startsWith(TRANSACTION_MARKER_PREFIX, 1 + name.charCodeAt(0));
+}
+
 /** The state of a cluster at a restore point. Close it when done. */
 export class RestoredState {
   readonly #inspection: Inspection;
@@ -72,6 +77,8 @@ export class RestoredState {
   readonly #positionRow: PositionFinder;
   /** The index up to which each partition's archived entries have been read. */
   readonly #positions: number[];
+  /** For each child that the archive has added, its parent's last index before the split. */
+  readonly #splitIndexes = new Map<number, number>();
   /** The partitions that have images. */
   readonly #imageMap: PartitionMap;
   readonly #subCounters: SubCounters;
@@ -79,6 +86,7 @@ export class RestoredState {
   #additions: BackupRow[] = [];
   /** True if an older version has left the increments of sub-counters out of a segment that has been read. */
   #lacksAdds = false;
+  #lacksRecords = false;
   readonly #visited = new Set<string>();
   readonly #losses = new Map<string, Loss>();
   /** The time up to which the archive has been read. */
@@ -156,6 +164,31 @@ export class RestoredState {
       .some(({ cut }) => cut.some((each) => patchesOf(each).some(({ kind }) => kind === 'add')));
   }
 
+  /** True if an older version has left the idempotency records out of a segment that has been read. */
+  get lacksRecords(): boolean {
+    return this.#lacksRecords;
+  }
+
+  /** True also if the images have no records, which may be because an older version has copied them. */
+  get mayLackRecords(): boolean {
+    const chunks = this.point.backup.images.flatMap(({ layers }) => layers.flat());
+    return this.#lacksRecords || !chunks.some(({ first }) => isInternalName(first));
+  }
+
+  /** Returns whether the state includes the entry `index` in the history of a partition, which may have been split off since. */
+  hasEntry(partition: number, index: number): boolean {
+    const isInherited =
+      partition >= this.#positions.length || index <= (this.#splitIndexes.get(partition) ?? -1);
+    return isInherited
+      ? this.hasEntry(parentOf(partition, this.#imageMap.basePartitions), index)
+      : this.#frontier.includes(partition, index);
+  }
+
+  /** Returns the partition whose image can have a key. */
+  imageOf(name: string): number {
+    return ownerOf(splitName(name).key, this.#imageMap);
+  }
+
   /** What a salvage has found to be lost so far. */
   get losses(): Loss[] {
     return [...this.#losses.values()];
@@ -170,12 +203,13 @@ export class RestoredState {
     const { selection } = this.#options;
     this.#positionRow.add(partition, rows);
     const image = ancestorIn(this.#imageMap, partition);
-    if (!selection.hasImage(image, this.#imageMap)) return;
+    const hasImage = selection.hasImage(image, this.#imageMap);
     // A version identifies an entry only together with its partition. Changes have no fingerprint, so that field carries it.
     for (const row of rows) {
-      const isSelected = isInternalName(row.name) ? isRecord(row) : selection.has(row.name);
+      const isSelected = hasImage && (isInternalName(row.name) ? isRecord(row) : selection.has(row.name));
       const group = isInternalName(row.name) ? recordsOf(image) : image;
-      if (isSelected) this.#sorter.add(group, { ...row, fingerprint: partition });
+      if (isSelected || (group === image && isMarker(row.name)))
+        this.#sorter.add(group, { ...row, fingerprint: partition });
     }
   }
 
@@ -183,11 +217,14 @@ export class RestoredState {
     const { log, cut } = this.point.backup;
     for await (const [, segment] of this.#inspection.readSegments(log)) {
       await this.#sorter.spillIfFull();
-      if (segment instanceof DamagedFileError) this.#lose({ error: segment });
-      else
-        for (const [partition, entries] of segment.entries.entries())
-          for (const { index, rows } of entries)
-            if (index <= (cut[partition]?.index ?? 0)) this.#addRows(partition, rows);
+      if (segment instanceof DamagedFileError) {
+        this.#lose({ error: segment });
+        continue;
+      }
+      this.#lacksRecords ||= !segment.hasRecords;
+      for (const [partition, entries] of segment.entries.entries())
+        for (const { index, rows } of entries)
+          if (index <= (cut[partition]?.index ?? 0)) this.#addRows(partition, rows);
     }
     for (const [partition, position] of cut.entries())
       for (const row of patchesOf(position)) {
@@ -244,6 +281,7 @@ export class RestoredState {
     }
     this.#addChildren(segment);
     this.#lacksAdds ||= !segment.hasAdds;
+    this.#lacksRecords ||= !segment.hasRecords;
     for (const [partition, { through }] of parts.entries())
       this.#addPart(partition, entries[partition]!, through);
     // After a loss, a transaction may wait for an entry that will never come.
@@ -262,6 +300,7 @@ export class RestoredState {
   #addChildren({ parts }: ReadSegment): void {
     for (const { after } of parts.slice(this.#positions.length)) {
       this.#frontier.addChild(parentOf(this.#positions.length, this.#imageMap.basePartitions), after);
+      this.#splitIndexes.set(this.#positions.length, after);
       this.#positions.push(after);
     }
   }
@@ -302,17 +341,20 @@ export class RestoredState {
     return mergeRows([...layers, ...this.#changes(recordsOf(partition))]);
   }
 
-  /** Yields the selected keys of one of `partitions` in batches, sorted by name. Throws like `load`. */
-  async *rows(partition: number): AsyncGenerator<BackupRow[]> {
-    const { selection } = this.#options;
+  /**
+   * Yields the selected keys of one of `partitions` in batches, sorted by name. Throws like `load`. Another `selection` may
+   * have only markers of transactions, of any image.
+   */
+  async *rows(
+    partition: number,
+    selection: Selection = this.#options.selection,
+  ): AsyncGenerator<BackupRow[]> {
     const layers = this.#layers(
       partition,
       ({ first, last }) => !isInternalName(first) && selection.overlaps(first, last),
     );
     const changes = this.#changes(partition);
-    const subCounters = this.#additions.filter(
-      ({ name }) => ownerOf(splitName(name).key, this.#imageMap) === partition,
-    );
+    const subCounters = this.#additions.filter(({ name }) => this.imageOf(name) === partition);
     for await (const rows of mergeRows([...layers, ...changes, sourceOf(subCounters.sort(byName))])) {
       yield rows.filter(({ name }) => selection.has(name));
     }

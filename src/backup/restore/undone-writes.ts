@@ -1,6 +1,6 @@
 /**
- * Finds the writes with idempotency keys that a restore undoes by overwriting keys. A record names only the hash tag of its
- * write, and the marker of a transaction names no key at all, so the fate of some writes cannot be known.
+ * Finds the writes with idempotency keys that a restore undoes by replacing some keys. A record names only the hash tag of its
+ * write, and the marker of a transaction names no key and no keyspace, so the fate of some writes cannot be known.
  * INVARIANT: a record counts as undone only if the restore replaces every key that the cluster has under its hash tag.
  */
 import { scanStoredKeys } from '../../client/features/index.ts';
@@ -8,17 +8,26 @@ import type { RingkeepClient } from '../../client/index.ts';
 import { fromLatin1, toLatin1 } from '../../common/bytes.ts';
 import { hashTag } from '../../common/hash.ts';
 import { TRANSACTION_MARKER_PREFIX } from '../../common/internal-keys.ts';
+import type { BackupRow } from '../../wire/protocol/index.ts';
 import { forEachPartition } from '../pacing/index.ts';
-import { type Destination, joinName, type Selection, splitName } from './selection.ts';
+import { difference } from './difference.ts';
+import { type Destination, joinName, Selection, splitName } from './selection.ts';
 import type { RestoredState } from './state.ts';
 import { scopeOfRecord } from './step-items.ts';
+
+/** What a restore writes, and where. */
+export interface Replacement {
+  readonly client: RingkeepClient;
+  readonly state: RestoredState;
+  readonly selection: Selection;
+}
 
 /** The fate of the writes that a cluster has and a backup lacks. */
 export interface UndoneWrites {
   /** The names of the records whose writes are undone. */
   readonly records: readonly string[];
   /** The keyspaces with writes that may be undone in part, so that a retry can neither be dropped nor applied. */
-  readonly uncertain: readonly string[];
+  readonly uncertain: ReadonlySet<string>;
 }
 
 /** Returns the name of a key's hash tag, which is the scope of the records of its writes. */
@@ -28,46 +37,70 @@ export function scopeOfKey(name: string): string {
   return name.slice(0, start) + toLatin1(hashTag(fromLatin1(name.slice(start))));
 }
 
+/** Returns whether a row has not expired. */
+export function isLive({ expiresAt }: BackupRow): boolean {
+  return expiresAt === 0 || expiresAt > Date.now();
+}
+
 async function* namesIn(client: RingkeepClient, { keyspace, prefix }: Destination): AsyncGenerator<string> {
   for await (const { keyBytes } of scanStoredKeys({ ...client.context, name: keyspace }, prefix, {}))
     yield joinName(keyspace, toLatin1(keyBytes));
 }
 
-/** Resolves with the fate of the `later` records, and of the transactions' markers in the `occupied` destinations. */
+function keyspacesOf(names: Set<string>): Set<string> {
+  return new Set(names.values().map((name) => splitName(name).keyspace));
+}
+
+/** Resolves with whether a keyspace of the cluster has the marker of a transaction that the restored state lacks. */
+export async function hasLaterMarker(
+  { client, state, selection }: Replacement,
+  keyspace: string,
+): Promise<boolean> {
+  const prefix = TRANSACTION_MARKER_PREFIX;
+  const isFilled = selection.destination?.keyspace === keyspace && selection.destination.prefix === '';
+  const markers = new Selection({
+    keyspace: isFilled ? (selection.options.keyspace ?? '') : keyspace,
+    prefix,
+  });
+  async function* existing(): AsyncGenerator<{ name: string }[]> {
+    for await (const name of namesIn(client, { keyspace, prefix })) yield [{ name }];
+  }
+  async function* read(image: number): AsyncGenerator<{ name: string }[]> {
+    for await (const rows of state.rows(image, markers))
+      yield rows.filter(isLive).map(({ name }) => ({ name: joinName(keyspace, markers.keyOf(name)) }));
+  }
+  for await (const _ of difference(existing(), { partitionOf: (name) => state.imageOf(name), read }))
+    return true;
+  return false;
+}
+
+/** Resolves with the fate of the `later` records. The restore deletes all keys of `cleaned`, and overwrites others. */
 export async function findUndoneWrites(
-  client: RingkeepClient,
-  { state, selection }: { readonly state: RestoredState; readonly selection: Selection },
-  occupied: readonly Destination[],
+  { client, state, selection }: Replacement,
+  cleaned: Destination | null,
   later: readonly string[],
 ): Promise<UndoneWrites> {
-  const markers = new Set<string>();
-  for (const { keyspace } of occupied.filter(({ prefix }) => prefix === ''))
-    for await (const name of namesIn(client, { keyspace, prefix: TRANSACTION_MARKER_PREFIX }))
-      markers.add(name);
-  if (later.length + markers.size === 0) return { records: [], uncertain: [] };
-
   const scopes = new Set(later.map(scopeOfRecord));
   const replaced = new Set<string>();
+  const replace = (name: string): unknown => scopes.has(scopeOfKey(name)) && replaced.add(name);
   await forEachPartition(state.partitions, undefined, async (partition) => {
     for await (const rows of state.rows(partition))
-      for (const { name, expiresAt } of rows) {
-        if (expiresAt !== 0 && expiresAt <= Date.now()) continue;
-        const restored = joinName(selection.keyspaceOf(name), selection.keyOf(name));
-        markers.delete(restored);
-        if (scopes.has(scopeOfKey(restored))) replaced.add(restored);
-      }
+      for (const { name } of rows.filter(isLive))
+        replace(joinName(selection.keyspaceOf(name), selection.keyOf(name)));
   });
+  if (cleaned !== null) for await (const name of namesIn(client, cleaned)) replace(name);
 
-  const keyspacesOf = (names: Iterable<string>): Set<string> =>
-    new Set(Iterator.from(names).map((name) => splitName(name).keyspace));
-  const undone = new Set(replaced.values().map(scopeOfKey));
-  const mixed = new Set<string>();
-  for (const keyspace of keyspacesOf(undone))
+  const changed = new Set(replaced.values().map(scopeOfKey));
+  const emptied = cleaned && new Selection(cleaned);
+  // The key of a write may have been deleted since.
+  const touched = changed.union(new Set(scopes.values().filter((scope) => emptied?.has(scope))));
+  const remaining = new Set<string>();
+  for (const keyspace of keyspacesOf(touched))
     for await (const name of namesIn(client, { keyspace, prefix: '' }))
-      if (!replaced.has(name) && undone.has(scopeOfKey(name))) mixed.add(scopeOfKey(name));
-  const certain = undone.difference(mixed);
+      if (!replaced.has(name) && touched.has(scopeOfKey(name))) remaining.add(scopeOfKey(name));
+  const undone = touched.difference(remaining);
   return {
-    records: later.filter((name) => certain.has(scopeOfRecord(name))),
-    uncertain: [...keyspacesOf(mixed.union(markers))].sort(),
+    records: later.filter((name) => undone.has(scopeOfRecord(name))),
+    uncertain: keyspacesOf(changed.intersection(remaining)),
   };
 }

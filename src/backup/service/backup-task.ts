@@ -1,10 +1,10 @@
 /**
- * Takes the service's backups: on the schedule, when the archive has no base, and in full after damage.
+ * Takes the service's backups: on the schedule, when the archive has no base or may lack adds, and in full after damage.
  * INVARIANT: the schedule follows the backups in the target, so a restart or a second service adds no backups.
  */
 
 import { backoff } from '../../common/backoff.ts';
-import { createBackup, readHeldMoment } from '../capture/index.ts';
+import { createBackup, readHeldMoment, settledCut } from '../capture/index.ts';
 import { readSettings } from '../settings.ts';
 import type { ServiceContext } from './context.ts';
 import type { Inspector } from './inspector.ts';
@@ -23,6 +23,10 @@ export class BackupTask implements Task {
   #isListed = false;
   /** The chain that the last backup could not continue. No backup becomes a base until the archive has left it. */
   #staleChain: string | null = null;
+  /** The archiver's `upgrades` at the last look for sub-counters. */
+  #upgrades = 0;
+  /** True from an upgrade with sub-counters until the next backup, which has their totals. */
+  #lacksAdds = false;
   /** The number of backups that this task has taken. */
   count = 0;
   /** The end of the restorable history, from the loss of history until the next backup. */
@@ -41,7 +45,7 @@ export class BackupTask implements Task {
     const restMs = view?.isLatestDamaged ? backoff(RETRY_MS, options.everyMs, 2 * this.#repairs) : RETRY_MS;
     const isStale = archiver.last?.chain === this.#staleChain;
     if (performance.now() - this.#doneAt < (isStale ? options.everyMs : restMs)) return false;
-    if (base === undefined || view!.isLatestDamaged) return true;
+    if (base === undefined || view!.isLatestDamaged || this.#lacksAdds) return true;
     // A backup from the future was taken while the clock was ahead, and must not hold up the next one.
     return clock.isFuture(base.time) || clock.now - base.time >= options.everyMs;
   }
@@ -49,6 +53,7 @@ export class BackupTask implements Task {
   async isDue(isRetry: boolean): Promise<boolean | null> {
     const { archiver, clock } = this.#context;
     if (archiver.last === null || !clock.isKnown) return null;
+    await this.#noteUpgrade();
     const mayBeDue = isRetry || this.#seemsDue;
     if (mayBeDue || !this.#isListed) {
       await clock.read();
@@ -99,11 +104,21 @@ export class BackupTask implements Task {
     });
     archiver.wantedUntil = time;
     this.#staleChain = anchor === null ? chain : null;
+    this.#lacksAdds = false;
     this.count++;
     this.#repairs += Number(isRepair);
     this.#doneAt = performance.now();
     this.#isListed = false;
     return 0;
+  }
+
+  async #noteUpgrade(): Promise<void> {
+    const { reader, archiver, options } = this.#context;
+    const { upgrades } = archiver;
+    if (upgrades === this.#upgrades) return;
+    const { signal, timeoutMs } = options;
+    this.#lacksAdds ||= (await settledCut(reader, { signal, timeoutMs })).hasSubCounters;
+    this.#upgrades = upgrades;
   }
 
   /** Notes where the restorable history ends while the archive has no base, and logs the gap once it has one again. */

@@ -9,11 +9,12 @@ import {
   optionFor,
   type RestoredState,
   readCatalog,
+  type Selection,
 } from '../../backup/index.ts';
 import type { RingkeepClient } from '../../client/index.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { durationText } from '../../common/format.ts';
-import { CONNECT_TIMEOUT_MS } from '../../common/limits.ts';
+import { CONNECT_TIMEOUT_MS, IDEMPOTENCY_MS } from '../../common/limits.ts';
 import { formatMoment } from './format.ts';
 
 /** The latest state may be this much older than the end of the archive, because a transaction was under way there. */
@@ -99,6 +100,27 @@ async function timeWarnings(
       'Warning: the archive that continued this backup is missing, so all later changes are left out. Check that the folder "archive" was copied and is mounted.',
     ];
   return time < point.time - TOLERANCE_MS ? warn(point.time, lacksPart) : [];
+}
+
+/** Returns the warnings about what a version before 0.5.0 may have left out. Nothing shows whether there was any. */
+export function omissionWarnings(
+  client: RingkeepClient,
+  state: RestoredState,
+  selection: Selection,
+): string[] {
+  const { avoided, backup } = state.point;
+  const warnings: string[] = [];
+  if (state.hasSaltedCounters && avoided.length === 0 && state.time > backup.time)
+    warnings.push(
+      `Warning: salted counters may lack the adds since ${formatMoment(backup.time)}, because a version before 0.5.0 has archived them.`,
+    );
+  const expiry = state.time + IDEMPOTENCY_MS;
+  const isOtherCluster = backup.clusterId !== client.context.cluster.clusterId;
+  if (state.lacksRecords && isOtherCluster && !selection.renames && expiry > Date.now())
+    warnings.push(
+      'Warning: a version before 0.5.0 has left out the idempotency keys of single writes and batches, so a retry of a restored write takes effect again.',
+    );
+  return warnings;
 }
 
 /** Resolves with the warnings about a state that is older than it should be. */

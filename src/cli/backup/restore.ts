@@ -60,7 +60,7 @@ import {
 import { note, rateOption, readingBackups, withTarget } from './options.ts';
 import { checkManaged, hasGuardedKeyspace } from './restore-managed.ts';
 import { resolvePartitions } from './restore-partitions.ts';
-import { damageRefusal, shortfallWarnings } from './restore-shortfall.ts';
+import { damageRefusal, omissionWarnings, shortfallWarnings } from './restore-shortfall.ts';
 import { isBehindMoment, refuseIncomplete, replacedWarnings, standbyWarnings } from './restore-standby.ts';
 
 interface RestoreFlags extends ClusterOptions, EncryptionFlags, SelectionOptions {
@@ -71,6 +71,7 @@ interface RestoreFlags extends ClusterOptions, EncryptionFlags, SelectionOptions
   readonly overwrite?: true;
   readonly clean?: true;
   readonly mergeManaged: boolean;
+  readonly allowPartialUndo: boolean;
   readonly settings: boolean;
   readonly overwriteSettings?: true;
   readonly salvage: boolean;
@@ -119,15 +120,17 @@ function checkPlan(plan: RestorePlan, state: RestoredState, selection: Selection
   );
 }
 
-/** Refuses to overwrite a part of a write that has an idempotency key. `checkManaged` decides about guarded keyspaces. */
-function refuseUncertain({ uncertain }: RestorePlan): void {
+/** Refuses to undo a part of a write that has an idempotency key. `checkManaged` decides about guarded keyspaces. */
+function refuseUncertain({ uncertain }: RestorePlan, selection: Selection, flags: RestoreFlags): void {
   const places = uncertain
     .filter((keyspace) => !isGuarded(keyspace))
     .map((keyspace) => ({ keyspace, prefix: '' }));
   if (places.length === 0) return;
+  const instead = selection.isEverything ? '--clean or --keep-existing' : '--keep-existing';
   throw invalidArgument(
-    `nothing was restored, because --overwrite may undo a part of a later batch or transaction in ${describeOccupied(places)}, ` +
-      'whose idempotency key would then drop its retry; use --clean or --keep-existing, or restore under another name with --as-keyspace',
+    `nothing was restored, because --${existingKeysOf(flags)} may undo a part of a later batch or transaction, or a write whose hash tag also has keys that stay. ` +
+      `Its idempotency key, in ${describeOccupied(places)}, could then not tell whether a retry must take effect. ` +
+      `Add --allow-partial-undo to restore anyway, which is safe if no program will retry such a write, or use ${instead} instead`,
   );
 }
 
@@ -184,7 +187,12 @@ async function planRestore(
   selection: Selection,
   flags: RestoreFlags,
 ): Promise<Planned> {
-  const options = { selection, existing: existingKeysOf(flags), bytesPerSecond: flags.rate };
+  const options = {
+    selection,
+    existing: existingKeysOf(flags),
+    allowsPartialUndo: flags.allowPartialUndo,
+    bytesPerSecond: flags.rate,
+  };
   const restore = new Restore(client, state, options);
   const total = selection.isEverything ? state.point.backup.keys : null;
   const progress = (): Progress => ({ count: restore.surveyed, of: 'keys', total });
@@ -213,7 +221,7 @@ async function restoreState(
   checkPlan(plan, state, selection, flags);
   const hasLosses = state.losses.length > 0;
   const managed = await checkManaged(client.context, plan, { selection, existing, mergeManaged, hasLosses });
-  refuseUncertain(plan);
+  refuseUncertain(plan, selection, flags);
   await refusePlainCluster(client, state, flags);
   const overwrite = flags.overwriteSettings === true;
   const settings =
@@ -226,7 +234,13 @@ async function restoreState(
       : null;
   const cluster = `${maskUrl(resolveCluster(flags).url)} (cluster ${client.context.cluster.clusterId})`;
   const tooOld = await shortfallWarnings(client, inspection, state);
-  const shortfall = [...tooOld, ...standbyWarnings(state), ...replacedWarnings(state), ...selectionWarnings];
+  const shortfall = [
+    ...tooOld,
+    ...omissionWarnings(client, state, selection),
+    ...standbyWarnings(state),
+    ...replacedWarnings(state),
+    ...selectionWarnings,
+  ];
   const warnings = [...shortfall, ...managed];
   const skipped = settings?.skipped ?? [];
   const text = describePlan(plan, {
@@ -387,6 +401,11 @@ export function addRestoreCommand(backup: Command, setStatus: SetStatus): void {
       'first delete all keys of the cluster, or of the keyspace or prefix that is restored into',
     )
     .option('--merge-managed', MERGE_MANAGED_HELP, false)
+    .option(
+      '--allow-partial-undo',
+      'restore even if that may undo a part of a later write that has an idempotency key',
+      false,
+    )
     .option('--no-settings', 'restore no users, roles or settings')
     .addOption(
       new Option(
