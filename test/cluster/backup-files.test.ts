@@ -139,6 +139,14 @@ it('refuses a location that is missing, is empty, or belongs to another cluster'
   expect(readdirSync(empty)).toEqual([]);
 });
 
+it('warns if an old archive may lack the adds of a salted counter', async () => {
+  const from = copyGoldenBackup('plain');
+  expect(await restore(from, '--dry-run', '--until', goldenBackup().moments.archived.time)).toMatchObject({
+    status: 0,
+    warnings: [expect.stringContaining('salted counters may lack the adds')],
+  });
+});
+
 it('warns if the archive that continued the latest backup is missing', async () => {
   const from = copyGoldenBackup('plain');
   rmSync(join(from, 'archive'), { recursive: true });

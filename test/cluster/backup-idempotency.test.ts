@@ -298,6 +298,18 @@ describe('a backup of version 0.4.0, which has no records,', () => {
     },
   );
 
+  it('tells them from later ones after a split', async () => {
+    const { db, url } = await openForTest(1);
+    const keys = ['a', 'b', 'c', 'd'];
+    for (const key of keys) await pay(db, key);
+    const from = await backUpWithoutRecords(db);
+    await db.admin.splitPartitions({ partitions: 2 });
+    const later = keys.map((key) => `later:${key}`);
+    for (const key of later) await pay(db, key);
+    await restore(from, url, '--clean');
+    for (const key of [...keys, ...later]) expect([key, await pay(db, key)]).toEqual([key, 100]);
+  });
+
   it('is restored into another cluster with a warning', async () => {
     const { db } = await openForTest(1);
     await pay(db, 'a');

@@ -26,12 +26,17 @@ const HOUR_MS = 3_600_000;
 const KEEP_AN_HOUR = [{ count: 1, unitMs: HOUR_MS }];
 const REQUESTS = { signal: new AbortController().signal, timeoutMs: 60_000, readSettings: async () => null };
 
-async function start(routerOptions = {}) {
+async function start(routerOptions = {}, nodes = ['n1']) {
   const cluster = new InProcessCluster();
   const clocks = new ShiftedClocks();
-  const shape = { initialNodes: 1, replicationFactor: 1, partitions: 2, httpListen: '127.0.0.1:0' };
+  const shape = {
+    initialNodes: nodes.length,
+    replicationFactor: 1,
+    partitions: 2,
+    httpListen: '127.0.0.1:0',
+  };
   const { httpAddress } = await cluster.router('r1', { ...shape, ...routerOptions });
-  await clocks.startNodes(cluster, ['n1']);
+  await clocks.startNodes(cluster, nodes);
   const db = cluster.client('r1');
   await db.put('key', 1, { timeoutMs: 60_000 });
   const reader = new ClusterReader(db.context);
@@ -105,6 +110,21 @@ it('reports a prune that keeps failing until one has worked, even across a resta
   expect([...logged('backup_failed'), ...logged('backup_recovered'), ...logged('prune_recovered')]).toEqual(
     [],
   );
+});
+
+it('takes a backup when it continues the archive of a version without the adds of salted counters', async () => {
+  const { db, repository, serve, logged, waitForLog, namesIn } = await start({}, ['n1', 'n2']);
+  const stop = serve();
+  await waitForLog('backup_complete');
+  await stop();
+  const name = namesIn('archive/').at(-1)!;
+  const { hasAdds: _, ...segment } = await repository.read(name, decodeSegment);
+  await repository.write(name, encodeSegment(segment));
+  await db.admin.saltCounter('visits', { copies: 1, timeoutMs: 60_000 });
+  await db.add('visits', 1);
+  expect(logged('backup_complete')).toHaveLength(1);
+  serve();
+  await waitForLog('backup_complete', 2);
 });
 
 it('replaces a backup that a verification finds damaged, and remembers both after a restart', async () => {
