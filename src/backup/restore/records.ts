@@ -117,7 +117,7 @@ export class RecordRestore {
       const names = rows.map(({ name }) => name);
       const { records, uncertain } = await findUndoneWrites(this.#replacement, cleaned, names);
       this.#undone.push(records);
-      keyspaces.push(...uncertain);
+      for (const keyspace of uncertain) keyspaces.push(keyspace);
     }
     return keyspaces;
   }
