@@ -213,6 +213,15 @@ describe('the restore of a part', () => {
     expect([await db.get('cart:{u1}'), await pay(db, 'balance:{u1}')]).toEqual(['old', 101]);
   });
 
+  // A record names only its hash tag, so the restore cannot tell that this one belongs to a key outside the prefix.
+  it.fails('brings back no record of a payment outside its prefix, under the same hash tag', async () => {
+    const [source, { db, url }] = [await openForTest(2), await openForTest(2)];
+    await source.db.put('cart:{u1}', 'old');
+    await pay(source.db, 'balance:{u1}');
+    await (await backUp(source.db, url))('--prefix', 'cart:');
+    expect([await db.get('cart:{u1}'), await pay(db, 'balance:{u1}')]).toEqual(['old', 100]);
+  });
+
   it('forgets the later writes that --clean deletes, and no others', async () => {
     const { db, url } = await openForTest(2);
     await pay(db, 'cart:{u1}');

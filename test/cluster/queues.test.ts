@@ -458,8 +458,8 @@ describe('a worker', () => {
   ])('makes no dead letter of a message because %s meets a fault of the cluster', async (_, phase) => {
     const db = connect({ requestTimeoutMs: 300 });
     const queue = db.queue('jobs');
-    await queue.send(1);
-    await queue.stats();
+    await connect().queue('jobs').send(1);
+    await soon(() => queue.stats());
     if (phase === 'claim') await cluster.loseNextReply();
     const attempts: number[] = [];
     const errors: unknown[] = [];
