@@ -103,7 +103,7 @@ export interface Copy extends Period {
   readonly label: string;
   readonly cluster: Pick<TestCluster, 'advance'>;
   readonly db: RingkeepClient;
-  /** True if the copy must show all keys at the same moment. */
+  /** True if the copy must show all keys at the same moment. Only such a copy keeps queues and collections whole. */
   readonly isMoment: boolean;
 }
 

@@ -124,7 +124,9 @@ export function collections(world: World): Feature {
         },
       },
     },
-    inspect: ({ label, db }) => verify(label, db),
+    async inspect({ label, db, isMoment }) {
+      if (isMoment) await verify(label, db);
+    },
     finish: ({ db }) => verify('final', db),
   };
 }

@@ -79,7 +79,7 @@ async function save(world: RealWorld, method: Method): Promise<Period> {
   let began = 0;
   await world.until(async () => {
     began = performance.now();
-    const saving = method.isMoment ? saveFrom(url) : fromAfar(url, saveFrom);
+    const saving = method.save[0] === 'export' ? fromAfar(url, saveFrom) : saveFrom(url);
     return (await saving) !== null;
   });
   return { began, ended: performance.now() };

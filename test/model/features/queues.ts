@@ -238,6 +238,7 @@ class Queues {
 
   /** Consumes the queues of a copy, which must have every unfinished message once. */
   async inspect({ label, cluster, db, began, ended, isMoment }: Copy): Promise<void> {
+    if (!isMoment) return;
     const { history } = this.#world;
     const deliveries = new Map<Letter | undefined, number>();
     const count = ({ value }: Message<Document>): void => {
@@ -255,7 +256,7 @@ class Queues {
     const effects = new Set((await collect(db.keyspace(EFFECTS).keys())).map(({ key }) => key));
     for (const letter of this.#letters.values()) {
       const [{ id }, times] = [letter.value, deliveries.get(letter) ?? 0];
-      const isCounted = isMoment && letter.handling !== 'return';
+      const isCounted = letter.handling !== 'return';
       const total = times + Number(isCounted && effects.has(id));
       const isDue = letter.sentAt < began && (isCounted || letter.handledAt > ended);
       history.expect(total <= 1, 'repeated message', `${label} has the message ${id} ${total} times`);
