@@ -51,8 +51,13 @@ it('runs the examples of docs/operate/backup-copies.md', { timeout: 600_000 }, a
         // A backup is completed after each pass, and the copy must not have a manifest without its files.
         const backUp = 'ringkeep put passes $((passes += 1)); ringkeep backup create --to target';
         await reader.shell(`${names}rclone() { command rclone "$@"; ${backUp}; }\n${code}`);
-        const copied = await backupsIn(inS3);
-        expect(copied).toEqual((await backupsIn('target')).slice(0, 2));
+        const { status, stdout } = await reader.run(`backup list --from ${inS3} --json`);
+        const { backups, problems } = JSON.parse(stdout);
+        const [copied, made] = [backups.map(({ id }: { id: string }) => id), await backupsIn('target')];
+        expect(copied).toEqual(made.slice(0, 2));
+        // The last pass has copied the files that name a later backup.
+        const file = expect.toBeOneOf(made.slice(2).map((id) => `backups/${id}`));
+        expect([status, problems]).toEqual([3, [{ file, problem: 'is missing' }]]);
         await reader.ok(`backup restore --from ${inS3} --backup ${copied[1]} --overwrite --dry-run`);
         first = copied[0]!;
         rmSync(join(reader.home, 'target/backups', first));
