@@ -4,6 +4,7 @@ import { fromLatin1, toLatin1 } from '../../common/bytes.ts';
 import { STANDBY_KEYSPACE } from '../../common/link-position.ts';
 import { belongsToRegions } from '../../common/managed-keyspaces.ts';
 import { ownerOf, type PartitionMap } from '../../common/partition-map.ts';
+import { keyspaceStart } from '../../wire/protocol/index.ts';
 import { ancestorIn } from '../files/index.ts';
 
 /** The part of a backup to restore. Without any field, it is everything. */
@@ -39,8 +40,7 @@ export function splitName(name: string): { keyspace: string; key: Uint8Array } {
 
 /** Reverses `splitName`, for a key that is given as latin1. */
 export function joinName(keyspace: string, key: string): string {
-  const name = Buffer.from(keyspace);
-  return String.fromCharCode(name.length) + toLatin1(name) + key;
+  return toLatin1(keyspaceStart(keyspace)) + key;
 }
 
 /** Answers which rows are restored, and where. */
