@@ -45,6 +45,8 @@ const COUNTED = [
   'ValidateOperation.reads',
   'ReserveOperation.reads',
   'ReserveOperation.writes',
+  'WatchSubscription.ranges',
+  'WatchSubscription.logs',
 ];
 /** Lists with a bound of their own in src/common/limits.ts. */
 const ITEMS_MAX = {
@@ -53,6 +55,7 @@ const ITEMS_MAX = {
   'Salts.partitions': 'SALT_COPIES_MAX',
   'ProbeReply.newest': 'PROBE_KEYS_MAX',
   'TransactionRequest.written': 'PARTITIONS_MAX',
+  'WatchSubscription.removed': 'SUBSCRIPTION_RANGES_MAX',
 };
 /** The name of each enum in the error about an unknown value. */
 const CALLED = {

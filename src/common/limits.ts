@@ -309,18 +309,18 @@ export const TLS_SEND_BUFFER_BYTES_MAX = 64 * 1024 * 1024;
 export const READ_VIEWS_MAX = 256;
 export const READ_VIEW_IDLE_MS = 60_000;
 /**
- * Maximum number of watch requests that wait for changes on a node: those of busy watches, of near caches, and of clients
- * that do not subscribe. It is half of what a router may have open at a node. Further ones are answered at once, and then
- * subscribe or poll.
+ * Maximum number of watch requests for a single range that wait for changes on a node, such as those of backups, links
+ * and gRPC clients. It is half of what a router may have open at a node. Further ones are answered at once.
  */
 export const WATCHES_WAITING_MAX = 1_024;
 /**
- * Maximum memory of the subscriptions on one node or router, which wait for idle watches, workers and consumers. Each such
- * watch takes about 850 bytes for every node. Beyond this limit, clients poll every 200 ms.
+ * Maximum memory of the subscriptions on one node, which serve the SDK's watches, workers and consumers. Each distinct
+ * range takes about 850 bytes on every node. Beyond this limit, further watches poll every 200 ms. The open requests
+ * of subscriptions may take as much on a router, and half as much on a node.
  */
 export const SUBSCRIPTION_BYTES_MAX = 128 * 1024 * 1024;
-/** Maximum number of key ranges in one subscription. A client sends as many subscriptions as it needs. */
-export const SUBSCRIPTION_RANGES_MAX = 1_024;
+/** Maximum number of key ranges in one watch request. A client sends as many requests as it needs. */
+export const SUBSCRIPTION_RANGES_MAX = 4_096;
 /** The retry delay returned with an OVERLOADED error, before jitter. */
 export const OVERLOADED_RETRY_AFTER_MS = 50;
 

@@ -136,19 +136,22 @@ export const READ_MUTANTS: readonly Mutant[] = [
     reason: /after its own write/,
   },
   {
-    name: 'a subscription does not search the entries before its arrival',
+    name: 'a subscription does not search the entries before a range has joined',
     breaks: ['ranges'],
-    edits: [
-      { in: 'WatchHits.search', returns: 'undefined' },
-      { in: 'TrackedRange.noteChange', returns: 'undefined' },
-    ],
-    test: 'names the first change that has preceded the request',
+    edits: [{ in: 'LogTail.seek', call: 'Math.min', to: 'cursor.pending' }],
+    test: 'searches the entries before a new range was added',
   },
   {
     name: 'a subscription waits at a former leader',
     breaks: ['ranges'],
     edits: [{ in: 'Subscriptions.release', returns: 'undefined' }],
     test: 'does not wait at a follower, or at a former leader',
+  },
+  {
+    name: 'a poll is served by a subscription that lacks ranges',
+    breaks: ['ranges'],
+    edits: [{ in: 'Subscriptions.update', variable: 'isInOrder', to: 'true' }],
+    test: 'is not served by a subscription that lacks earlier ranges',
   },
   {
     name: 'a watch skips one entry in ten',

@@ -62,6 +62,7 @@ import { NearCache, resolveCacheOptions } from '../near-cache/index.ts';
 import { Queue } from '../queues/index.ts';
 import { ReadThrough } from '../read-through/index.ts';
 import {
+  defaultPageBytes,
   type KeyspacesOptions,
   listKeyspaces,
   listVisibleKeyspaces,
@@ -70,7 +71,7 @@ import {
 } from '../scans/index.ts';
 import { type SharedOptions, sharedContext } from '../shared-keyspaces/index.ts';
 import { getStored, waitForSession } from '../stored-values/index.ts';
-import { WatchSlots, WatchSubscriptions } from '../subscriptions/index.ts';
+import { LogReaders } from '../subscriptions/index.ts';
 import { Snapshot, type SnapshotOptions } from '../transactions/index.ts';
 import { type AdminTransport, ClientAdmin } from './admin.ts';
 import { type ConnectOptions, checkCodec, type ResolvedOptions, resolveOptions } from './connect-options.ts';
@@ -142,7 +143,6 @@ export class RingkeepClient extends DefaultKeyspace {
         getStored({ ...context, name: keyspace }, key, callOptions),
     });
     const clientDefaults = { name: '', codec, ack };
-    const watchSlots = new WatchSlots();
     const readThrough = new ReadThrough();
     const context: CachedContext = {
       ...clientDefaults,
@@ -161,8 +161,7 @@ export class RingkeepClient extends DefaultKeyspace {
       ),
       scheduler: new Scheduler(options, destroyController.signal),
       closeSignal: closeController.signal,
-      watchSlots,
-      subscriptions: new WatchSubscriptions(runner, watchSlots),
+      logReaders: new LogReaders({ runner, pageBytes: () => defaultPageBytes(runner.cluster.partitions) }),
       invalidate: (keyspace, key) => {
         for (const cache of this.#caches.values()) cache.invalidate(keyspace, key);
       },

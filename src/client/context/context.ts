@@ -5,7 +5,7 @@
 import type { CallDefaults } from '../calls/index.ts';
 import type { Scheduler } from '../contention/index.ts';
 import type { ClientLogger, ClusterInfo, OperationPriority, OperationRunner } from '../engine/index.ts';
-import type { WatchSlots, WatchSubscriptions } from '../subscriptions/index.ts';
+import type { LogReaders } from '../subscriptions/index.ts';
 import type { HistoryRecorder } from './history.ts';
 import type { LeaseClock } from './lease-clock.ts';
 import type { PendingCalls } from './pending-calls.ts';
@@ -27,10 +27,8 @@ export interface KeyspaceContext extends CallDefaults {
   readonly scheduler: Scheduler;
   /** Aborted when the client is closed, which stops background activity such as watches. */
   readonly closeSignal: AbortSignal;
-  /** Limits the number of watch requests that the client has in flight. */
-  readonly watchSlots: WatchSlots;
-  /** Waits for the client's idle watches, workers and consumers. */
-  readonly subscriptions: WatchSubscriptions;
+  /** Reads the logs of partitions for all watches, workers and consumers of the client. */
+  readonly logReaders: LogReaders;
   /** Invalidates a key in all near caches of the client. */
   readonly invalidate: (keyspace: string, key: Uint8Array) => void;
   /** Invalidates the keys that begin with `prefix` in all near caches of the client. */

@@ -33,7 +33,7 @@ export class Admission {
   /** The number of calls that have begun and not yet ended. */
   activeCount = 0;
   #activeBytes = 0;
-  /** How many of the active calls are long polls. Those have their own limit (features/watch-slots.ts). */
+  /** How many of the active calls are watch requests. All watches share a few of them for each partition. */
   #pollCount = 0;
   readonly #options: AdmissionOptions;
   readonly #backlog: Backlog;
@@ -54,8 +54,7 @@ export class Admission {
       this.#backlog.size > 0 ||
       this.activeCount >= CLIENT_IN_FLIGHT_MAX ||
       this.#activeBytes >= CLIENT_IN_FLIGHT_BYTES_MAX;
-    // Watch requests never wait in the backlog queues, because they are long polls and have their own
-    // concurrency limit.
+    // Watch requests never wait in the backlog queues, because they are few, and may be long polls.
     return isBusy && Boolean(this.#options.waitingBytesMax) && spec.kind !== 'watch';
   }
 

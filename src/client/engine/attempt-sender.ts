@@ -7,7 +7,7 @@
 import { modulusOf } from '../../common/cluster/partition-map.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import type { Clock } from '../../common/time/clock.ts';
-import { isSubscription, LINEARIZABLE_GET } from '../../wire/protocol/index.ts';
+import { isSubscriptionPoll, LINEARIZABLE_GET } from '../../wire/protocol/index.ts';
 import type { ClusterInfo } from './cluster-view.ts';
 import { hasMoved, type SequenceWindows, type WindowUser } from './dedup.ts';
 import type { Hedging } from './hedging.ts';
@@ -58,7 +58,7 @@ export class AttemptSender {
     if (operation.spec.level === 'READ_SESSION') this.#planSessionGet(operation);
     const pipeline = this.#route(operation, now);
     if (pipeline === null) {
-      if (isSubscription(operation.spec))
+      if (isSubscriptionPoll(operation.spec))
         return this.#failWith(operation, 'UNAVAILABLE', 'there is no connection for this subscription');
       if (!isSeparable(operation)) return this.park(operation, now + ROUTE_POLL_MS, true);
       return this.#failWith(operation, 'UNAVAILABLE', 'there is no connection for this coalesced commit');

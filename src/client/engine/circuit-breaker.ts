@@ -53,7 +53,7 @@ export interface CircuitBreakerHost {
 /** Returns whether the circuits apply to an operation, because it needs a prompt answer from a leader. */
 function isGuarded({ isReplicaRead, viewNode, spec }: Operation): boolean {
   // A long poll is late by design, and a snapshot must be able to release what it holds.
-  const isPoll = spec.watch?.waitMs || spec.watch?.subscription;
+  const isPoll = spec.watch?.waitMs || (spec.watch?.subscription && !spec.watch.now);
   return !isReplicaRead && viewNode === '' && !isPoll && spec.kind !== 'snapshot';
 }
 

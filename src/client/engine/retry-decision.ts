@@ -13,7 +13,7 @@ import {
   DISK_FULL_HANDOVER_RETRY_MS,
   REQUEST_TIMEOUT_MS_MAX,
 } from '../../common/limits.ts';
-import { isSubscription } from '../../wire/protocol/index.ts';
+import { isSubscriptionPoll } from '../../wire/protocol/index.ts';
 import { nameKey, wasCreatedWithKey } from './error-origin.ts';
 import type { Operation } from './operation.ts';
 import {
@@ -110,7 +110,7 @@ export function decideRetry(
       error: finalError(operation, error.code, messageWithoutCode(error), isFutile ? null : error),
     };
   }
-  if (isSubscription(operation.spec)) return { kind: 'fail', error };
+  if (isSubscriptionPoll(operation.spec)) return { kind: 'fail', error };
   if (kind === 'redirect' && context.redirect && !operation.retries.redirected) {
     operation.retries.redirected = true;
     return RESEND;

@@ -8,7 +8,7 @@
 
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import type { Clock } from '../../common/time/clock.ts';
-import { isSubscription } from '../../wire/protocol/index.ts';
+import { isSubscriptionPoll } from '../../wire/protocol/index.ts';
 import { runDetached } from './async-context.ts';
 import type { AttemptSender } from './attempt-sender.ts';
 import type { Backlog } from './backlog.ts';
@@ -67,7 +67,7 @@ export class Timeouts {
   /** Runs the periodic check at its full rate. For a subscription, any rate is enough. */
   start(operation?: Operation): void {
     if (this.#intervalMs === SWEEP_MS) return;
-    if (this.#intervalMs > 0 && operation !== undefined && isSubscription(operation.spec)) return;
+    if (this.#intervalMs > 0 && operation !== undefined && isSubscriptionPoll(operation.spec)) return;
     this.#waitingSince = Number.POSITIVE_INFINITY;
     this.#schedule(SWEEP_MS);
   }
@@ -145,7 +145,7 @@ export class Timeouts {
     if (backlog.size > 0 || inFlight.size === 0 || ready.size > 0) return now;
     let dueAt = Number.POSITIVE_INFINITY;
     for (const { state, retries, spec, deadline } of inFlight.toArray()) {
-      if (state !== 'parked' && !isSubscription(spec)) return now;
+      if (state !== 'parked' && !isSubscriptionPoll(spec)) return now;
       dueAt = Math.min(dueAt, deadline, state === 'parked' ? retries.wakeAt : deadline);
     }
     return dueAt;

@@ -37,7 +37,7 @@ export async function readBacklog(
 ): Promise<Backlog | null> {
   if (offset.origin !== origin) return null;
   const controller = new AbortController();
-  const options = { context: source, range, keysOnly: true, waitMs: 0, signal: controller.signal };
+  const options = { context: source, range, keysOnly: true, signal: controller.signal };
   // The feed of a slice that has been split ends by itself.
   const endOf = async (part: Slice): Promise<number> =>
     (await unlessSplit(WatchFeed.fromNow(part, options)))?.position.index ?? Number.POSITIVE_INFINITY;
@@ -50,7 +50,7 @@ export async function readBacklog(
   let first: Backlog['first'] = null;
   const readUntil = async (feed: WatchFeed, end: number): Promise<void> => {
     while (count < countMax && (feed.position.cursor !== null || feed.position.index < end)) {
-      const items = await unlessSplit(feed.next());
+      const items = await unlessSplit(feed.nextConfirmed());
       if (items === null) {
         for (const half of feed.fork()) {
           const isChild = half.slice.partition !== feed.slice.partition;

@@ -31,7 +31,7 @@ async function firstOffset(definition: Definition, partition: number, snapshot: 
   const slice = sliceOf(partition, context.cluster);
   const offset = { origin, position: INITIAL_SCAN_POSITION, attempts: null, gaps: 0, modulus: slice.modulus };
   if (snapshot) return offset;
-  const options = { context, range, keysOnly: true, waitMs: 0, signal: new AbortController().signal };
+  const options = { context, range, keysOnly: true, signal: new AbortController().signal };
   const feed = await unlessSplit(WatchFeed.fromNow(slice, options));
   return feed === null
     ? firstOffset(definition, partition, snapshot)

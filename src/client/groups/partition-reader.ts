@@ -6,6 +6,7 @@
 
 import { firstModulusOf, ownerOf } from '../../common/cluster/partition-map.ts';
 import { RingkeepError } from '../../common/errors.ts';
+import { WATCH_PROGRESS_MS } from '../../common/limits.ts';
 import { decodeOrBytes, encodeKey } from '../calls/index.ts';
 import { BoundAbortController } from '../engine/index.ts';
 import { keysOf, newId, packRow } from '../messages/index.ts';
@@ -165,18 +166,18 @@ export class PartitionReader {
       context,
       range,
       keysOnly: false,
-      waitMs: IDLE_OFFSET_MS,
-      maySleep: true,
+      isPerPartition: true,
+      isResumed: true,
       signal,
       onRetry: this.#scope.report,
     };
     const slice = { partition: this.#partition, modulus: ownership.offset.modulus };
     if (!overlaps(range, slice)) return true;
-    const feed = new WatchFeed(slice, options, ownership.offset.position);
+    using feed = new WatchFeed(slice, options, ownership.offset.position);
     while (!signal.aborted) {
       let items: FeedItem[] | null;
       try {
-        items = await unlessSplit(feed.next());
+        items = await unlessSplit(feed.next(WATCH_PROGRESS_MS));
       } catch (error) {
         if (error instanceof RingkeepError && error.code === 'TOO_OLD') return false;
         throw error;

@@ -108,7 +108,7 @@ export class CacheState {
     return this.#bytes;
   }
 
-  /** How long a watch request may wait for changes, in ms. */
+  /** The interval at which a partition's leader must confirm that the watch is current, in ms. */
   get pollMs(): number {
     return Math.floor(this.#limits.maxStalenessMs / POLLS_PER_STALENESS_LIMIT);
   }

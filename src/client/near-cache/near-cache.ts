@@ -169,12 +169,14 @@ export class NearCache {
     const context = this.#context;
     const signal = context.closeSignal;
     const range = rangeOf('', {});
-    const options: FeedOptions = { context, range, keysOnly: true, waitMs: state.pollMs, signal };
+    const options: FeedOptions = { context, range, keysOnly: true, isPerPartition: true, signal };
     try {
-      const feed = await WatchFeed.fromNow(slice, options);
+      using feed = await WatchFeed.fromNow(slice, options);
       state.watchStarted(subscription);
       while (!signal.aborted && !state.isIdle(subscription, performance.now())) {
-        const changes = (await feed.next()).map(({ change }) => change);
+        const waitMs = feed.currentAt + state.pollMs - performance.now();
+        const items = await (waitMs > 0 ? feed.next(waitMs) : feed.nextConfirmed());
+        const changes = items.map(({ change }) => change);
         state.watchReported(subscription, changes, feed.currentAt);
       }
     } catch (error) {

@@ -23,7 +23,7 @@ import { isFatal, pause, RETRY_PAUSE_MS } from './background.ts';
 import type { Crowding } from './crowding.ts';
 import { PAGE_ROWS, ShardWindow } from './shard-window.ts';
 
-/** The duration of a long poll. */
+/** The listener hears from an idle feed at this interval. */
 const WAIT_MS = 15_000;
 /** A pause between long polls is a multiple of this step, up to the maximum. */
 const PAUSE_STEP_MS = 10;
@@ -123,23 +123,26 @@ export class ShardFeed {
     const { window, start } = await this.#start();
     let end = window.end;
     let watch = this.#watch(start, end);
-    while (!this.#controller.signal.aborted) {
-      this.#scheduler?.setEnabled(!window.isPaused);
-      this.#listener.onChange();
-      if (window.needsPage) {
-        await this.#extend(window);
-        continue;
+    try {
+      while (!this.#controller.signal.aborted) {
+        this.#scheduler?.setEnabled(!window.isPaused);
+        this.#listener.onChange();
+        if (window.needsPage) {
+          await this.#extend(window);
+          continue;
+        }
+        if (end !== window.end) watch = this.#watch(watch, window.end);
+        end = window.end;
+        await this.#pauseDuringBacklog(window);
+        if (this.#listener.crowding.pauseMs > 0) await this.#listener.crowding.pause();
+        const changes = await unlessSplit(watch.nextChanges(WAIT_MS));
+        this.polledAt = performance.now();
+        // A shard has one hash tag, so a split leaves it in one of the halves.
+        if (changes === null) watch = watch.fork()[0]!;
+        else this.#apply(window, changes);
       }
-      // A watch that stays the same remembers that it is busy.
-      if (end !== window.end) watch = this.#watch(watch, window.end);
-      end = window.end;
-      await this.#pauseDuringBacklog(window);
-      if (this.#listener.crowding.pauseMs > 0) await this.#listener.crowding.pause();
-      const changes = await unlessSplit(watch.nextInPlace());
-      this.polledAt = performance.now();
-      // A shard has one hash tag, so a split leaves it in one of the halves.
-      if (changes === null) watch = watch.fork()[0]!;
-      else this.#apply(window, changes);
+    } finally {
+      watch[Symbol.dispose]();
     }
   }
 
@@ -205,16 +208,16 @@ export class ShardFeed {
       context: this.#context,
       range,
       keysOnly: false,
-      waitMs: WAIT_MS,
-      maySleep: true,
+      takesViews: true,
       onRetry: (error) => this.#listener.onError(error),
       signal: this.#controller.signal,
     };
   }
 
-  /** Returns a watch that continues another one, for the rows before `end`. */
-  #watch({ slice, position }: WatchFeed, end: string | null): WatchFeed {
-    return new WatchFeed(slice, this.#watchOptions(end), position);
+  /** Returns a watch that replaces another one, for the rows before `end`. */
+  #watch(previous: WatchFeed, end: string | null): WatchFeed {
+    previous[Symbol.dispose]();
+    return new WatchFeed(previous.slice, this.#watchOptions(end), previous.position);
   }
 
   /** Reads the next due rows. */

@@ -1,4 +1,6 @@
-/** Exports the slots and subscriptions that all watches of a client share. */
-export { asChangesInPlace, isTransient, PAUSE_MS, REPLY_TIMEOUT_MS } from './watch-requests.ts';
-export { WatchSlots } from './watch-slots.ts';
-export { type Sleeper, WatchSubscriptions } from './watch-subscriptions.ts';
+/** Lets all watches, workers and consumers of a client read each partition's log together. Start reading at log-readers.ts. */
+export { copyFor, type Follower } from './follower.ts';
+export type { Interest } from './interest.ts';
+export type { LogEnd } from './log-ends.ts';
+export { LogReaders } from './log-readers.ts';
+export { asChanges, isTransient, PAUSE_MS, pause, REPLY_TIMEOUT_MS } from './watch-requests.ts';

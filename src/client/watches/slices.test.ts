@@ -9,7 +9,6 @@ import { rangeOf } from '../ranges/range.ts';
 import { scanPages } from '../scans/export-scan.ts';
 import { listKeyspaces } from '../scans/keyspace-list.ts';
 import { countRows, scanQuery, scanRows } from '../scans/scan.ts';
-import { WatchSlots } from '../subscriptions/watch-slots.ts';
 import { WatchFeed } from './watch-feed.ts';
 
 const ALL = rangeOf('', {});
@@ -30,12 +29,10 @@ const context = {
   cluster: { basePartitions: 1, partitions: 1 },
   name: '',
   requestTimeoutMs: 1_000,
-  watchSlots: new WatchSlots(),
-  subscriptions: { observe: () => {} },
 } as unknown as KeyspaceContext;
 
 function feedAt(cursor: Uint8Array | null): WatchFeed {
-  const options = { context, range: ALL, keysOnly: true, waitMs: 0, signal: new AbortController().signal };
+  const options = { context, range: ALL, keysOnly: true, signal: new AbortController().signal };
   return new WatchFeed({ partition: 0, modulus: 1 }, options, { index: 3, skip: 0, cursor });
 }
 
@@ -57,7 +54,7 @@ it('asks the parent for the changes before a split that interrupts an initial sc
 
 it('is not current after a reply that stops at a split', async () => {
   const feed = feedAt(null);
-  await feed.next();
-  await expect(feed.next()).rejects.toBe(SPLIT);
+  await feed.nextConfirmed();
+  await expect(feed.nextConfirmed()).rejects.toBe(SPLIT);
   expect(feed.currentAt).toBe(Number.NEGATIVE_INFINITY);
 });

@@ -48,6 +48,8 @@ export class WatchBuffer {
   readonly #signal: AbortSignal;
   /** The buffered changes of all partitions, in the order of their arrival. */
   readonly #changes: BufferedChange[] = [];
+  /** The sources that are being polled. */
+  readonly #sources = new Set<Source>();
   /** The first error that ended the polling of a partition. */
   #failure: { readonly error: unknown } | null = null;
   /** Wakes the caller, who is waiting for a change. */
@@ -68,7 +70,7 @@ export class WatchBuffer {
    * error after the changes that arrived before it.
    */
   async *read(feeds: readonly WatchFeed[]): AsyncGenerator<[partition: number, item: FeedItem]> {
-    // A feed that waits for a slot does not notice the signal.
+    // A feed whose buffer is full does not notice the signal.
     this.#signal.addEventListener('abort', () => this.#wake?.(), { once: true });
     for (const feed of feeds) void this.#poll(sourceOf(feed, false));
     while (!this.#signal.aborted && feeds.length > 0) {
@@ -85,10 +87,16 @@ export class WatchBuffer {
     }
   }
 
+  /** Advances the positions past the writes of other keys, of which the waiting feeds have learned since their last changes. */
+  updatePositions(): void {
+    for (const source of this.#sources) if (source.feed.isWaiting) this.#add(source, []);
+  }
+
   async #poll(source: Source): Promise<void> {
+    this.#sources.add(source);
     try {
       while (this.#failure === null && !this.#signal.aborted) {
-        const items = await unlessSplit(source.feed.next(() => this.#add(source, [])));
+        const items = await unlessSplit(source.feed.next());
         // The token of a closed watch does not change any more.
         if (this.#signal.aborted) break;
         if (items === null) return this.#fork(source);
@@ -118,6 +126,7 @@ export class WatchBuffer {
   }
 
   #fork(source: Source): void {
+    this.#sources.delete(source);
     source.halves = source.feed.fork().map((feed) => sourceOf(feed, true));
     this.#advance(source, source.position);
     for (const half of source.halves) void this.#poll(half);

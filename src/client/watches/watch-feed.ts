@@ -3,37 +3,31 @@
  * `snapshot`, the feed first delivers the existing entries, which it reads as scan pages. Each page shows the
  * keys from the scan's cursor onward as of some log index. Before delivering a page, the feed delivers the
  * changes up to that index of the keys before the cursor, so that no change is missed and no key goes back to
- * an older version. A feed without changes sleeps (watch-subscriptions.ts).
+ * an older version. After that, it follows the log together with the client's other watches (../subscriptions/).
  * INVARIANT: the versions of each key are delivered in increasing order, each exactly once.
  * INVARIANT: a feed reports a split only after all changes before it, so its halves can continue at its position.
  */
 
-import { setTimeout as delay } from 'node:timers/promises';
 import { NO_BYTES } from '../../common/bytes/bytes.ts';
 import type { Slice } from '../../common/cluster/partition-map.ts';
-import {
-  type Changes,
-  keyspaceStart,
-  type Reply,
-  type Change as WireChange,
-} from '../../wire/protocol/index.ts';
-import {
-  type AnsweredOperation,
-  createSpec,
-  detachBytes,
-  type ResultOf,
-  type ScanPage,
-  type ScanRow,
-} from '../calls/index.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { type Changes, keyspaceStart, type Change as WireChange } from '../../wire/protocol/index.ts';
+import { createSpec, invalid, type ScanPage, type ScanRow } from '../calls/index.ts';
 import type { KeyspaceContext } from '../context/index.ts';
 import { halvesIn, isHidden, keyAfter, type Range, unlessSplit } from '../ranges/index.ts';
 import { defaultPageBytes, readPage, scanQuery } from '../scans/index.ts';
-import type { Sleeper } from '../subscriptions/index.ts';
-import { asChangesInPlace, isTransient, PAUSE_MS, REPLY_TIMEOUT_MS } from '../subscriptions/index.ts';
+import {
+  asChanges,
+  copyFor,
+  type Follower,
+  type Interest,
+  isTransient,
+  type LogEnd,
+  PAUSE_MS,
+  pause,
+  REPLY_TIMEOUT_MS,
+} from '../subscriptions/index.ts';
 import type { Position } from './watch-position.ts';
-
-/** A feed that gets changes twice within this time is *busy*. It then polls by itself until it has had none for as long. */
-const BUSY_MS = 1_000;
 
 /** One change in a partition, with the watch's position after that change is delivered. */
 export interface FeedItem {
@@ -44,38 +38,62 @@ export interface FeedItem {
 }
 
 /** The settings shared by all partition feeds of one watch. */
-export interface FeedOptions {
+export interface FeedOptions extends Interest {
   readonly context: KeyspaceContext;
-  readonly range: Range;
-  readonly keysOnly: boolean;
-  /** The maximum time that a watch request waits for changes (long poll), in ms. */
-  readonly waitMs: number;
-  /** Lets the feed sleep while it is idle. `currentAt` then does not advance. */
-  readonly maySleep?: boolean;
-  readonly signal: AbortSignal;
-  /** Receives each transient error after which a request is repeated. */
-  readonly onRetry?: (error: unknown) => void;
+  /** Set if the feeds begin at the positions of a token or at stored offsets. */
+  readonly isResumed?: boolean;
 }
 
-/** Fetches the changes of one partition for a watch, by long polling. */
+/**
+ * Returns whether a server has refused a request for many watches as invalid. That may concern only one of them, or the
+ * server may not know such requests, as during a rolling upgrade. Each feed then sends a request of its own.
+ */
+function isRefusedTogether(error: unknown): boolean {
+  return error instanceof RingkeepError && error.code === 'INVALID_ARGUMENT';
+}
+
+/** Resolves with the extent of a slice's log. Rejects with the same errors as a get, or with PARTITION_SPLIT. */
+async function endOf(slice: Slice, options: FeedOptions, timeoutMs: number): Promise<LogEnd> {
+  try {
+    return await options.context.logReaders.endOf(options, slice, timeoutMs);
+  } catch (error) {
+    if (!isRefusedTogether(error)) throw error;
+    return { index: (await requestAlone(slice, options, { now: true }, timeoutMs)).index, oldestIndex: 0 };
+  }
+}
+
+/** Sends a request for one feed, which the leader answers without waiting for changes. */
+async function requestAlone(
+  { partition, modulus }: Slice,
+  options: FeedOptions,
+  watch: { after?: number; now?: boolean; to?: Uint8Array; waitMs?: number },
+  timeoutMs = REPLY_TIMEOUT_MS,
+): Promise<Changes> {
+  const { context, range, signal, keysOnly } = options;
+  const spec = createSpec('watch', asChanges, context.name, NO_BYTES, performance.now() + timeoutMs);
+  const keys = { from: range.from, to: range.to, allKeyspaces: false, keysOnly };
+  const bytesMax = defaultPageBytes(context.cluster.partitions);
+  spec.watch = { partition, after: 0, now: false, ...keys, bytesMax, waitMs: 0, ...watch };
+  spec.signal = signal;
+  spec.modulus = modulus;
+  const reply = await context.runner.submit(spec);
+  return { ...reply, changes: reply.changes.map((change) => copyFor(options, change)) };
+}
+
+/** Fetches the changes of one partition for a watch. Dispose of it, unless it has failed or its signal is aborted. */
 export class WatchFeed {
   readonly slice: Slice;
   readonly #options: FeedOptions;
   #position: Position;
-  /** Every write acknowledged before this time has been delivered. In ms on the process's monotonic clock. */
+  /** Every write acknowledged before this time has been delivered. Only `nextConfirmed` advances it. In monotonic ms. */
   currentAt = Number.NEGATIVE_INFINITY;
   /**
    * The next scan page of the watch's initial scan. It is held back while the changes up to its log index
    * are delivered for the keys of earlier pages.
    */
   #page: ScanPage | null = null;
-  /** When the last changes arrived, and until when the feed is busy, in ms on the process's monotonic clock. */
-  #changedAt = Number.NEGATIVE_INFINITY;
-  #busyUntil = Number.NEGATIVE_INFINITY;
-  /** True if the last reply has stopped short of the end of the log. */
-  #isBehind = false;
-  /** True if the last reply has named no node at which the feed could subscribe. */
-  #knowsNoSleep = false;
+  /** Null until the feed first waits for changes. */
+  #follower: Follower | null = null;
 
   constructor(slice: Slice, options: FeedOptions, position: Position) {
     this.slice = slice;
@@ -83,17 +101,25 @@ export class WatchFeed {
     this.#position = position;
   }
 
-  /** The position at which the next request starts. All items returned so far precede it. */
+  /** True while `next` waits for changes. `position` then advances past the writes of other keys. */
+  get isWaiting(): boolean {
+    return this.#follower?.isWaiting === true;
+  }
+
+  /** The position after all items that have been returned so far. */
   get position(): Position {
+    if (this.isWaiting) this.#advance(this.#follower!.index);
     return this.#position;
+  }
+
+  #advance(index: number): void {
+    if (index > this.#position.index) this.#position = { index, skip: 0, cursor: this.#position.cursor };
   }
 
   /** Resolves with a feed that begins now. Rejects with the same errors as a get, or with PARTITION_SPLIT. */
   static async fromNow(slice: Slice, options: FeedOptions): Promise<WatchFeed> {
-    const feed = new WatchFeed(slice, options, { index: 0, skip: 0, cursor: null });
-    const { index } = await feed.#request({ now: true, waitMs: 0 }, options.context.requestTimeoutMs);
-    feed.#position = { index, skip: 0, cursor: null };
-    return feed;
+    const { index } = await endOf(slice, options, options.context.requestTimeoutMs);
+    return new WatchFeed(slice, options, { index, skip: 0, cursor: null });
   }
 
   /** Resolves with the feeds that begin now for `slices`, or for their parts if they have been split. */
@@ -105,12 +131,14 @@ export class WatchFeed {
   }
 
   /** Checks that a watch can resume at a position. Rejects with the same errors as a get, or with TOO_OLD. */
-  static async probe(slice: Slice, options: FeedOptions, position: Position): Promise<void> {
-    const feed = new WatchFeed(slice, { ...options, keysOnly: true }, position);
-    // If the watch's initial scan has not delivered its first page (the cursor is empty), the watch needs
-    // no old log entries, so ask only for the current log position.
-    const now = position.cursor?.length === 0;
-    await unlessSplit(feed.#request({ now, waitMs: 0 }, options.context.requestTimeoutMs));
+  static async probe(slice: Slice, options: FeedOptions, { index, cursor }: Position): Promise<void> {
+    const end = await unlessSplit(endOf(slice, options, options.context.requestTimeoutMs));
+    // An initial scan that has not delivered its first page (the cursor is empty) needs no old log entries.
+    if (end === null || cursor?.length === 0) return;
+    if (index > end.index) throw invalid(`the log ends at ${end.index}, before ${index}`);
+    if (index >= end.oldestIndex) return;
+    const text = `the log no longer contains entry ${index + 1}`;
+    throw new RingkeepError('TOO_OLD', text, 'not_applied', { partition: slice.partition });
   }
 
   /** Returns the feeds that continue this one, after it has rejected with PARTITION_SPLIT. */
@@ -119,120 +147,76 @@ export class WatchFeed {
     return halvesIn(options.range, this.slice).map((half) => new WatchFeed(half, options, this.#position));
   }
 
-  /**
-   * Resolves with the next changes, or with an empty array if the long poll timed out. Rejects only with
-   * non-transient errors, with CANCELLED, or with PARTITION_SPLIT (see `fork`). With `onProgress`, a sleeping feed
-   * does not resolve without changes, and calls that function whenever its position has advanced.
-   */
-  async next(onProgress?: () => void): Promise<FeedItem[]> {
-    return this.#position.cursor === null
-      ? this.#nextChanges(onProgress)
-      : this.#nextInitialItems(this.#position.cursor);
+  /** Stops following the log. */
+  [Symbol.dispose](): void {
+    this.#follower?.close();
+    this.#follower = null;
   }
 
   /**
-   * Works like `next` for a feed that began with `fromNow`, but resolves with the bare changes. Their keys and
-   * values are views of the whole reply, so the caller must copy what it keeps.
+   * Resolves with the next changes, or with an empty array after `waitMs`. Rejects only with non-transient errors, with
+   * CANCELLED, or with PARTITION_SPLIT (see `fork`).
    */
-  async nextInPlace(): Promise<readonly WireChange[]> {
-    const { changes, index } = await this.#poll(asChangesInPlace);
-    this.#position = { index: Math.max(index, this.#position.index), skip: 0, cursor: null };
+  async next(waitMs?: number): Promise<FeedItem[]> {
+    const { cursor } = this.#position;
+    return cursor === null ? this.#toItems(await this.#follow(waitMs)) : this.#nextInitialItems(cursor);
+  }
+
+  /** Works like `next` for a feed that began with `fromNow`, but resolves with the bare changes. */
+  async nextChanges(waitMs: number): Promise<readonly WireChange[]> {
+    const { changes, index } = await this.#follow(waitMs);
+    this.#advance(index);
     return changes;
   }
 
-  async #nextChanges(onProgress?: () => void): Promise<FeedItem[]> {
-    const { index, skip } = this.#position;
-    return this.#toItems(await this.#poll(asChanges, onProgress), index, skip, null);
+  /** Works like `next`, but asks the leader at once, which confirms that it still leads. That may advance `currentAt`. */
+  async nextConfirmed(): Promise<FeedItem[]> {
+    const { cursor } = this.#position;
+    return cursor === null ? this.#toItems(await this.#readAlone()) : this.#nextInitialItems(cursor);
   }
 
-  /** Waits for changes: in a sleep if the feed is idle, and then in one long poll from the current position. */
-  async #poll(resultOf: ResultOf<Changes>, onProgress?: () => void): Promise<Changes> {
-    if (this.#isIdle() && !(await this.#sleep(onProgress)))
-      return { changes: [], index: this.#position.index };
-    const { index } = this.#position;
-    const { watchSlots } = this.#options.context;
-    await watchSlots.acquire();
-    const waitMs = this.#waitMs();
-    let sentAt = 0;
-    let changes: Changes;
+  async #follow(waitMs?: number): Promise<Changes> {
+    const options = this.#options;
+    const { logReaders } = options.context;
+    this.#follower ??= logReaders.follow(
+      options,
+      this.slice,
+      this.#position.index,
+      options.isResumed === true,
+    );
+    const follower = this.#follower;
+    await follower.wait(waitMs);
     try {
-      changes = await this.#withRetries(() => {
-        sentAt = performance.now();
-        return this.#request({ waitMs }, REPLY_TIMEOUT_MS, resultOf);
-      });
-    } finally {
-      watchSlots.release();
+      return follower.take();
+    } catch (error) {
+      this.#advance(follower.index);
+      this.#follower = null;
+      if (!isRefusedTogether(error)) throw error;
     }
-    const now = performance.now();
-    this.currentAt = upToDateTimeAfter(changes, sentAt, this.currentAt);
-    this.#isBehind = changes.more === true;
-    this.#knowsNoSleep = !changes.node;
-    const isBusy = changes.changes.length > 0 && now - this.#changedAt < BUSY_MS;
-    this.#busyUntil = isBusy ? now + BUSY_MS : Number.NEGATIVE_INFINITY;
-    if (changes.changes.length > 0) this.#changedAt = now;
-    const isEarly = changes.index === index && now - sentAt < Math.min(waitMs, PAUSE_MS);
-    if (isEarly && !this.#canSleep) await this.#pause(PAUSE_MS);
-    return changes;
+    const reply = await this.#readAlone();
+    if (reply.changes.length === 0 && !reply.more) await logReaders.pauseOwnPolls(options.signal);
+    return reply;
   }
 
-  get #canSleep(): boolean {
-    return this.#options.maySleep === true && !this.#knowsNoSleep;
-  }
-
-  /** Returns how long the feed's own poll may wait. One that can sleep instead leaves scarce slots to the others. */
-  #waitMs(): number {
-    const { context, waitMs } = this.#options;
-    if (!this.#canSleep) return context.watchSlots.waitMs(waitMs);
-    // A poll without any wait would count as a call for the circuit breaker.
-    return context.watchSlots.isContended ? 1 : Math.min(waitMs, BUSY_MS);
-  }
-
-  #isIdle(): boolean {
-    const { context, maySleep, signal } = this.#options;
-    const { index, skip } = this.#position;
-    if (!maySleep || signal.aborted || this.#isBehind || skip > 0) return false;
-    if (performance.now() < this.#busyUntil && !context.watchSlots.isContended) return false;
-    return context.subscriptions.accepts(this.slice, index);
-  }
-
-  /** Resolves with true when the feed must poll, and with false when its caller is to be told of its progress. */
-  #sleep(onProgress?: () => void): Promise<boolean> {
-    const sleptAt = performance.now();
-    return new Promise((resolve) => {
-      const follow = (): void => {
-        if (sleeper.index === this.#position.index) return;
-        this.#position = { index: sleeper.index, skip: 0, cursor: null };
-        onProgress?.();
-      };
-      const sleeper: Sleeper = {
-        interest: this.#options,
-        slice: this.slice,
-        index: this.#position.index,
-        onQuiet: () => {
-          follow();
-          return onProgress === undefined && performance.now() - sleptAt >= BUSY_MS;
-        },
-        wake: (mustPoll) => {
-          follow();
-          resolve(mustPoll);
-        },
-      };
-      this.#options.context.subscriptions.add(sleeper);
+  async #readAlone(): Promise<Changes> {
+    let sentAt = 0;
+    const reply = await this.#withRetries(() => {
+      sentAt = performance.now();
+      // A request without any wait would count as a call for the circuit breaker.
+      return requestAlone(this.slice, this.#options, { after: this.#position.index, waitMs: 1 });
     });
+    this.currentAt = upToDateTimeAfter(reply, sentAt, this.currentAt);
+    this.#follower?.skipTo(reply.index);
+    return reply;
   }
 
   /**
    * Pairs each change with the watch position from which to resume after that change, and advances the feed's
    * position to the end of the reply.
    */
-  #toItems(
-    { changes, index: end }: Changes,
-    index: number,
-    skip: number,
-    cursor: Uint8Array | null,
-  ): FeedItem[] {
+  #toItems({ changes, index: end }: Changes): FeedItem[] {
+    const { index, skip, cursor } = this.#position;
     const items: FeedItem[] = [];
-    let current: Position = { index, skip, cursor };
     let countInEntry = 0;
     for (const [offset, change] of changes.entries()) {
       countInEntry = change.version === changes[offset - 1]?.version ? countInEntry + 1 : 1;
@@ -240,13 +224,12 @@ export class WatchFeed {
       // of that entry, which were delivered before the resume token was taken.
       if (change.version === index + 1 && countInEntry <= skip) continue;
       const isLast = changes[offset + 1]?.version !== change.version;
-      current = isLast
+      const position = isLast
         ? { index: change.version, skip: 0, cursor }
         : { index: change.version - 1, skip: countInEntry, cursor };
-      if (!isHidden(this.#options.range, change.key))
-        items.push({ change, initial: false, position: current });
+      if (!isHidden(this.#options.range, change.key)) items.push({ change, initial: false, position });
     }
-    this.#position = { index: Math.max(end, index), skip: 0, cursor };
+    this.#advance(end);
     return items;
   }
 
@@ -286,7 +269,11 @@ export class WatchFeed {
       timeoutMs: REPLY_TIMEOUT_MS,
       signal,
     });
-    return this.#withRetries(() => readPage(context, this.slice, query, NO_BYTES, Number.POSITIVE_INFINITY));
+    // The first pages of many watches would otherwise pile up at a partition that is down, and delay the client's calls.
+    return this.#withRetries(
+      () => readPage(context, this.slice, query, NO_BYTES, Number.POSITIVE_INFINITY),
+      cursor.length === 0,
+    );
   }
 
   /**
@@ -294,47 +281,28 @@ export class WatchFeed {
    * `cursor`), up to log index `until`.
    */
   async #catchUp(cursor: Uint8Array, until: number): Promise<FeedItem[]> {
-    const { index, skip } = this.#position;
-    const reply = await this.#withRetries(() => this.#request({ waitMs: 0, to: cursor }));
+    const watch = { after: this.#position.index, to: cursor };
+    const reply = await this.#withRetries(() => requestAlone(this.slice, this.#options, watch));
     const changes = reply.changes.filter(({ version }) => version <= until);
-    return this.#toItems({ ...reply, changes, index: Math.min(reply.index, until) }, index, skip, cursor);
+    return this.#toItems({ changes, index: Math.min(reply.index, until) });
   }
 
-  async #request(
-    overrides: { waitMs: number; now?: boolean; to?: Uint8Array },
-    replyTimeoutMs = REPLY_TIMEOUT_MS,
-    resultOf: ResultOf<Changes> = asChanges,
-  ): Promise<Changes> {
-    const { context, range, signal, keysOnly } = this.#options;
-    const bytesMax = defaultPageBytes(context.cluster.partitions);
-    const { from, to } = range;
-    const base = { partition: this.slice.partition, after: this.#position.index, now: false, from, to };
-    const deadline = performance.now() + overrides.waitMs + replyTimeoutMs;
-    const spec = createSpec('watch', resultOf, context.name, NO_BYTES, deadline);
-    spec.watch = { ...base, allKeyspaces: false, keysOnly, bytesMax, ...overrides };
-    spec.signal = signal;
-    spec.modulus = this.slice.modulus;
-    const reply = await context.runner.submit(spec);
-    context.subscriptions.observe(this.slice, reply);
-    return reply;
-  }
-
-  /** Retries a request indefinitely after transient errors, such as a missing leader. */
-  async #withRetries<R>(request: () => Promise<R>): Promise<R> {
-    for (;;) {
+  /**
+   * Retries a request indefinitely after transient errors, such as a missing leader. While the partition is in doubt, the
+   * feed first waits for an answer to a request that all feeds have in common.
+   */
+  async #withRetries<R>(request: () => Promise<R>, isDoubted = false): Promise<R> {
+    const options = this.#options;
+    for (let mustAsk = isDoubted; ; mustAsk = true) {
       try {
+        if (mustAsk) await unlessSplit(endOf(this.slice, options, REPLY_TIMEOUT_MS));
         return await request();
       } catch (error) {
-        if (!isTransient(error) || this.#options.signal.aborted) throw error;
-        this.#options.onRetry?.(error);
-        await this.#pause(PAUSE_MS);
+        if (!isTransient(error) || options.signal.aborted) throw error;
+        options.onRetry?.(error);
+        await pause(PAUSE_MS, options.signal);
       }
     }
-  }
-
-  async #pause(ms: number): Promise<void> {
-    const { signal } = this.#options;
-    await delay(ms, undefined, { signal }).catch(() => undefined);
   }
 }
 
@@ -349,15 +317,4 @@ export function upToDateTimeAfter(reply: Changes, sentAt: number, previous: numb
 
 function changeOf({ keyspace, key, value, codec, version, expiresAt }: ScanRow): WireChange {
   return { keyspace, key, version, deleted: false, value, codec, expiresAt, touched: false };
-}
-
-/** Parses the reply to a watch request, copying keys and values out of the message. */
-export function asChanges(reply: Reply, operation: AnsweredOperation): Changes {
-  const { changes, ...rest } = asChangesInPlace(reply, operation);
-  const copies = changes.map((change) => ({
-    ...change,
-    key: detachBytes(change.key),
-    value: detachBytes(change.value),
-  }));
-  return { changes: copies, ...rest };
 }

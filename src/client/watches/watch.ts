@@ -97,8 +97,6 @@ export type ChangeValue<T = unknown> =
   | { readonly type: 'touch'; readonly value: undefined };
 
 const WATCH_NAMES: ReadonlySet<string> = new Set([...RANGE_NAMES, 'from', 'snapshot', 'keysOnly', 'signal']);
-/** The maximum time that a watch request waits for changes (long poll), in ms. */
-const WAIT_MS = 15_000;
 
 type Decode = (codec: number, value: Uint8Array) => unknown;
 
@@ -119,8 +117,13 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
   readonly #options: WatchOptions;
   readonly #abortController = new AbortController();
   readonly #signals: readonly AbortSignal[];
-  readonly #abort = (): void => this.#abortController.abort();
+  readonly #abort = (): void => {
+    this.#buffer?.updatePositions();
+    this.#abortController.abort();
+  };
   readonly #positions = new Map<Slice, Position>();
+  /** Null until the iteration begins. */
+  #buffer: WatchBuffer | null = null;
   #fingerprint = '';
   readonly #started: Promise<WatchFeed[]>;
   /** The iterator that has begun to read the changes. */
@@ -178,8 +181,7 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
       context,
       range: this.#range,
       keysOnly,
-      waitMs: WAIT_MS,
-      maySleep: true,
+      isResumed: from !== undefined,
       signal: this.#abortController.signal,
     };
     const feeds =
@@ -215,6 +217,7 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
    * the writes of other keys, so that it stays usable while the watched keys do not change.
    */
   get token(): string {
+    this.#buffer?.updatePositions();
     return this.#fingerprint === ''
       ? ''
       : tokenOf(this.#fingerprint, this.#positions, this.#context.cluster.basePartitions);
@@ -265,8 +268,8 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
     const { cluster, name } = this.#context;
     const recorder = keysOnly ? null : this.#context.recorder;
     const watchName = recorder?.beginWatch() ?? '';
-    const buffer = new WatchBuffer(this.#positions, defaultPageBytes(cluster.partitions), signal);
-    for await (const [partition, { change, initial }] of buffer.read(feeds)) {
+    this.#buffer = new WatchBuffer(this.#positions, defaultPageBytes(cluster.partitions), signal);
+    for await (const [partition, { change, initial }] of this.#buffer.read(feeds)) {
       const event = toChange<T>(change, partition, initial, keysOnly ? null : this.#decode);
       // The entries of the initial scan were already recorded in the history as scan reads.
       if (!initial) recorder?.recordChange(watchName, name, change);

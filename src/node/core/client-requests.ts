@@ -11,7 +11,7 @@ import type { TopologyCache } from '../../common/cluster/topology-cache.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { OVERLOADED_RETRY_AFTER_MS, PARTITIONS_MAX, SUBSCRIPTION_BYTES_MAX } from '../../common/limits.ts';
 import {
-  isSubscription,
+  isSubscriptionPoll,
   type PlainRequests,
   partitionOfRequest,
   type Reply,
@@ -66,8 +66,8 @@ export class ClientRequests implements SlotRequests {
   readonly #topology: TopologyCache;
   readonly #clusterSnapshots: ClusterSnapshots;
   readonly #open: OpenRequests;
-  /** The waiting subscriptions, which have a limit of their own. */
-  readonly #subscribed = new OpenRequests(Number.POSITIVE_INFINITY, SUBSCRIPTION_BYTES_MAX);
+  /** The reads and polls of subscriptions, which have a limit of their own. */
+  readonly #subscribed = new OpenRequests(Number.POSITIVE_INFINITY, SUBSCRIPTION_BYTES_MAX / 2);
 
   constructor(node: RequestsNode, topology: TopologyCache, clusterSnapshots: ClusterSnapshots) {
     this.#node = node;
@@ -158,7 +158,7 @@ export class ClientRequests implements SlotRequests {
   #admit(handle: RequestHandle, request: Request, clientId: Uint8Array): void {
     const { connection } = handle;
     const { valueBytesMax } = this.#node.options;
-    if (!(isSubscription(request) ? this.#subscribed : this.#open).open(handle)) {
+    if (!(request.watch?.subscription ? this.#subscribed : this.#open).open(handle)) {
       const details = { retryAfterMs: OVERLOADED_RETRY_AFTER_MS };
       const error = new RingkeepError(
         'OVERLOADED',
@@ -176,7 +176,7 @@ export class ClientRequests implements SlotRequests {
       checkClient(request, client) ??
       findReadRefusal(this.#node.role, request);
     if (problem !== null) return this.fail(handle, problem);
-    if (isSubscription(request)) return this.#node.subscriptions.add(handle, request.watch!);
+    if (isSubscriptionPoll(request)) return this.#node.subscriptions.poll(handle, request.watch!);
     const ranged = request.scan ?? request.snapshot;
     if (ranged) handle.logAheadMs = this.#logAheadMs(ranged.partition);
     if (request.scan?.view) return scanView(this.#node.views, this.#node, handle, request);
@@ -257,12 +257,12 @@ export class ClientRequests implements SlotRequests {
     return new RingkeepError('NOT_LEADER', message, 'not_applied', details);
   }
 
-  /** Fails a request at its client's wish. A write may still take effect, and a subscription gets its reply. */
+  /** Fails a request at its client's wish. A write may still take effect, and the poll of a subscription gets its reply. */
   cancel(connection: number, id: number): void {
-    const subscription = this.#subscribed.find(connection, id);
-    if (subscription !== undefined) return this.#node.subscriptions.answer(subscription);
-    if (this.#open.find(connection, id) === undefined) this.#convertAll();
-    const handle = this.#open.find(connection, id);
+    const subscribed = this.#subscribed.find(connection, id);
+    if (subscribed !== undefined && this.#node.subscriptions.answer(subscribed)) return;
+    if ((subscribed ?? this.#open.find(connection, id)) === undefined) this.#convertAll();
+    const handle = subscribed ?? this.#open.find(connection, id);
     if (handle === undefined) return;
     this.fail(handle, new RingkeepError('CANCELLED', 'cancelled by the client', 'unknown'));
   }

@@ -153,29 +153,32 @@ function checkRange({ scan, watch, keyspace }: Request): RingkeepError | null {
   return watch?.subscription ? checkSubscription(watch) : null;
 }
 
+/** The length of a subscription's id, including what a guard has put before it. */
+const SUBSCRIPTION_ID_LENGTH_MAX = 128;
+
 function checkSubscription({
   subscription,
   now,
   archive,
-  waitMs,
 }: NonNullable<Request['watch']>): RingkeepError | null {
-  const { ranges, logs } = subscription!;
-  if (now || archive) return invalidArgument('a subscription cannot be combined with `now` or `archive`');
-  const logsMax = waitMs > 0 ? PARTITIONS_MAX : 1;
-  if (
-    ranges.length === 0 ||
-    ranges.length > SUBSCRIPTION_RANGES_MAX ||
-    logs.length === 0 ||
-    logs.length > logsMax
-  )
-    return invalidArgument(
-      `this subscription must have 1 to ${SUBSCRIPTION_RANGES_MAX} ranges, and 1 to ${logsMax} logs`,
-    );
-  if (!logs.every(({ index }) => isNonNegativeInteger(index)))
-    return invalidArgument('the log indexes of a subscription must be non-negative integers');
-  for (const { keyspace, from, to } of ranges) {
+  const { ranges, id = '', sequence = 0, base = 0, logs = [] } = subscription!;
+  if (archive || (now && id !== ''))
+    return invalidArgument('a subscription cannot be combined with `archive`, nor its poll with `now`');
+  // The rights of a caller are checked by its ranges, so only a poll that continues a subscription may have none.
+  const rangesMin = id !== '' && base > 0 ? 0 : 1;
+  if (ranges.length < rangesMin || ranges.length > SUBSCRIPTION_RANGES_MAX)
+    return invalidArgument(`this subscription must have ${rangesMin} to ${SUBSCRIPTION_RANGES_MAX} ranges`);
+  if (id.length > SUBSCRIPTION_ID_LENGTH_MAX)
+    return invalidArgument(`the id of a subscription exceeds ${SUBSCRIPTION_ID_LENGTH_MAX} characters`);
+  if (new Set(logs.map(({ partition }) => partition)).size < logs.length)
+    return invalidArgument('a subscription names a partition twice');
+  const numbers = [sequence, base, ...logs.flatMap(({ index, joinedFrom }) => [index, joinedFrom])];
+  if (!numbers.every(isNonNegativeInteger))
+    return invalidArgument('the numbers and log indexes of a subscription must be non-negative integers');
+  for (const { keyspace, from, to, onlyIn = 0 } of ranges) {
     if (Math.max(from.length, to.length) > KEY_BYTES_MAX + 1)
       return invalidArgument('a range bound exceeds the maximum key length');
+    if (onlyIn > PARTITIONS_MAX) return invalidArgument('a range names a partition that cannot exist');
     const problem = checkKeyspace(keyspace);
     if (problem !== null) return problem;
   }

@@ -12,7 +12,7 @@ import type { ErrorCode } from '../../common/errors.ts';
 import { VALUE_BYTES_CEILING } from '../../common/limits.ts';
 import { maxOf } from '../../common/structures/arrays.ts';
 import {
-  isSubscription,
+  isSubscriptionPoll,
   makeHello,
   needsAnyOf,
   nodeOfView,
@@ -213,7 +213,7 @@ export class Dispatcher {
     route = this.#readRoute(forward) ?? this.#leaderRoute(forward.partition),
   ): void {
     const pipeline = route === null ? undefined : this.#pipelines.get(route.node);
-    if (isSubscription(forward.request)) {
+    if (isSubscriptionPoll(forward.request)) {
       this.#subscribe(forward, pipeline);
     } else if (route === null || pipeline === undefined) {
       this.#hold(forward);

@@ -232,7 +232,7 @@ export function copyBuffers(forward: ForwardedRequest): void {
     if (range?.to) range.to = Buffer.from(range.to);
   }
   for (const range of request.watch?.subscription?.ranges ?? [])
-    for (const field of ['from', 'to', 'logs'] as const) range[field] = Buffer.from(range[field]);
+    for (const field of ['from', 'to'] as const) range[field] = Buffer.from(range[field]);
   if (request.scan) request.scan.cursor = Buffer.from(request.scan.cursor);
   if (request.gets) request.gets.keys = request.gets.keys.map((key) => Buffer.from(key));
   const { transact, validate, reserve, snapshot } = request;

@@ -142,8 +142,10 @@ describe('routing', () => {
     const client = router.client();
     const bounds = { from: Buffer.alloc(0), to: Buffer.alloc(0) };
     const subscription = {
-      ranges: [{ keyspace: '', ...bounds, logs: Buffer.of(1) }],
-      logs: [{ partition: 0, modulus: 4, index: 1 }],
+      id: 'a',
+      removed: [],
+      ranges: [{ keyspace: '', ...bounds, keysOnly: false }],
+      logs: [{ partition: 0, modulus: 4, index: 1, joinedFrom: 0 }],
     };
     const flags = { now: false, allKeyspaces: false, keysOnly: true };
     const watch = { partition: 0, after: 1, ...bounds, ...flags, bytesMax: 0, waitMs: 5_000, subscription };

@@ -16,7 +16,6 @@ import { TICK_MS } from '../../common/time/ticks.ts';
 import {
   calledOperation,
   countCoalescedDeletes,
-  isSubscription,
   type KeyValueHandler,
   namedPartition,
   type Peer,
@@ -66,7 +65,7 @@ export class RequestProxy implements KeyValueHandler {
   /** The shared gets in progress. Each is one forwarded request that answers several client gets of a key. */
   readonly #joinedGets = new Set<ForwardedRequest>();
   readonly #load: RouterLoad;
-  /** The waiting subscriptions, which have a limit of their own. */
+  /** The reads and polls of subscriptions, which have a limit of their own. */
   readonly #subscribed = new RouterLoad({
     ...PROXY_LIMITS,
     requestsMax: Number.POSITIVE_INFINITY,
@@ -298,7 +297,7 @@ export class RequestProxy implements KeyValueHandler {
   }
 
   #loadOf(request: Request): RouterLoad {
-    return isSubscription(request) ? this.#subscribed : this.#load;
+    return request.watch?.subscription ? this.#subscribed : this.#load;
   }
 
   #refuse(stream: ClientStream, request: Request, reply: Reply): void {

@@ -18,7 +18,7 @@ import { type ConnectionSignals, keepConnected, Outage, type Reconnecting } from
 import {
   type Connector,
   type Hello,
-  isSubscription,
+  isSubscriptionPoll,
   type PlainReplies,
   type PlainRequests,
   type Reply,
@@ -333,7 +333,7 @@ export class RequestPipeline {
   }
 
   #count({ request, user }: ForwardedRequest, change: number): void {
-    if (isSubscription(request)) this.#subscriptions += change;
+    if (isSubscriptionPoll(request)) this.#subscriptions += change;
     else this.#sentByUser.add(user, change);
   }
 

@@ -5,7 +5,7 @@
  * reconnects, is authorized again and retries its open requests, so no watch, scan or waiting request
  * outlives the right that it needs.
  */
-import { createHash } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 import type { Rights } from '../../access/policy/index.ts';
 import { assert, messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { CLIENT_ID_BYTES, KEYSPACE_BYTES_MAX } from '../../common/limits.ts';
@@ -64,6 +64,11 @@ export class AuthorizedStream {
   readonly #meter: StreamMeter;
   /** The cursor over the plain requests that have passed the checks. */
   readonly #allowed = new PlainRequests();
+  /**
+   * Goes before the ids of this stream's subscriptions. Their ranges are checked only when they are added, so no other
+   * stream may continue them, not even the user's next one.
+   */
+  #subscriptionPrefix: string | null = null;
 
   /** @throws RingkeepError UNAVAILABLE if the user's credentials have expired or were revoked */
   constructor(context: AuthContext, user: AuthenticatedUser, actor: Actor, stream: StreamHandle) {
@@ -178,6 +183,11 @@ export class AuthorizedStream {
    */
   #attribute(request: Request, streamClientId: Uint8Array): void {
     request.userId = this.#userId;
+    const subscription = request.watch?.subscription;
+    if (subscription?.id) {
+      this.#subscriptionPrefix ??= randomUUID();
+      subscription.id = this.#subscriptionPrefix + subscription.id;
+    }
     if (this.#rights.allowsEverything || !isReadOnlyBatch(this.#rights, request)) return;
     const clientId = request.clientId.length > 0 ? request.clientId : streamClientId;
     // An id of the wrong length is passed on, so that the request is refused as invalid.
@@ -221,8 +231,9 @@ export class AuthorizedStream {
   #meterReplies(replies: readonly Reply[]): Reply[] {
     const now = performance.now();
     return replies.map((reply) => {
-      const refused = this.#meter.checkReply(reply, now);
-      return refused === null ? reply : this.#refuse(refused, refused.error);
+      const allowed = this.#meter.withholdChanges(reply, now);
+      const refused = this.#meter.checkReply(allowed, now);
+      return refused === null ? allowed : this.#refuse(refused, refused.error);
     });
   }
 

@@ -12,8 +12,10 @@ import {
 } from '../../common/keyspaces/managed-keyspaces.ts';
 import { KEYSPACE_BYTES_MAX } from '../../common/limits.ts';
 import {
+  type Change,
   ITEM_MEMORY_BYTES,
   type PlainRequests,
+  pageBytesOfChange,
   type Request,
   requestMemoryBytes,
   type TransactionRead,
@@ -58,7 +60,7 @@ export function plainCost({ keyspace, items }: PlainRequests): Cost {
   return { keyspace, items: items.count, calls: items.count, bytes };
 }
 
-/** Returns whether a request asks where ranges have changed. It reads no data, and belongs to no single keyspace. */
+/** Returns whether a request has the ranges of a subscription. It belongs to no single keyspace. */
 export function isOnlySubscription({ operation, watch }: Request): boolean {
   return operation === 'watch' && Boolean(watch?.subscription);
 }
@@ -66,12 +68,22 @@ export function isOnlySubscription({ operation, watch }: Request): boolean {
 /** Returns the costs of a request. `shared` returns the count of its calls on shared keyspaces. */
 export function costsOf(request: Request, shared: () => SharedCount): Cost[] {
   const { keyspace, batch, gets } = request;
-  // The SDK repeats the ranges of its idle watches at every change of one, which must not use up a byte limit.
+  // The SDK repeats the ranges of its watches in every read of a log, which must not use up a byte limit.
   if (isOnlySubscription(request)) return [{ keyspace, items: 1, calls: 1, bytes: 0 }];
   const items = transactionItems(request) ?? (belongsToRegions(keyspace) ? regionItems(request) : null);
   if (items !== null) return items.map((item) => costOfItem(item, shared));
   const calls = batch?.items.length || gets?.keys.length || 1;
   return [{ keyspace, items: calls, calls, bytes: payloadBytes(request) }];
+}
+
+/** Returns the cost of a change in the reply to a subscription. */
+export function costOfChange(change: Change): Cost {
+  const { keyspace, key } = change;
+  const cost = { keyspace, items: 0, calls: 0, bytes: pageBytesOfChange(change) };
+  const sharedName = belongsToRegions(keyspace)
+    ? sharedNameOf(toLatin1(key.subarray(0, TARGET_BYTES_MAX)))
+    : null;
+  return sharedName === null ? cost : { ...cost, sharedName };
 }
 
 /** Returns the size of a request without what a list of keys adds in memory, and without the key that routes the list. */

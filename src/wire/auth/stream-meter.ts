@@ -17,7 +17,7 @@ import {
 } from '../protocol/index.ts';
 import type { RateLimiter } from './rate-limiter.ts';
 import type { RateLimits } from './rates.ts';
-import { type Cost, costsOf, isOnlySubscription, plainCost } from './request-costs.ts';
+import { type Cost, costOfChange, costsOf, isOnlySubscription, plainCost } from './request-costs.ts';
 import type { SharedCount } from './shared-calls.ts';
 
 /** The charge for one request in one limit. */
@@ -126,6 +126,41 @@ export class StreamMeter {
     return this.#charge(metered, [plainCost(request)], isAdmin, performance.now());
   }
 
+  /**
+   * Charges the changes for a subscription to the byte limits of their keyspaces. Returns the reply without the changes of
+   * the keyspaces whose limit is used up, so that those delay no other watch of the client.
+   */
+  withholdChanges(reply: Reply, now: number): Reply {
+    const { changes: page } = reply;
+    if (!page?.news || page.changes.length === 0) return reply;
+    const withheld = new Set<string>();
+    let retryAfterMs = 0;
+    for (const [keyspace, costs] of Map.groupBy(page.changes.map(costOfChange), (cost) => cost.keyspace)) {
+      const charges = new Map<RateLimiter, number>();
+      for (const cost of costs)
+        for (const limiter of this.#keyspaceLimiters(cost, now))
+          if (limiter.countsBytes) charges.set(limiter, (charges.get(limiter) ?? 0) + cost.bytes);
+      let error: RingkeepError | null = null;
+      for (const [limiter, bytes] of charges) error ??= limiter.checkReply(bytes, 0, now);
+      if (error === null) for (const [limiter, bytes] of charges) limiter.takeReply(bytes, 0, now);
+      else withheld.add(keyspace);
+      retryAfterMs = Math.max(retryAfterMs, error?.retryAfterMs ?? 0);
+    }
+    if (withheld.size === 0) return reply;
+    const changes = page.changes.filter(({ keyspace }) => !withheld.has(keyspace));
+    return {
+      ...reply,
+      changes: { ...page, changes, news: { ...page.news, withheld: [...withheld], retryAfterMs } },
+    };
+  }
+
+  #keyspaceLimiters({ keyspace, sharedName }: Cost, now: number): readonly RateLimiter[] {
+    const limiters = this.#rates.ofKeyspace(keyspace, this.#user, now);
+    return sharedName === undefined
+      ? limiters
+      : [...limiters, ...this.#rates.ofSharedKeyspace(sharedName, this.#user, now)];
+  }
+
   /** Charges a reply and returns null, or returns the refusal to send in its place. */
   checkReply(reply: Reply, now: number): RefusedReply | null {
     const read = this.#reads.get(reply.id);
@@ -159,7 +194,8 @@ export class StreamMeter {
       );
       if (error !== null) return error;
     }
-    let needsReply = false;
+    // The reply to a subscription may have changes of any keyspace.
+    let needsReply = reply === 'changes';
     for (const [limiter, { amount, advance }] of charges) {
       limiter.take(amount + advance, now);
       needsReply ||= reply === 'values' || (limiter.countsBytes && reply !== 'none');

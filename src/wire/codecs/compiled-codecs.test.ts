@@ -200,8 +200,12 @@ describe('handwritten codecs', () => {
 
   it.each([120, 2_000])('write a subscription of many ranges whose keys have %i bytes', async (keyBytes) => {
     const key = Buffer.alloc(keyBytes, 1);
-    const ranges = new Array(1_024).fill({ keyspace: 'shop', from: key, to: key, logs: Buffer.from([1]) });
-    const subscription = { ranges, logs: [{ partition: 0, modulus: 1, index: 7 }] };
+    const ranges = new Array(1_024).fill({ keyspace: 'shop', from: key, to: key, keysOnly: false });
+    const subscription = {
+      ranges,
+      removed: [],
+      logs: [{ partition: 0, modulus: 1, index: 7, joinedFrom: 0 }],
+    };
     const watch = { partition: 0, after: 7, now: false, allKeyspaces: false, keysOnly: true, bytesMax: 0 };
     const sent = {
       ...(await fc.sample(request, { numRuns: 1, seed: 1 }))[0]!,

@@ -3,7 +3,7 @@
  * Readers and writers of the messages of the data path; scripts/schema/codecs.mjs has their rules. If a oneof has no known member,
  * the property that names its member stays undefined. Validation refuses such a request, and a replica ignores such a message.
  */
-import { MESSAGE_ITEMS_MAX, SESSION_MARKS_MAX, SALT_COPIES_MAX, PROBE_KEYS_MAX, PARTITIONS_MAX } from '../../common/limits.ts';
+import { MESSAGE_ITEMS_MAX, SESSION_MARKS_MAX, SALT_COPIES_MAX, PROBE_KEYS_MAX, PARTITIONS_MAX, SUBSCRIPTION_RANGES_MAX } from '../../common/limits.ts';
 import type { Replica, RouterRecord } from '../../common/cluster/topology.ts';
 import type * as wire from '../protocol/index.ts';
 import { sizeOfPeerMessage, sizeOfReply, sizeOfRequest } from '../protocol/index.ts';
@@ -784,11 +784,10 @@ function writeChanges(writer: ProtoWriter, message: wire.Changes, bytesMax: numb
   if (message.time) writer.uint(5, message.time);
   if (message.clock) { const max = 24, mark = writer.begin(6, max); writeLeaderClock(writer, message.clock); writer.end(mark); }
   if (message.stamp) { const max = 96, mark = writer.begin(7, max); writeLogStamp(writer, message.stamp); writer.end(mark); }
-  if (message.node) writer.text(8, message.node);
-  if (message.news) { const max = bytesMax, mark = writer.begin(9, max); writeWatchNews(writer, message.news); writer.end(mark); }
+  if (message.news) { const max = bytesMax, mark = writer.begin(10, max); writeWatchNews(writer, message.news); writer.end(mark); }
 }
 function readChanges(reader: ProtoReader, outer: number): wire.Changes {
-  const message: Writable<wire.Changes> = { changes: [], index: 0, more: false, archive: EMPTY_BYTES, time: 0, clock: null, stamp: null, node: '', news: null };
+  const message: Writable<wire.Changes> = { changes: [], index: 0, more: false, archive: EMPTY_BYTES, time: 0, clock: null, stamp: null, news: null };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.changes.push(readChange(reader, reader.enter(), message.changes.at(-1)));
     else if (field === 2) message.index = reader.uint();
@@ -797,8 +796,7 @@ function readChanges(reader: ProtoReader, outer: number): wire.Changes {
     else if (field === 5) message.time = reader.uint();
     else if (field === 6) message.clock = readLeaderClock(reader, reader.enter());
     else if (field === 7) message.stamp = readLogStamp(reader, reader.enter());
-    else if (field === 8) message.node = reader.text();
-    else if (field === 9) message.news = readWatchNews(reader, reader.enter());
+    else if (field === 10) message.news = readWatchNews(reader, reader.enter());
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -1347,14 +1345,22 @@ function readBatchItem(reader: ProtoReader, outer: number): wire.BatchItem {
 }
 
 function writeWatchSubscription(writer: ProtoWriter, message: wire.WatchSubscription, bytesMax: number): void {
-  for (const item of message.ranges) { const max = bytesMax, mark = writer.begin(1, max); writeWatchedRange(writer, item); writer.end(mark); }
-  for (const item of message.logs) { const max = 36, mark = writer.begin(2, max); writeWatchedLog(writer, item); writer.end(mark); }
+  for (const item of message.ranges) { const max = bytesMax, mark = writer.begin(3, max); writeWatchedRange(writer, item); writer.end(mark); }
+  if (message.id) writer.text(4, message.id);
+  if (message.sequence) writer.uint(5, message.sequence);
+  if (message.base) writer.uint(6, message.base);
+  writer.packed(7, message.removed);
+  for (const item of message.logs ?? []) { const max = 48, mark = writer.begin(8, max); writeWatchedLog(writer, item); writer.end(mark); }
 }
 function readWatchSubscription(reader: ProtoReader, outer: number): wire.WatchSubscription {
-  const message: Writable<wire.WatchSubscription> = { ranges: [], logs: [] };
+  const message: Writable<wire.WatchSubscription> = { ranges: [], id: '', sequence: 0, base: 0, removed: [], logs: [] };
   for (let field = reader.next(); field !== 0; field = reader.next())
-    if (field === 1) message.ranges.push(readWatchedRange(reader, reader.enter()));
-    else if (field === 2) message.logs.push(readWatchedLog(reader, reader.enter()));
+    if (field === 3) { reader.count(1); message.ranges.push(readWatchedRange(reader, reader.enter())); }
+    else if (field === 4) message.id = reader.text();
+    else if (field === 5) message.sequence = reader.uint();
+    else if (field === 6) message.base = reader.uint();
+    else if (field === 7) reader.uints(message.removed, SUBSCRIPTION_RANGES_MAX);
+    else if (field === 8) { reader.count(1); (message.logs as unknown[]).push(readWatchedLog(reader, reader.enter())); }
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -1473,9 +1479,10 @@ function writeChange(writer: ProtoWriter, message: wire.Change): void {
   writer.uint(7, message.expiresAt);
   writer.bool(8, message.touched);
   if (message.transaction) writer.text(9, message.transaction);
+  if (message.partition) writer.uint(10, message.partition);
 }
 function readChange(reader: ProtoReader, outer: number, before?: wire.Change): wire.Change {
-  const message: Writable<wire.Change> = { keyspace: '', key: EMPTY_BYTES, version: 0, deleted: false, value: EMPTY_BYTES, codec: 0, expiresAt: 0, touched: false, transaction: '' };
+  const message: Writable<wire.Change> = { keyspace: '', key: EMPTY_BYTES, version: 0, deleted: false, value: EMPTY_BYTES, codec: 0, expiresAt: 0, touched: false, transaction: '', partition: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.keyspace = reader.text(before?.keyspace);
     else if (field === 2) message.key = reader.bytes();
@@ -1486,6 +1493,7 @@ function readChange(reader: ProtoReader, outer: number, before?: wire.Change): w
     else if (field === 7) message.expiresAt = reader.uint();
     else if (field === 8) message.touched = reader.bool();
     else if (field === 9) message.transaction = reader.text();
+    else if (field === 10) message.partition = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -1532,14 +1540,24 @@ function readLogStamp(reader: ProtoReader, outer: number): wire.LogStamp {
 }
 
 function writeWatchNews(writer: ProtoWriter, message: wire.WatchNews): void {
-  for (const item of message.logs) { const max = 36, mark = writer.begin(1, max); writeWatchedLog(writer, item); writer.end(mark); }
-  for (const item of message.hits) { const max = 36, mark = writer.begin(2, max); writeWatchHit(writer, item); writer.end(mark); }
+  writer.text(3, message.node);
+  if (message.oldestIndex) writer.uint(4, message.oldestIndex);
+  if (message.newestIndex) writer.uint(5, message.newestIndex);
+  for (const item of message.logs ?? []) { const max = 36, mark = writer.begin(6, max); writePolledLog(writer, item); writer.end(mark); }
+  if (message.isUnknown) writer.bool(7, message.isUnknown);
+  for (const item of message.withheld ?? []) writer.textElement(8, item);
+  if (message.retryAfterMs) writer.uint(9, message.retryAfterMs);
 }
 function readWatchNews(reader: ProtoReader, outer: number): wire.WatchNews {
-  const message: Writable<wire.WatchNews> = { logs: [], hits: [] };
+  const message: Writable<wire.WatchNews> = { node: '', oldestIndex: 0, newestIndex: 0, logs: [], isUnknown: false, withheld: [], retryAfterMs: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
-    if (field === 1) message.logs.push(readWatchedLog(reader, reader.enter()));
-    else if (field === 2) message.hits.push(readWatchHit(reader, reader.enter()));
+    if (field === 3) message.node = reader.text();
+    else if (field === 4) message.oldestIndex = reader.uint();
+    else if (field === 5) message.newestIndex = reader.uint();
+    else if (field === 6) (message.logs as unknown[]).push(readPolledLog(reader, reader.enter()));
+    else if (field === 7) message.isUnknown = reader.bool();
+    else if (field === 8) (message.withheld as unknown[]).push(reader.text());
+    else if (field === 9) message.retryAfterMs = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -1613,15 +1631,21 @@ function writeWatchedRange(writer: ProtoWriter, message: wire.WatchedRange): voi
   writer.text(1, message.keyspace);
   writer.bytes(2, message.from);
   writer.bytes(3, message.to);
-  writer.bytes(4, message.logs);
+  writer.bool(5, message.keysOnly);
+  if (message.after) writer.uint(6, message.after);
+  if (message.id) writer.uint(7, message.id);
+  if (message.onlyIn) writer.uint(8, message.onlyIn);
 }
 function readWatchedRange(reader: ProtoReader, outer: number): wire.WatchedRange {
-  const message: Writable<wire.WatchedRange> = { keyspace: '', from: EMPTY_BYTES, to: EMPTY_BYTES, logs: EMPTY_BYTES };
+  const message: Writable<wire.WatchedRange> = { keyspace: '', from: EMPTY_BYTES, to: EMPTY_BYTES, keysOnly: false, after: 0, id: 0, onlyIn: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.keyspace = reader.text();
     else if (field === 2) message.from = reader.bytes();
     else if (field === 3) message.to = reader.bytes();
-    else if (field === 4) message.logs = reader.bytes();
+    else if (field === 5) message.keysOnly = reader.bool();
+    else if (field === 6) message.after = reader.uint();
+    else if (field === 7) message.id = reader.uint();
+    else if (field === 8) message.onlyIn = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;
@@ -1631,29 +1655,31 @@ function writeWatchedLog(writer: ProtoWriter, message: wire.WatchedLog): void {
   writer.uint(1, message.partition);
   writer.uint(2, message.modulus);
   writer.uint(3, message.index);
+  writer.uint(4, message.joinedFrom);
 }
 function readWatchedLog(reader: ProtoReader, outer: number): wire.WatchedLog {
-  const message: Writable<wire.WatchedLog> = { partition: 0, modulus: 0, index: 0 };
+  const message: Writable<wire.WatchedLog> = { partition: 0, modulus: 0, index: 0, joinedFrom: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.partition = reader.uint();
     else if (field === 2) message.modulus = reader.uint();
     else if (field === 3) message.index = reader.uint();
+    else if (field === 4) message.joinedFrom = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;
 }
 
-function writeWatchHit(writer: ProtoWriter, message: wire.WatchHit): void {
-  writer.uint(1, message.range);
-  writer.uint(2, message.log);
-  writer.uint(3, message.after);
+function writePolledLog(writer: ProtoWriter, message: wire.PolledLog): void {
+  writer.uint(1, message.index);
+  writer.bool(2, message.hasEnded);
+  writer.bool(3, message.refusesJoining);
 }
-function readWatchHit(reader: ProtoReader, outer: number): wire.WatchHit {
-  const message: Writable<wire.WatchHit> = { range: 0, log: 0, after: 0 };
+function readPolledLog(reader: ProtoReader, outer: number): wire.PolledLog {
+  const message: Writable<wire.PolledLog> = { index: 0, hasEnded: false, refusesJoining: false };
   for (let field = reader.next(); field !== 0; field = reader.next())
-    if (field === 1) message.range = reader.uint();
-    else if (field === 2) message.log = reader.uint();
-    else if (field === 3) message.after = reader.uint();
+    if (field === 1) message.index = reader.uint();
+    else if (field === 2) message.hasEnded = reader.bool();
+    else if (field === 3) message.refusesJoining = reader.bool();
     else reader.skip();
   reader.leave(outer);
   return message;

@@ -314,36 +314,49 @@ export interface WatchOperation {
   oneEntry?: boolean; // With `archive`: the reply ends at the entry that follows `after`, even if that has changed nothing.
   records?: boolean; // With `archive`: the entries also have the idempotency records that they have stored. See LogStamp.has_records.
   recordsExpiredAt?: number; // With `archive`, on a standby: the primary's time in ms since 1970. The leader removes the idempotency records that have expired by then.
-  subscription?: WatchSubscription | null; // Asks where any of many ranges has changed, and not for the changes. The reply has Changes.news. With `wait_ms`, the request covers all its logs, and a cancel ends its wait with a normal reply. Without, it has one log, and reads that like any watch, from `after`.
+  subscription?: WatchSubscription | null; // Names many ranges in place of `from`, `to` and `keys_only`. The reply has Changes.news.
   adds?: boolean; // With `archive`: the entries also have the increments of sub-counters, and a fold names its set. Some servers of protocol 9 ignore it; see LogStamp.has_adds.
 }
-/** The idle watches of one client at one node. */
+/** The ranges of many watches of one client. Without `id`, the request reads one log for them, like any watch request. With `id`, it is a poll: the node keeps the ranges until the next one, and reports their changes in all of `logs`. A cancel ends the wait of a poll with a normal reply. */
 export interface WatchSubscription {
-  ranges: WatchedRange[];
-  logs: WatchedLog[];
+  ranges: WatchedRange[]; // In a poll: the ranges that have been added since the poll `base`.
+  id?: string; // Chosen at random by the client. In a secure cluster, it is valid on one stream.
+  sequence?: number; // Rises with every poll.
+  base?: number; // The `sequence` of the last poll that was answered, or 0 to begin a subscription.
+  removed: number[]; // The ids of the ranges that have been removed since the poll `base`.
+  logs?: WatchedLog[];
 }
 export interface WatchedRange {
   keyspace: string;
-  from: Uint8Array; // As in WatchOperation.
+  from: Uint8Array; // `from`, `to` and `keys_only` are as in WatchOperation.
   to: Uint8Array;
-  logs: Uint8Array; // Bit i % 8 of byte i / 8 is set if the range is watched in WatchSubscription.logs[i].
+  keysOnly: boolean;
+  after?: number; // In a read: the range needs no changes up to this log index.
+  id?: number; // In a poll: the number by which the range is removed.
+  onlyIn?: number; // In a poll: 0 if the range applies to all logs, or else its partition plus 1.
 }
-/** A position in the log of a partition. */
+/** The position of a subscription in the log of a partition. */
 export interface WatchedLog {
   partition: number;
   modulus: number; // Never 0.
-  index: number;
+  index: number; // The client has all changes up to this index.
+  joinedFrom: number; // The first entry that the watches need which join the log with this poll, or 0.
 }
-/** The reply to a subscription. A range without a hit in a listed log has not changed there up to that log's index. */
+/** What the reply to a request with WatchOperation.subscription says besides its changes. */
 export interface WatchNews {
-  logs: WatchedLog[]; // Lacks the logs that the node does not lead, or cannot search at once.
-  hits: WatchHit[];
+  node: string; // The id of the node that has replied.
+  oldestIndex?: number; // After a read: the lowest value of WatchOperation.after that the log can serve.
+  newestIndex?: number; // After a read: the end of the log.
+  logs?: PolledLog[]; // After a poll: one item for each of its logs, in their order.
+  isUnknown?: boolean; // After a poll: the node does not have the subscription as of the poll `base`.
+  withheld?: readonly string[]; // The keyspaces whose changes are left out, because they exceed a rate limit.
+  retryAfterMs?: number; // With `withheld`: the time after which those changes may be requested again.
 }
-/** The first change of a range in one log. */
-export interface WatchHit {
-  range: number; // `range` and `log` are positions in the lists of the subscription.
-  log: number;
-  after: number; // The index of the entry before the change.
+/** How far a poll has read one log. */
+export interface PolledLog {
+  index: number; // The reply has all changes up to this index.
+  hasEnded: boolean; // True if the node cannot serve this log from there, so that the client must read it.
+  refusesJoining: boolean; // True if the entry WatchedLog.joined_from is too old for a poll.
 }
 export interface Reply {
   id: number;
@@ -452,7 +465,6 @@ export interface Changes {
   time?: number; // For WatchOperation.archive: all writes that were acknowledged before this time, in ms by the leader's clock, have an index of at most `index`.
   clock?: LeaderClock | null; // For WatchOperation.archive.
   stamp?: LogStamp | null; // For WatchOperation.archive.
-  node?: string; // The id of the node that has replied.
   news?: WatchNews | null; // For WatchOperation.subscription.
 }
 /** Tells a log from one that has grown to the same index again, after the cluster was rolled back to a disk snapshot. */
@@ -482,6 +494,7 @@ export interface Change {
   expiresAt: number;
   touched: boolean; // True if only the expiry changed. The unchanged value is not sent.
   transaction?: string; // Id of the transaction that made the change. Empty for other changes.
+  partition?: number; // Set only in the reply to a poll of a subscription.
 }
 export interface UnaryRequest {
   hello: Hello | null;

@@ -6,9 +6,12 @@
 import { partitionOf } from '../../common/cluster/hash.ts';
 import type { Request } from './messages.ts';
 
-/** Returns whether a request is a waiting subscription. Servers limit those by their bytes, and not as requests in flight. */
-export function isSubscription({ watch }: Pick<Request, 'watch'>): boolean {
-  return Boolean(watch?.subscription) && watch!.waitMs > 0;
+/**
+ * Returns whether a request is the poll of a subscription. It belongs to one node, so it is neither retried nor held for
+ * a leader. Servers limit such polls by their bytes, and not as requests in flight.
+ */
+export function isSubscriptionPoll({ watch }: Pick<Request, 'watch'>): boolean {
+  return Boolean(watch?.subscription?.id);
 }
 
 /** Returns whether `isOne` holds for the partition to which a request goes, or for another one that it subscribes to. */
@@ -17,7 +20,7 @@ export function needsAnyOf(
   partition: number,
   isOne: (partition: number) => boolean,
 ): boolean {
-  return isOne(partition) || (watch?.subscription?.logs.some((log) => isOne(log.partition)) ?? false);
+  return isOne(partition) || (watch?.subscription?.logs?.some((log) => isOne(log.partition)) ?? false);
 }
 
 type OperationName = Request['operation'];

@@ -9,6 +9,7 @@ import { NO_BYTES } from '../../common/bytes/bytes.ts';
 import type { Replica, Topology } from '../../common/cluster/topology.ts';
 import type { ControllerPart, NodePart } from './contract.ts';
 import type {
+  Change,
   Changes,
   PeerMessage,
   Reply,
@@ -22,6 +23,7 @@ import type {
   TransactionItem,
   TransactionRead,
   Value,
+  WatchSubscription,
 } from './messages.ts';
 import { PLAIN_BATCH, PLAIN_GETS } from './plain-items.ts';
 import type { PlainRequests } from './plain-requests.ts';
@@ -110,10 +112,7 @@ export function sizeOfRequest(request: Request): number {
   if (request.watch) {
     const { from, to, archiveTarget = '', subscription } = request.watch;
     size += bytes(from) + bytes(to) + text(archiveTarget) + 12 * NUMBER;
-    if (subscription) size += NESTED + subscription.logs.length * WATCH_ITEM_BYTES;
-    for (const range of subscription?.ranges ?? [])
-      size +=
-        WATCH_ITEM_BYTES + text(range.keyspace) + bytes(range.from) + bytes(range.to) + bytes(range.logs);
+    if (subscription) size += sizeOfSubscription(subscription);
   }
   if (request.batch) {
     for (const { key, put } of request.batch.items)
@@ -145,10 +144,22 @@ export const CREDIT_BYTES = NESTED + 2 * NUMBER;
 export const ITEM_MEMORY_BYTES = 400;
 /** The fixed memory of a subscription, counted in such items. */
 const SUBSCRIPTION_ITEMS = 2;
-/** A range takes memory in its request and in the node's index. */
-const RANGE_MEMORY_BYTES = 2 * ITEM_MEMORY_BYTES;
-/** Upper bound of the encoded size of a log or a hit of a subscription. Like the keys of gets, it is overestimated. */
+/** A range takes memory in its request, and in the index by which a node reads the log for it. */
+const RANGE_MEMORY_BYTES = 600;
+/** Upper bound of the encoded size of a log or a range of a subscription. Like the keys of gets, it is overestimated. */
 const WATCH_ITEM_BYTES = NESTED + 5 * NUMBER;
+
+function sizeOfSubscription({ ranges, id = '', removed, logs = [] }: WatchSubscription): number {
+  let size = NESTED + text(id) + (3 + removed.length) * NUMBER + logs.length * WATCH_ITEM_BYTES;
+  for (const { keyspace, from, to } of ranges)
+    size += WATCH_ITEM_BYTES + text(keyspace) + bytes(from) + bytes(to);
+  return size;
+}
+
+/** Returns what a change adds to a page of changes, whose size `WatchOperation.bytesMax` limits. */
+export function pageBytesOfChange({ key, value }: Change): number {
+  return key.length + value.length + 64;
+}
 
 /**
  * Estimates the memory that a request occupies, beyond the fixed overhead that every request has: its keys,
@@ -165,11 +176,10 @@ export function requestMemoryBytes(request: Request): number {
   const range = scan ?? watch;
   if (range) size += (range.from?.length ?? 0) + (range.to?.length ?? 0) + (scan?.cursor.length ?? 0);
   if (watch?.subscription) {
-    const { ranges, logs } = watch.subscription;
-    size += (SUBSCRIPTION_ITEMS + logs.length) * ITEM_MEMORY_BYTES;
-    for (const each of ranges)
-      size +=
-        2 * each.keyspace.length + each.from.length + each.to.length + each.logs.length + RANGE_MEMORY_BYTES;
+    const { ranges, id = '', removed, logs = [] } = watch.subscription;
+    size += (SUBSCRIPTION_ITEMS + logs.length) * ITEM_MEMORY_BYTES + id.length + removed.length * NUMBER;
+    for (const { keyspace, from, to } of ranges)
+      size += 2 * (2 * keyspace.length + from.length + to.length) + RANGE_MEMORY_BYTES;
   }
   for (const name of scan?.readable?.names ?? []) size += name.length + ITEM_MEMORY_BYTES;
   for (const item of batch?.items ?? []) {
@@ -216,14 +226,18 @@ function sizeOfRows(rows: Rows): number {
   return size;
 }
 
-function sizeOfChanges({ changes, archive, clock, stamp, node = '', news }: Changes): number {
+function sizeOfChanges({ changes, archive, clock, stamp, news }: Changes): number {
   let size = 3 * NUMBER + (archive ? bytes(archive) : 0) + (clock ? NESTED + 2 * NUMBER : 0);
   if (stamp) size += NESTED + 5 * NUMBER;
-  size += text(node) + (news ? NESTED + (news.logs.length + news.hits.length) * WATCH_ITEM_BYTES : 0);
+  if (news) {
+    const { node, logs = [], withheld = [] } = news;
+    size += (1 + logs.length) * WATCH_ITEM_BYTES + text(node);
+    for (const keyspace of withheld) size += text(keyspace);
+  }
   for (const change of changes) {
     size +=
       NESTED +
-      5 * NUMBER +
+      6 * NUMBER +
       text(change.keyspace) +
       bytes(change.key) +
       bytes(change.value) +

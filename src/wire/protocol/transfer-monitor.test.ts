@@ -14,10 +14,10 @@ function isUploading(monitor: TransferMonitor, now: number): boolean {
 
 function subscriptionTo(count: number): Request {
   const bounds = { from: Buffer.from('a'), to: Buffer.from('b') };
-  const ranges = Array.from({ length: count }, () => ({ keyspace: 'jobs', ...bounds, logs: Buffer.of(1) }));
+  const ranges = Array.from({ length: count }, () => ({ keyspace: 'jobs', ...bounds, keysOnly: false }));
   const limits = { allKeyspaces: false, keysOnly: true, bytesMax: 0, waitMs: 1_000 };
   const watch = { partition: 0, after: 0, now: false, ...bounds, ...limits };
-  return { ...putRequest(1, NO_BYTES), watch: { ...watch, subscription: { ranges, logs: [] } } };
+  return { ...putRequest(1, NO_BYTES), watch: { ...watch, subscription: { ranges, removed: [] } } };
 }
 
 describe('a silent stream', () => {

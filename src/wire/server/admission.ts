@@ -26,7 +26,7 @@ import { ITEM_BYTES_MAX } from '../../common/limits.ts';
 import {
   type Credit,
   countCalls,
-  isSubscription,
+  isSubscriptionPoll,
   PLAIN_RECEIPT,
   type PlainReplies,
   type PlainRequests,
@@ -352,7 +352,7 @@ export class StreamAdmission {
     const units = unitsOfRequest(request);
     const lane = this.#laneOf(request);
     lane.share.addRequest(units, now);
-    if (isSubscription(request)) this.#subscriptions.add(request.id);
+    if (isSubscriptionPoll(request)) this.#subscriptions.add(request.id);
     this.#begin(lane, request.id, units, usesReplyBudget(request.operation), now);
   }
 
@@ -413,7 +413,7 @@ export class StreamAdmission {
       this.#dequeue(id);
       if (request.timeLeftMs > 0) request.timeLeftMs -= Math.ceil(now - since);
       this.#begin(lane, id, unitsOfRequest(request), usesReplyBudget(request.operation), now);
-      if (isSubscription(request)) this.#subscriptions.add(id);
+      if (isSubscriptionPoll(request)) this.#subscriptions.add(id);
       resumed.requests.push(request);
       resumed.queuedMs.set(request, now - since);
       if (credits > 0) resumed.credits.push({ id, replies: credits });

@@ -9,7 +9,7 @@ import { Operation } from '../../../src/client/engine/operation.ts';
 import { yields } from '../../../src/client/engine/priority.ts';
 import type { OperationRunner } from '../../../src/client/engine/runner.ts';
 import { asPage } from '../../../src/client/scans/scan.ts';
-import { asChanges } from '../../../src/client/watches/watch-feed.ts';
+import { asChanges } from '../../../src/client/subscriptions/index.ts';
 import { NO_BYTES } from '../../../src/common/bytes/bytes.ts';
 import { type PartitionMap, partitionMapOf, type Slice } from '../../../src/common/cluster/partition-map.ts';
 import type { RingkeepError } from '../../../src/common/errors.ts';

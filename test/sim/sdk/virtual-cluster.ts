@@ -73,6 +73,11 @@ export class VirtualCluster {
     return this.nodes.find(({ id }) => id === leader?.node)!;
   }
 
+  /** Returns the ids of the nodes that are voters of a partition. */
+  votersOf(partition: number): string[] {
+    return this.#cluster.invariants.record(partition)!.voters.map(({ node }) => node);
+  }
+
   /** Delays each message between a node and the routers. */
   slow(node: string, delayMs: number): void {
     const { network, routers } = this.#cluster;

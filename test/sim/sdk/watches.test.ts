@@ -1,15 +1,17 @@
-/** Runs many watches of the SDK, most of which sleep, amid failovers. */
+/** Runs many watches of the SDK, most of which are idle, amid failovers. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, it, vi } from 'vitest';
 import type { RingkeepClient, Watch } from '../../../src/client/index.ts';
 import { createRandom } from '../../../src/common/random.ts';
-import { Watches } from '../../../src/node/core/reads/index.ts';
+import { ClientRequests } from '../../../src/node/core/client-requests.ts';
+import { Subscriptions, Watches } from '../../../src/node/core/reads/index.ts';
 import { numbers } from '../../support/consumers.ts';
 import { SEED } from '../../support/scale.ts';
 import { soon } from '../../support/wait.ts';
 import { VirtualCluster } from './virtual-cluster.ts';
 
-const cluster = new VirtualCluster({ nodes: 3, partitions: 6 });
+const PARTITIONS = 6;
+const cluster = new VirtualCluster({ nodes: 3, partitions: PARTITIONS });
 
 interface Follower {
   watch: Watch;
@@ -33,16 +35,61 @@ describe.each(['routed', 'direct'] as const)('in the mode %s', (mode) => {
     cluster.run(async () => {
       const db = cluster.connect({ mode });
       const followers = await Promise.all(numbers(200).map((at) => follow(db, `w${at}:`)));
-      const polls = vi.spyOn(Watches.prototype, 'add');
+      await delay(100);
+      const [reads, polls] = [vi.spyOn(Watches.prototype, 'add'), vi.spyOn(Subscriptions.prototype, 'poll')];
       const { token } = followers[0]!.watch;
       for (const at of numbers(40)) await Promise.all([db.put(`other${at}`, at), delay(500)]);
-      const ownPolls = polls.mock.calls.filter(([, { watch }]) => !watch!.subscription);
-      polls.mockRestore();
-      expect(ownPolls).toHaveLength(0);
+      const [readCount, ranges] = [
+        reads.mock.calls.length,
+        polls.mock.calls.map(([, poll]) => poll.subscription!.ranges),
+      ];
+      vi.restoreAllMocks();
+      expect([readCount, ranges.flat()]).toEqual([0, []]);
+      // Each node reports the progress of its logs once a second.
+      expect(ranges.length).toBeLessThanOrEqual(20 * cluster.nodes.length);
       expect(followers[0]!.watch.token).not.toBe(token);
       await db.put('w150:k', 1);
       await delay(100);
       expect(followers.flatMap(({ seen }) => Object.entries(seen))).toEqual([['w150:k', [1]]]);
+      await db.close();
+    }));
+
+  it('watches that resume one after the other share a few passes over the log', () =>
+    cluster.run(async () => {
+      const db = cluster.connect({ mode });
+      const stopped = await Promise.all(numbers(300).map((at) => follow(db, `w${at}:`)));
+      for (const { watch } of stopped) watch.close();
+      for (const at of numbers(600)) await db.put(at % 2 ? `w${at >> 1}:k` : `other${at}`, at);
+      for (const { id } of cluster.nodes) cluster.slow(id, 2);
+      const reads = vi.spyOn(Watches.prototype, 'add');
+      const resumed = await Promise.all(
+        stopped.map((each, at) => delay(at / 10).then(() => follow(db, `w${at}:`, each))),
+      );
+      await soon(() => expect(resumed.filter(({ seen }) => Object.keys(seen).length !== 1)).toEqual([]));
+      const passes = reads.mock.calls.filter(([, { watch }]) => !watch!.now).length / PARTITIONS;
+      vi.restoreAllMocks();
+      expect(passes).toBeLessThanOrEqual(10);
+      await db.close();
+    }));
+
+  it('a watch whose loop has stopped costs no traffic, and later gets all its changes', () =>
+    cluster.run(async () => {
+      const db = cluster.connect({ mode });
+      const [live, stalled] = [await follow(db, 'live'), db.watch('large')];
+      await stalled.ready();
+      const changes = stalled[Symbol.asyncIterator]();
+      const write = (): Promise<unknown> => db.put('large', Buffer.alloc(100_000));
+      await Promise.all([changes.next(), write()]);
+      for (const _ of numbers(8)) await write().then(() => delay(10));
+      const replies = vi.spyOn(ClientRequests.prototype, 'reply');
+      for (const at of numbers(5)) await Promise.all([write(), db.put('live', at), delay(100)]);
+      const sent = replies.mock.calls.flatMap(([, { changes: page }]) => page?.changes ?? []);
+      vi.restoreAllMocks();
+      expect(new Set(sent.map(({ key }) => Buffer.from(key).toString()))).toEqual(new Set(['live']));
+      expect(live.seen).toEqual({ live: numbers(5) });
+      const versions = new Set<number>();
+      for (const _ of numbers(13)) versions.add((await changes.next()).value!.version);
+      expect(versions.size).toBe(13);
       await db.close();
     }));
 
@@ -57,7 +104,7 @@ describe.each(['routed', 'direct'] as const)('in the mode %s', (mode) => {
       const written = followers.map((): Follower['seen'] => ({}));
       const write = async (count: number): Promise<void> => {
         for (const value of numbers(count)) {
-          // One watch is busy, and the others mostly sleep.
+          // One watch is busy, and the others are mostly idle.
           const at = random.integer(2) * random.integer(followers.length);
           const key = `w${at}:${random.integer(8)}`;
           await Promise.all([

@@ -55,6 +55,8 @@ export interface ScriptedSession {
   goaway(): void;
   /** Breaks the connection. */
   cut(): void;
+  /** Is called when the client cancels a request. */
+  onCancel?: (id: number) => void;
 }
 
 /** A server's handler for requests. */
@@ -215,7 +217,11 @@ function openStream(server: ScriptedServer | undefined, hello: Hello, handlers: 
       if (connection.isPlain) server?.plainRequests.add(request);
       return stream.send(request);
     },
-    cancel: (id: number) => connection.later(() => server?.cancels.push(id)),
+    cancel: (id: number) =>
+      connection.later(() => {
+        server?.cancels.push(id);
+        session.onCancel?.(id);
+      }),
     credit: () => {},
     close: () => {
       server?.sessions.delete(session);

@@ -8,9 +8,23 @@ import type { RingkeepClient } from '../../../src/client/api/client.ts';
 import type { ConnectOptions } from '../../../src/client/api/connect-options.ts';
 import { partitionOf } from '../../../src/common/cluster/hash.ts';
 import type { Random } from '../../../src/common/random.ts';
-import type { Change, Reply, Request, Row } from '../../../src/wire/protocol/messages.ts';
+import type {
+  Change,
+  Changes,
+  Reply,
+  Request,
+  Row,
+  WatchedRange,
+  WatchNews,
+} from '../../../src/wire/protocol/messages.ts';
 import { clientFor } from '../fixtures/client-fixtures.ts';
-import { refusal, type Script, ScriptedNetwork, ScriptedServer } from './client-network.ts';
+import {
+  refusal,
+  type Script,
+  ScriptedNetwork,
+  ScriptedServer,
+  type ScriptedSession,
+} from './client-network.ts';
 
 /** The change that an entry makes to a key. Null means that it is deleted. */
 export interface ModelChange {
@@ -26,6 +40,9 @@ interface ModelRow {
   readonly version: number;
 }
 
+type ModelRange = Pick<WatchedRange, 'from' | 'to' | 'keysOnly'>;
+
+const NODE = 'n1';
 const STRING_CODEC = 2;
 const NO_BYTES = new Uint8Array(0);
 /** The errors with which a request may be refused. */
@@ -58,6 +75,7 @@ export class RangeModel {
   private values = 0;
   private waiting: (() => void)[] = [];
   private readonly views = new Map<string, number>();
+  private readonly subscriptions = new Map<string, Map<number, ModelRange>>();
 
   constructor(random: Random, keys: readonly string[], writes: number, partitions = 3) {
     this.random = random;
@@ -71,7 +89,7 @@ export class RangeModel {
   write(changes: ModelEntry): void {
     const partition = partitionOf(Buffer.from(changes[0]!.key), this.partitions);
     this.logs[partition]!.push(changes);
-    for (const wake of this.waiting.splice(0)) wake();
+    this.wake();
   }
 
   /** Appends an entry of some changes: puts and deletes of a few keys of one partition, or none at all. */
@@ -120,8 +138,8 @@ export class RangeModel {
       if (random.next() < 0.3) return session.cut();
       return session.reply(refusal(request, REFUSALS[random.integer(REFUSALS.length)]!));
     }
-    if (request.watch) this.serveWatch(request, (reply) => session.reply(reply));
-    else session.reply(this.page(request));
+    if (request.watch?.subscription?.id) this.servePoll(request, session);
+    else session.reply(request.watch ? this.serveWatch(request) : this.page(request));
   };
 
   private page({ id, scan }: Request): Reply {
@@ -161,46 +179,79 @@ export class RangeModel {
     return { id, end: true, result: 'rows', rows: { ...found, cursor: next, index, view: name } };
   }
 
-  /**
-   * Answers with the changes after an index, up to some entry, or waits for new ones if the request allows
-   * it.
-   */
-  private serveWatch(request: Request, reply: (reply: Reply) => void): void {
-    const { partition, after, now, from, to, keysOnly, waitMs } = request.watch!;
+  /** Returns the changes of some ranges after an index, up to some entry. */
+  private read(
+    partition: number,
+    after: number,
+    ranges: readonly ModelRange[],
+  ): Pick<Changes, 'changes' | 'index'> {
     const log = this.logs[partition]!;
-    const answer = (changes: Change[], index: number): void => {
-      this.answered.watch += 1;
-      reply({
-        id: request.id,
-        end: true,
-        result: 'changes',
-        changes: { changes, index, more: index < log.length },
-      });
-    };
-    if (now) return answer([], log.length);
     const changes: Change[] = [];
     let index = after;
     while (index < log.length && (changes.length === 0 || this.random.next() < 0.5)) {
       index += 1;
       for (const { key, value } of log[index - 1]!) {
-        if (!isIn(key, from, to)) continue;
+        const matching = ranges.filter(({ from, to }) => isIn(key, from, to));
+        if (matching.length === 0) continue;
         const content =
-          value === null || keysOnly
+          value === null || matching.every(({ keysOnly }) => keysOnly)
             ? { value: NO_BYTES, codec: 0 }
             : { value: Buffer.from(value), codec: STRING_CODEC };
-        changes.push({
-          keyspace: '',
-          key: Buffer.from(key),
-          version: index,
-          deleted: value === null,
-          touched: false,
-          ...content,
-          expiresAt: 0,
-        });
+        const fields = { version: index, deleted: value === null, touched: false, expiresAt: 0, partition };
+        changes.push({ keyspace: '', key: Buffer.from(key), ...fields, ...content });
       }
     }
-    if (changes.length > 0 || waitMs === 0) return answer(changes, index);
-    this.waiting.push(() => this.serveWatch(request, reply));
+    return { changes, index };
+  }
+
+  /** Answers a request for one log. */
+  private serveWatch({ id, watch }: Request): Reply {
+    this.answered.watch += 1;
+    const { partition, after, now, subscription } = watch!;
+    const end = this.logs[partition]!.length;
+    const page = now
+      ? { changes: [], index: end }
+      : this.read(partition, after, subscription?.ranges ?? [watch!]);
+    const news = subscription ? { node: NODE, oldestIndex: 0, newestIndex: end } : null;
+    return { id, end: true, result: 'changes', changes: { ...page, more: page.index < end, news } };
+  }
+
+  /** Answers the poll of a subscription, or waits for changes. Now and then it forgets the subscription, or loses a log. */
+  private servePoll(request: Request, session: ScriptedSession): void {
+    const { subscription, waitMs } = request.watch!;
+    const { id = '', base, removed, logs = [] } = subscription!;
+    const answer = (changes: Change[], news: Omit<WatchNews, 'node'>): void =>
+      session.reply({
+        id: request.id,
+        end: true,
+        result: 'changes',
+        changes: { changes, index: 0, news: { node: NODE, ...news } },
+      });
+    const isFailing = (): boolean => this.random.next() < this.failureRate / 4;
+    if (base === 0) this.subscriptions.set(id, new Map());
+    const ranges = this.subscriptions.get(id);
+    if (ranges === undefined || isFailing()) return answer([], { isUnknown: true });
+    for (const range of subscription!.ranges) ranges.set(range.id!, range);
+    for (const rangeId of removed) ranges.delete(rangeId);
+    const pages = logs.map(({ partition, index, joinedFrom }) =>
+      this.read(partition, Math.min(index, (joinedFrom || Number.POSITIVE_INFINITY) - 1), [
+        ...ranges.values(),
+      ]),
+    );
+    const changes = pages.flatMap((page) => page.changes);
+    if (changes.length > 0 || waitMs === 0)
+      return answer(changes, {
+        logs: pages.map(({ index }) => ({ index, hasEnded: isFailing(), refusesJoining: false })),
+      });
+    this.waiting.push(() => this.servePoll(request, session));
+    session.onCancel = (cancelled) => {
+      if (cancelled === request.id) request.watch!.waitMs = 0;
+      this.wake();
+    };
+  }
+
+  private wake(): void {
+    for (const wake of this.waiting.splice(0)) wake();
   }
 }
 

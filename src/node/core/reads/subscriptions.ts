@@ -1,104 +1,87 @@
 /**
- * Serves the subscriptions of a node. A *subscription* is one long poll for many idle watches in several partitions. It says
- * where a range has changed, and the client then fetches the changes with a watch request (watches.ts). Each decided entry
- * is looked up once in an index of all ranges, so the cost of a write does not depend on the number of subscriptions.
- * INVARIANT: a range that has no hit in a log of a reply has not changed there between the request's index and the reply's.
- * INVARIANT: a subscription waits only while this node serves all its logs, and has contact with their quorums. It needs no
+ * Serves the subscriptions of a node (docs/internals/protocol.md#subscriptions). A *subscription* has the key ranges of all
+ * watches of one client that are current in the partitions that this node leads. The node keeps the ranges between the
+ * client's polls, so a poll names only the ranges that were added or removed, and a position in each log (log-tail.ts).
+ * INVARIANT: a poll is served only if the subscription has every range that the client has sent for it.
+ * INVARIANT: a poll waits only while this node serves all its logs, and has contact with their quorums. It needs no
  * confirmation of the leadership, because it reports only decided entries, and claims nothing about later ones.
- * INVARIANT: like a watch, a subscription is told its indexes long before a replica discards the entries after its previous ones.
+ * INVARIANT: like a watch, a poll is told its indexes long before a replica discards the entries after its previous ones.
  */
 
-import { SUBSCRIPTION_RANGES_MAX, WATCH_PROGRESS_MS } from '../../../common/limits.ts';
-import type { WatchedLog, WatchOperation } from '../../../wire/protocol/index.ts';
-import type { Host, RequestHandle } from '../host/index.ts';
-import { type Leader, MEMORY_ENTRIES_MAX } from '../replication/index.ts';
-import { DamagedRowError, decodeEffects, type KeyEffect } from '../state/index.ts';
+import { RingkeepError } from '../../../common/errors.ts';
 import {
-  StartIndexes,
-  TRACKED_MS,
-  type TrackedLog,
-  type TrackedRange,
-  TrackedRanges,
-} from './tracked-ranges.ts';
-import { type SubscribedRange, WatchHits } from './watch-hits.ts';
-import { isInMemory, isProgressUrgent, replyTimeOf } from './watch-rules.ts';
+  OVERLOADED_RETRY_AFTER_MS,
+  SCAN_BYTES_MAX,
+  SUBSCRIPTION_BYTES_MAX,
+  WATCH_PROGRESS_MS,
+} from '../../../common/limits.ts';
+import { UserUsage } from '../../../common/load/user-shares.ts';
+import type {
+  Change,
+  PolledLog,
+  WatchedLog,
+  WatchNews,
+  WatchOperation,
+  WatchSubscription,
+} from '../../../wire/protocol/index.ts';
+import type { Host, RequestHandle } from '../host/index.ts';
+import type { Leader } from '../replication/index.ts';
+import { LogTail, type PolledChanges } from './log-tail.ts';
+import { pageBytes } from './scans.ts';
+import { memoryOf, type SubscribedRange, SubscribedRanges } from './subscribed-ranges.ts';
+import { isProgressUrgent, replyTimeOf } from './watch-rules.ts';
 
-/** The interval at which the waits of subscriptions are checked. */
+/** How long a subscription, or its cursor in one log, is kept without a poll. */
+export const UNPOLLED_MS = 10_000;
+/** The interval at which the waits of polls are checked. */
 const SWEEP_MS = 100;
-/**
- * Progress is reported less often if there are many subscriptions or ranges, because clients then send them again. These
- * times bound the cost of that to 500 requests and 2,000 ranges a second.
- */
+/** Progress is reported less often if there are many subscriptions, so that it costs at most 500 requests a second. */
 const PROGRESS_MS_PER_SUBSCRIPTION = 2;
-const PROGRESS_MS_PER_RANGE = 0.5;
 /** One sweep may always report the progress of this many subscriptions. */
 const SWEEP_REPORTS_MIN = 4;
+/** The memory of a subscription without its ranges, and that of each of its cursors. */
+const SUBSCRIPTION_BYTES = 1_000;
+const CURSOR_BYTES = 200;
 
-/** A partition whose log has subscribers, or has had some lately. */
-interface Tail extends TrackedLog {
-  readonly leader: Leader;
-  readonly modulus: number;
-  index: number;
-  /** When a subscription has last named it or was answered. */
+type Tail = LogTail<Subscription>;
+
+interface Subscription {
+  readonly id: string;
+  readonly user: number;
+  /** The number of its latest poll. */
+  sequence: number;
+  /** By the client's ids. */
+  readonly ranges: Map<number, SubscribedRange<Subscription>>;
+  /** The logs in which it has a cursor. */
+  readonly tails: Set<Tail>;
+  /** Null between two polls. */
+  poll: Poll | null;
+  /** When its last poll was answered. */
   usedAt: number;
-  readonly subscribers: Map<WatchHits, { readonly subscriber: Subscriber; readonly log: number }>;
 }
 
-interface Subscriber {
+/** A waiting poll. It keeps no reference to its request. */
+interface Poll {
   readonly handle: RequestHandle;
-  readonly hits: WatchHits;
-  /** In the order of `hits.ranges`. */
-  readonly tracked: readonly TrackedRange<SubscribedRange>[];
-  /** The logs that it waits for, with the indexes of its request. */
-  readonly logs: { readonly tail: Tail; readonly after: number }[];
+  /** In the order of the request. `tail` is null if this node cannot serve the log. */
+  readonly logs: readonly { tail: Tail | null; index: number; refusesJoining: boolean }[];
+  /** The size of the changes of one log. */
+  readonly bytesMax: number;
   readonly replyAt: number;
   readonly addedAt: number;
   /** The value of `Host.appendedBytes` when the request arrived. */
   readonly appendedBytes: number;
 }
 
-function canServe(leader: Leader, modulus: number): boolean {
-  return leader.serving && !leader.isPaused && leader.replica.modulus === modulus;
-}
-
-/** Returns the effects of a decided entry. Returns null if only a watch can read them, or report their damage. */
-function effectsAt({ replica }: Leader, index: number): readonly KeyEffect[] | null {
-  if (!isInMemory(replica, index) || index <= replica.machine.outcomes.since) return null;
-  try {
-    return decodeEffects(replica.log.read(index).toEntry(), replica.machine.outcomes.get(index));
-  } catch (error) {
-    if (error instanceof DamagedRowError) return null;
-    throw error;
-  }
-}
-
-/** Finds a subscriber's hits in the entries that the tail has passed since `after`. Returns false if only a watch can. */
-function catchUp({ hits, tracked }: Subscriber, tail: Tail, log: number, after: number): boolean {
-  if (tracked.every((range) => range.covers(tail, after))) {
-    for (const [at, range] of tracked.entries()) {
-      const index = range.firstChange(tail, after);
-      if (index !== null) hits.add(hits.ranges[at]!, log, index);
-    }
-    return true;
-  }
-  if (tail.index - after > MEMORY_ENTRIES_MAX) return false;
-  for (let index = after + 1; index <= tail.index; index++) {
-    const effects = effectsAt(tail.leader, index);
-    if (effects === null) return false;
-    hits.search(effects, log, index);
-  }
-  return true;
-}
-
-/** The waiting subscriptions of one node. */
+/** The subscriptions of one node. */
 export class Subscriptions {
   readonly #host: Host;
   readonly #leaderOf: (partition: number) => Leader | undefined;
-  readonly #ranges = new TrackedRanges<SubscribedRange>();
+  readonly #subscriptions = new Map<string, Subscription>();
+  readonly #waiting = new Map<RequestHandle, Subscription>();
+  readonly #ranges = new SubscribedRanges<Subscription>();
   readonly #tails = new Map<number, Tail>();
-  readonly #subscribers = new Map<RequestHandle, Subscriber>();
-  /** The ranges of all subscribers together. */
-  #rangeCount = 0;
+  readonly #bytes = new UserUsage();
   #sweepAt = 0;
 
   constructor(host: Host, leaderOf: (partition: number) => Leader | undefined) {
@@ -106,126 +89,200 @@ export class Subscriptions {
     this.#leaderOf = leaderOf;
   }
 
-  /** Accepts a subscription. It is answered at once if a range has changed already, or if a log cannot be served. */
-  add(handle: RequestHandle, { subscription, waitMs }: WatchOperation): void {
-    const { now, appendedBytes } = this.#host;
-    const { ranges, logs } = subscription!;
-    for (const { partition } of logs) this.serve(partition);
-    const hits = new WatchHits(ranges);
-    const startIndexes = new StartIndexes([...this.#tails.values()]);
-    const tracked = hits.ranges.map((range) => this.#ranges.listen(range.keys, range, startIndexes));
-    this.#rangeCount += tracked.length;
+  /** Accepts a poll. It is answered at once if it has entries to read, or if a log cannot be served. */
+  poll(handle: RequestHandle, { subscription: request, waitMs, bytesMax }: WatchOperation): void {
+    const host = this.#host;
+    const { logs: named = [] } = request!;
+    for (const { partition } of named) this.serve(partition);
+    const subscription = this.#update(handle, request!);
+    if (subscription === null) return;
+    const logs = named.map((log) => {
+      const tail = this.#tailFor(subscription, log);
+      return { tail, index: log.index, refusesJoining: tail?.seek(subscription, log) === false };
+    });
+    const { now, appendedBytes } = host;
     const replyAt = replyTimeOf(handle, waitMs, now);
-    const subscriber: Subscriber = { handle, hits, tracked, logs: [], replyAt, addedAt: now, appendedBytes };
-    this.#subscribers.set(handle, subscriber);
-    for (const [at, log] of logs.entries())
-      if (hits.list.length < SUBSCRIPTION_RANGES_MAX) this.#join(subscriber, log, at);
-    if (hits.list.length > 0 || subscriber.logs.length < logs.length) this.answer(handle);
+    subscription.poll = { handle, logs, bytesMax: pageBytes(bytesMax), replyAt, addedAt: now, appendedBytes };
+    this.#waiting.set(handle, subscription);
+    const mayWait = logs.every(
+      ({ tail, refusesJoining }) => !refusesJoining && tail?.cursors.get(subscription)?.pending === 0,
+    );
+    if (!mayWait || replyAt <= now) this.#answerAll([subscription]);
   }
 
-  /** Adds a subscriber to those of a log, if it can catch up with them. */
-  #join(subscriber: Subscriber, { partition, modulus, index: after }: WatchedLog, log: number): void {
-    const { hits } = subscriber;
-    const leader = this.#leaderOf(partition);
-    if (leader === undefined || !canServe(leader, modulus) || !leader.hasQuorumContact()) return;
-    const { decidedIndex } = leader.replica.machine;
-    const tail = this.#tails.get(partition) ?? {
-      leader,
-      modulus,
-      startIndex: decidedIndex,
-      index: decidedIndex,
-      usedAt: 0,
-      subscribers: new Map(),
+  /** Applies the changes of a poll to its subscription. Returns null if it has answered the poll instead. */
+  #update(handle: RequestHandle, request: WatchSubscription): Subscription | null {
+    const { id = '', sequence = 0, base = 0, ranges, removed } = request;
+    const { user } = handle;
+    const known = this.#subscriptions.get(id);
+    // The polls after `base` have repeated its changes, so it does not matter which of them have arrived.
+    const isInOrder = known ? known.sequence >= base && known.sequence < sequence : base === 0;
+    if (!isInOrder || (known && known.user !== user)) {
+      this.#reply(handle, [], { isUnknown: true });
+      return null;
+    }
+    const bytes = ranges.reduce((sum, range) => sum + memoryOf(range), known ? 0 : SUBSCRIPTION_BYTES);
+    if (bytes > 0 && !this.#bytes.fits(user, bytes, SUBSCRIPTION_BYTES_MAX)) {
+      const text = 'the node has reached its limit on the memory of subscriptions; retry later';
+      const details = { retryAfterMs: OVERLOADED_RETRY_AFTER_MS };
+      this.#host.fail(handle, new RingkeepError('OVERLOADED', text, 'not_applied', details));
+      return null;
+    }
+    const subscription = known ?? this.#create(id, user);
+    if (subscription.poll !== null) this.#answerAll([subscription]);
+    subscription.sequence = sequence;
+    for (const rangeId of removed) this.#removeRange(subscription, rangeId);
+    for (const range of ranges)
+      subscription.ranges.getOrInsertComputed(range.id ?? 0, () => {
+        const added = this.#ranges.add(range, subscription);
+        this.#bytes.add(user, added.bytes);
+        return added;
+      });
+    return subscription;
+  }
+
+  #create(id: string, user: number): Subscription {
+    const usedAt = this.#host.now;
+    const subscription = {
+      id,
+      user,
+      sequence: 0,
+      ranges: new Map(),
+      tails: new Set<Tail>(),
+      poll: null,
+      usedAt,
     };
-    tail.usedAt = this.#host.now;
-    this.#tails.set(partition, tail);
-    if (after > tail.index || tail.subscribers.has(hits) || !catchUp(subscriber, tail, log, after)) return;
-    tail.subscribers.set(hits, { subscriber, log });
-    subscriber.logs.push({ tail, after });
+    this.#subscriptions.set(id, subscription);
+    this.#bytes.add(user, SUBSCRIPTION_BYTES);
+    return subscription;
   }
 
-  /** Searches the newly decided entries of a partition, and answers the subscriptions whose ranges they have changed. */
+  #removeRange(subscription: Subscription, id: number): void {
+    const range = subscription.ranges.get(id);
+    if (range === undefined) return;
+    subscription.ranges.delete(id);
+    this.#ranges.remove(range, subscription);
+    this.#bytes.add(subscription.user, -range.bytes);
+  }
+
+  /** Returns the tail in which a subscription can continue at a position, or null if there is none. */
+  #tailFor(subscription: Subscription, { partition, modulus, index }: WatchedLog): Tail | null {
+    const leader = this.#leaderOf(partition);
+    if (!leader?.serving || leader.isPaused || !leader.hasQuorumContact()) return null;
+    if (leader.replica.modulus !== modulus || index > leader.replica.machine.decidedIndex) return null;
+    const tail = this.#tails.getOrInsertComputed(partition, () => new LogTail(leader, this.#ranges));
+    if (subscription.tails.has(tail)) return tail;
+    if (!this.#bytes.fits(subscription.user, CURSOR_BYTES, SUBSCRIPTION_BYTES_MAX)) return null;
+    subscription.tails.add(tail);
+    this.#bytes.add(subscription.user, CURSOR_BYTES);
+    return tail;
+  }
+
+  #leave(subscription: Subscription, tail: Tail): void {
+    subscription.tails.delete(tail);
+    tail.cursors.delete(subscription);
+    this.#bytes.add(subscription.user, -CURSOR_BYTES);
+  }
+
+  /** Looks up the newly decided entries of a partition, and answers the polls whose ranges they have changed. */
   serve(partition: number): void {
     const tail = this.#tails.get(partition);
     if (tail === undefined) return;
-    const { leader, subscribers } = tail;
-    if (!canServe(leader, tail.modulus)) return this.release(partition);
-    const { decidedIndex } = leader.replica.machine;
-    if (tail.index === decidedIndex) return;
-    const changed = new Set<RequestHandle>();
-    const visit = (tracked: TrackedRange<SubscribedRange>): void => {
-      tracked.noteChange(tail);
-      for (const range of tracked.listeners) {
-        const joined = subscribers.get(range.hits);
-        if (joined === undefined) continue;
-        range.hits.add(range, joined.log, tail.index);
-        if (range.hits.list.length > 0) changed.add(joined.subscriber.handle);
-      }
-    };
-    while (tail.index < decidedIndex) {
-      const effects = effectsAt(leader, tail.index + 1);
-      if (effects === null) return this.release(partition);
-      tail.index += 1;
-      for (const { key } of effects) this.#ranges.find(key, visit);
-    }
-    for (const handle of changed) this.answer(handle);
+    const due = tail.advance();
+    if (tail.hasEnded) return this.release(partition);
+    if (due.length > 0) this.#answerAll(due);
+    tail.forgetEntries();
   }
 
-  /** Answers all subscriptions of a partition, whose clients then look for its leader. */
+  /** Stops following a partition, and answers the polls that name it. Their clients then look for its leader. */
   release(partition: number): void {
-    for (const { subscriber } of this.#tails.get(partition)?.subscribers.values() ?? [])
-      this.answer(subscriber.handle);
+    const tail = this.#tails.get(partition);
+    if (tail === undefined) return;
     this.#tails.delete(partition);
+    tail.hasEnded = true;
+    const subscriptions = [...tail.cursors.keys()];
+    this.#answerAll(subscriptions.filter((each) => tail.cursors.get(each)!.isPolled));
+    for (const subscription of subscriptions) this.#leave(subscription, tail);
   }
 
-  /** Answers the subscriptions whose wait has ended or whose progress is due, and forgets those of closed connections. */
+  /** Answers a waiting poll with what it has found so far. Returns false for any other request. */
+  answer(handle: RequestHandle): boolean {
+    const subscription = this.#waiting.get(handle);
+    if (subscription !== undefined) this.#answerAll([subscription]);
+    return subscription !== undefined;
+  }
+
+  /** Answers the polls whose wait has ended or whose progress is due, and forgets what is no longer polled. */
   tick(): void {
     const host = this.#host;
     if (host.now < this.#sweepAt) return;
     this.#sweepAt = host.now + SWEEP_MS;
-    this.#ranges.forgetUnused(host.now);
-    for (const [partition, { leader, subscribers, usedAt }] of this.#tails) {
-      const isUsed = subscribers.size > 0 || host.now < usedAt + TRACKED_MS;
-      if (isUsed && leader.hasQuorumContact()) this.serve(partition);
+    for (const [partition, { leader, cursors }] of this.#tails) {
+      if (cursors.size > 0 && leader.hasQuorumContact()) this.serve(partition);
       else this.release(partition);
     }
-    const progressMs = Math.max(
-      WATCH_PROGRESS_MS,
-      PROGRESS_MS_PER_SUBSCRIPTION * this.#subscribers.size + PROGRESS_MS_PER_RANGE * this.#rangeCount,
-    );
-    // Subscriptions that began together would otherwise stay in step, and stall a client that has many of them.
-    let reportsLeft = Math.max(SWEEP_REPORTS_MIN, (2 * this.#subscribers.size * SWEEP_MS) / progressMs);
-    for (const { handle, logs, replyAt, addedAt, appendedBytes } of this.#subscribers.values()) {
-      const isDue = ({ tail, after }: Subscriber['logs'][number]): boolean =>
-        tail.index > after &&
-        ((reportsLeft >= 1 && host.now >= addedAt + progressMs) ||
-          isProgressUrgent(tail.leader, after, appendedBytes));
-      if (host.now < replyAt && host.isOpen(handle) && !logs.some(isDue)) continue;
-      reportsLeft -= 1;
-      this.answer(handle);
+    const { size } = this.#waiting;
+    const progressMs = Math.max(WATCH_PROGRESS_MS, PROGRESS_MS_PER_SUBSCRIPTION * size);
+    // Polls that began together would otherwise stay in step, and arrive in bursts.
+    let reportsLeft = Math.max(SWEEP_REPORTS_MIN, (2 * size * SWEEP_MS) / progressMs);
+    for (const subscription of this.#subscriptions.values()) {
+      const { poll, usedAt } = subscription;
+      if (poll === null) {
+        if (host.now >= usedAt + UNPOLLED_MS) this.#delete(subscription);
+      } else if (this.#isDue(poll, reportsLeft >= 1 && host.now >= poll.addedAt + progressMs)) {
+        reportsLeft -= 1;
+        this.#answerAll([subscription]);
+      }
     }
   }
 
-  /** Answers a waiting subscription with what it has found so far. */
-  answer(handle: RequestHandle): void {
+  #isDue({ handle, logs, replyAt, appendedBytes }: Poll, wantsProgress: boolean): boolean {
+    if (this.#host.now >= replyAt || !this.#host.isOpen(handle)) return true;
+    return logs.some(
+      ({ tail, index }) =>
+        tail!.index > index && (wantsProgress || isProgressUrgent(tail!.leader, index, appendedBytes)),
+    );
+  }
+
+  #delete(subscription: Subscription): void {
+    for (const id of subscription.ranges.keys()) this.#removeRange(subscription, id);
+    for (const tail of subscription.tails) this.#leave(subscription, tail);
+    this.#subscriptions.delete(subscription.id);
+    this.#bytes.add(subscription.user, -SUBSCRIPTION_BYTES);
+  }
+
+  /** Answers waiting polls. Their replies share the objects of equal changes. */
+  #answerAll(subscriptions: readonly Subscription[]): void {
+    const tails = new Set<Tail>();
+    for (const subscription of subscriptions) {
+      for (const { tail } of subscription.poll!.logs) if (tail !== null) tails.add(tail);
+      this.#answerOne(subscription);
+    }
+    for (const tail of tails) tail.forgetEntries();
+  }
+
+  #answerOne(subscription: Subscription): void {
     const { now } = this.#host;
-    const { hits, tracked, logs } = this.#subscribers.get(handle)!;
-    this.#subscribers.delete(handle);
-    for (const [at, range] of tracked.entries()) this.#ranges.leave(range, hits.ranges[at]!, now);
-    this.#rangeCount -= tracked.length;
-    const reached = logs.map(({ tail }): WatchedLog => {
-      const { leader, modulus, index, subscribers } = tail;
-      const { partition } = leader.replica;
-      const { log } = subscribers.get(hits)!;
-      // The client asks for the entry of a hit next.
-      const hit = hits.list.find((each) => each.log === log);
-      if (hit !== undefined) leader.watched.onReply(hit.after, now);
-      subscribers.delete(hits);
-      tail.usedAt = now;
-      return { partition, modulus, index };
-    });
-    const news = { logs: reached, hits: hits.list };
-    const changes = { changes: [], index: 0, node: this.#host.options.nodeId, news };
-    this.#host.reply(handle, { result: 'changes', changes });
+    const { handle, logs, bytesMax } = subscription.poll!;
+    const reply: PolledChanges = { changes: [], bytes: 0 };
+    const polled = new Array<PolledLog>(logs.length);
+    for (let turn = 0; turn < logs.length; turn++) {
+      // The logs take turns at being first, because the first ones may fill the reply.
+      const at = (subscription.sequence + turn) % logs.length;
+      const { tail, index, refusesJoining } = logs[at]!;
+      const reached = tail?.read(subscription, reply, Math.min(reply.bytes + bytesMax, SCAN_BYTES_MAX));
+      polled[at] = { index, hasEnded: true, ...reached, refusesJoining };
+    }
+    for (const tail of subscription.tails)
+      if (now >= tail.cursors.get(subscription)!.usedAt + UNPOLLED_MS) this.#leave(subscription, tail);
+    subscription.poll = null;
+    subscription.usedAt = now;
+    this.#waiting.delete(handle);
+    this.#reply(handle, reply.changes, { logs: polled });
+  }
+
+  #reply(handle: RequestHandle, changes: Change[], news: Omit<WatchNews, 'node'>): void {
+    const { nodeId: node } = this.#host.options;
+    this.#host.reply(handle, { result: 'changes', changes: { changes, index: 0, news: { node, ...news } } });
   }
 }

@@ -8,6 +8,7 @@
 import type { RoleKind } from '../../../common/cluster/cluster-role.ts';
 import {
   type BackupRow,
+  type Change,
   type Changes,
   packBackupEntry,
   packBackupRows,
@@ -58,13 +59,23 @@ function shiftChanges(page: Changes, aheadMs: number, expiryMs: number): Changes
   };
 }
 
+/** Returns whether the expiry times of a cluster are in the log time of its primary, and therefore stay. */
+function keepsExpiries(role: RoleKind): boolean {
+  return role === 'standby' || role === 'promoting';
+}
+
+/** Converts the changes of one log like `toWallTimes`, for a reply that has those of several. */
+export function toWallExpiries(changes: Change[], aheadMs: number, role: RoleKind): Change[] {
+  return aheadMs === 0 || keepsExpiries(role) ? changes : shiftExpiries(changes, aheadMs);
+}
+
 /**
  * Returns a reply in which all expiry times and archived timestamps are `aheadMs` earlier. The expiry times of a standby stay,
  * because they are in its primary's log time.
  */
 export function toWallTimes(result: Result, aheadMs: number, role: RoleKind): Result {
   const { value, values, rows, changes } = result;
-  const isStandby = role === 'standby' || role === 'promoting';
+  const isStandby = keepsExpiries(role);
   if (changes) return { ...result, changes: shiftChanges(changes, aheadMs, isStandby ? 0 : aheadMs) };
   if (isStandby) return result;
   if (value) return { ...result, value: shiftExpiries([value], aheadMs)[0]! };

@@ -3,7 +3,8 @@
  * after a log index, and is answered when there are some or its wait time ends. Recent entries are served
  * from memory as they are decided. Older entries are read from the WAL, and the changes that they made are
  * read from the store's outcomes table (../state/outcomes.ts). No state is kept between requests: the next
- * request names the index at which the previous reply ended.
+ * request names the index at which the previous reply ended. A request may list the ranges of many watches, which then
+ * catch up in one pass over the log. Watches that are current wait in a subscription instead (subscriptions.ts).
  * INVARIANT: a reply contains only decided changes, in log order, without gaps up to the reply's `index`. The
  * changes of one entry are never split across replies.
  * INVARIANT: a reply ends at a higher index than its request started from, unless the log ends there.
@@ -18,7 +19,15 @@
 
 import { SCAN_BYTES_MAX, WATCH_PROGRESS_MS } from '../../../common/limits.ts';
 import { DiskError } from '../../../disk/disk.ts';
-import type { Change, Changes, LeaderClock, LogStamp, Request } from '../../../wire/protocol/index.ts';
+import {
+  type Change,
+  type Changes,
+  type LeaderClock,
+  type LogStamp,
+  pageBytesOfChange,
+  type Request,
+  type WatchNews,
+} from '../../../wire/protocol/index.ts';
 import type { Page, StoreRow } from '../../store/index.ts';
 import type { WalEntry } from '../../wal/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
@@ -38,15 +47,22 @@ import {
   TABLE_OUTCOMES,
 } from '../state/index.ts';
 import { packArchiveEntry } from './backup-records.ts';
-import { changesOf, type DecidedEntry, toDecidedEntry, type WatchFilter } from './changes.ts';
-import { rangeOf } from './key-range.ts';
+import { changesOf, type DecidedEntry, ReusedChanges, toDecidedEntry } from './changes.ts';
+import { type KeyRange, rangeOf } from './key-range.ts';
 import { pageBytes } from './scans.ts';
-import { WatchHits } from './watch-hits.ts';
+import { listFilter, rangeFilter, type WatchFilter } from './watch-filters.ts';
 import type { WatchLimiter } from './watch-limiter.ts';
 import { isInMemory, isProgressUrgent, replyTimeOf } from './watch-rules.ts';
 
-interface Watcher extends WatchFilter {
+/** A request with a list of ranges is answered after this time, even if it could read more of the log. */
+const LIST_READ_MS = 250;
+
+interface Watcher {
   readonly handle: RequestHandle;
+  readonly range: KeyRange;
+  /** True if the request has a list of ranges in place of `range`. */
+  readonly isList: boolean;
+  readonly filter: WatchFilter;
   readonly bytesMax: number;
   /** Time at which the watch is answered even without changes, in ms on the core's clock. */
   readonly replyAt: number;
@@ -67,8 +83,6 @@ interface Watcher extends WatchFilter {
   readonly changes: Change[];
   /** The entries for a backup, which receives them instead of `changes`. Null for other watches. */
   readonly archive: Uint8Array[] | null;
-  /** The hits of a subscription that does not wait, which receives them instead of `changes`. Null for other watches. */
-  readonly hits: WatchHits | null;
   /** True if the entries for a backup include their idempotency records. */
   readonly records: boolean;
   /** True if the entries for a backup include the changes of sub-counters. */
@@ -90,6 +104,14 @@ function clockAt(arrivalTime: number, { logAheadMs }: RequestHandle): LeaderCloc
   return { time: arrivalTime - logAheadMs, logAheadMs };
 }
 
+/**
+ * Returns whether a reply is large enough to be sent before the end of the log. The client sends a list of ranges again with
+ * each request, so its reply may become as large as the request, whose memory is limited.
+ */
+function isFilled({ isList, bytes, bytesMax, handle }: Watcher): boolean {
+  return isList ? bytes >= Math.min(bytesMax, handle.bytes) : bytes > 0;
+}
+
 /** Serves the watch requests of one leadership. */
 export class Watches {
   readonly #host: Host;
@@ -103,6 +125,7 @@ export class Watches {
    * `serve`.
    */
   readonly #effects = new Map<number, DecidedEntry>();
+  readonly #changes = new ReusedChanges();
   /** The log time of the first `LogStamp`, by which a backup tells this leadership from all others. */
   #firstStampAt = 0;
 
@@ -137,10 +160,11 @@ export class Watches {
       this.#leader.archive.onArchived(archiveTarget, archivedIndex);
     if ((now ? decided : after) >= this.#lastIndexOf(modulus)) return this.#replica.refuseAsSplit(handle);
     if (now) {
+      if (subscription) this.#leader.watched.onReply(decided, this.#host.now);
       const changes = {
         changes: [],
         index: decided,
-        node: this.#host.options.nodeId,
+        ...(subscription && { news: this.#news() }),
         ...(archive && {
           time: arrivalTime,
           clock: clockAt(arrivalTime, handle),
@@ -156,10 +180,12 @@ export class Watches {
     }
     if (after > decided)
       return this.#replica.refuse(handle, 'INVALID_ARGUMENT', `the log ends at ${decided}, before ${after}`);
+    const range = rangeOf(keyspace, watch!);
     const watcher: Watcher = {
       handle,
-      range: rangeOf(keyspace, watch!),
-      keysOnly,
+      range,
+      isList: Boolean(subscription),
+      filter: subscription ? listFilter(subscription.ranges) : rangeFilter(range, keysOnly),
       bytesMax: pageBytes(bytesMax),
       replyAt: replyTimeOf(handle, this.#limiter.mayWait(handle.user) ? waitMs : 0, this.#host.now),
       addedAt: this.#host.now,
@@ -170,7 +196,6 @@ export class Watches {
       scannedIndex: after,
       changes: [],
       archive: archive ? [] : null,
-      hits: subscription ? new WatchHits(subscription.ranges) : null,
       records: watch!.records === true,
       adds: watch!.adds === true,
       isOneEntry: oneEntry,
@@ -189,6 +214,7 @@ export class Watches {
   serve(): void {
     for (const watcher of this.#waiting) if (!watcher.isReading) this.#serve(watcher);
     this.#effects.clear();
+    this.#changes.clear();
   }
 
   /** Answers the watchers whose wait time has ended, and removes those whose request was closed. */
@@ -228,19 +254,20 @@ export class Watches {
     const canScanMemory =
       isInMemory(this.#replica, watcher.scannedIndex + 1) &&
       decidedIndex - watcher.scannedIndex <= MEMORY_ENTRIES_MAX;
-    if (watcher.bytes === 0 && canScanMemory && !this.#scanMemory(watcher, Math.min(decidedIndex, lastIndex)))
+    if (!isFilled(watcher) && canScanMemory && !this.#scanMemory(watcher, Math.min(decidedIndex, lastIndex)))
       return;
-    if (watcher.bytes > 0 || watcher.scannedIndex === lastIndex || this.#isEmptyReplyDue(watcher))
+    if (isFilled(watcher) || watcher.scannedIndex === lastIndex || this.#isReplyDue(watcher))
       this.#reply(watcher);
     else if (watcher.scannedIndex < decidedIndex) this.#scheduleRead(watcher);
   }
 
   /**
-   * Returns whether to answer a watcher that has no changes. After a crash or a lost connection, the client
+   * Returns whether to answer a watcher whose reply is not filled. After a crash or a lost connection, the client
    * asks again from the last index that it was told, so that index must stay in the log of every replica.
    */
-  #isEmptyReplyDue({ after, scannedIndex, replyAt, addedAt, appendedBytes }: Watcher): boolean {
+  #isReplyDue({ isList, after, readIndex, scannedIndex, replyAt, addedAt, appendedBytes }: Watcher): boolean {
     const { now } = this.#host;
+    if (isList) return scannedIndex >= readIndex || (scannedIndex > after && now >= addedAt + LIST_READ_MS);
     // A watch may be answered in the middle of the log, and the next request continues there. Such a reply
     // must advance the index, or the client would never make progress.
     if (scannedIndex === after) return now >= replyAt && scannedIndex === this.#machine.decidedIndex;
@@ -286,11 +313,11 @@ export class Watches {
       return false;
     }
     const { index, timestamp } = decided.entry;
-    if (watcher.hits !== null) watcher.hits.search(decided.effects, 0, index);
-    else if (watcher.archive === null) {
-      for (const change of changesOf(index, decided.effects, watcher)) {
+    if (watcher.archive === null) {
+      const reused = this.#effects.has(index) ? this.#changes : undefined;
+      for (const change of changesOf(index, decided.effects, watcher.filter, reused)) {
         watcher.changes.push(change);
-        watcher.bytes += change.key.byteLength + change.value.byteLength + 64;
+        watcher.bytes += pageBytesOfChange(change);
       }
     } else {
       const packed = packArchiveEntry(this.#replica.partition, decided, watcher);
@@ -316,19 +343,8 @@ export class Watches {
     const { changes, archive, scannedIndex: index, readIndex } = watcher;
     this.#remove(watcher);
     const isSplit = watcher.modulus < this.#machine.ownership.modulus;
-    const reply: Changes = {
-      changes,
-      index,
-      more: index < readIndex || isSplit,
-      node: this.#host.options.nodeId,
-    };
-    if (watcher.hits !== null) {
-      const modulus = watcher.modulus || this.#host.partitionMap.basePartitions;
-      reply.news = {
-        logs: [{ partition: this.#replica.partition, modulus, index }],
-        hits: watcher.hits.list,
-      };
-    }
+    const reply: Changes = { changes, index, more: index < readIndex || isSplit };
+    if (watcher.isList) reply.news = this.#news();
     if (archive !== null) {
       this.#leader.archive.onRead(index);
       reply.archive = Buffer.concat(archive);
@@ -338,6 +354,11 @@ export class Watches {
       if (watcher.adds) reply.stamp.hasAdds = true;
     } else this.#leader.watched.onReply(index, this.#host.now);
     this.#host.reply(watcher.handle, { result: 'changes', changes: reply });
+  }
+
+  #news(): WatchNews {
+    const { outcomes, decidedIndex } = this.#machine;
+    return { node: this.#host.options.nodeId, oldestIndex: outcomes.since, newestIndex: decidedIndex };
   }
 
   /** Describes the entry at `index`, which is the last decided one, or was scanned and has the timestamp `scannedTime`. */

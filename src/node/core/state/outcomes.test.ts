@@ -6,15 +6,16 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { key, MachineFixture } from '../../../../test/support/fixtures/machine-fixture.ts';
 import { toLatin1 } from '../../../common/bytes/bytes.ts';
-import { changesOf, type WatchFilter } from '../reads/changes.ts';
+import { changesOf } from '../reads/changes.ts';
 import { rangeOf } from '../reads/key-range.ts';
+import { rangeFilter } from '../reads/watch-filters.ts';
 import type { Command, Condition, KeyCommand } from './entry.ts';
 import { recordKey } from './idempotency.ts';
 import { decodeValue, storeKey, stripRowChecksum, TABLE_OUTCOMES, TABLE_VALUES } from './layout.ts';
 import { decodeEffects, Outcomes, outcomeRow } from './outcomes.ts';
 
 const NAMES = ['a', 'b', 'c'];
-const ALL: WatchFilter = { range: rangeOf('', { allKeyspaces: true }), keysOnly: false };
+const ALL = rangeFilter(rangeOf('', { allKeyspaces: true }), false);
 const TTL_MAX = 6;
 
 const CONDITIONS = fc.oneof(

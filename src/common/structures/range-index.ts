@@ -1,12 +1,10 @@
 /**
  * Finds the key ranges that contain a key. Ranges are filed under the prefix that all their keys share, so adding and removing
  * one takes constant time, and a key is compared only with the ranges that are filed under one of its own prefixes.
+ * Keys and bounds are strings with one character for each byte.
  */
 
-import { toLatin1 } from '../../../common/bytes/bytes.ts';
-import type { KeyRange } from './key-range.ts';
-
-/** A range in an index. Its bounds have one character for each byte. */
+/** A range in an index: the keys with `from <= key < to`. */
 export interface IndexedRange<T> {
   readonly prefix: string;
   readonly from: string;
@@ -28,9 +26,8 @@ export class RangeIndex<T> {
   /** The number of prefixes of each length. */
   readonly #lengths = new Map<number, number>();
 
-  /** Adds a range, and returns what `delete` takes. The index keeps no reference to the range's bytes. */
-  add(range: KeyRange, value: T): IndexedRange<T> {
-    const [from, to] = [toLatin1(range.from), toLatin1(range.to)];
+  /** Adds a range, and returns what `delete` takes. */
+  add(from: string, to: string, value: T): IndexedRange<T> {
     const prefix = commonPrefix(from, to);
     const indexed = { prefix, from, to, value };
     const ranges = this.#byPrefix.get(prefix) ?? new Set();
@@ -58,12 +55,11 @@ export class RangeIndex<T> {
   }
 
   /** Calls `visit` with the value of each range that contains a key. */
-  find(key: Uint8Array, visit: (value: T) => void): void {
-    const text = toLatin1(key);
+  find(key: string, visit: (value: T) => void): void {
     for (const length of this.#lengths.keys()) {
-      const ranges = length <= text.length ? this.#byPrefix.get(text.slice(0, length)) : undefined;
+      const ranges = length <= key.length ? this.#byPrefix.get(key.slice(0, length)) : undefined;
       if (ranges === undefined) continue;
-      for (const { from, to, value } of ranges) if (text >= from && text < to) visit(value);
+      for (const { from, to, value } of ranges) if (key >= from && key < to) visit(value);
     }
   }
 }

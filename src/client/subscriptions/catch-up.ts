@@ -1,0 +1,89 @@
+/**
+ * Schedules the reads by which the followers of one log catch up. One read serves all followers from its start onward, so a
+ * *sweep* over the log costs the same for one watch as for thousands. Followers are divided into *lanes* by how far they are
+ * behind, and each lane has one read in flight.
+ * INVARIANT: a follower never waits for a sweep that is much longer than its own way to the end of the log.
+ */
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { runDetached } from '../engine/index.ts';
+import type { Follower } from './follower.ts';
+import { boundsOf, firstRequestOf } from './interest.ts';
+
+/** The first lane is for followers that lack at most this many entries. Each further lane reaches this factor further. */
+const NEAR_ENTRIES = 1_024;
+const LANE_FACTOR = 32;
+/**
+ * The lane for the first read of resumed watches. After a restart, they arrive one after the other and all need the same
+ * entries. The lane therefore pauses after a read for a multiple of its duration, so that the next one serves more of them.
+ */
+const RESUMED_LANE = -1;
+const RESUMED_PAUSE_FACTOR = 3;
+const RESUMED_PAUSE_MS_MAX = 1_000;
+
+/** The reader of the log, as the lanes see it. */
+export interface SweptLog {
+  /** The end of the log, by the latest reply. */
+  readonly end: number;
+  /** True from a failed request until the next reply. A read then has only one range, which is cheap to repeat. */
+  readonly isDoubted: boolean;
+  /** Reads from the position of the first follower, and queues those again that need more. Resolves with the index reached. */
+  read(followers: readonly Follower[]): Promise<number>;
+  pause(ms: number): Promise<void>;
+}
+
+/** The queued followers of one log. */
+export class CatchUp {
+  readonly #log: SweptLog;
+  /** The lanes that are running. */
+  readonly #lanes = new Map<number, Set<Follower>>();
+
+  constructor(log: SweptLog) {
+    this.#log = log;
+  }
+
+  /** Queues a follower for a read. */
+  add(follower: Follower): void {
+    const behind = Math.max(1, (this.#log.end - follower.index) / NEAR_ENTRIES);
+    const lane = follower.isResumed ? RESUMED_LANE : Math.ceil(Math.log(behind) / Math.log(LANE_FACTOR));
+    this.#lanes
+      .getOrInsertComputed(lane, () => {
+        const queued = new Set<Follower>();
+        void runDetached(() => this.#run(lane, queued));
+        return queued;
+      })
+      .add(follower);
+  }
+
+  /** Yields the followers that wait for a read. */
+  *queued(): Generator<Follower> {
+    for (const lane of this.#lanes.values()) yield* lane;
+  }
+
+  /** Removes a follower, if it waits for a read. */
+  delete(follower: Follower): void {
+    for (const lane of this.#lanes.values()) lane.delete(follower);
+  }
+
+  async #run(lane: number, queued: Set<Follower>): Promise<void> {
+    let reached = 0;
+    // Followers that have just got changes return within the turn, and so stay in their sweep.
+    for (await nextTurn(); queued.size > 0; await nextTurn()) {
+      const sorted = [...queued].sort((one, other) => one.index - other.index);
+      // Those that a sweep has passed wait for the next one. In the first lanes, one read is usually the whole sweep.
+      const start = lane > 0 ? sorted.findIndex(({ index }) => index >= reached) : 0;
+      const ahead = sorted.slice(Math.max(0, start));
+      const followers = this.#log.isDoubted
+        ? ahead.slice(0, 1)
+        : firstRequestOf(ahead, ({ interest }) => boundsOf(interest).name);
+      for (const follower of followers) queued.delete(follower);
+      const startedAt = performance.now();
+      reached = await this.#log.read(followers);
+      if (lane !== RESUMED_LANE || followers.length < ahead.length) continue;
+      await this.#log.pause(
+        Math.min(RESUMED_PAUSE_MS_MAX, RESUMED_PAUSE_FACTOR * (performance.now() - startedAt)),
+      );
+    }
+    this.#lanes.delete(lane);
+  }
+}

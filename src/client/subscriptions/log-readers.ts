@@ -1,0 +1,113 @@
+/**
+ * The entry point by which a client's watches, workers and consumers follow the logs of partitions. Each of them has one
+ * *follower* in a log (follower.ts), each log has one reader (log-reader.ts), and each node one subscription
+ * (subscription.ts). The number of requests therefore does not depend on the number of watches.
+ */
+
+import type { Slice } from '../../common/cluster/partition-map.ts';
+import { RingkeepError } from '../../common/errors.ts';
+import { PARTITIONS_MAX } from '../../common/limits.ts';
+import { AbortListeners } from '../engine/index.ts';
+import { Follower } from './follower.ts';
+import type { Interest } from './interest.ts';
+import { EndQuestion, type LogEnd } from './log-ends.ts';
+import { LogReader, type ReaderHost } from './log-reader.ts';
+import { Subscription, type SubscriptionHost } from './subscription.ts';
+import { PAUSE_MS, pause, subscriptionSpec } from './watch-requests.ts';
+
+function cancelledError(signal: AbortSignal): RingkeepError {
+  return new RingkeepError('CANCELLED', 'aborted by the caller', 'not_applied', { cause: signal.reason });
+}
+
+/** The readers of all logs that one client follows. */
+export class LogReaders {
+  readonly #host: ReaderHost;
+  readonly #readers = new Map<number, LogReader>();
+  readonly #subscriptions = new Map<string, Subscription>();
+  readonly #followers = new Map<Interest, Follower[]>();
+  /** The interests whose callers have been too slow for one of their partitions. */
+  readonly #overflowed = new WeakSet<Interest>();
+  readonly #aborts = new AbortListeners<Interest | EndQuestion>((aborted) => this.#onAbort(aborted));
+  /** The number of feeds that pause between two requests of their own. */
+  #pausingCount = 0;
+
+  constructor(host: SubscriptionHost) {
+    this.#host = {
+      ...host,
+      subscriptionAt: (node) => this.#subscriptionAt(node),
+      isPerPartition: (interest) => interest.isPerPartition === true || this.#overflowed.has(interest),
+      onOverflow: ({ interest }) => this.#onOverflow(interest),
+      onEnded: (follower) => this.#onEnded(follower),
+    };
+  }
+
+  /**
+   * Returns a follower of the changes after a log index. The caller must close it, or abort the interest's signal.
+   * `isResumed` says that the index was stored, so that many other watches may soon resume near it.
+   */
+  follow(interest: Interest, slice: Slice, index: number, isResumed: boolean): Follower {
+    const reader = this.#readerOf(slice);
+    const follower = new Follower(interest, reader, index, isResumed);
+    reader.add(follower);
+    this.#followers.getOrInsert(interest, []).push(follower);
+    this.#aborts.add(interest.signal, interest);
+    if (interest.signal.aborted) this.#onAbort(interest);
+    return follower;
+  }
+
+  /** Resolves with the extent of a slice's log. Rejects with the same errors as a get, or with PARTITION_SPLIT. */
+  async endOf(interest: Interest, slice: Slice, timeoutMs: number): Promise<LogEnd> {
+    const { signal } = interest;
+    // The runner refuses this at once, and knows whether the client was closed.
+    if (signal.aborted)
+      await this.#host.runner.submit(subscriptionSpec(slice, { subscription: null }, signal));
+    const question = new EndQuestion(interest, timeoutMs);
+    this.#aborts.add(signal, question);
+    this.#readerOf(slice).ask(question);
+    try {
+      return await question.answer.promise;
+    } finally {
+      this.#aborts.remove(signal, question);
+    }
+  }
+
+  /** Pauses a feed that polls by itself, for so long that all such feeds together send at most 1,000 requests a second. */
+  async pauseOwnPolls(signal: AbortSignal): Promise<void> {
+    this.#pausingCount += 1;
+    await pause(Math.max(PAUSE_MS, this.#pausingCount), signal);
+    this.#pausingCount -= 1;
+  }
+
+  #readerOf(slice: Slice): LogReader {
+    const key = slice.modulus * PARTITIONS_MAX + slice.partition;
+    return this.#readers.getOrInsertComputed(key, () => new LogReader(slice, this.#host));
+  }
+
+  #subscriptionAt(node: string): Subscription {
+    if (this.#subscriptions.get(node)?.hasEnded) this.#subscriptions.delete(node);
+    return this.#subscriptions.getOrInsertComputed(node, () => new Subscription(node, this.#host));
+  }
+
+  #onAbort(aborted: Interest | EndQuestion): void {
+    if (aborted instanceof EndQuestion) return aborted.fail(cancelledError(aborted.interest.signal));
+    const error = cancelledError(aborted.signal);
+    for (const follower of this.#followers.get(aborted)?.toReversed() ?? []) follower.fail(error);
+  }
+
+  /** A range that applies to all logs would keep bringing the changes for which the slow follower has no room. */
+  #onOverflow(interest: Interest): void {
+    if (this.#host.isPerPartition(interest)) return;
+    this.#overflowed.add(interest);
+    for (const follower of this.#followers.get(interest) ?? [])
+      (follower.log as LogReader).resubscribe(follower);
+  }
+
+  #onEnded(follower: Follower): void {
+    const { interest } = follower;
+    const followers = this.#followers.get(interest)!;
+    followers.splice(followers.lastIndexOf(follower), 1);
+    if (followers.length > 0) return;
+    this.#followers.delete(interest);
+    this.#aborts.remove(interest.signal, interest);
+  }
+}
