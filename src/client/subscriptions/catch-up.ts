@@ -1,16 +1,16 @@
 /**
- * Schedules the reads by which the followers of one log catch up. One read serves all followers from its start onward, so a
- * *sweep* over the log costs the same for one watch as for thousands. Followers are divided into *lanes* by how far they are
+ * Schedules the reads by which the watchers of one log catch up. One read serves all watchers from its start onward, so a
+ * *sweep* over the log costs the same for one watch as for thousands. Watchers are divided into *lanes* by how far they are
  * behind, and each lane has one read in flight.
- * INVARIANT: a follower never waits for a sweep that is much longer than its own way to the end of the log.
+ * INVARIANT: a watcher never waits for a sweep that is much longer than its own way to the end of the log.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { runDetached } from '../engine/index.ts';
-import type { Follower } from './follower.ts';
 import { boundsOf, firstRequestOf } from './interest.ts';
+import type { Watcher } from './watcher.ts';
 
-/** The first lane is for followers that lack at most this many entries. Each further lane reaches this factor further. */
+/** The first lane is for watchers that lack at most this many entries. Each further lane reaches this factor further. */
 const NEAR_ENTRIES = 1_024;
 const LANE_FACTOR = 32;
 /**
@@ -27,59 +27,59 @@ export interface SweptLog {
   readonly end: number;
   /** True from a failed request until the next reply. A read then has only one range, which is cheap to repeat. */
   readonly isDoubted: boolean;
-  /** Reads from the position of the first follower, and queues those again that need more. Resolves with the index reached. */
-  read(followers: readonly Follower[]): Promise<number>;
+  /** Reads from the position of the first watcher, and queues those again that need more. Resolves with the index reached. */
+  read(watchers: readonly Watcher[]): Promise<number>;
   pause(ms: number): Promise<void>;
 }
 
-/** The queued followers of one log. */
+/** The queued watchers of one log. */
 export class CatchUp {
   readonly #log: SweptLog;
   /** The lanes that are running. */
-  readonly #lanes = new Map<number, Set<Follower>>();
+  readonly #lanes = new Map<number, Set<Watcher>>();
 
   constructor(log: SweptLog) {
     this.#log = log;
   }
 
-  /** Queues a follower for a read. */
-  add(follower: Follower): void {
-    const behind = Math.max(1, (this.#log.end - follower.index) / NEAR_ENTRIES);
-    const lane = follower.isResumed ? RESUMED_LANE : Math.ceil(Math.log(behind) / Math.log(LANE_FACTOR));
+  /** Queues a watcher for a read. */
+  add(watcher: Watcher): void {
+    const behind = Math.max(1, (this.#log.end - watcher.index) / NEAR_ENTRIES);
+    const lane = watcher.isResumed ? RESUMED_LANE : Math.ceil(Math.log(behind) / Math.log(LANE_FACTOR));
     this.#lanes
       .getOrInsertComputed(lane, () => {
-        const queued = new Set<Follower>();
+        const queued = new Set<Watcher>();
         void runDetached(() => this.#run(lane, queued));
         return queued;
       })
-      .add(follower);
+      .add(watcher);
   }
 
-  /** Yields the followers that wait for a read. */
-  *queued(): Generator<Follower> {
+  /** Yields the watchers that wait for a read. */
+  *queued(): Generator<Watcher> {
     for (const lane of this.#lanes.values()) yield* lane;
   }
 
-  /** Removes a follower, if it waits for a read. */
-  delete(follower: Follower): void {
-    for (const lane of this.#lanes.values()) lane.delete(follower);
+  /** Removes a watcher, if it waits for a read. */
+  delete(watcher: Watcher): void {
+    for (const lane of this.#lanes.values()) lane.delete(watcher);
   }
 
-  async #run(lane: number, queued: Set<Follower>): Promise<void> {
+  async #run(lane: number, queued: Set<Watcher>): Promise<void> {
     let reached = 0;
-    // Followers that have just got changes return within the turn, and so stay in their sweep.
+    // Watchers that have just got changes return within the turn, and so stay in their sweep.
     for (await nextTurn(); queued.size > 0; await nextTurn()) {
       const sorted = [...queued].sort((one, other) => one.index - other.index);
       // Those that a sweep has passed wait for the next one. In the first lanes, one read is usually the whole sweep.
       const start = lane > 0 ? sorted.findIndex(({ index }) => index >= reached) : 0;
       const ahead = sorted.slice(Math.max(0, start));
-      const followers = this.#log.isDoubted
+      const watchers = this.#log.isDoubted
         ? ahead.slice(0, 1)
         : firstRequestOf(ahead, ({ interest }) => boundsOf(interest).name);
-      for (const follower of followers) queued.delete(follower);
+      for (const watcher of watchers) queued.delete(watcher);
       const startedAt = performance.now();
-      reached = await this.#log.read(followers);
-      if (lane !== RESUMED_LANE || followers.length < ahead.length) continue;
+      reached = await this.#log.read(watchers);
+      if (lane !== RESUMED_LANE || watchers.length < ahead.length) continue;
       await this.#log.pause(
         Math.min(RESUMED_PAUSE_MS_MAX, RESUMED_PAUSE_FACTOR * (performance.now() - startedAt)),
       );

@@ -1,8 +1,8 @@
 /**
- * Reads the log of one slice for all followers of a client. Those that are current get their changes from the subscription
+ * Reads the log of one slice for all watchers of a client. Those that are current get their changes from the subscription
  * at the leader's node (subscription.ts). The others catch up by reads (catch-up.ts), which find the leader, reach entries
- * that are no longer in its memory, and meet errors. A read that reaches the end of the log subscribes its followers.
- * INVARIANT: a follower gets changes only from a request that has named its range, and that began at or before its position.
+ * that are no longer in its memory, and meet errors. A read that reaches the end of the log subscribes its watchers.
+ * INVARIANT: a watcher gets changes only from a request that has named its range, and that began at or before its position.
  * INVARIANT: no request for this log holds anything that the requests for other logs wait for.
  */
 
@@ -15,11 +15,11 @@ import { allowManyListeners } from '../calls/index.ts';
 import { runDetached } from '../engine/index.ts';
 import { isSplit } from '../ranges/index.ts';
 import { CatchUp, type SweptLog } from './catch-up.ts';
-import type { FollowedLog, Follower } from './follower.ts';
 import { boundsOf, type Interest, orderedKeyOf } from './interest.ts';
 import { type EndQuestion, LogEnds, type SendToLeader } from './log-ends.ts';
 import type { SubscribedLog, Subscription, SubscriptionHost } from './subscription.ts';
 import { isTransient, listOf, PAUSE_MS, pause, requestAllowed, subscriptionSpec } from './watch-requests.ts';
+import type { FollowedLog, Watcher } from './watcher.ts';
 
 /** What the readers of one client have in common. */
 export interface ReaderHost extends SubscriptionHost {
@@ -27,12 +27,12 @@ export interface ReaderHost extends SubscriptionHost {
   subscriptionAt(node: string): Subscription;
   /** Returns whether an interest's range is subscribed for each partition separately. */
   isPerPartition(interest: Interest): boolean;
-  /** Is called after a subscribed follower has had no room for its changes. */
-  onOverflow(follower: Follower): void;
-  onEnded(follower: Follower): void;
+  /** Is called after a subscribed watcher has had no room for its changes. */
+  onOverflow(watcher: Watcher): void;
+  onEnded(watcher: Watcher): void;
 }
 
-function isSubscribed({ state }: Follower): boolean {
+function isSubscribed({ state }: Watcher): boolean {
   return state === 'current' || state === 'joining' || state === 'polled';
 }
 
@@ -43,22 +43,22 @@ export class LogReader implements FollowedLog, SweptLog, SubscribedLog {
   end = 0;
   isDoubted = false;
   readonly #host: ReaderHost;
-  readonly #followers = new RangeIndex<Follower>();
+  readonly #watchers = new RangeIndex<Watcher>();
   readonly #catchUp = new CatchUp(this);
   readonly #ends: LogEnds;
   /** The node that has led the log at the latest read. Null before the first one, and once a poll has lost the log. */
   #node: string | null = null;
-  /** Null unless a follower is subscribed. */
+  /** Null unless a watcher is subscribed. */
   #subscription: Subscription | null = null;
-  readonly #current = new Set<Follower>();
-  /** The subscribed followers that are not current yet. */
-  readonly #joining = new Set<Follower>();
+  readonly #current = new Set<Watcher>();
+  /** The subscribed watchers that are not current yet. */
+  readonly #joining = new Set<Watcher>();
   hasJoining = false;
-  /** The number of subscribed followers that wait. */
+  /** The number of subscribed watchers that wait. */
   #waitingCount = 0;
   /** When a poll has last lost the log, in ms on the process's monotonic clock. */
   #lostAt = Number.NEGATIVE_INFINITY;
-  /** The number of followers and open questions. With the last one, `#unused` ends all requests and pauses. */
+  /** The number of watchers and open questions. With the last one, `#unused` ends all requests and pauses. */
   #userCount = 0;
   #unused = new AbortController();
 
@@ -99,70 +99,69 @@ export class LogReader implements FollowedLog, SweptLog, SubscribedLog {
     this.#ends.add(question);
   }
 
-  // ------------------------------------------------------------ followers
+  // ------------------------------------------------------------ watchers
 
-  /** Adds a new follower. It is served from its first wait on. */
-  add(follower: Follower): void {
-    const { from, to } = boundsOf(follower.interest);
-    follower.indexed = this.#followers.add(from, to, follower);
+  /** Adds a new watcher. It is served from its first wait on. */
+  add(watcher: Watcher): void {
+    const { from, to } = boundsOf(watcher.interest);
+    watcher.indexed = this.#watchers.add(from, to, watcher);
     this.#use();
   }
 
-  remove(follower: Follower): void {
-    if (isSubscribed(follower)) this.#unsubscribe(follower);
-    else this.#catchUp.delete(follower);
-    this.#followers.delete(follower.indexed!);
-    this.#host.onEnded(follower);
+  remove(watcher: Watcher): void {
+    if (isSubscribed(watcher)) this.#unsubscribe(watcher);
+    else this.#catchUp.delete(watcher);
+    this.#watchers.delete(watcher.indexed!);
+    this.#host.onEnded(watcher);
     this.#release();
   }
 
-  onWaiting(follower: Follower, isWaiting: boolean): void {
-    if (isSubscribed(follower)) {
+  onWaiting(watcher: Watcher, isWaiting: boolean): void {
+    if (isSubscribed(watcher)) {
       this.#waitingCount += isWaiting ? 1 : -1;
       if (isWaiting) this.#subscription!.demand(this);
-    } else if (isWaiting && follower.state === 'behind') {
-      const { index } = follower;
+    } else if (isWaiting && watcher.state === 'behind') {
+      const { index } = watcher;
       const isAtEnd = index <= this.end && index >= (this.#current.size > 0 ? this.index : this.end);
-      if (isAtEnd && this.#node !== null) this.#subscribe(follower, this.#node);
-      else this.#queue(follower);
+      if (isAtEnd && this.#node !== null) this.#subscribe(watcher, this.#node);
+      else this.#queue(watcher);
     }
   }
 
-  /** Queues a follower that nothing serves for a read, or leaves it behind if it does not wait. */
-  #queue(follower: Follower): void {
-    follower.state = follower.isWaiting ? 'queued' : 'behind';
-    if (follower.isWaiting) this.#catchUp.add(follower);
+  /** Queues a watcher that nothing serves for a read, or leaves it behind if it does not wait. */
+  #queue(watcher: Watcher): void {
+    watcher.state = watcher.isWaiting ? 'queued' : 'behind';
+    if (watcher.isWaiting) this.#catchUp.add(watcher);
   }
 
-  #queueAfter(pauseMs: number, followers: readonly Follower[]): void {
-    for (const follower of followers) follower.state = 'queued';
+  #queueAfter(pauseMs: number, watchers: readonly Watcher[]): void {
+    for (const watcher of watchers) watcher.state = 'queued';
     const queue = (): void => {
-      for (const follower of followers) if (follower.state === 'queued') this.#queue(follower);
+      for (const watcher of watchers) if (watcher.state === 'queued') this.#queue(watcher);
     };
     if (pauseMs > 0) void runDetached(() => this.pause(pauseMs).then(queue));
     else queue();
   }
 
-  /** Adds the changes of a reply to the followers that it is for, and returns those that had no room for all of theirs. */
-  #deliver(changes: readonly Change[], isFor: (follower: Follower) => boolean): Set<Follower> {
-    const changesOf = new Map<Follower, Change[]>();
+  /** Adds the changes of a reply to the watchers that it is for, and returns those that had no room for all of theirs. */
+  #deliver(changes: readonly Change[], isFor: (watcher: Watcher) => boolean): Set<Watcher> {
+    const changesOf = new Map<Watcher, Change[]>();
     for (const change of changes)
-      this.#followers.find(orderedKeyOf(change), (follower) => {
-        if (isFor(follower) && change.version > follower.index)
-          changesOf.getOrInsert(follower, []).push(change);
+      this.#watchers.find(orderedKeyOf(change), (watcher) => {
+        if (isFor(watcher) && change.version > watcher.index) changesOf.getOrInsert(watcher, []).push(change);
       });
-    const full = new Set<Follower>();
+    const full = new Set<Watcher>();
     const bytesMax = this.#host.pageBytes();
-    for (const [follower, own] of changesOf) if (!follower.add(own, bytesMax)) full.add(follower);
+    for (const [watcher, own] of changesOf) if (!watcher.add(own, bytesMax)) full.add(watcher);
     return full;
   }
 
   // ------------------------------------------------------------ catching up
 
-  async read(followers: readonly Follower[]): Promise<number> {
+  async read(watchers: readonly Watcher[]): Promise<number> {
     let reached = 0;
     await requestAllowed(
-      followers,
+      watchers,
       async (some) => {
         reached = await this.#readFor(some);
       },
@@ -171,57 +170,57 @@ export class LogReader implements FollowedLog, SweptLog, SubscribedLog {
     return reached;
   }
 
-  async #readFor(followers: readonly Follower[]): Promise<number> {
-    const subscription = listOf(followers);
+  async #readFor(watchers: readonly Watcher[]): Promise<number> {
+    const subscription = listOf(watchers);
     const bytesMax = Math.min(SCAN_BYTES_MAX, subscription.ranges.length * this.#host.pageBytes());
-    const watch = { after: followers[0]!.index, bytesMax, subscription };
+    const watch = { after: watchers[0]!.index, bytesMax, subscription };
     const { changes, index, more, news } = await this.#send(watch);
     const { withheld = [], retryAfterMs = 0 } = news;
-    const members = new Set(followers.filter(({ state }) => state === 'queued'));
-    const full = this.#deliver(changes, (follower) => members.has(follower));
-    const limited: Follower[] = [];
-    for (const follower of members) {
-      follower.isResumed = false;
-      if (withheld.includes(follower.interest.context.name)) limited.push(follower);
-      else if (full.has(follower)) this.#queue(follower);
+    const members = new Set(watchers.filter(({ state }) => state === 'queued'));
+    const full = this.#deliver(changes, (watcher) => members.has(watcher));
+    const limited: Watcher[] = [];
+    for (const watcher of members) {
+      watcher.isResumed = false;
+      if (withheld.includes(watcher.interest.context.name)) limited.push(watcher);
+      else if (full.has(watcher)) this.#queue(watcher);
       else {
-        follower.advance(index);
+        watcher.advance(index);
         // A position beyond the end is read by itself, and is refused if this log has never had it.
-        if (more || follower.index > index) this.#queue(follower);
-        else this.#subscribe(follower, news.node);
+        if (more || watcher.index > index) this.#queue(watcher);
+        else this.#subscribe(watcher, news.node);
       }
     }
     if (limited.length > 0) this.#queueAfter(retryAfterMs, limited);
     return index;
   }
 
-  async #onReadFailure(members: readonly Follower[], error: RingkeepError): Promise<void> {
+  async #onReadFailure(members: readonly Watcher[], error: RingkeepError): Promise<void> {
     const after = members[0]!.index;
-    const followers = members.filter(({ state }) => state === 'queued');
-    let hasFailed = (_follower: Follower): boolean => true;
+    const watchers = members.filter(({ state }) => state === 'queued');
+    let hasFailed = (_watcher: Watcher): boolean => true;
     if (error.code === 'CANCELLED') hasFailed = () => false;
     else if (isTransient(error)) {
       hasFailed = () => false;
       this.isDoubted = true;
-      for (const { interest } of [...followers, ...this.#catchUp.queued()]) interest.onRetry?.(error);
+      for (const { interest } of [...watchers, ...this.#catchUp.queued()]) interest.onRetry?.(error);
       await this.pause(PAUSE_MS);
     } else if (error.code === 'TOO_OLD') {
       const oldest = Math.max(after + 1, await this.#oldestIndex(members[0]!));
       hasFailed = ({ index }) => index < oldest;
     } else if (isSplit(error)) {
       // These have all changes before the split too, and their ranges need not be sent to learn that.
-      for (const follower of [...this.#catchUp.queued()]) if (follower.index >= after) follower.fail(error);
+      for (const watcher of [...this.#catchUp.queued()]) if (watcher.index >= after) watcher.fail(error);
     }
-    for (const follower of followers) {
-      if (follower.state !== 'queued') continue;
-      if (hasFailed(follower)) follower.fail(error);
-      else this.#queue(follower);
+    for (const watcher of watchers) {
+      if (watcher.state !== 'queued') continue;
+      if (hasFailed(watcher)) watcher.fail(error);
+      else this.#queue(watcher);
     }
   }
 
   /** Resolves with the lowest position that the log can serve, or with 0 if the leader does not say. */
-  async #oldestIndex(follower: Follower): Promise<number> {
-    const reply = await this.#send({ now: true, subscription: listOf([follower]) }).catch(() => null);
+  async #oldestIndex(watcher: Watcher): Promise<number> {
+    const reply = await this.#send({ now: true, subscription: listOf([watcher]) }).catch(() => null);
     return reply?.news.oldestIndex ?? 0;
   }
 
@@ -231,44 +230,41 @@ export class LogReader implements FollowedLog, SweptLog, SubscribedLog {
     return this.#waitingCount > 0;
   }
 
-  #subscribe(follower: Follower, node: string): void {
+  #subscribe(watcher: Watcher, node: string): void {
     if (this.#subscription !== null && this.#subscription.node !== node)
       this.#sendBack([...this.#current, ...this.#joining], 0);
     const subscription = this.#subscription ?? this.#host.subscriptionAt(node);
     this.#subscription = subscription;
     subscription.addLog(this);
-    subscription.addRange(
-      follower,
-      this.#host.isPerPartition(follower.interest) ? this.slice.partition : null,
-    );
-    follower.state = 'joining';
-    follower.isResumed = false;
-    this.#joining.add(follower);
+    subscription.addRange(watcher, this.#host.isPerPartition(watcher.interest) ? this.slice.partition : null);
+    watcher.state = 'joining';
+    watcher.isResumed = false;
+    this.#joining.add(watcher);
     this.hasJoining = true;
-    if (follower.isWaiting) this.onWaiting(follower, true);
+    if (watcher.isWaiting) this.onWaiting(watcher, true);
   }
 
-  #unsubscribe(follower: Follower): void {
+  #unsubscribe(watcher: Watcher): void {
     const subscription = this.#subscription!;
-    follower.advance(0);
-    follower.state = 'behind';
-    if (follower.isWaiting) this.#waitingCount -= 1;
-    if (!this.#current.delete(follower)) this.#joining.delete(follower);
-    subscription.removeRange(follower);
+    watcher.advance(0);
+    watcher.state = 'behind';
+    if (watcher.isWaiting) this.#waitingCount -= 1;
+    if (!this.#current.delete(watcher)) this.#joining.delete(watcher);
+    subscription.removeRange(watcher);
     if (this.#current.size + this.#joining.size > 0) return;
     this.#subscription = null;
     subscription.removeLog(this);
   }
 
-  /** Takes subscribed followers out of the subscription, and queues them for a read after a pause. */
-  #sendBack(followers: readonly Follower[], pauseMs: number): void {
-    for (const follower of followers) this.#unsubscribe(follower);
-    if (followers.length > 0) this.#queueAfter(pauseMs, followers);
+  /** Takes subscribed watchers out of the subscription, and queues them for a read after a pause. */
+  #sendBack(watchers: readonly Watcher[], pauseMs: number): void {
+    for (const watcher of watchers) this.#unsubscribe(watcher);
+    if (watchers.length > 0) this.#queueAfter(pauseMs, watchers);
   }
 
-  /** Makes a follower subscribe anew, if it is subscribed. */
-  resubscribe(follower: Follower): void {
-    if (isSubscribed(follower)) this.#sendBack([follower], 0);
+  /** Makes a watcher subscribe anew, if it is subscribed. */
+  resubscribe(watcher: Watcher): void {
+    if (isSubscribed(watcher)) this.#sendBack([watcher], 0);
   }
 
   refuseJoining(pauseMs: number): void {
@@ -277,7 +273,7 @@ export class LogReader implements FollowedLog, SweptLog, SubscribedLog {
 
   unsubscribe(): void {
     const now = performance.now();
-    // A node may answer reads but no polls, and its followers must not go back and forth without a pause.
+    // A node may answer reads but no polls, and its watchers must not go back and forth without a pause.
     const pauseMs = Math.max(0, Math.min(PAUSE_MS, this.#lostAt + PAUSE_MS - now));
     this.#lostAt = now + pauseMs;
     this.#node = null;
@@ -287,9 +283,9 @@ export class LogReader implements FollowedLog, SweptLog, SubscribedLog {
 
   beginPoll(): WatchedLog {
     let lowest = Number.POSITIVE_INFINITY;
-    for (const follower of this.#joining) {
-      follower.state = 'polled';
-      lowest = Math.min(lowest, follower.index);
+    for (const watcher of this.#joining) {
+      watcher.state = 'polled';
+      lowest = Math.min(lowest, watcher.index);
     }
     this.hasJoining = false;
     const { partition, modulus } = this.slice;
@@ -299,27 +295,27 @@ export class LogReader implements FollowedLog, SweptLog, SubscribedLog {
 
   endPoll({ index, hasEnded, refusesJoining }: PolledLog, changes: readonly Change[], news: WatchNews): void {
     const { withheld = [], retryAfterMs = 0 } = news;
-    const isPolled = ({ state }: Follower): boolean => state === 'current' || state === 'polled';
+    const isPolled = ({ state }: Watcher): boolean => state === 'current' || state === 'polled';
     if (refusesJoining) this.#sendBack([...this.#joining].filter(isPolled), 0);
     if (withheld.length > 0) {
-      const isLimited = (follower: Follower): boolean =>
-        isPolled(follower) && follower.index < index && withheld.includes(follower.interest.context.name);
+      const isLimited = (watcher: Watcher): boolean =>
+        isPolled(watcher) && watcher.index < index && withheld.includes(watcher.interest.context.name);
       this.#sendBack([...this.#current, ...this.#joining].filter(isLimited), retryAfterMs);
     }
     const full = [...this.#deliver(changes, isPolled)];
     this.#sendBack(full, 0);
-    for (const follower of this.#joining) {
-      if (follower.state !== 'polled') continue;
-      follower.advance(index);
-      // A reply may end before the position of the current followers, if it began before that for the joining ones.
+    for (const watcher of this.#joining) {
+      if (watcher.state !== 'polled') continue;
+      watcher.advance(index);
+      // A reply may end before the position of the current watchers, if it began before that for the joining ones.
       if (index < this.index) continue;
-      follower.state = 'current';
-      this.#joining.delete(follower);
-      this.#current.add(follower);
+      watcher.state = 'current';
+      this.#joining.delete(watcher);
+      this.#current.add(watcher);
     }
     this.index = Math.max(this.index, index);
     this.end = Math.max(this.end, index);
-    for (const follower of full) this.#host.onOverflow(follower);
+    for (const watcher of full) this.#host.onOverflow(watcher);
     if (hasEnded) this.unsubscribe();
   }
 }

@@ -1,6 +1,6 @@
 /**
  * The entry point by which a client's watches, workers and consumers follow the logs of partitions. Each of them has one
- * *follower* in a log (follower.ts), each log has one reader (log-reader.ts), and each node one subscription
+ * *watcher* in a log (watcher.ts), each log has one reader (log-reader.ts), and each node one subscription
  * (subscription.ts). The number of requests therefore does not depend on the number of watches.
  */
 
@@ -8,12 +8,12 @@ import type { Slice } from '../../common/cluster/partition-map.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { PARTITIONS_MAX } from '../../common/limits.ts';
 import { AbortListeners } from '../engine/index.ts';
-import { Follower } from './follower.ts';
 import type { Interest } from './interest.ts';
 import { EndQuestion, type LogEnd } from './log-ends.ts';
 import { LogReader, type ReaderHost } from './log-reader.ts';
 import { Subscription, type SubscriptionHost } from './subscription.ts';
 import { PAUSE_MS, pause, subscriptionSpec } from './watch-requests.ts';
+import { Watcher } from './watcher.ts';
 
 function cancelledError(signal: AbortSignal): RingkeepError {
   return new RingkeepError('CANCELLED', 'aborted by the caller', 'not_applied', { cause: signal.reason });
@@ -24,7 +24,7 @@ export class LogReaders {
   readonly #host: ReaderHost;
   readonly #readers = new Map<number, LogReader>();
   readonly #subscriptions = new Map<string, Subscription>();
-  readonly #followers = new Map<Interest, Follower[]>();
+  readonly #watchers = new Map<Interest, Watcher[]>();
   /** The interests whose callers have been too slow for one of their partitions. */
   readonly #overflowed = new WeakSet<Interest>();
   readonly #aborts = new AbortListeners<Interest | EndQuestion>((aborted) => this.#onAbort(aborted));
@@ -37,22 +37,22 @@ export class LogReaders {
       subscriptionAt: (node) => this.#subscriptionAt(node),
       isPerPartition: (interest) => interest.isPerPartition === true || this.#overflowed.has(interest),
       onOverflow: ({ interest }) => this.#onOverflow(interest),
-      onEnded: (follower) => this.#onEnded(follower),
+      onEnded: (watcher) => this.#onEnded(watcher),
     };
   }
 
   /**
-   * Returns a follower of the changes after a log index. The caller must close it, or abort the interest's signal.
+   * Returns a watcher of the changes after a log index. The caller must close it, or abort the interest's signal.
    * `isResumed` says that the index was stored, so that many other watches may soon resume near it.
    */
-  follow(interest: Interest, slice: Slice, index: number, isResumed: boolean): Follower {
+  follow(interest: Interest, slice: Slice, index: number, isResumed: boolean): Watcher {
     const reader = this.#readerOf(slice);
-    const follower = new Follower(interest, reader, index, isResumed);
-    reader.add(follower);
-    this.#followers.getOrInsert(interest, []).push(follower);
+    const watcher = new Watcher(interest, reader, index, isResumed);
+    reader.add(watcher);
+    this.#watchers.getOrInsert(interest, []).push(watcher);
     this.#aborts.add(interest.signal, interest);
     if (interest.signal.aborted) this.#onAbort(interest);
-    return follower;
+    return watcher;
   }
 
   /** Resolves with the extent of a slice's log. Rejects with the same errors as a get, or with PARTITION_SPLIT. */
@@ -91,23 +91,22 @@ export class LogReaders {
   #onAbort(aborted: Interest | EndQuestion): void {
     if (aborted instanceof EndQuestion) return aborted.fail(cancelledError(aborted.interest.signal));
     const error = cancelledError(aborted.signal);
-    for (const follower of this.#followers.get(aborted)?.toReversed() ?? []) follower.fail(error);
+    for (const watcher of this.#watchers.get(aborted)?.toReversed() ?? []) watcher.fail(error);
   }
 
-  /** A range that applies to all logs would keep bringing the changes for which the slow follower has no room. */
+  /** A range that applies to all logs would keep bringing the changes for which the slow watcher has no room. */
   #onOverflow(interest: Interest): void {
     if (this.#host.isPerPartition(interest)) return;
     this.#overflowed.add(interest);
-    for (const follower of this.#followers.get(interest) ?? [])
-      (follower.log as LogReader).resubscribe(follower);
+    for (const watcher of this.#watchers.get(interest) ?? []) (watcher.log as LogReader).resubscribe(watcher);
   }
 
-  #onEnded(follower: Follower): void {
-    const { interest } = follower;
-    const followers = this.#followers.get(interest)!;
-    followers.splice(followers.lastIndexOf(follower), 1);
-    if (followers.length > 0) return;
-    this.#followers.delete(interest);
+  #onEnded(watcher: Watcher): void {
+    const { interest } = watcher;
+    const watchers = this.#watchers.get(interest)!;
+    watchers.splice(watchers.lastIndexOf(watcher), 1);
+    if (watchers.length > 0) return;
+    this.#watchers.delete(interest);
     this.#aborts.remove(interest.signal, interest);
   }
 }

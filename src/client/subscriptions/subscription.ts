@@ -1,8 +1,8 @@
 /**
- * Keeps a client's subscription at one node (docs/internals/protocol.md#subscriptions): the ranges of the followers that are
+ * Keeps a client's subscription at one node (docs/internals/protocol.md#subscriptions): the ranges of the watchers that are
  * current in the logs that this node leads, and one long poll for all of them.
- * INVARIANT: a poll names a log only together with, or after, the ranges of all its followers.
- * INVARIANT: no error of a poll reaches a watch. The followers read their logs instead, where each meets its own error, if any.
+ * INVARIANT: a poll names a log only together with, or after, the ranges of all its watchers.
+ * INVARIANT: no error of a poll reaches a watch. The watchers read their logs instead, where each meets its own error, if any.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -13,9 +13,9 @@ import { SUBSCRIPTION_RANGES_MAX } from '../../common/limits.ts';
 import type { Change, PolledLog, WatchedLog, WatchedRange, WatchNews } from '../../wire/protocol/index.ts';
 import type { OperationSpec } from '../calls/index.ts';
 import { type OperationRunner, runDetached } from '../engine/index.ts';
-import type { Follower } from './follower.ts';
 import { boundsOf, firstRequestOf, toWatchedRange } from './interest.ts';
 import { type NewsReply, PAUSE_MS, pause, subscriptionSpec } from './watch-requests.ts';
+import type { Watcher } from './watcher.ts';
 
 /** The maximum time that a poll waits for changes, in ms. */
 const WAIT_MS = 15_000;
@@ -23,16 +23,16 @@ const WAIT_MS = 15_000;
 /** The reader of a log, as its subscription sees it. */
 export interface SubscribedLog {
   readonly slice: Slice;
-  /** True if one of its subscribed followers waits. Polls leave the other logs out. */
+  /** True if one of its subscribed watchers waits. Polls leave the other logs out. */
   readonly isAwaited: boolean;
-  /** True if it has followers that no poll has included yet. */
+  /** True if it has watchers that no poll has included yet. */
   readonly hasJoining: boolean;
   /** Returns its position for a poll that is about to be sent. */
   beginPoll(): WatchedLog;
   endPoll(polled: PolledLog, changes: readonly Change[], news: WatchNews): void;
-  /** Makes the followers that are not current yet read the log again, after `pauseMs`. */
+  /** Makes the watchers that are not current yet read the log again, after `pauseMs`. */
   refuseJoining(pauseMs: number): void;
-  /** Makes all subscribed followers read the log. */
+  /** Makes all subscribed watchers read the log. */
   unsubscribe(): void;
 }
 
@@ -47,7 +47,7 @@ export interface SubscriptionHost {
 interface Registered {
   readonly name: string;
   readonly range: WatchedRange;
-  /** The number of followers that need it. */
+  /** The number of watchers that need it. */
   count: number;
 }
 
@@ -92,9 +92,9 @@ export class Subscription {
     if (this.#logs.size === 0) this.#ended.abort();
   }
 
-  /** Adds a follower's range, for all logs or only for that of `partition`. */
-  addRange(follower: Follower, partition: number | null): void {
-    const { interest } = follower;
+  /** Adds a watcher's range, for all logs or only for that of `partition`. */
+  addRange(watcher: Watcher, partition: number | null): void {
+    const { interest } = watcher;
     const { name: rangeName } = boundsOf(interest);
     const registered = this.#ranges.getOrInsertComputed(
       partition === null ? rangeName : `${partition},${rangeName}`,
@@ -106,11 +106,11 @@ export class Subscription {
       },
     );
     registered.count += 1;
-    follower.subscribedAs = registered.name;
+    watcher.subscribedAs = registered.name;
   }
 
   /** Reverses `addRange`. The node learns of that with the next poll. */
-  removeRange({ subscribedAs }: Follower): void {
+  removeRange({ subscribedAs }: Watcher): void {
     const registered = this.#ranges.get(subscribedAs)!;
     if (--registered.count > 0) return;
     this.#ranges.delete(subscribedAs);
@@ -118,7 +118,7 @@ export class Subscription {
     this.#removed.push(registered.range.id!);
   }
 
-  /** Makes sure that a poll will serve the waiting followers of a log. */
+  /** Makes sure that a poll will serve the waiting watchers of a log. */
   demand(log: SubscribedLog): void {
     if (this.#waiting !== null && (log.hasJoining || !this.#waiting.logs.has(log))) {
       const { spec } = this.#waiting;
@@ -132,7 +132,7 @@ export class Subscription {
 
   async #run(): Promise<void> {
     for (;;) {
-      // Followers that have just got changes wait again within the turn.
+      // Watchers that have just got changes wait again within the turn.
       await nextTurn();
       const logs = [...this.#logs].filter(({ isAwaited }) => isAwaited);
       if (logs.length === 0) break;
@@ -186,7 +186,7 @@ export class Subscription {
     if (code === 'CANCELLED') return;
     if (code !== 'OVERLOADED' && code !== 'RATE_LIMITED') return this.#end();
     const pauseMs = Math.max(PAUSE_MS, retryAfterMs);
-    // The node may have room for no more ranges. The followers that it has already must not wait for the others.
+    // The node may have room for no more ranges. The watchers that it has already must not wait for the others.
     if (hasAdded && this.#base > 0) for (const log of this.#logs) log.refuseJoining(pauseMs);
     else if (hasAdded) return this.#end();
     if (!hasAdded || this.#added.size > 0) await pause(pauseMs, this.#ended.signal);

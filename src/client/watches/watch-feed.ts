@@ -19,13 +19,13 @@ import { defaultPageBytes, readPage, scanQuery } from '../scans/index.ts';
 import {
   asChanges,
   copyFor,
-  type Follower,
   type Interest,
   isTransient,
   type LogEnd,
   PAUSE_MS,
   pause,
   REPLY_TIMEOUT_MS,
+  type Watcher,
 } from '../subscriptions/index.ts';
 import type { Position } from './watch-position.ts';
 
@@ -93,7 +93,7 @@ export class WatchFeed {
    */
   #page: ScanPage | null = null;
   /** Null until the feed first waits for changes. */
-  #follower: Follower | null = null;
+  #watcher: Watcher | null = null;
 
   constructor(slice: Slice, options: FeedOptions, position: Position) {
     this.slice = slice;
@@ -103,12 +103,12 @@ export class WatchFeed {
 
   /** True while `next` waits for changes. `position` then advances past the writes of other keys. */
   get isWaiting(): boolean {
-    return this.#follower?.isWaiting === true;
+    return this.#watcher?.isWaiting === true;
   }
 
   /** The position after all items that have been returned so far. */
   get position(): Position {
-    if (this.isWaiting) this.#advance(this.#follower!.index);
+    if (this.isWaiting) this.#advance(this.#watcher!.index);
     return this.#position;
   }
 
@@ -149,8 +149,8 @@ export class WatchFeed {
 
   /** Stops following the log. */
   [Symbol.dispose](): void {
-    this.#follower?.close();
-    this.#follower = null;
+    this.#watcher?.close();
+    this.#watcher = null;
   }
 
   /**
@@ -178,19 +178,19 @@ export class WatchFeed {
   async #follow(waitMs?: number): Promise<Changes> {
     const options = this.#options;
     const { logReaders } = options.context;
-    this.#follower ??= logReaders.follow(
+    this.#watcher ??= logReaders.follow(
       options,
       this.slice,
       this.#position.index,
       options.isResumed === true,
     );
-    const follower = this.#follower;
-    await follower.wait(waitMs);
+    const watcher = this.#watcher;
+    await watcher.wait(waitMs);
     try {
-      return follower.take();
+      return watcher.take();
     } catch (error) {
-      this.#advance(follower.index);
-      this.#follower = null;
+      this.#advance(watcher.index);
+      this.#watcher = null;
       if (!isRefusedTogether(error)) throw error;
     }
     const reply = await this.#readAlone();
@@ -206,7 +206,7 @@ export class WatchFeed {
       return requestAlone(this.slice, this.#options, { after: this.#position.index, waitMs: 1 });
     });
     this.currentAt = upToDateTimeAfter(reply, sentAt, this.currentAt);
-    this.#follower?.skipTo(reply.index);
+    this.#watcher?.skipTo(reply.index);
     return reply;
   }
 

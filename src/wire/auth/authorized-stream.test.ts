@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { afterEach, expect, it, vi } from 'vitest';
-import { PlainSession, recordsOf } from '../../../test/support/fixtures/wire.ts';
+import { PlainSession, plainGet, recordsOf } from '../../../test/support/fixtures/wire.ts';
 import { plainRequest } from '../../../test/support/generators/plain-arbitraries.ts';
 import { Rights } from '../../access/policy/index.ts';
 import { silentLog } from '../../common/logging/log.ts';
@@ -9,6 +9,7 @@ import {
   PlainRequests,
   type Reply,
   type ReplyStream,
+  type Request,
   type RequestSink,
 } from '../protocol/index.ts';
 import { AuditLog } from './audit.ts';
@@ -28,8 +29,7 @@ const RIGHTS = new Rights([
   },
 ]);
 
-/** Returns the requests that reach the handler, and the refusals. */
-function outcomeOf(send: (sink: RequestSink) => void) {
+function openStream() {
   const rates = new RateLimits();
   rates.set([{ of: 'user', name: 'ada', requests: 6, bytes: 2_000 }]);
   const audit = new AuditLog(undefined, 'r1', silentLog);
@@ -40,7 +40,13 @@ function outcomeOf(send: (sink: RequestSink) => void) {
   const session = new PlainSession(peer, stream);
   const user = { kind: 'user', name: 'ada' } as AuthenticatedUser;
   const authorized = new AuthorizedStream(context, user, { user: 'ada', host: '', call: 'KeyValue' }, stream);
-  send(authorized.intercept(stream, peer, () => session));
+  return { sink: authorized.intercept(stream, peer, () => session), session, refusals, audit };
+}
+
+/** Returns the requests that reach the handler, and the refusals. */
+function outcomeOf(send: (sink: RequestSink) => void) {
+  const { sink, session, refusals, audit } = openStream();
+  send(sink);
   return { allowed: recordsOf(session.requests).toString('hex'), refusals, audited: audit.refusals };
 }
 
@@ -69,4 +75,20 @@ it('allows, attributes and refuses plain requests exactly like ordinary ones', a
     { numRuns: 60 },
   );
   expect(codes).toEqual(new Set(['PERMISSION_DENIED', 'RATE_LIMITED']));
+});
+
+it('gives the subscriptions of each stream their own ids, because only their first poll names the ranges', () => {
+  const subscription = { id: 'one', sequence: 2, base: 1, ranges: [], removed: [] };
+  const ids = [0, 1].map(() => {
+    const [first, second] = [1, 2].map((id) => {
+      const watch = { subscription: { ...subscription } };
+      return { ...plainGet(id), operation: 'watch', get: null, watch } as unknown as Request;
+    });
+    const { sink, refusals } = openStream();
+    sink.onRequests([first!, second!]);
+    expect(refusals).toEqual([]);
+    expect(second!.watch).toEqual(first!.watch);
+    return first!.watch!.subscription!.id;
+  });
+  expect(ids[0]).not.toBe(ids[1]);
 });

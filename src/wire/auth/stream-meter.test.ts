@@ -143,7 +143,7 @@ describe.each([false, true])('with plain records %s', (isPlain) => {
       { of: 'keyspace', name: '', requests: 1 },
     ] as const;
     const ada = serverWith(isPlain, ...limits)('ada');
-    const range = { keyspace: 'shop', from: Buffer.from('a'), to: Buffer.from('b'), logs: Buffer.of(1) };
+    const range = { keyspace: 'shop', from: Buffer.from('a'), to: Buffer.from('b') };
     const watch = { waitMs: 1_000, subscription: { ranges: times(64, () => range), removed: [] } };
     expect(count(20, () => ada.send({ operation: 'watch', get: null, watch }))).toBe(10);
   });

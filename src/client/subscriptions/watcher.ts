@@ -1,8 +1,8 @@
 /**
  * Holds the position of one watch in one partition's log, and the changes that have arrived for it. The log's reader
  * (log-reader.ts) decides which request serves it.
- * INVARIANT: every change of the range up to `index` has been added to the follower exactly once, in the order of the log.
- * INVARIANT: a follower holds at most one page of changes, plus one entry.
+ * INVARIANT: every change of the range up to `index` has been added to the watcher exactly once, in the order of the log.
+ * INVARIANT: a watcher holds at most one page of changes, plus one entry.
  */
 
 import { NO_BYTES } from '../../common/bytes/bytes.ts';
@@ -15,7 +15,7 @@ import { isSplit } from '../ranges/index.ts';
 import type { Interest } from './interest.ts';
 
 /**
- * What serves a follower.
+ * What serves a watcher.
  * - `behind`: nothing, until its feed waits again.
  * - `queued`: it waits for a read of the log, or for the end of a pause.
  * - `joining`: it has caught up, and the next poll of the node's subscription will include it.
@@ -23,28 +23,28 @@ import type { Interest } from './interest.ts';
  * - `current`: its position is that of the log's reader.
  * - `ended`: it has failed or was closed.
  */
-export type FollowerState = 'behind' | 'queued' | 'joining' | 'polled' | 'current' | 'ended';
+export type WatcherState = 'behind' | 'queued' | 'joining' | 'polled' | 'current' | 'ended';
 
-/** The reader of a log, as its followers see it. */
+/** The reader of a log, as its watchers see it. */
 export interface FollowedLog {
-  /** The position of the followers that are current. */
+  /** The position of the watchers that are current. */
   readonly index: number;
-  /** Is called when a follower begins or ceases to wait. */
-  onWaiting(follower: Follower, isWaiting: boolean): void;
-  /** Is called when a follower must get no more changes. */
-  remove(follower: Follower): void;
+  /** Is called when a watcher begins or ceases to wait. */
+  onWaiting(watcher: Watcher, isWaiting: boolean): void;
+  /** Is called when a watcher must get no more changes. */
+  remove(watcher: Watcher): void;
 }
 
 /** One watch in one log. */
-export class Follower {
+export class Watcher {
   readonly interest: Interest;
   readonly log: FollowedLog;
-  state: FollowerState = 'behind';
+  state: WatcherState = 'behind';
   /** True until the first read, if the position comes from a token or a stored offset. */
   isResumed: boolean;
-  /** The follower's entry in its reader's index of ranges. */
-  indexed: IndexedRange<Follower> | null = null;
-  /** The name under which a subscription has the follower's range. */
+  /** The watcher's entry in its reader's index of ranges. */
+  indexed: IndexedRange<Watcher> | null = null;
+  /** The name under which a subscription has the watcher's range. */
   subscribedAs = '';
   #index: number;
   #changes: Change[] | null = null;
@@ -93,10 +93,10 @@ export class Follower {
     wake();
   }
 
-  /** Removes and returns the changes that have arrived. If there are none and the follower has failed, throws its error. */
+  /** Removes and returns the changes that have arrived. If there are none and the watcher has failed, throws its error. */
   take(): Changes {
     const changes = this.#changes;
-    // The followers of one request get the same error, and a watch adds its name to it.
+    // The watchers of one request get the same error, and a watch adds its name to it.
     if (changes === null && this.#error !== null)
       throw isSplit(this.#error) ? this.#error : copyError(this.#error);
     this.#changes = null;
@@ -105,7 +105,7 @@ export class Follower {
   }
 
   /**
-   * Adds changes that follow `index`, until the follower has `bytesMax`. Returns false if it has left some out. The changes
+   * Adds changes that follow `index`, until the watcher has `bytesMax`. Returns false if it has left some out. The changes
    * of one entry stay together.
    */
   add(changes: readonly Change[], bytesMax: number): boolean {
@@ -138,13 +138,13 @@ export class Follower {
     this.advance(index);
   }
 
-  /** Ends the follower. `take` throws the error after the changes that have arrived. */
+  /** Ends the watcher. `take` throws the error after the changes that have arrived. */
   fail(error: RingkeepError): void {
     this.#error ??= error;
     this.close();
   }
 
-  /** Ends the follower, so that no request includes its range any more. */
+  /** Ends the watcher, so that no request includes its range any more. */
   close(): void {
     if (this.state === 'ended') return;
     this.log.remove(this);
