@@ -78,7 +78,7 @@ export const SUITES: readonly Suite[] = [
       'procps',
     ],
   },
-  { name: 'crash', minutes: 14, fullMinutes: 40, alone: /expiry-herd|many-partitions/ },
+  { name: 'crash', minutes: 17, fullMinutes: 40, alone: /expiry-herd|many-partitions|watch-storms/ },
   { name: 'crash-encrypted', minutes: 2, fullMinutes: 20, command: encryptedCrashes },
   { name: 'secure', minutes: 8.5, fullMinutes: 17, packages: [...ETCD, 'bsdutils'] },
   { name: 'etcd', minutes: 2, fullMinutes: 4, packages: ETCD },
