@@ -315,7 +315,7 @@ export const READ_VIEW_IDLE_MS = 60_000;
 export const WATCHES_WAITING_MAX = 1_024;
 /**
  * Maximum memory of the subscriptions on one node, which serve the SDK's watches, workers and consumers. Each distinct
- * range takes about 850 bytes on every node. Beyond this limit, further watches poll every 200 ms. The open requests
+ * range of a client takes about 850 bytes on every node. Beyond this limit, further watches poll every 200 ms. The open requests
  * of subscriptions may take as much on a router, and half as much on a node.
  */
 export const SUBSCRIPTION_BYTES_MAX = 128 * 1024 * 1024;

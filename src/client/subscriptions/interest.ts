@@ -7,6 +7,8 @@ import type { Range } from '../ranges/index.ts';
 
 /** The bounds of the ranges in one request take about this many bytes at most. */
 const BOUNDS_BYTES_MAX = 512 * 1024;
+/** A character that sorts after every byte of a key. */
+const AFTER_ALL_BYTES = '\u0100';
 
 /** The range and settings that the feeds of one watch have in common. Its identity tells watches apart. */
 export interface Interest {
@@ -15,7 +17,7 @@ export interface Interest {
   readonly keysOnly: boolean;
   /** Set if only some of the range's partitions are followed, so that nodes send no changes of the others. */
   readonly isPerPartition?: boolean;
-  /** Set if keys and values may be views of the whole reply, because the caller copies what it keeps. */
+  /** Set if the caller copies what it keeps, so that a feed that is waiting can get views of the whole reply. */
   readonly takesViews?: boolean;
   readonly signal: AbortSignal;
   /** Receives each transient error after which a request is repeated. */
@@ -34,14 +36,17 @@ const bounds = new WeakMap<Interest, Bounds>();
 
 /** Returns the keyspace and key of a change as one string, in which the keys of a keyspace are adjacent and in order. */
 export function orderedKeyOf({ keyspace, key }: Pick<Change, 'keyspace' | 'key'>): string {
-  return [keyspace, toLatin1(key)].join('\0');
+  return [keyspace.length, keyspace + toLatin1(key)].join();
 }
 
 /** Returns the bounds of an interest. */
 export function boundsOf(interest: Interest): Bounds {
   return bounds.getOrInsertComputed(interest, ({ context: { name: keyspace }, range, keysOnly }) => {
     const from = orderedKeyOf({ keyspace, key: range.from });
-    const to = range.to.length === 0 ? `${keyspace}\x01` : orderedKeyOf({ keyspace, key: range.to });
+    const to =
+      range.to.length === 0
+        ? `${keyspace.length},${keyspace}${AFTER_ALL_BYTES}`
+        : orderedKeyOf({ keyspace, key: range.to });
     return { from, to, name: [keysOnly, from.length, from, to].join() };
   });
 }

@@ -195,33 +195,32 @@ export class LogReader implements FollowedLog, SweptLog, SubscribedLog {
   }
 
   async #onReadFailure(members: readonly Watcher[], error: RingkeepError): Promise<void> {
-    const after = members[0]!.index;
-    const watchers = members.filter(({ state }) => state === 'queued');
-    let hasFailed = (_watcher: Watcher): boolean => true;
-    if (error.code === 'CANCELLED') hasFailed = () => false;
-    else if (isTransient(error)) {
-      hasFailed = () => false;
-      this.isDoubted = true;
-      for (const { interest } of [...watchers, ...this.#catchUp.queued()]) interest.onRetry?.(error);
+    const first = members[0]!;
+    this.isDoubted = isTransient(error);
+    if (this.isDoubted) {
+      for (const { interest, state } of [...members, ...this.#catchUp.queued()])
+        if (state === 'queued') interest.onRetry?.(error);
       await this.pause(PAUSE_MS);
-    } else if (error.code === 'TOO_OLD') {
-      const oldest = Math.max(after + 1, await this.#oldestIndex(members[0]!));
-      hasFailed = ({ index }) => index < oldest;
     } else if (isSplit(error)) {
       // These have all changes before the split too, and their ranges need not be sent to learn that.
-      for (const watcher of [...this.#catchUp.queued()]) if (watcher.index >= after) watcher.fail(error);
+      for (const watcher of [...this.#catchUp.queued()])
+        if (watcher.index >= first.index) watcher.fail(error);
     }
-    for (const watcher of watchers) {
+    const unaffectedIndex = await this.#unaffectedIndex(error, first);
+    for (const watcher of members) {
       if (watcher.state !== 'queued') continue;
-      if (hasFailed(watcher)) watcher.fail(error);
+      if (watcher.index < unaffectedIndex) watcher.fail(error);
       else this.#queue(watcher);
     }
   }
 
-  /** Resolves with the lowest position that the log can serve, or with 0 if the leader does not say. */
-  async #oldestIndex(watcher: Watcher): Promise<number> {
-    const reply = await this.#send({ now: true, subscription: listOf([watcher]) }).catch(() => null);
-    return reply?.news.oldestIndex ?? 0;
+  /** Resolves with the lowest position from which watchers can read on, after a read from that of `first` has failed. */
+  async #unaffectedIndex(error: RingkeepError, first: Watcher): Promise<number> {
+    if (error.code === 'CANCELLED' || isTransient(error)) return 0;
+    if (error.code === 'DAMAGED') return first.index + 1;
+    if (error.code !== 'TOO_OLD') return Number.POSITIVE_INFINITY;
+    const reply = await this.#send({ now: true, subscription: listOf([first]) }).catch(() => null);
+    return Math.max(first.index + 1, reply?.news.oldestIndex ?? 0);
   }
 
   // ------------------------------------------------------------ the subscription

@@ -7,6 +7,7 @@
 import type { Slice } from '../../common/cluster/partition-map.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { PARTITIONS_MAX } from '../../common/limits.ts';
+import type { Changes } from '../../wire/protocol/index.ts';
 import { AbortListeners } from '../engine/index.ts';
 import type { Interest } from './interest.ts';
 import { EndQuestion, type LogEnd } from './log-ends.ts';
@@ -28,8 +29,8 @@ export class LogReaders {
   /** The interests whose callers have been too slow for one of their partitions. */
   readonly #overflowed = new WeakSet<Interest>();
   readonly #aborts = new AbortListeners<Interest | EndQuestion>((aborted) => this.#onAbort(aborted));
-  /** The number of feeds that pause between two requests of their own. */
-  #pausingCount = 0;
+  /** The number of feeds that poll by themselves. */
+  #aloneCount = 0;
 
   constructor(host: SubscriptionHost) {
     this.#host = {
@@ -71,11 +72,21 @@ export class LogReaders {
     }
   }
 
-  /** Pauses a feed that polls by itself, for so long that all such feeds together send at most 1,000 requests a second. */
-  async pauseOwnPolls(signal: AbortSignal): Promise<void> {
-    this.#pausingCount += 1;
-    await pause(Math.max(PAUSE_MS, this.#pausingCount), signal);
-    this.#pausingCount -= 1;
+  /**
+   * Runs the poll of a feed that cannot share requests. It may wait for changes only while there are few such feeds. After an
+   * empty reply, it pauses for so long that all of them together send at most 1,000 requests a second.
+   */
+  async pollAlone(signal: AbortSignal, poll: (waitMs: number) => Promise<Changes>): Promise<Changes> {
+    const startedAt = performance.now();
+    this.#aloneCount += 1;
+    try {
+      const reply = await poll(this.#aloneCount <= PAUSE_MS ? PAUSE_MS : 0);
+      const leftMs = startedAt + Math.max(PAUSE_MS, this.#aloneCount) - performance.now();
+      if (reply.changes.length === 0 && !reply.more && leftMs > 0) await pause(leftMs, signal);
+      return reply;
+    } finally {
+      this.#aloneCount -= 1;
+    }
   }
 
   #readerOf(slice: Slice): LogReader {
@@ -84,8 +95,10 @@ export class LogReaders {
   }
 
   #subscriptionAt(node: string): Subscription {
-    if (this.#subscriptions.get(node)?.hasEnded) this.#subscriptions.delete(node);
-    return this.#subscriptions.getOrInsertComputed(node, () => new Subscription(node, this.#host));
+    const known = this.#subscriptions.get(node);
+    const subscription = known?.hasEnded === false ? known : new Subscription(node, this.#host, known);
+    this.#subscriptions.set(node, subscription);
+    return subscription;
   }
 
   #onAbort(aborted: Interest | EndQuestion): void {

@@ -58,10 +58,10 @@ export class Subscription {
   readonly #logs = new Set<SubscribedLog>();
   readonly #ranges = new Map<string, Registered>();
   readonly #ended = new AbortController();
-  #id = randomUUID();
+  readonly #id: string;
   #lastRangeId = 0;
   /** The numbers of the last poll that was sent, and of the last one that was answered. */
-  #sequence = 0;
+  #sequence: number;
   #base = 0;
   /** The changes of the ranges since the poll `#base`. */
   #added = new Set<Registered>();
@@ -74,7 +74,10 @@ export class Subscription {
   #unknownAt = Number.NEGATIVE_INFINITY;
   #isRunning = false;
 
-  constructor(node: string, host: SubscriptionHost) {
+  /** The first poll replaces the `previous` subscription at the node, whose ranges would otherwise stay there for a while. */
+  constructor(node: string, host: SubscriptionHost, previous?: Subscription) {
+    this.#id = previous === undefined ? randomUUID() : previous.#id;
+    this.#sequence = previous === undefined ? 0 : previous.#sequence;
     this.node = node;
     this.#host = host;
   }
@@ -186,15 +189,14 @@ export class Subscription {
     if (code === 'CANCELLED') return;
     if (code !== 'OVERLOADED' && code !== 'RATE_LIMITED') return this.#end();
     const pauseMs = Math.max(PAUSE_MS, retryAfterMs);
+    if (!hasAdded) return pause(pauseMs, this.#ended.signal);
     // The node may have room for no more ranges. The watchers that it has already must not wait for the others.
-    if (hasAdded && this.#base > 0) for (const log of this.#logs) log.refuseJoining(pauseMs);
-    else if (hasAdded) return this.#end();
-    if (!hasAdded || this.#added.size > 0) await pause(pauseMs, this.#ended.signal);
+    for (const log of this.#logs) log.refuseJoining(pauseMs);
+    if (this.#added.size > 0) this.#end();
   }
 
-  /** Sends all ranges again under a new id, after a restart of the node, a new stream, or a long time without a poll. */
+  /** Sends all ranges again, after a restart of the node, a new stream, or a long time without a poll. */
   async #beginAgain(): Promise<void> {
-    this.#id = randomUUID();
     this.#base = 0;
     this.#added = new Set(this.#ranges.values());
     this.#removed = [];

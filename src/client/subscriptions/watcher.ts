@@ -113,7 +113,7 @@ export class Watcher {
     let count = 0;
     for (const change of changes) {
       if (this.#bytes >= bytesMax && change.version !== version) break;
-      const own = copyFor(this.interest, change);
+      const own = this.interest.takesViews && this.isWaiting ? change : copyFor(this.interest, change);
       this.#changes ??= [];
       this.#changes.push(own);
       this.#bytes += pageBytesOfChange(own);
@@ -154,7 +154,6 @@ export class Watcher {
 }
 
 /** Returns a change of a reply as one watch gets it. Another range of the request may have needed its value. */
-export function copyFor({ keysOnly, takesViews }: Interest, change: Change): Change {
-  if (takesViews) return change;
+export function copyFor({ keysOnly }: Interest, change: Change): Change {
   return { ...change, key: detachBytes(change.key), value: keysOnly ? NO_BYTES : detachBytes(change.value) };
 }

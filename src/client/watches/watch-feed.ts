@@ -62,7 +62,7 @@ async function endOf(slice: Slice, options: FeedOptions, timeoutMs: number): Pro
   }
 }
 
-/** Sends a request for one feed, which the leader answers without waiting for changes. */
+/** Sends a request for one feed. */
 async function requestAlone(
   { partition, modulus }: Slice,
   options: FeedOptions,
@@ -193,17 +193,15 @@ export class WatchFeed {
       this.#watcher = null;
       if (!isRefusedTogether(error)) throw error;
     }
-    const reply = await this.#readAlone();
-    if (reply.changes.length === 0 && !reply.more) await logReaders.pauseOwnPolls(options.signal);
-    return reply;
+    return logReaders.pollAlone(options.signal, (ownWaitMs) => this.#readAlone(ownWaitMs));
   }
 
-  async #readAlone(): Promise<Changes> {
+  async #readAlone(waitMs = 0): Promise<Changes> {
     let sentAt = 0;
     const reply = await this.#withRetries(() => {
       sentAt = performance.now();
       // A request without any wait would count as a call for the circuit breaker.
-      return requestAlone(this.slice, this.#options, { after: this.#position.index, waitMs: 1 });
+      return requestAlone(this.slice, this.#options, { after: this.#position.index, waitMs: waitMs || 1 });
     });
     this.currentAt = upToDateTimeAfter(reply, sentAt, this.currentAt);
     this.#watcher?.skipTo(reply.index);

@@ -26,6 +26,10 @@ export class RangeIndex<T> {
   /** The number of prefixes of each length. */
   readonly #lengths = new Map<number, number>();
 
+  get isEmpty(): boolean {
+    return this.#byPrefix.size === 0;
+  }
+
   /** Adds a range, and returns what `delete` takes. */
   add(from: string, to: string, value: T): IndexedRange<T> {
     const prefix = commonPrefix(from, to);

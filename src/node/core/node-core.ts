@@ -269,6 +269,7 @@ export class NodeCore {
     }
     host.condition.endTurn(this);
     host.confirmRounds.endTurn();
+    host.watchLimiter.endTurn();
     const effects = host.effects;
     host.effects = this.#takenEffects;
     host.effects.clear();

@@ -91,8 +91,10 @@ export class NodeHost implements Host {
   readonly transfers: TransferBudget;
   readonly hotKeys: HotKeyFinder;
   readonly views: ReadViews = new ReadViews(this);
+  readonly watchLimiter = new WatchLimiter();
   readonly subscriptions: Subscriptions = new Subscriptions(
     this,
+    this.watchLimiter,
     (partition) => this.leadershipOf(partition)?.leader,
   );
   readonly clusterSnapshots = new ClusterSnapshots(this, this.views, () => this.leaderships());
@@ -139,7 +141,7 @@ export class NodeHost implements Host {
     this.resources = {
       scrubs,
       views,
-      watches: new WatchLimiter(),
+      watches: this.watchLimiter,
       subscriptions: this.subscriptions,
       transactions: new TransactionUsage(),
       sharedReads: 0,

@@ -322,7 +322,7 @@ export interface WatchSubscription {
   ranges: WatchedRange[]; // In a poll: the ranges that have been added since the poll `base`.
   id?: string; // Chosen at random by the client. In a secure cluster, it is valid on one stream.
   sequence?: number; // Rises with every poll.
-  base?: number; // The `sequence` of the last poll that was answered, or 0 to begin a subscription.
+  base?: number; // The `sequence` of the last poll that was answered, or 0 to begin with no ranges.
   removed: number[]; // The ids of the ranges that have been removed since the poll `base`.
   logs?: WatchedLog[];
 }

@@ -19,7 +19,11 @@ interface Follower {
   readonly seen: Record<string, unknown[]>;
 }
 
-async function follow(db: RingkeepClient, prefix: string, previous?: Follower): Promise<Follower> {
+async function follow(
+  db: Pick<RingkeepClient, 'watch'>,
+  prefix: string,
+  previous?: Follower,
+): Promise<Follower> {
   previous?.watch.close();
   const watch = db.watch(prefix, { from: previous?.watch.token });
   const seen = previous?.seen ?? {};
@@ -69,6 +73,17 @@ describe.each(['routed', 'direct'] as const)('in the mode %s', (mode) => {
       const passes = reads.mock.calls.filter(([, { watch }]) => !watch!.now).length / PARTITIONS;
       vi.restoreAllMocks();
       expect(passes).toBeLessThanOrEqual(10);
+      await db.close();
+    }));
+
+  it('watches get only the changes of their own keyspace, whatever its name begins with', () =>
+    cluster.run(async () => {
+      const db = cluster.connect({ mode });
+      const spaces = ['a', 'a\0', 'a\0b', 'ab'].map((name) => db.keyspace(name));
+      const followers = await Promise.all(spaces.map((space) => follow(space, '')));
+      for (const [at, space] of spaces.entries()) await space.put('b\0', at);
+      await delay(100);
+      expect(followers.map(({ seen }) => seen)).toEqual(spaces.map((_, at) => ({ 'b\0': [at] })));
       await db.close();
     }));
 

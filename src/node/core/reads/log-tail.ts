@@ -7,6 +7,7 @@
  * INVARIANT: a tail never passes a split, and reads only entries that are in memory.
  */
 
+import { toLatin1 } from '../../../common/bytes/bytes.ts';
 import {
   type Change,
   type PolledLog,
@@ -20,6 +21,12 @@ import type { SubscribedRanges } from './subscribed-ranges.ts';
 import { toWallExpiries } from './wall-times.ts';
 import { type Wanted, widen } from './watch-filters.ts';
 import { isInMemory } from './watch-rules.ts';
+
+/** A subscription, as a tail sees it. */
+export interface TailOwner {
+  /** Its ranges, each with whether it wants only keys. */
+  readonly keysOnlyByRange: SubscribedRanges<boolean>;
+}
 
 /** The position of one subscription in a log. */
 export interface Cursor {
@@ -40,7 +47,7 @@ export interface PolledChanges {
 }
 
 /** The end of the log of one partition, for one leadership and one modulus. */
-export class LogTail<Owner> {
+export class LogTail<Owner extends TailOwner> {
   readonly leader: Leader;
   readonly modulus: number;
   readonly cursors = new Map<Owner, Cursor>();
@@ -71,14 +78,12 @@ export class LogTail<Owner> {
       if (effects === null) this.hasEnded = true;
       else this.index += 1;
       for (const { key } of effects ?? [])
-        this.#ranges.find(key, partition, ({ owners }) => {
-          for (const owner of owners.keys()) {
-            const cursor = this.cursors.get(owner);
-            if (cursor?.pending !== 0) continue;
-            cursor.pending = this.index;
-            if (cursor.isPolled) due.push(owner);
-            else leader.watched.onReply(this.index - 1, host.now);
-          }
+        this.#ranges.find(toLatin1(key), partition, (owner) => {
+          const cursor = this.cursors.get(owner);
+          if (cursor?.pending !== 0) return;
+          cursor.pending = this.index;
+          if (cursor.isPolled) due.push(owner);
+          else leader.watched.onReply(this.index - 1, host.now);
         });
     }
     return due;
@@ -120,8 +125,8 @@ export class LogTail<Owner> {
     const { partition, logTime, host } = this.leader.replica;
     const filter = (key: Uint8Array): Wanted => {
       let wanted: Wanted = 'nothing';
-      this.#ranges.find(key, partition, ({ owners, keysOnly }) => {
-        if (owners.has(owner)) wanted = widen(wanted, keysOnly);
+      owner.keysOnlyByRange.find(toLatin1(key), partition, (keysOnly) => {
+        wanted = widen(wanted, keysOnly);
       });
       return wanted;
     };

@@ -182,14 +182,37 @@ describe('a poll', () => {
     expect(reply()).toMatchObject({ changes: [], index: end, hasEnded: true });
   });
 
+  it('claims no changes for the joining watches of a log that it cannot serve', () => {
+    const fixture = new Fixture();
+    const { end } = fixture;
+    fixture.write('k', 'x');
+    const poll = { ranges: [rangeOf('k')], index: fixture.end, joinedFrom: end + 1 };
+    expect(fixture.poll(poll, {}, 'b')()).toMatchObject({ changes: [], index: end, hasEnded: true });
+  });
+
+  it('leaves its changes to the next poll if the replies of one turn are too large', () => {
+    const fixture = new Fixture();
+    const { end: index } = fixture;
+    const poll = (id: number, base = 0) => fixture.poll({ id: `${id}`, base, ranges: [rangeOf('k')], index });
+    const replies = Array.from({ length: 100 }, (_, id) => poll(id));
+    fixture.put('a', { sequence: 1, key: Buffer.from('k') }, Buffer.alloc(512 * 1024));
+    fixture.pump();
+    expect(replies.filter((reply) => (reply() as { index: number }).index > index)).toHaveLength(64);
+    expect(poll(99, 1)()).toMatchObject({ index: index + 1 });
+  });
+
   it('is refused beyond the memory of subscriptions, which is free again once they are forgotten', () => {
     const fixture = new Fixture();
     const from = Buffer.alloc(KEY_BYTES_MAX, 1);
     const ranges = Array.from({ length: 1_024 }, (_, id) => rangeOf('k', { from, to: from, id }));
     const add = (id: number) => fixture.poll({ id: `${id}`, ranges, index: fixture.end }, { waitMs: 0 })();
-    const fitting = Math.floor(SUBSCRIPTION_BYTES_MAX / (ranges.length * (4 * KEY_BYTES_MAX + 800)));
+    const fitting = Math.floor(SUBSCRIPTION_BYTES_MAX / (ranges.length * (2 * KEY_BYTES_MAX + 800)));
     const replies = Array.from({ length: fitting + 1 }, (_, id) => add(id));
     expect(replies.indexOf('OVERLOADED')).toBe(fitting);
+    const again = { id: '0', sequence: 2, ranges, index: fixture.end };
+    expect(fixture.poll(again, { waitMs: 0 })(), 'a subscription that begins again').toMatchObject({
+      hasEnded: false,
+    });
     fixture.advance(UNPOLLED_MS + 200);
     expect(add(fitting)).toMatchObject({ hasEnded: false });
   });

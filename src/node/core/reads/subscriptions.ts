@@ -16,19 +16,23 @@ import {
   WATCH_PROGRESS_MS,
 } from '../../../common/limits.ts';
 import { UserUsage } from '../../../common/load/user-shares.ts';
+import type { IndexedRange } from '../../../common/structures/range-index.ts';
 import type {
   Change,
   PolledLog,
   WatchedLog,
+  WatchedRange,
   WatchNews,
   WatchOperation,
   WatchSubscription,
 } from '../../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
 import type { Leader } from '../replication/index.ts';
-import { LogTail, type PolledChanges } from './log-tail.ts';
+import { LogTail, type PolledChanges, type TailOwner } from './log-tail.ts';
 import { pageBytes } from './scans.ts';
-import { memoryOf, type SubscribedRange, SubscribedRanges } from './subscribed-ranges.ts';
+import { memoryOf, SubscribedRanges } from './subscribed-ranges.ts';
+import { boundsOf } from './watch-filters.ts';
+import type { WatchLimiter } from './watch-limiter.ts';
 import { isProgressUrgent, replyTimeOf } from './watch-rules.ts';
 
 /** How long a subscription, or its cursor in one log, is kept without a poll. */
@@ -40,18 +44,26 @@ const PROGRESS_MS_PER_SUBSCRIPTION = 2;
 /** One sweep may always report the progress of this many subscriptions. */
 const SWEEP_REPORTS_MIN = 4;
 /** The memory of a subscription without its ranges, and that of each of its cursors. */
-const SUBSCRIPTION_BYTES = 1_000;
+const SUBSCRIPTION_BYTES = 1_500;
 const CURSOR_BYTES = 200;
 
 type Tail = LogTail<Subscription>;
 
-interface Subscription {
+/** One range of a subscription, with its entries in the node's index and in the subscription's. */
+interface Subscribed {
+  readonly onlyIn: number;
+  readonly bytes: number;
+  readonly inNode: IndexedRange<Subscription>;
+  readonly inOwn: IndexedRange<boolean>;
+}
+
+interface Subscription extends TailOwner {
   readonly id: string;
   readonly user: number;
   /** The number of its latest poll. */
   sequence: number;
   /** By the client's ids. */
-  readonly ranges: Map<number, SubscribedRange<Subscription>>;
+  readonly ranges: Map<number, Subscribed>;
   /** The logs in which it has a cursor. */
   readonly tails: Set<Tail>;
   /** Null between two polls. */
@@ -76,6 +88,7 @@ interface Poll {
 /** The subscriptions of one node. */
 export class Subscriptions {
   readonly #host: Host;
+  readonly #limiter: WatchLimiter;
   readonly #leaderOf: (partition: number) => Leader | undefined;
   readonly #subscriptions = new Map<string, Subscription>();
   readonly #waiting = new Map<RequestHandle, Subscription>();
@@ -84,8 +97,9 @@ export class Subscriptions {
   readonly #bytes = new UserUsage();
   #sweepAt = 0;
 
-  constructor(host: Host, leaderOf: (partition: number) => Leader | undefined) {
+  constructor(host: Host, limiter: WatchLimiter, leaderOf: (partition: number) => Leader | undefined) {
     this.#host = host;
+    this.#limiter = limiter;
     this.#leaderOf = leaderOf;
   }
 
@@ -98,7 +112,13 @@ export class Subscriptions {
     if (subscription === null) return;
     const logs = named.map((log) => {
       const tail = this.#tailFor(subscription, log);
-      return { tail, index: log.index, refusesJoining: tail?.seek(subscription, log) === false };
+      if (tail !== null) return { tail, index: log.index, refusesJoining: !tail.seek(subscription, log) };
+      // The reply's index counts for the joining watches too.
+      return {
+        tail,
+        index: log.joinedFrom ? Math.min(log.index, log.joinedFrom - 1) : log.index,
+        refusesJoining: false,
+      };
     });
     const { now, appendedBytes } = host;
     const replyAt = replyTimeOf(handle, waitMs, now);
@@ -121,23 +141,19 @@ export class Subscriptions {
       this.#reply(handle, [], { isUnknown: true });
       return null;
     }
-    const bytes = ranges.reduce((sum, range) => sum + memoryOf(range), known ? 0 : SUBSCRIPTION_BYTES);
+    if (known?.poll) this.#answerAll([known]);
+    if (known && base === 0) this.#delete(known);
+    const bytes = ranges.reduce((sum, range) => sum + memoryOf(range), base === 0 ? SUBSCRIPTION_BYTES : 0);
     if (bytes > 0 && !this.#bytes.fits(user, bytes, SUBSCRIPTION_BYTES_MAX)) {
       const text = 'the node has reached its limit on the memory of subscriptions; retry later';
       const details = { retryAfterMs: OVERLOADED_RETRY_AFTER_MS };
       this.#host.fail(handle, new RingkeepError('OVERLOADED', text, 'not_applied', details));
       return null;
     }
-    const subscription = known ?? this.#create(id, user);
-    if (subscription.poll !== null) this.#answerAll([subscription]);
+    const subscription = base === 0 ? this.#create(id, user) : known!;
     subscription.sequence = sequence;
     for (const rangeId of removed) this.#removeRange(subscription, rangeId);
-    for (const range of ranges)
-      subscription.ranges.getOrInsertComputed(range.id ?? 0, () => {
-        const added = this.#ranges.add(range, subscription);
-        this.#bytes.add(user, added.bytes);
-        return added;
-      });
+    for (const range of ranges) this.#addRange(subscription, range);
     return subscription;
   }
 
@@ -148,6 +164,7 @@ export class Subscriptions {
       user,
       sequence: 0,
       ranges: new Map(),
+      keysOnlyByRange: new SubscribedRanges<boolean>(),
       tails: new Set<Tail>(),
       poll: null,
       usedAt,
@@ -157,11 +174,23 @@ export class Subscriptions {
     return subscription;
   }
 
+  #addRange(subscription: Subscription, range: WatchedRange): void {
+    const { id = 0, onlyIn = 0, keysOnly } = range;
+    if (subscription.ranges.has(id)) return;
+    const [from, to] = boundsOf(range);
+    const bytes = memoryOf(range);
+    const inNode = this.#ranges.add(onlyIn, from, to, subscription);
+    const inOwn = subscription.keysOnlyByRange.add(onlyIn, from, to, keysOnly);
+    subscription.ranges.set(id, { onlyIn, bytes, inNode, inOwn });
+    this.#bytes.add(subscription.user, bytes);
+  }
+
   #removeRange(subscription: Subscription, id: number): void {
     const range = subscription.ranges.get(id);
     if (range === undefined) return;
     subscription.ranges.delete(id);
-    this.#ranges.remove(range, subscription);
+    this.#ranges.delete(range.onlyIn, range.inNode);
+    subscription.keysOnlyByRange.delete(range.onlyIn, range.inOwn);
     this.#bytes.add(subscription.user, -range.bytes);
   }
 
@@ -265,16 +294,18 @@ export class Subscriptions {
     const { now } = this.#host;
     const { handle, logs, bytesMax } = subscription.poll!;
     const reply: PolledChanges = { changes: [], bytes: 0 };
+    const replyBytesMax = this.#limiter.hasRoom ? SCAN_BYTES_MAX : 0;
     const polled = new Array<PolledLog>(logs.length);
     for (let turn = 0; turn < logs.length; turn++) {
       // The logs take turns at being first, because the first ones may fill the reply.
       const at = (subscription.sequence + turn) % logs.length;
       const { tail, index, refusesJoining } = logs[at]!;
-      const reached = tail?.read(subscription, reply, Math.min(reply.bytes + bytesMax, SCAN_BYTES_MAX));
+      const reached = tail?.read(subscription, reply, Math.min(reply.bytes + bytesMax, replyBytesMax));
       polled[at] = { index, hasEnded: true, ...reached, refusesJoining };
     }
     for (const tail of subscription.tails)
       if (now >= tail.cursors.get(subscription)!.usedAt + UNPOLLED_MS) this.#leave(subscription, tail);
+    this.#limiter.addReplyBytes(reply.bytes);
     subscription.poll = null;
     subscription.usedAt = now;
     this.#waiting.delete(handle);

@@ -254,6 +254,9 @@ export class Watches {
     const canScanMemory =
       isInMemory(this.#replica, watcher.scannedIndex + 1) &&
       decidedIndex - watcher.scannedIndex <= MEMORY_ENTRIES_MAX;
+    // The next tick serves it, if no new entry does.
+    if (!isFilled(watcher) && watcher.scannedIndex < decidedIndex && canScanMemory && !this.#limiter.hasRoom)
+      return;
     if (!isFilled(watcher) && canScanMemory && !this.#scanMemory(watcher, Math.min(decidedIndex, lastIndex)))
       return;
     if (isFilled(watcher) || watcher.scannedIndex === lastIndex || this.#isReplyDue(watcher))
@@ -342,6 +345,7 @@ export class Watches {
   #reply(watcher: Watcher): void {
     const { changes, archive, scannedIndex: index, readIndex } = watcher;
     this.#remove(watcher);
+    this.#limiter.addReplyBytes(watcher.bytes);
     const isSplit = watcher.modulus < this.#machine.ownership.modulus;
     const reply: Changes = { changes, index, more: index < readIndex || isSplit };
     if (watcher.isList) reply.news = this.#news();
