@@ -7,7 +7,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { runDetached } from '../engine/index.ts';
-import { boundsOf, firstRequestOf } from './interest.ts';
+import { firstRequestOf } from './interest.ts';
 import type { Watcher } from './watcher.ts';
 
 /** The first lane is for watchers that lack at most this many entries. Each further lane reaches this factor further. */
@@ -46,13 +46,14 @@ export class CatchUp {
   add(watcher: Watcher): void {
     const behind = Math.max(1, (this.#log.end - watcher.index) / NEAR_ENTRIES);
     const lane = watcher.isResumed ? RESUMED_LANE : Math.ceil(Math.log(behind) / Math.log(LANE_FACTOR));
-    this.#lanes
-      .getOrInsertComputed(lane, () => {
-        const queued = new Set<Watcher>();
-        void runDetached(() => this.#run(lane, queued));
-        return queued;
-      })
-      .add(watcher);
+    (this.#lanes.get(lane) ?? this.#start(lane)).add(watcher);
+  }
+
+  #start(lane: number): Set<Watcher> {
+    const queued = new Set<Watcher>();
+    this.#lanes.set(lane, queued);
+    void runDetached(() => this.#run(lane, queued));
+    return queued;
   }
 
   /** Yields the watchers that wait for a read. */
@@ -73,9 +74,7 @@ export class CatchUp {
       // Those that a sweep has passed wait for the next one. In the first lanes, one read is usually the whole sweep.
       const start = lane > 0 ? sorted.findIndex(({ index }) => index >= reached) : 0;
       const ahead = sorted.slice(Math.max(0, start));
-      const watchers = this.#log.isDoubted
-        ? ahead.slice(0, 1)
-        : firstRequestOf(ahead, ({ interest }) => boundsOf(interest).name);
+      const watchers = this.#log.isDoubted ? ahead.slice(0, 1) : firstRequestOf(ahead);
       for (const watcher of watchers) queued.delete(watcher);
       const startedAt = performance.now();
       reached = await this.#log.read(watchers);

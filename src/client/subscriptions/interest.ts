@@ -19,6 +19,8 @@ export interface Interest {
   readonly isPerPartition?: boolean;
   /** Set if the caller copies what it keeps, so that a feed that is waiting can get views of the whole reply. */
   readonly takesViews?: boolean;
+  /** Set if the positions come from a token or from stored offsets, so that many other watches may soon resume near them. */
+  readonly isResumed?: boolean;
   readonly signal: AbortSignal;
   /** Receives each transient error after which a request is repeated. */
   readonly onRetry?: (error: unknown) => void;
@@ -39,30 +41,35 @@ export function orderedKeyOf({ keyspace, key }: Pick<Change, 'keyspace' | 'key'>
   return [keyspace.length, keyspace + toLatin1(key)].join();
 }
 
+function createBounds({ context: { name: keyspace }, range, keysOnly }: Interest): Bounds {
+  const from = orderedKeyOf({ keyspace, key: range.from });
+  const to =
+    range.to.length === 0
+      ? `${keyspace.length},${keyspace}${AFTER_ALL_BYTES}`
+      : orderedKeyOf({ keyspace, key: range.to });
+  return { from, to, name: [keysOnly, from.length, from, to].join() };
+}
+
 /** Returns the bounds of an interest. */
 export function boundsOf(interest: Interest): Bounds {
-  return bounds.getOrInsertComputed(interest, ({ context: { name: keyspace }, range, keysOnly }) => {
-    const from = orderedKeyOf({ keyspace, key: range.from });
-    const to =
-      range.to.length === 0
-        ? `${keyspace.length},${keyspace}${AFTER_ALL_BYTES}`
-        : orderedKeyOf({ keyspace, key: range.to });
-    return { from, to, name: [keysOnly, from.length, from, to].join() };
-  });
+  return bounds.getOrInsertComputed(interest, createBounds);
 }
 
 /** Returns the range of an interest as requests name it. */
-export function toWatchedRange({ context, range: { from, to }, keysOnly }: Interest): WatchedRange {
-  return { keyspace: context.name, from, to, keysOnly, after: 0, id: 0, onlyIn: 0 };
+export function toWatchedRange(
+  { context, range: { from, to }, keysOnly }: Interest,
+  after = 0,
+): WatchedRange {
+  return { keyspace: context.name, from, to, keysOnly, after, id: 0, onlyIn: 0 };
 }
 
 /** Returns as many of the first `items` as one request has room for. Those with equal names need the room only once. */
-export function firstRequestOf<T>(items: Iterable<T>, nameOf: (item: T) => string): T[] {
+export function firstRequestOf<T extends { readonly name: string }>(items: Iterable<T>): T[] {
   const taken: T[] = [];
   const names = new Set<string>();
   let bytes = 0;
   for (const item of items) {
-    const name = nameOf(item);
+    const { name } = item;
     if (!names.has(name)) {
       if (names.size === SUBSCRIPTION_RANGES_MAX || bytes >= BOUNDS_BYTES_MAX) break;
       names.add(name);

@@ -9,8 +9,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { RingkeepError } from '../../common/errors.ts';
 import { maxOf } from '../../common/structures/arrays.ts';
 import type { WatchOperation } from '../../wire/protocol/index.ts';
-import { copyError, runDetached } from '../engine/index.ts';
-import { isSplit } from '../ranges/index.ts';
+import { runDetached } from '../engine/index.ts';
 import { boundsOf, firstRequestOf, type Interest } from './interest.ts';
 import { isTransient, listOf, type Member, type NewsReply, requestAllowed } from './watch-requests.ts';
 
@@ -25,37 +24,60 @@ export interface LogEnd {
   readonly oldestIndex: number;
 }
 
-/** One watch's question. It ends once, by either method. */
+/** The answer for one log. Other watches get the same object, so an error must be copied before it is changed. */
+export type EndAnswer = LogEnd | RingkeepError;
+
+/** One watch's question for the ends of several logs. */
 export class EndQuestion implements Member {
   readonly interest: Interest;
+  readonly name: string;
   readonly index = 0;
-  readonly timeoutMs: number;
   /** In ms on the process's monotonic clock. */
   readonly deadline: number;
-  readonly answer = Promise.withResolvers<LogEnd>();
+  /** Resolves with the answers in the order of the logs. If one was decisive, later ones are missing. */
+  readonly answered = Promise.withResolvers<readonly (EndAnswer | undefined)[]>();
   isOpen = true;
-  timer: NodeJS.Timeout | undefined;
+  readonly #places: Map<LogEnds, number>;
+  readonly #answers: (EndAnswer | undefined)[];
+  readonly #isDecisive: (answer: EndAnswer, at: number) => boolean;
+  readonly #timer: NodeJS.Timeout;
 
-  constructor(interest: Interest, timeoutMs: number) {
+  constructor(
+    interest: Interest,
+    logs: readonly LogEnds[],
+    timeoutMs: number,
+    isDecisive: (answer: EndAnswer, at: number) => boolean,
+  ) {
     this.interest = interest;
-    this.timeoutMs = timeoutMs;
+    this.name = boundsOf(interest).name;
     this.deadline = performance.now() + timeoutMs;
+    this.#places = new Map(logs.map((log, at) => [log, at]));
+    this.#answers = logs.map(() => undefined);
+    this.#isDecisive = isDecisive;
+    // The request in flight, or another question of the next one, may have a later deadline.
+    this.#timer = setTimeout(() => this.#expire(timeoutMs), timeoutMs + TIMEOUT_GRACE_MS);
+    for (const log of logs) log.add(this);
   }
 
-  resolve(end: LogEnd): void {
-    this.#end();
-    this.answer.resolve(end);
-  }
-
-  fail(error: RingkeepError): void {
+  answer(log: LogEnds, answer: EndAnswer): void {
     if (!this.isOpen) return;
-    this.#end();
-    this.answer.reject(isSplit(error) ? error : copyError(error));
+    const at = this.#places.get(log)!;
+    this.#places.delete(log);
+    this.#answers[at] = answer;
+    if (this.#places.size > 0 && !this.#isDecisive(answer, at)) return;
+    this.isOpen = false;
+    clearTimeout(this.#timer);
+    this.answered.resolve(this.#answers);
   }
 
-  #end(): void {
-    this.isOpen = false;
-    clearTimeout(this.timer);
+  /** Takes an error as the answer for all logs that have none. */
+  fail(error: RingkeepError): void {
+    for (const log of this.#places.keys()) this.answer(log, error);
+  }
+
+  #expire(timeoutMs: number): void {
+    const late = new RingkeepError('DEADLINE_EXCEEDED', `timeout after ${timeoutMs} ms without a response`);
+    for (const log of this.#places.keys()) this.answer(log, log.lastError ?? late);
   }
 }
 
@@ -67,11 +89,11 @@ export type SendToLeader = (
 
 /** The open questions for the end of one log. */
 export class LogEnds {
+  /** The error of the last request if that was transient, and otherwise null. */
+  lastError: RingkeepError | null = null;
   readonly #send: SendToLeader;
   #unsent: EndQuestion[] = [];
   #isRunning = false;
-  /** The transient error of the last request, or null if that was answered. */
-  #lastError: RingkeepError | null = null;
 
   constructor(send: SendToLeader) {
     this.#send = send;
@@ -80,8 +102,6 @@ export class LogEnds {
   /** Adds a question to the next request. */
   add(question: EndQuestion): void {
     this.#unsent.push(question);
-    // The request in flight, or another question of the next one, may have a later deadline.
-    question.timer = setTimeout(() => this.#expire(question), question.timeoutMs + TIMEOUT_GRACE_MS);
     if (this.#isRunning) return;
     this.#isRunning = true;
     void runDetached(() => this.#run());
@@ -90,13 +110,13 @@ export class LogEnds {
   async #run(): Promise<void> {
     for (await nextTurn(); this.#unsent.length > 0; await nextTurn()) {
       const open = this.#unsent.filter(({ isOpen }) => isOpen);
-      const questions = firstRequestOf(open, ({ interest }) => boundsOf(interest).name);
+      const questions = firstRequestOf(open);
       this.#unsent = open.slice(questions.length);
       if (questions.length === 0) continue;
       await requestAllowed(
         questions,
         (some) => this.#ask(some),
-        (some, error) => this.#fail(some, error),
+        (some, error) => this.#answer(some, error),
       );
     }
     this.#isRunning = false;
@@ -105,18 +125,11 @@ export class LogEnds {
   async #ask(questions: readonly EndQuestion[]): Promise<void> {
     const timeoutMs = maxOf(questions.map(({ deadline }) => deadline)) - performance.now();
     const { index, news } = await this.#send({ now: true, subscription: listOf(questions) }, timeoutMs);
-    this.#lastError = null;
-    const end = { index, oldestIndex: news.oldestIndex ?? 0 };
-    for (const question of questions) question.resolve(end);
+    this.#answer(questions, { index, oldestIndex: news.oldestIndex ?? 0 });
   }
 
-  #fail(questions: readonly EndQuestion[], error: RingkeepError): void {
-    for (const question of questions) question.fail(error);
-    this.#lastError = isTransient(error) ? error : null;
-  }
-
-  #expire(question: EndQuestion): void {
-    const text = `timeout after ${question.timeoutMs} ms without a response`;
-    question.fail(this.#lastError ?? new RingkeepError('DEADLINE_EXCEEDED', text));
+  #answer(questions: readonly EndQuestion[], answer: EndAnswer): void {
+    this.lastError = answer instanceof RingkeepError && isTransient(answer) ? answer : null;
+    for (const question of questions) question.answer(this, answer);
   }
 }

@@ -9,14 +9,13 @@
 import type { Slice } from '../../common/cluster/partition-map.ts';
 import type { RingkeepError } from '../../common/errors.ts';
 import { SCAN_BYTES_MAX } from '../../common/limits.ts';
-import { RangeIndex } from '../../common/structures/range-index.ts';
 import type { Change, PolledLog, WatchedLog, WatchNews } from '../../wire/protocol/index.ts';
 import { allowManyListeners } from '../calls/index.ts';
 import { runDetached } from '../engine/index.ts';
 import { isSplit } from '../ranges/index.ts';
 import { CatchUp, type SweptLog } from './catch-up.ts';
-import { boundsOf, type Interest, orderedKeyOf } from './interest.ts';
-import { type EndQuestion, LogEnds, type SendToLeader } from './log-ends.ts';
+import type { Interest } from './interest.ts';
+import { LogEnds, type SendToLeader } from './log-ends.ts';
 import type { SubscribedLog, Subscription, SubscriptionHost } from './subscription.ts';
 import { isTransient, listOf, PAUSE_MS, pause, requestAllowed, subscriptionSpec } from './watch-requests.ts';
 import type { FollowedLog, Watcher } from './watcher.ts';
@@ -30,6 +29,8 @@ export interface ReaderHost extends SubscriptionHost {
   /** Is called after a subscribed watcher has had no room for its changes. */
   onOverflow(watcher: Watcher): void;
   onEnded(watcher: Watcher): void;
+  /** Calls `visit` with each watcher of a log whose range has the key of a change. */
+  findWatchers(log: LogReader, change: Change, visit: (watcher: Watcher) => void): void;
 }
 
 function isSubscribed({ state }: Watcher): boolean {
@@ -42,10 +43,9 @@ export class LogReader implements FollowedLog, SweptLog, SubscribedLog {
   index = 0;
   end = 0;
   isDoubted = false;
+  readonly ends: LogEnds;
   readonly #host: ReaderHost;
-  readonly #watchers = new RangeIndex<Watcher>();
   readonly #catchUp = new CatchUp(this);
-  readonly #ends: LogEnds;
   /** The node that has led the log at the latest read. Null before the first one, and once a poll has lost the log. */
   #node: string | null = null;
   /** Null unless a watcher is subscribed. */
@@ -65,7 +65,7 @@ export class LogReader implements FollowedLog, SweptLog, SubscribedLog {
   constructor(slice: Slice, host: ReaderHost) {
     this.slice = slice;
     this.#host = host;
-    this.#ends = new LogEnds(this.#send);
+    this.ends = new LogEnds(this.#send);
   }
 
   readonly #send: SendToLeader = async (watch, timeoutMs) => {
@@ -81,39 +81,24 @@ export class LogReader implements FollowedLog, SweptLog, SubscribedLog {
     return pause(ms, this.#unused.signal);
   }
 
-  #use(): void {
+  /** Counts a new watcher or question. `release` must follow, as it does in `remove`. */
+  use(): void {
     if (this.#userCount++ > 0) return;
     this.#unused = new AbortController();
     allowManyListeners(this.#unused.signal);
   }
 
-  #release(): void {
+  release(): void {
     if (--this.#userCount === 0) this.#unused.abort();
-  }
-
-  /** Asks where the log ends. */
-  ask(question: EndQuestion): void {
-    const release = (): void => this.#release();
-    this.#use();
-    question.answer.promise.then(release, release);
-    this.#ends.add(question);
   }
 
   // ------------------------------------------------------------ watchers
 
-  /** Adds a new watcher. It is served from its first wait on. */
-  add(watcher: Watcher): void {
-    const { from, to } = boundsOf(watcher.interest);
-    watcher.indexed = this.#watchers.add(from, to, watcher);
-    this.#use();
-  }
-
   remove(watcher: Watcher): void {
     if (isSubscribed(watcher)) this.#unsubscribe(watcher);
     else this.#catchUp.delete(watcher);
-    this.#watchers.delete(watcher.indexed!);
     this.#host.onEnded(watcher);
-    this.#release();
+    this.release();
   }
 
   onWaiting(watcher: Watcher, isWaiting: boolean): void {
@@ -147,7 +132,7 @@ export class LogReader implements FollowedLog, SweptLog, SubscribedLog {
   #deliver(changes: readonly Change[], isFor: (watcher: Watcher) => boolean): Set<Watcher> {
     const changesOf = new Map<Watcher, Change[]>();
     for (const change of changes)
-      this.#watchers.find(orderedKeyOf(change), (watcher) => {
+      this.#host.findWatchers(this, change, (watcher) => {
         if (isFor(watcher) && change.version > watcher.index) changesOf.getOrInsert(watcher, []).push(change);
       });
     const full = new Set<Watcher>();

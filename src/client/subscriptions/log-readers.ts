@@ -4,17 +4,17 @@
  * (subscription.ts). The number of requests therefore does not depend on the number of watches.
  */
 
-import type { Slice } from '../../common/cluster/partition-map.ts';
-import { RingkeepError } from '../../common/errors.ts';
-import { PARTITIONS_MAX } from '../../common/limits.ts';
+import { numberOfSlice, type Slice } from '../../common/cluster/partition-map.ts';
+import { assert, RingkeepError } from '../../common/errors.ts';
+import { type IndexedRange, RangeIndex } from '../../common/structures/range-index.ts';
 import type { Changes } from '../../wire/protocol/index.ts';
 import { AbortListeners } from '../engine/index.ts';
-import type { Interest } from './interest.ts';
-import { EndQuestion, type LogEnd } from './log-ends.ts';
+import { boundsOf, type Interest, orderedKeyOf } from './interest.ts';
+import { type EndAnswer, EndQuestion } from './log-ends.ts';
 import { LogReader, type ReaderHost } from './log-reader.ts';
 import { Subscription, type SubscriptionHost } from './subscription.ts';
 import { PAUSE_MS, pause, subscriptionSpec } from './watch-requests.ts';
-import { Watcher } from './watcher.ts';
+import { type FollowedLog, Watcher } from './watcher.ts';
 
 function cancelledError(signal: AbortSignal): RingkeepError {
   return new RingkeepError('CANCELLED', 'aborted by the caller', 'not_applied', { cause: signal.reason });
@@ -25,7 +25,9 @@ export class LogReaders {
   readonly #host: ReaderHost;
   readonly #readers = new Map<number, LogReader>();
   readonly #subscriptions = new Map<string, Subscription>();
-  readonly #watchers = new Map<Interest, Watcher[]>();
+  /** The watchers of each interest in each log. They are also found by the keys of the interest. */
+  readonly #watchers = new Map<Interest, IndexedRange<Map<FollowedLog, Watcher>>>();
+  readonly #ranges = new RangeIndex<Map<FollowedLog, Watcher>>();
   /** The interests whose callers have been too slow for one of their partitions. */
   readonly #overflowed = new WeakSet<Interest>();
   readonly #aborts = new AbortListeners<Interest | EndQuestion>((aborted) => this.#onAbort(aborted));
@@ -39,37 +41,61 @@ export class LogReaders {
       isPerPartition: (interest) => interest.isPerPartition === true || this.#overflowed.has(interest),
       onOverflow: ({ interest }) => this.#onOverflow(interest),
       onEnded: (watcher) => this.#onEnded(watcher),
+      findWatchers: (log, change, visit) =>
+        this.#ranges.find(orderedKeyOf(change), (watchers) => {
+          if (watchers.has(log)) visit(watchers.get(log)!);
+        }),
     };
   }
 
   /**
-   * Returns a watcher of the changes after a log index. The caller must close it, or abort the interest's signal.
-   * `isResumed` says that the index was stored, so that many other watches may soon resume near it.
+   * Returns a watcher of the changes after a log index. An interest has at most one in each slice. The caller must close
+   * it, or abort the interest's signal.
    */
-  follow(interest: Interest, slice: Slice, index: number, isResumed: boolean): Watcher {
+  follow(interest: Interest, slice: Slice, index: number): Watcher {
     const reader = this.#readerOf(slice);
-    const watcher = new Watcher(interest, reader, index, isResumed);
-    reader.add(watcher);
-    this.#watchers.getOrInsert(interest, []).push(watcher);
-    this.#aborts.add(interest.signal, interest);
+    const { from, to, name } = boundsOf(interest);
+    if (!this.#watchers.has(interest)) {
+      this.#watchers.set(interest, this.#ranges.add(from, to, new Map()));
+      this.#aborts.add(interest.signal, interest);
+    }
+    const watchers = this.#watchers.get(interest)!.value;
+    assert(!watchers.has(reader), 'an interest has one watcher in a log');
+    const watcher = new Watcher(interest, name, reader, index);
+    watchers.set(reader, watcher);
+    reader.use();
     if (interest.signal.aborted) this.#onAbort(interest);
     return watcher;
   }
 
-  /** Resolves with the extent of a slice's log. Rejects with the same errors as a get, or with PARTITION_SPLIT. */
-  async endOf(interest: Interest, slice: Slice, timeoutMs: number): Promise<LogEnd> {
+  /**
+   * Resolves with the extent of each slice's log, or with the error of a get or PARTITION_SPLIT in its place. It does not
+   * wait for the other answers after one that `isDecisive`.
+   */
+  async endsOf(
+    interest: Interest,
+    slices: readonly Slice[],
+    timeoutMs: number,
+    isDecisive: (answer: EndAnswer, at: number) => boolean,
+  ): Promise<readonly (EndAnswer | undefined)[]> {
+    if (slices.length === 0) return [];
     const { signal } = interest;
     // The runner refuses this at once, and knows whether the client was closed.
     if (signal.aborted)
-      await this.#host.runner.submit(subscriptionSpec(slice, { subscription: null }, signal));
-    const question = new EndQuestion(interest, timeoutMs);
+      await this.#host.runner.submit(subscriptionSpec(slices[0]!, { subscription: null }, signal));
+    const readers = slices.map((slice) => this.#readerOf(slice));
+    for (const reader of readers) reader.use();
+    const question = new EndQuestion(
+      interest,
+      readers.map(({ ends }) => ends),
+      timeoutMs,
+      isDecisive,
+    );
     this.#aborts.add(signal, question);
-    this.#readerOf(slice).ask(question);
-    try {
-      return await question.answer.promise;
-    } finally {
-      this.#aborts.remove(signal, question);
-    }
+    const answers = await question.answered.promise;
+    this.#aborts.remove(signal, question);
+    for (const reader of readers) reader.release();
+    return answers;
   }
 
   /**
@@ -90,8 +116,8 @@ export class LogReaders {
   }
 
   #readerOf(slice: Slice): LogReader {
-    const key = slice.modulus * PARTITIONS_MAX + slice.partition;
-    return this.#readers.getOrInsertComputed(key, () => new LogReader(slice, this.#host));
+    const key = numberOfSlice(slice);
+    return this.#readers.get(key) ?? this.#readers.getOrInsert(key, new LogReader(slice, this.#host));
   }
 
   #subscriptionAt(node: string): Subscription {
@@ -104,21 +130,22 @@ export class LogReaders {
   #onAbort(aborted: Interest | EndQuestion): void {
     if (aborted instanceof EndQuestion) return aborted.fail(cancelledError(aborted.interest.signal));
     const error = cancelledError(aborted.signal);
-    for (const watcher of this.#watchers.get(aborted)?.toReversed() ?? []) watcher.fail(error);
+    for (const watcher of this.#watchers.get(aborted)?.value.values() ?? []) watcher.fail(error);
   }
 
   /** A range that applies to all logs would keep bringing the changes for which the slow watcher has no room. */
   #onOverflow(interest: Interest): void {
     if (this.#host.isPerPartition(interest)) return;
     this.#overflowed.add(interest);
-    for (const watcher of this.#watchers.get(interest) ?? []) (watcher.log as LogReader).resubscribe(watcher);
+    for (const watcher of this.#watchers.get(interest)?.value.values() ?? [])
+      (watcher.log as LogReader).resubscribe(watcher);
   }
 
-  #onEnded(watcher: Watcher): void {
-    const { interest } = watcher;
-    const watchers = this.#watchers.get(interest)!;
-    watchers.splice(watchers.lastIndexOf(watcher), 1);
-    if (watchers.length > 0) return;
+  #onEnded({ interest, log }: Watcher): void {
+    const indexed = this.#watchers.get(interest)!;
+    indexed.value.delete(log);
+    if (indexed.value.size > 0) return;
+    this.#ranges.delete(indexed);
     this.#watchers.delete(interest);
     this.#aborts.remove(interest.signal, interest);
   }

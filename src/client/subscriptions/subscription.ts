@@ -13,7 +13,7 @@ import { SUBSCRIPTION_RANGES_MAX } from '../../common/limits.ts';
 import type { Change, PolledLog, WatchedLog, WatchedRange, WatchNews } from '../../wire/protocol/index.ts';
 import type { OperationSpec } from '../calls/index.ts';
 import { type OperationRunner, runDetached } from '../engine/index.ts';
-import { boundsOf, firstRequestOf, toWatchedRange } from './interest.ts';
+import { firstRequestOf, toWatchedRange } from './interest.ts';
 import { type NewsReply, PAUSE_MS, pause, subscriptionSpec } from './watch-requests.ts';
 import type { Watcher } from './watcher.ts';
 
@@ -97,17 +97,17 @@ export class Subscription {
 
   /** Adds a watcher's range, for all logs or only for that of `partition`. */
   addRange(watcher: Watcher, partition: number | null): void {
-    const { interest } = watcher;
-    const { name: rangeName } = boundsOf(interest);
-    const registered = this.#ranges.getOrInsertComputed(
-      partition === null ? rangeName : `${partition},${rangeName}`,
-      (name) => {
-        const range = { ...toWatchedRange(interest), id: ++this.#lastRangeId, onlyIn: (partition ?? -1) + 1 };
-        const added = { name, range, count: 0 };
-        this.#added.add(added);
-        return added;
-      },
-    );
+    const name = partition === null ? watcher.name : `${partition},${watcher.name}`;
+    let registered = this.#ranges.get(name);
+    if (registered === undefined) {
+      const range = Object.assign(toWatchedRange(watcher.interest), {
+        id: ++this.#lastRangeId,
+        onlyIn: (partition ?? -1) + 1,
+      });
+      registered = { name, range, count: 0 };
+      this.#ranges.set(name, registered);
+      this.#added.add(registered);
+    }
     registered.count += 1;
     watcher.subscribedAs = registered.name;
   }
@@ -145,7 +145,7 @@ export class Subscription {
   }
 
   async #poll(awaited: readonly SubscribedLog[]): Promise<void> {
-    const added = firstRequestOf(this.#added, ({ name }) => name);
+    const added = firstRequestOf(this.#added);
     const removed = this.#removed.slice(0, SUBSCRIPTION_RANGES_MAX);
     const logs = added.length < this.#added.size ? [] : awaited;
     const sequence = ++this.#sequence;

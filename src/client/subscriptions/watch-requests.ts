@@ -20,7 +20,7 @@ import {
 } from '../calls/index.ts';
 import { isPermanentDataLoss, retryClass } from '../engine/index.ts';
 import { isSplit } from '../ranges/index.ts';
-import { boundsOf, type Interest, toWatchedRange } from './interest.ts';
+import { type Interest, toWatchedRange } from './interest.ts';
 
 /**
  * The timeout for a reply in addition to the long-poll time, in ms. It must cover a failover, which takes one
@@ -71,19 +71,20 @@ export function subscriptionSpec(
   return spec;
 }
 
-/** A watch that takes part in a request. `index` is the position after which it needs changes. */
+/** A watch that takes part in a request. */
 export interface Member {
   readonly interest: Interest;
+  /** As in the `Bounds` of its interest. */
+  readonly name: string;
+  /** The position after which it needs changes. */
   readonly index: number;
 }
 
 /** Lists the distinct ranges of a request's members, each from the position of its first member. */
 export function listOf(members: readonly Member[]): WatchSubscription {
   const ranges = new Map<string, WatchedRange>();
-  for (const { interest, index } of members) {
-    const { name } = boundsOf(interest);
-    if (!ranges.has(name)) ranges.set(name, Object.assign(toWatchedRange(interest), { after: index }));
-  }
+  for (const { interest, name, index } of members)
+    if (!ranges.has(name)) ranges.set(name, toWatchedRange(interest, index));
   return { ranges: [...ranges.values()], removed: [] };
 }
 
@@ -100,11 +101,10 @@ export async function requestAllowed<M extends Member>(
     await request(members);
   } catch (error) {
     if (!(error instanceof RingkeepError)) throw error;
-    const nameOf = ({ interest }: M): string => boundsOf(interest).name;
-    const names = error.code === 'PERMISSION_DENIED' ? [...new Set(members.map(nameOf))] : [];
+    const names = error.code === 'PERMISSION_DENIED' ? [...new Set(members.map(({ name }) => name))] : [];
     if (names.length < 2) return onFailure(members, error);
     const firstHalf = new Set(names.slice(0, names.length >> 1));
-    const halves = Map.groupBy(members, (member) => firstHalf.has(nameOf(member)));
+    const halves = Map.groupBy(members, ({ name }) => firstHalf.has(name));
     await Promise.all(halves.values().map((half) => requestAllowed(half, request, onFailure)));
   }
 }

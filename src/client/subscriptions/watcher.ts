@@ -7,7 +7,6 @@
 
 import { NO_BYTES } from '../../common/bytes/bytes.ts';
 import type { RingkeepError } from '../../common/errors.ts';
-import type { IndexedRange } from '../../common/structures/range-index.ts';
 import { type Change, type Changes, pageBytesOfChange } from '../../wire/protocol/index.ts';
 import { detachBytes } from '../calls/index.ts';
 import { copyError } from '../engine/index.ts';
@@ -38,12 +37,12 @@ export interface FollowedLog {
 /** One watch in one log. */
 export class Watcher {
   readonly interest: Interest;
+  /** As in the `Bounds` of its interest. */
+  readonly name: string;
   readonly log: FollowedLog;
   state: WatcherState = 'behind';
   /** True until the first read, if the position comes from a token or a stored offset. */
   isResumed: boolean;
-  /** The watcher's entry in its reader's index of ranges. */
-  indexed: IndexedRange<Watcher> | null = null;
   /** The name under which a subscription has the watcher's range. */
   subscribedAs = '';
   #index: number;
@@ -52,11 +51,12 @@ export class Watcher {
   #error: RingkeepError | null = null;
   #wake: (() => void) | null = null;
 
-  constructor(interest: Interest, log: FollowedLog, index: number, isResumed: boolean) {
+  constructor(interest: Interest, name: string, log: FollowedLog, index: number) {
+    this.name = name;
     this.interest = interest;
     this.log = log;
     this.#index = index;
-    this.isResumed = isResumed;
+    this.isResumed = interest.isResumed === true;
   }
 
   /** All changes up to this log index have been added. */
@@ -69,23 +69,19 @@ export class Watcher {
     return this.#wake !== null;
   }
 
-  /** Resolves when `take` has changes or an error, or else after `waitMs`. */
-  wait(waitMs = Number.POSITIVE_INFINITY): Promise<void> | void {
-    if (this.#changes !== null || this.state === 'ended') return;
-    return new Promise((resolve) => {
-      const timer = Number.isFinite(waitMs) ? setTimeout(() => this.#endWait(), waitMs) : null;
-      this.#wake =
-        timer === null
-          ? resolve
-          : () => {
-              clearTimeout(timer);
-              resolve();
-            };
-      this.log.onWaiting(this, true);
-    });
+  /**
+   * Calls `wake` when `take` has changes or an error, or after `endWait`. Returns false, and does not call it, if that is
+   * already so. A client may have hundreds of thousands of waiting watchers, which is too many for a promise each.
+   */
+  waitThen(wake: () => void): boolean {
+    if (this.#changes !== null || this.state === 'ended') return false;
+    this.#wake = wake;
+    this.log.onWaiting(this, true);
+    return true;
   }
 
-  #endWait(): void {
+  /** Ends the wait, if there is one. */
+  endWait(): void {
     const wake = this.#wake;
     if (wake === null) return;
     this.#wake = null;
@@ -121,7 +117,7 @@ export class Watcher {
       count += 1;
     }
     this.advance(version);
-    this.#endWait();
+    this.endWait();
     return count === changes.length;
   }
 
@@ -149,7 +145,7 @@ export class Watcher {
     if (this.state === 'ended') return;
     this.log.remove(this);
     this.state = 'ended';
-    this.#endWait();
+    this.endWait();
   }
 }
 

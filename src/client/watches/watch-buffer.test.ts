@@ -13,6 +13,7 @@ class ManualFeed {
   readonly slice: Slice;
   position = at(0);
   fork = (): ManualFeed[] => [];
+  waitThen = (): boolean => false;
   poll: { resolve(items: FeedItem[]): void; reject(error: Error): void } | null = null;
 
   constructor(partition: number, modulus = 2) {

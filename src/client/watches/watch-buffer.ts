@@ -10,7 +10,7 @@
  */
 
 import type { Slice } from '../../common/cluster/partition-map.ts';
-import { unlessSplit } from '../ranges/index.ts';
+import { isSplit } from '../ranges/index.ts';
 import type { FeedItem, WatchFeed } from './watch-feed.ts';
 import type { Position } from './watch-position.ts';
 
@@ -24,8 +24,8 @@ interface Source {
   bytes: number;
   /** The partition's newest buffered change, or null if the caller has taken all of them. */
   newest: BufferedChange | null;
-  /** Resumes the polling that stopped because the buffer was full. */
-  resume: (() => void) | null;
+  /** True while the partition is not polled because its buffer is full. */
+  isFull: boolean;
   /** The position before the first change that the caller has not taken. */
   position: Position;
   /** True for a half while the caller has not taken all changes before its split. */
@@ -33,6 +33,8 @@ interface Source {
   /** The sources that continue this one. Empty until its partition is split. */
   halves: readonly Source[];
 }
+
+const NO_SOURCES: readonly Source[] = [];
 
 interface BufferedChange {
   readonly source: Source;
@@ -48,8 +50,8 @@ export class WatchBuffer {
   readonly #signal: AbortSignal;
   /** The buffered changes of all partitions, in the order of their arrival. */
   readonly #changes: BufferedChange[] = [];
-  /** The sources that are being polled. */
-  readonly #sources = new Set<Source>();
+  /** The sources with which the watch has begun. */
+  #sources = NO_SOURCES;
   /** The first error that ended the polling of a partition. */
   #failure: { readonly error: unknown } | null = null;
   /** Wakes the caller, who is waiting for a change. */
@@ -70,9 +72,9 @@ export class WatchBuffer {
    * error after the changes that arrived before it.
    */
   async *read(feeds: readonly WatchFeed[]): AsyncGenerator<[partition: number, item: FeedItem]> {
-    // A feed whose buffer is full does not notice the signal.
     this.#signal.addEventListener('abort', () => this.#wake?.(), { once: true });
-    for (const feed of feeds) void this.#poll(sourceOf(feed, false));
+    this.#sources = feeds.map((feed) => sourceOf(feed, false));
+    for (const source of this.#sources) this.#follow(source);
     while (!this.#signal.aborted && feeds.length > 0) {
       for (const change of this.#changes.splice(0)) {
         this.#take(change);
@@ -88,28 +90,36 @@ export class WatchBuffer {
   }
 
   /** Advances the positions past the writes of other keys, of which the waiting feeds have learned since their last changes. */
-  updatePositions(): void {
-    for (const source of this.#sources) if (source.feed.isWaiting) this.#add(source, []);
+  updatePositions(sources = this.#sources): void {
+    for (const source of sources) {
+      if (source.feed.isWaiting) this.#add(source, []);
+      else this.updatePositions(source.halves);
+    }
+  }
+
+  /** Takes the next changes of a source as soon as it has some. */
+  #follow(source: Source): void {
+    if (this.#failure !== null || this.#signal.aborted) return;
+    if (!source.feed.waitThen(() => this.#onReady(source))) this.#onReady(source);
+  }
+
+  #onReady(source: Source): void {
+    if (!this.#signal.aborted) void this.#poll(source);
   }
 
   async #poll(source: Source): Promise<void> {
-    this.#sources.add(source);
     try {
-      while (this.#failure === null && !this.#signal.aborted) {
-        const items = await unlessSplit(source.feed.next());
-        // The token of a closed watch does not change any more.
-        if (this.#signal.aborted) break;
-        if (items === null) return this.#fork(source);
-        this.#add(source, items);
-        if (source.bytes < this.#bytesMax) continue;
-        await new Promise<void>((resolve) => {
-          source.resume = resolve;
-        });
-      }
+      const items = await source.feed.next();
+      // The token of a closed watch does not change any more.
+      if (this.#signal.aborted) return;
+      this.#add(source, items);
+      source.isFull = source.bytes >= this.#bytesMax;
+      if (!source.isFull) this.#follow(source);
     } catch (error) {
+      if (isSplit(error) && !this.#signal.aborted) return this.#fork(source);
       this.#failure ??= { error };
+      this.#wake?.();
     }
-    this.#wake?.();
   }
 
   /** Buffers the changes of one reply, and records how far that reply has read the log. */
@@ -126,10 +136,9 @@ export class WatchBuffer {
   }
 
   #fork(source: Source): void {
-    this.#sources.delete(source);
     source.halves = source.feed.fork().map((feed) => sourceOf(feed, true));
     this.#advance(source, source.position);
-    for (const half of source.halves) void this.#poll(half);
+    for (const half of source.halves) this.#follow(half);
   }
 
   /** Records the caller's position in a source, and replaces a source that has ended with its halves. */
@@ -150,14 +159,22 @@ export class WatchBuffer {
     if (source.newest === change) source.newest = null;
     this.#advance(source, position);
     source.bytes -= sizeOf(item);
-    if (source.bytes >= this.#bytesMax) return;
-    source.resume?.();
-    source.resume = null;
+    if (!source.isFull || source.bytes >= this.#bytesMax) return;
+    source.isFull = false;
+    this.#follow(source);
   }
 }
 
 function sourceOf(feed: WatchFeed, isAhead: boolean): Source {
-  return { feed, bytes: 0, newest: null, resume: null, position: feed.position, isAhead, halves: [] };
+  return {
+    feed,
+    bytes: 0,
+    newest: null,
+    isFull: false,
+    position: feed.position,
+    isAhead,
+    halves: NO_SOURCES,
+  };
 }
 
 function sizeOf({ change }: FeedItem): number {

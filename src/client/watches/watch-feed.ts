@@ -14,14 +14,15 @@ import { RingkeepError } from '../../common/errors.ts';
 import { type Changes, keyspaceStart, type Change as WireChange } from '../../wire/protocol/index.ts';
 import { createSpec, invalid, type ScanPage, type ScanRow } from '../calls/index.ts';
 import type { KeyspaceContext } from '../context/index.ts';
-import { halvesIn, isHidden, keyAfter, type Range, unlessSplit } from '../ranges/index.ts';
+import { copyError } from '../engine/index.ts';
+import { halvesIn, isHidden, isSplit, keyAfter, type Range, unlessSplit } from '../ranges/index.ts';
 import { defaultPageBytes, readPage, scanQuery } from '../scans/index.ts';
 import {
   asChanges,
   copyFor,
+  type EndAnswer,
   type Interest,
   isTransient,
-  type LogEnd,
   PAUSE_MS,
   pause,
   REPLY_TIMEOUT_MS,
@@ -40,8 +41,6 @@ export interface FeedItem {
 /** The settings shared by all partition feeds of one watch. */
 export interface FeedOptions extends Interest {
   readonly context: KeyspaceContext;
-  /** Set if the feeds begin at the positions of a token or at stored offsets. */
-  readonly isResumed?: boolean;
 }
 
 /**
@@ -52,14 +51,50 @@ function isRefusedTogether(error: unknown): boolean {
   return error instanceof RingkeepError && error.code === 'INVALID_ARGUMENT';
 }
 
-/** Resolves with the extent of a slice's log. Rejects with the same errors as a get, or with PARTITION_SPLIT. */
-async function endOf(slice: Slice, options: FeedOptions, timeoutMs: number): Promise<LogEnd> {
-  try {
-    return await options.context.logReaders.endOf(options, slice, timeoutMs);
-  } catch (error) {
-    if (!isRefusedTogether(error)) throw error;
-    return { index: (await requestAlone(slice, options, { now: true }, timeoutMs)).index, oldestIndex: 0 };
-  }
+/**
+ * Resolves with the extent of each slice's log, or with an error in its place. It does not wait for the other answers after one
+ * that `isDecisive`.
+ */
+async function endsOf(
+  slices: readonly Slice[],
+  options: FeedOptions,
+  isDecisive: (answer: EndAnswer, at: number) => boolean,
+  timeoutMs = options.context.requestTimeoutMs,
+): Promise<readonly (EndAnswer | undefined)[]> {
+  const { logReaders } = options.context;
+  const answers = await logReaders.endsOf(
+    options,
+    slices,
+    timeoutMs,
+    (answer, at) => !isRefusedTogether(answer) && isDecisive(answer, at),
+  );
+  if (!answers.some(isRefusedTogether)) return answers;
+  const askAlone = (slice: Slice): Promise<EndAnswer> =>
+    requestAlone(slice, options, { now: true }, timeoutMs).then(
+      ({ index }) => ({ index, oldestIndex: 0 }),
+      (error: RingkeepError) => error,
+    );
+  return Promise.all(
+    answers.map((answer, at) => (isRefusedTogether(answer) ? askAlone(slices[at]!) : answer)),
+  );
+}
+
+/** Resolves with the last index of a slice's log. Rejects with the same errors as a get, or with PARTITION_SPLIT. */
+async function endOf(slice: Slice, options: FeedOptions, timeoutMs?: number): Promise<number> {
+  const [answer] = await endsOf([slice], options, () => true, timeoutMs);
+  if (answer instanceof RingkeepError) throw copyError(answer);
+  return answer!.index;
+}
+
+function isFailure(answer: EndAnswer | undefined): answer is RingkeepError {
+  return answer instanceof RingkeepError && !isSplit(answer);
+}
+
+/** Returns whether a feed can continue at a position, given the answer for its log. A split is found when the feed reaches it. */
+function canResume({ index, cursor }: Position, answer: EndAnswer): boolean {
+  if (answer instanceof RingkeepError) return isSplit(answer);
+  // An initial scan that has not delivered its first page (the cursor is empty) needs no old log entries.
+  return cursor?.length === 0 || (index >= answer.oldestIndex && index <= answer.index);
 }
 
 /** Sends a request for one feed. */
@@ -101,7 +136,7 @@ export class WatchFeed {
     this.#position = position;
   }
 
-  /** True while `next` waits for changes. `position` then advances past the writes of other keys. */
+  /** True while the feed waits for changes. `position` then advances past the writes of other keys. */
   get isWaiting(): boolean {
     return this.#watcher?.isWaiting === true;
   }
@@ -118,26 +153,42 @@ export class WatchFeed {
 
   /** Resolves with a feed that begins now. Rejects with the same errors as a get, or with PARTITION_SPLIT. */
   static async fromNow(slice: Slice, options: FeedOptions): Promise<WatchFeed> {
-    const { index } = await endOf(slice, options, options.context.requestTimeoutMs);
+    const index = await endOf(slice, options);
     return new WatchFeed(slice, options, { index, skip: 0, cursor: null });
   }
 
   /** Resolves with the feeds that begin now for `slices`, or for their parts if they have been split. */
   static async allFromNow(slices: readonly Slice[], options: FeedOptions): Promise<WatchFeed[]> {
-    const start = async (slice: Slice): Promise<WatchFeed | WatchFeed[]> =>
-      (await unlessSplit(WatchFeed.fromNow(slice, options))) ??
-      WatchFeed.allFromNow(halvesIn(options.range, slice), options);
-    return (await Promise.all(slices.map(start))).flat();
+    const answers = await endsOf(slices, options, isFailure);
+    const failure = answers.find(isFailure);
+    if (failure !== undefined) throw copyError(failure);
+    const feeds: WatchFeed[] = [];
+    const halves: Slice[] = [];
+    for (const [at, answer] of answers.entries()) {
+      if (answer instanceof RingkeepError) halves.push(...halvesIn(options.range, slices[at]!));
+      else feeds.push(new WatchFeed(slices[at]!, options, { index: answer!.index, skip: 0, cursor: null }));
+    }
+    return halves.length === 0 ? feeds : feeds.concat(await WatchFeed.allFromNow(halves, options));
   }
 
-  /** Checks that a watch can resume at a position. Rejects with the same errors as a get, or with TOO_OLD. */
-  static async probe(slice: Slice, options: FeedOptions, { index, cursor }: Position): Promise<void> {
-    const end = await unlessSplit(endOf(slice, options, options.context.requestTimeoutMs));
-    // An initial scan that has not delivered its first page (the cursor is empty) needs no old log entries.
-    if (end === null || cursor?.length === 0) return;
-    if (index > end.index) throw invalid(`the log ends at ${end.index}, before ${index}`);
-    if (index >= end.oldestIndex) return;
-    const text = `the log no longer contains entry ${index + 1}`;
+  /**
+   * Resolves once one partition has confirmed that its feed can continue. The others are retried later, and must not block it.
+   * Rejects with the same errors as a get, or with TOO_OLD.
+   */
+  static async probeAny(feeds: readonly WatchFeed[], options: FeedOptions): Promise<void> {
+    const confirms = (answer: EndAnswer | undefined, at: number): boolean =>
+      answer !== undefined && canResume(feeds[at]!.position, answer);
+    const answers = await endsOf(
+      feeds.map(({ slice }) => slice),
+      options,
+      confirms,
+    );
+    if (feeds.length === 0 || answers.some(confirms)) return;
+    const [answer, { slice, position }] = [answers[0]!, feeds[0]!];
+    if (answer instanceof RingkeepError) throw copyError(answer);
+    if (position.index > answer.index)
+      throw invalid(`the log ends at ${answer.index}, before ${position.index}`);
+    const text = `the log no longer contains entry ${position.index + 1}`;
     throw new RingkeepError('TOO_OLD', text, 'not_applied', { partition: slice.partition });
   }
 
@@ -175,17 +226,30 @@ export class WatchFeed {
     return cursor === null ? this.#toItems(await this.#readAlone()) : this.#nextInitialItems(cursor);
   }
 
-  async #follow(waitMs?: number): Promise<Changes> {
-    const options = this.#options;
-    const { logReaders } = options.context;
-    this.#watcher ??= logReaders.follow(
-      options,
+  /**
+   * Calls `wake` once `next` has something to do. Returns false, and does not call it, if that is already so. This takes less
+   * memory than a pending `next`.
+   */
+  waitThen(wake: () => void): boolean {
+    if (this.#position.cursor !== null) return false;
+    this.#watcher ??= this.#options.context.logReaders.follow(
+      this.#options,
       this.slice,
       this.#position.index,
-      options.isResumed === true,
     );
-    const watcher = this.#watcher;
-    await watcher.wait(waitMs);
+    return this.#watcher.waitThen(wake);
+  }
+
+  async #follow(waitMs?: number): Promise<Changes> {
+    const options = this.#options;
+    const woken = Promise.withResolvers<void>();
+    const mustWait = this.waitThen(woken.resolve);
+    const watcher = this.#watcher!;
+    if (mustWait) {
+      const timer = waitMs === undefined ? undefined : setTimeout(() => watcher.endWait(), waitMs);
+      await woken.promise;
+      clearTimeout(timer);
+    }
     try {
       return watcher.take();
     } catch (error) {
@@ -193,7 +257,7 @@ export class WatchFeed {
       this.#watcher = null;
       if (!isRefusedTogether(error)) throw error;
     }
-    return logReaders.pollAlone(options.signal, (ownWaitMs) => this.#readAlone(ownWaitMs));
+    return options.context.logReaders.pollAlone(options.signal, (ownWaitMs) => this.#readAlone(ownWaitMs));
   }
 
   async #readAlone(waitMs = 0): Promise<Changes> {

@@ -10,7 +10,12 @@ import { isUint8Array } from 'node:util/types';
 import { pack } from 'msgpackr';
 import { asBuffer } from '../../common/bytes/bytes.ts';
 import { xxh64 } from '../../common/cluster/hash.ts';
-import { isModulus, type PartitionMap, type Slice } from '../../common/cluster/partition-map.ts';
+import {
+  isModulus,
+  numberOfSlice,
+  type PartitionMap,
+  type Slice,
+} from '../../common/cluster/partition-map.ts';
 import { PARTITIONS_MAX } from '../../common/limits.ts';
 import { isCount } from '../../common/text/json-shape.ts';
 import { decodeToken, encodeToken, invalid } from '../calls/index.ts';
@@ -91,11 +96,11 @@ export function positionsOf(
  * @throws RingkeepError INVALID_ARGUMENT if the slices leave keys out
  */
 export function coverOf(range: Range, slices: Iterable<Slice>, map: PartitionMap): Slice[] {
-  const byName = new Map([...slices].map((slice) => [`${slice.partition}/${slice.modulus}`, slice]));
+  const byNumber = new Map([...slices].map((slice) => [numberOfSlice(slice), slice]));
   const cover = (slice: Slice): Slice | Slice[] => {
     if (!isModulus(slice.modulus, map.basePartitions))
       throw invalid('the watch token does not cover all partitions');
-    return byName.get(`${slice.partition}/${slice.modulus}`) ?? halvesIn(range, slice).flatMap(cover);
+    return byNumber.get(numberOfSlice(slice)) ?? halvesIn(range, slice).flatMap(cover);
   };
   return baseSlicesIn(range, map).flatMap(cover);
 }

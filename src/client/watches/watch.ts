@@ -19,7 +19,7 @@ import {
 } from '../calls/index.ts';
 import type { KeyspaceContext } from '../context/index.ts';
 import { checkWaitOptions, limitWait, type WaitOptions, whenConnected } from '../context/index.ts';
-import { nameCall } from '../engine/index.ts';
+import { AbortListeners, nameCall } from '../engine/index.ts';
 import {
   isEmpty,
   RANGE_NAMES,
@@ -98,6 +98,9 @@ export type ChangeValue<T = unknown> =
 
 const WATCH_NAMES: ReadonlySet<string> = new Set([...RANGE_NAMES, 'from', 'snapshot', 'keysOnly', 'signal']);
 
+/** One signal, such as that of a client, may end thousands of watches. */
+const openWatches = new AbortListeners<{ close(): void }>((watch) => watch.close());
+
 type Decode = (codec: number, value: Uint8Array) => unknown;
 
 /**
@@ -117,10 +120,6 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
   readonly #options: WatchOptions;
   readonly #abortController = new AbortController();
   readonly #signals: readonly AbortSignal[];
-  readonly #abort = (): void => {
-    this.#buffer?.updatePositions();
-    this.#abortController.abort();
-  };
   readonly #positions = new Map<Slice, Position>();
   /** Null until the iteration begins. */
   #buffer: WatchBuffer | null = null;
@@ -156,8 +155,8 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
     const signal = checkSignal(options.signal);
     this.#signals = signal === null ? [context.closeSignal] : [context.closeSignal, signal];
     for (const source of this.#signals) {
-      if (source.aborted) this.#abort();
-      source.addEventListener('abort', this.#abort, { once: true });
+      if (source.aborted) this.#abortController.abort();
+      openWatches.add(source, this);
     }
     const isClientClosed = context.closeSignal.aborted;
     this.#started = this.#start();
@@ -189,12 +188,7 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
         ? await newFeeds(options, snapshot)
         : await resumedFeeds(options, positionsOf(from, fingerprint, cluster.basePartitions));
     for (const { slice, position } of feeds) this.#positions.set(slice, position);
-    if ((snapshot || from !== undefined) && feeds.length > 0) {
-      // The watch can start once one partition has confirmed that it can be watched from its position. An
-      // unavailable partition is retried later and must not block the others.
-      const probes = feeds.map(({ slice, position }) => WatchFeed.probe(slice, options, position));
-      await Promise.any(probes).catch(({ errors }: AggregateError) => Promise.reject(errors[0]));
-    }
+    if (snapshot || from !== undefined) await WatchFeed.probeAny(feeds, options);
     // The `token` getter returns a token as soon as `#fingerprint` is set, so set it only now that every
     // partition has a position.
     this.#fingerprint = fingerprint;
@@ -225,8 +219,9 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
 
   /** Closes the watch and ends its iteration. */
   close(): void {
-    this.#abort();
-    for (const signal of this.#signals) signal.removeEventListener('abort', this.#abort);
+    this.#buffer?.updatePositions();
+    this.#abortController.abort();
+    for (const signal of this.#signals) openWatches.remove(signal, this);
   }
 
   /** Calls `close`, to support `using` and `await using`. */
@@ -292,8 +287,12 @@ async function resumedFeeds(
   const { context, range } = options;
   const slices = isEmpty(range) ? [] : coverOf(range, positions.keys(), context.cluster);
   // The last slices imply most of the others.
-  for (const slice of slices.toReversed()) await confirmSlice(slice, options);
+  for (const slice of slices.toReversed()) if (isUnknown(slice, context)) await confirmSlice(slice, options);
   return slices.map((slice) => new WatchFeed(slice, options, positions.get(slice)!));
+}
+
+function isUnknown(slice: Slice, { cluster }: KeyspaceContext): boolean {
+  return impliedCount(slice, cluster.basePartitions) > cluster.partitions;
 }
 
 /**
@@ -302,7 +301,7 @@ async function resumedFeeds(
  */
 async function confirmSlice(slice: Slice, options: FeedOptions): Promise<void> {
   const { cluster } = options.context;
-  while (impliedCount(slice, cluster.basePartitions) > cluster.partitions) {
+  while (isUnknown(slice, options.context)) {
     let ancestor = slice.partition;
     while (ancestor >= cluster.partitions) ancestor = parentOf(ancestor, cluster.basePartitions);
     if ((await unlessSplit(WatchFeed.fromNow(sliceOf(ancestor, cluster), options))) !== null)

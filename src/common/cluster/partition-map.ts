@@ -104,3 +104,8 @@ export function impliedCount({ partition, modulus }: Slice, basePartitions: numb
   const half = modulus / 2;
   return (partition % half) + half + 1;
 }
+
+/** Returns a number that no other slice has. */
+export function numberOfSlice({ partition, modulus }: Slice): number {
+  return modulus * PARTITIONS_MAX + partition;
+}
