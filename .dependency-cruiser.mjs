@@ -252,7 +252,7 @@ const OWNERS = [
   [library('@prometheus-io'), '^src/common/monitoring/metrics'],
   [
     '^(node:)?fs(/promises)?$',
-    '^src/(common/process/read-bounded|backup/(targets/|files/change-sorter)|disk/(host-report|node-disk|rotating-file)|access/credentials/(source|secret)|disk/tables/files|wire/dial/direct-writes|(cli|certs|deploy|doctor|environment|import-export|local-cluster)/|gateway/console-files|testing/|telemetry/server/settings)',
+    '^src/(common/process/read-bounded|backup/(targets/|files/(change-sorter|temporary-file))|disk/(host-report|node-disk|rotating-file)|access/credentials/(source|secret)|disk/tables/files|wire/dial/direct-writes|(cli|certs|deploy|doctor|environment|import-export|local-cluster)/|gateway/console-files|testing/|telemetry/server/settings)',
   ],
 ];
 

@@ -27,7 +27,7 @@ const EXHAUSTIVE = [
 /** Of the others, the ones that take more than about three seconds. `npm run test:integration` runs them. */
 const SLOW = [
   'test/all/{commands,machine-lock,membership,progress,system}.test.ts',
-  'src/backup/prune.test.ts',
+  'src/backup/{prune,memory,files/change-sorter}.test.ts',
   'src/cli/{usage-errors,input-limits,backup/changes}.test.ts',
   'src/client/{watches/watch,scans/scan}.test.ts',
   'src/node/core/memory.test.ts',

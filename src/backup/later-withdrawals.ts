@@ -11,8 +11,15 @@ import {
   removedAt,
   withRevocations,
 } from '../access/policy/index.ts';
-import { applyArchivedSettings, type Catalog, DamagedFileError, type Repository } from './files/index.ts';
-import { Inspection } from './restorable/index.ts';
+import {
+  applyArchivedSettings,
+  type Catalog,
+  DamagedFileError,
+  decodeSegment,
+  fetchFile,
+  orDamage,
+  type Repository,
+} from './files/index.ts';
 import type { RestorePoint } from './restore/index.ts';
 
 /** Resolves with the newest readable settings in a target, or with undefined if it has none from after `point`. */
@@ -22,11 +29,11 @@ export async function readLaterSettings(
   point: Pick<RestorePoint, 'backup' | 'time'>,
 ): Promise<unknown> {
   const newest = catalog.backups.at(-1) ?? point.backup;
-  // Damage after the point does not affect the restored data, so the restore's own inspection must not note it.
-  const inspection = new Inspection(repository, catalog);
   const since = Math.max(newest.time, point.time);
   for (const { name } of catalog.segments.filter(({ until }) => until > since).reverse()) {
-    const segment = await inspection.readSegment(name);
+    // Damage after the point does not affect the restored data, so the restore's inspection must not note it.
+    const fetching = fetchFile(repository.target, name);
+    const segment = await orDamage(fetching.then((stored) => repository.open(name, stored, decodeSegment)));
     if (!(segment instanceof DamagedFileError) && segment.settings !== undefined)
       return applyArchivedSettings(newest.settings, segment.settings, newest.settings);
   }

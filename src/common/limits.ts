@@ -625,6 +625,8 @@ export const BACKUP_FILE_BYTES = 2 * 1024 * 1024;
  * at a time. That takes up to about 150 MiB of memory, for a segment of 250,000 tiny puts.
  */
 export const BACKUP_SEGMENT_BYTES_MAX = 16 * 1024 * 1024;
+/** A restore or an incremental backup sorts this many bytes of changes in memory, and the rest in temporary files. */
+export const BACKUP_SORT_BYTES = 16 * 1024 * 1024;
 /** A partition is copied in full once it has this many layers, because a restore reads all of them side by side. */
 export const BACKUP_LAYERS_MAX = 30;
 /**

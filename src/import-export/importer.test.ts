@@ -254,3 +254,22 @@ describe('Importer', () => {
     expect(store.rows.has('a')).toBe(true);
   });
 });
+
+it('reads at most 32 MiB beyond a write that is not finished, whose line keeps its chunk in memory', async () => {
+  const store = new SlowStore();
+  let read = 0;
+  async function* sparse(): AsyncGenerator<Line> {
+    for (; read < 100; read++)
+      yield {
+        number: read + 1,
+        bytes: Buffer.from(`{"id":${read}}`),
+        end: (read + 1) * 2 ** 20,
+        checksum: 0,
+      };
+  }
+  const run = start(sparse(), store, { concurrency: 4_096 });
+  await settle();
+  expect([store.open.length, read]).toEqual([32, 32]);
+  expect(await finishAll(run, store)).toBe(true);
+  expect(store.rows.size).toBe(100);
+});

@@ -74,6 +74,8 @@ export interface ImportCounts {
 
 /** The maximum number of lines that the importer reads ahead of the oldest unfinished line. */
 const READ_AHEAD_LINES_MAX = 65_536;
+/** The same limit in bytes of the input. A line keeps the whole chunk in memory from which it was split, with the lines that were left out. */
+const READ_AHEAD_BYTES_MAX = 32 * 1024 * 1024;
 
 /** The error codes that indicate a problem with one line, so that the import can continue with the next. */
 export const LINE_ERROR_CODES: ReadonlySet<ErrorCode> = new Set([
@@ -159,8 +161,7 @@ export class Importer {
   async run(lines: AsyncIterable<Line>): Promise<boolean> {
     try {
       for await (const line of lines) {
-        while (!this.#isStopping && this.#prefix.pendingCount >= READ_AHEAD_LINES_MAX)
-          await this.#waitForChange();
+        while (!this.#isStopping && this.#isTooFarAhead(line)) await this.#waitForChange();
         const row = this.#isStopping ? null : this.#read(line);
         const key = row === null ? '' : identityOf(row);
         while (row !== null && !this.#isStopping && !this.#canWrite(key, row)) await this.#waitForChange();
@@ -174,6 +175,13 @@ export class Importer {
     while (this.#inFlightKeys.size > 0) await this.#waitForChange();
     if (this.#failure !== null) throw this.#failure;
     return !this.#stopped;
+  }
+
+  #isTooFarAhead({ end }: Line): boolean {
+    const { pendingCount, position } = this.#prefix;
+    return (
+      pendingCount >= READ_AHEAD_LINES_MAX || (pendingCount > 0 && end - position.end > READ_AHEAD_BYTES_MAX)
+    );
   }
 
   get #isStopping(): boolean {

@@ -8,8 +8,7 @@ import type { LostOrigin } from '../common/links/lost-origin.ts';
 import { invalidArgument } from '../environment/index.ts';
 import { type BadLine, badLineOf } from './bad-line.ts';
 import { EXPORT_MARKER, LOST_FORMAT, type Row, UNMARKED_LOST_FORMAT } from './export-row.ts';
-import type { ReaderOptions } from './formats.ts';
-import { type Input, openInput } from './input.ts';
+import type { Input } from './input.ts';
 import type { Line } from './line-splitter.ts';
 
 /** A lost write that names its transaction. */
@@ -35,20 +34,6 @@ export function lostFormatOf(firstLines: readonly string[]): number | null {
     return firstLines.some((line) => mark.test(line));
   };
   return [LOST_FORMAT, UNMARKED_LOST_FORMAT].find(hasFormat) ?? null;
-}
-
-/** Resolves with a function that opens `input` from its beginning, as often as it is called. The lines of a pipe stay in memory. */
-export async function replayable(input: Input, options: ReaderOptions): Promise<() => Promise<Input>> {
-  if (input.size !== null) {
-    input.close();
-    return () => openInput(input.name, options);
-  }
-  const lines: Line[] = [];
-  for await (const line of input.lines) lines.push(line);
-  async function* replay(): AsyncGenerator<Line> {
-    yield* lines;
-  }
-  return async () => ({ ...input, lines: replay() });
 }
 
 function markedRowOf(input: Input, line: Line): MarkedRow | null {

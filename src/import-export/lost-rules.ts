@@ -3,6 +3,7 @@
  * its leases have other holders, it delivers messages again, and programs have repeated their calls there.
  * INVARIANT: a transaction is accepted only if it is whole, and all transactions that it follows were imported.
  */
+import { NameTable } from '../backup/index.ts';
 import { nameOf } from '../client/contention/index.ts';
 import { toLatin1 } from '../common/bytes/bytes.ts';
 import { crc32c } from '../common/bytes/crc32c.ts';
@@ -109,11 +110,11 @@ export function whyUnsafe(
 /** Judges the transactions of one file. Call `survey` with all of them, and then `whyLeftOut` with each in its order. */
 export class LostRules {
   /** The keys that a retry or a redelivery may have written on the new primary. */
-  readonly #contested = new Set<string>();
+  readonly #contested = new NameTable();
   /** The ids of the transactions that this run or an earlier one has imported. */
-  readonly #imported = new Set<string>();
+  readonly #imported = new NameTable();
   /** The digests of the values that the import has last written to each key. */
-  readonly #written = new Map<string, number>();
+  readonly #written = new NameTable();
 
   readonly #choices: LostChoices;
 

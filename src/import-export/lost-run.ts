@@ -139,8 +139,8 @@ export class LostRun {
       this.#context,
       promotion,
       toKeyspace === fromKeyspace ? undefined : toKeyspace,
+      (ids) => this.#rules.noteReceipts(ids),
     );
-    this.#rules.noteReceipts(receipts.imported);
     this.#target = { receipts, dating: await readDating(this.#context, promotion) };
   }
 

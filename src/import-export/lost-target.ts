@@ -18,7 +18,6 @@ import { RingkeepError } from '../common/errors.ts';
 import { LOST_RECEIPT_MS, TTL_MS_MAX } from '../common/limits.ts';
 import { decodePosition, POSITION_KEY, STANDBY_KEYSPACE } from '../common/links/link-position.ts';
 import { promotionId } from '../common/links/lost-origin.ts';
-import { pushAll } from '../common/structures/arrays.ts';
 import type { TransactionItem } from '../wire/protocol/index.ts';
 import { deleteIfExpired, type Row } from './export-row.ts';
 import type { Present } from './lost-rules.ts';
@@ -73,8 +72,6 @@ export function commit<R>(
 
 /** The receipts of the imports of one promotion's lost writes. */
 export class Receipts {
-  /** The ids of the transactions that earlier runs have imported. */
-  readonly imported: string[] = [];
   readonly #context: KeyspaceContext;
   readonly #prefix: string;
   #next = 0;
@@ -84,13 +81,18 @@ export class Receipts {
     this.#prefix = prefix;
   }
 
-  /** Reads the receipts. Rejects like a scan. */
-  static async read(context: KeyspaceContext, promotion: string, toKeyspace?: string): Promise<Receipts> {
+  /** Reads the receipts, and passes the ids of the transactions in each to `onImported`. Rejects like a scan. */
+  static async read(
+    context: KeyspaceContext,
+    promotion: string,
+    toKeyspace: string | undefined,
+    onImported: (ids: readonly string[]) => void,
+  ): Promise<Receipts> {
     const prefix = JSON.stringify([promotion, toKeyspace ?? null]);
     const receipts = new Receipts(context, prefix);
     for await (const { key, value } of scanStored({ ...context, name: RECEIPTS_KEYSPACE }, prefix, {})) {
       receipts.#next = Math.max(receipts.#next, Number(String(key).slice(prefix.length)) + 1);
-      pushAll(receipts.imported, JSON.parse(asBuffer(value.value).toString()));
+      onImported(JSON.parse(asBuffer(value.value).toString()));
     }
     return receipts;
   }

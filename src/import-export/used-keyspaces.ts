@@ -15,8 +15,9 @@ import type { Position } from './line-splitter.ts';
 import { RowTally } from './row-tally.ts';
 import { retarget, type TargetFlags } from './target-keyspace.ts';
 
-/** The number of rows that are held in memory and compared together. */
+/** The most rows that are held in memory and compared together, and the size at which fewer are. */
 const ROWS_AT_A_TIME = 256;
+const BYTES_AT_A_TIME = 8 * 1024 * 1024;
 
 /** Reads `input` from its beginning, and resolves with those of `keyspaces` that were used. Rejects with the errors of a read. */
 export async function findUsedKeyspaces(
@@ -36,15 +37,19 @@ export async function findUsedKeyspaces(
     else if (found || (isDone && (row.expiresAt === 0 || row.expiresAt > Date.now()))) used.add(name);
   };
   const waiting: [string, Row, boolean][] = [];
+  let waitingBytes = 0;
   const tally = new RowTally(input, {});
   try {
     for await (const line of input.lines) {
       const read = tally.skip(line);
       const row = read === null || read.idempotencyKey !== undefined ? null : retarget(read, flags);
       const name = row?.keyspace ?? context.name;
-      if (row !== null && matches.has(name) && !used.has(name))
-        waiting.push([name, row, line.end <= done.end]);
-      if (waiting.length === ROWS_AT_A_TIME) await mapBounded(waiting.splice(0), compare);
+      if (row === null || !matches.has(name) || used.has(name)) continue;
+      waiting.push([name, row, line.end <= done.end]);
+      waitingBytes += row.value.length;
+      if (waiting.length < ROWS_AT_A_TIME && waitingBytes < BYTES_AT_A_TIME) continue;
+      await mapBounded(waiting.splice(0), compare);
+      waitingBytes = 0;
     }
   } finally {
     input.close();

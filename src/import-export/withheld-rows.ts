@@ -3,6 +3,7 @@
  * rules judge single rows, and approximate those of lost-rules.ts.
  */
 
+import { NameTable } from '../backup/index.ts';
 import { nameOf } from '../client/contention/index.ts';
 import type { KeyspaceContext } from '../client/context/index.ts';
 import type { Ack } from '../client/index.ts';
@@ -92,7 +93,7 @@ export function withLostWrites(
 ): ImporterOptions['put'] {
   let dating: Promise<Dating> | undefined;
   /** The digests of the values that this run has written. */
-  const written = new Map<string, number>();
+  const written = new NameTable();
   const write = async (row: Row): Promise<typeof WITHHELD | undefined> => {
     const { keyspace = context.name, key } = row;
     const name = nameOf(keyspace, key);

@@ -16,11 +16,11 @@ import {
   beginsAfter,
   ChangeSorter,
   chainOf,
+  collapseChanges,
   DamagedFileError,
   type FileRef,
   type Manifest,
   mapOfList,
-  mergeChanges,
   missingFile,
   type Segment,
   type StoredSegment,
@@ -39,10 +39,8 @@ import { positionsAfter } from './log-position.ts';
 const ARCHIVE_SHARE_MAX = 0.5;
 /** An archive of up to this many stored bytes is used whatever the size of the images. */
 const SMALL_ARCHIVE_BYTES = 16 * 1024 * 1024;
-/** The most runs that are merged. That is about 8 GiB of changes. */
+/** How often the sorter may empty its memory. That is about 8 GiB of changes. */
 const SPILLS_MAX = 512;
-/** The most memory for merging the runs of one image. Four images are derived at a time. */
-const MERGE_BYTES_MAX = 64 * 1024 * 1024;
 /** The share of the free space that the temporary file may take. The disk may also be that of a node. */
 const DISK_SHARE_MAX = 0.25;
 
@@ -64,6 +62,10 @@ function bytesOf(files: readonly FileRef[]): number {
 function orThrow(segment: ReadSegment | DamagedFileError): ReadSegment {
   if (segment instanceof DamagedFileError) throw segment;
   return segment;
+}
+
+function throwAsUnusable(error: unknown): never {
+  throw error instanceof RingkeepError ? new UnusableArchiveError(messageWithoutCode(error)) : error;
 }
 
 /** Throws if the expiry times in a segment may differ from those that the nodes would send now. */
@@ -180,6 +182,7 @@ export class ArchivedChanges {
     }
     if (!junction.isOneHistory)
       throw new UnusableArchiveError('the archive may not continue the last backup');
+    await this.#sorter.finish().catch(throwAsUnusable);
   }
 
   /** Adds the changes of a segment that come after `indexes`. Those of a child go to the image of its ancestor. */
@@ -201,13 +204,9 @@ export class ArchivedChanges {
   async #spillIfFull(): Promise<void> {
     const sorter = this.#sorter;
     const spillsBefore = sorter.spills;
-    await sorter.spillIfFull().catch((error: unknown) => {
-      throw error instanceof RingkeepError ? new UnusableArchiveError(messageWithoutCode(error)) : error;
-    });
+    await sorter.spillIfFull().catch(throwAsUnusable);
     if (sorter.spills === spillsBefore) return;
     if (sorter.spills > SPILLS_MAX) throw new UnusableArchiveError(TOO_MANY_CHANGES);
-    if (sorter.mergeBytes > MERGE_BYTES_MAX)
-      throw new UnusableArchiveError('sorting the archived changes would need too much memory');
     if ((await sorter.diskShare()) > DISK_SHARE_MAX)
       throw new UnusableArchiveError(
         `${tmpdir()} has too little free space for sorting the archived changes; set TMPDIR to a larger directory`,
@@ -216,7 +215,7 @@ export class ArchivedChanges {
 
   /** Yields one put, delete or touch for each changed key of an image, in batches and sorted by name. */
   of(image: number): AsyncGenerator<BackupRow[]> {
-    return mergeChanges(this.#sorter.sources(image, () => true));
+    return collapseChanges(this.#sorter.sources(image));
   }
 
   /** Releases the temporary file. */

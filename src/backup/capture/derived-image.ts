@@ -10,6 +10,7 @@
 import { type BackupRow, indexBackupRows } from '../../wire/protocol/index.ts';
 import {
   type Chunk,
+  deletionOf,
   fetchFile,
   type Image,
   isInternalName,
@@ -18,7 +19,7 @@ import {
   readLayer,
 } from '../files/index.ts';
 import { checkSignal } from '../pacing/index.ts';
-import { deletionOf, type LayerFiles, LayerWriter } from './layer-writer.ts';
+import { type LayerFiles, LayerWriter } from './layer-writer.ts';
 
 /** Looks names up in a layer, in ascending order. It holds the keys of one chunk in memory. */
 class LayerKeys {
@@ -70,13 +71,11 @@ export async function deriveImage(
   for await (const batch of changes)
     for (const change of batch) {
       checkSignal(signal);
-      const { kind, name, value } = change;
+      const { kind, name } = change;
       const hadKey = await hasKey(older, name);
       if (!hadKey && kind !== 'put') continue;
       if (!isInternalName(name)) addedKeys += Number(kind !== 'delete') - Number(hadKey);
-      // The copy of the value lets go of the sorter's block.
-      const row =
-        kind === 'delete' ? deletionOf(name) : { ...change, fingerprint: 0, value: Buffer.from(value) };
+      const row = kind === 'delete' ? deletionOf(name) : { ...change, fingerprint: 0 };
       if (layer.add(row)) await layer.flush();
     }
   await layer.flush();

@@ -1,9 +1,8 @@
 /** Stores the rows of a new layer in chunks, each as a `.rows` and a `.keys` file. */
 
-import { NO_BYTES } from '../../common/bytes/bytes.ts';
 import { BACKUP_FILE_BYTES } from '../../common/limits.ts';
 import { type BackupRow, backupRowBytes, omitValue, packBackupRows } from '../../wire/protocol/index.ts';
-import { type Chunk, type Image, isInternalName, type Repository } from '../files/index.ts';
+import { type Chunk, type Image, isInternalName, type Repository, ValueSlabs } from '../files/index.ts';
 
 /** Where the layers of a backup are stored. */
 export interface LayerFiles {
@@ -12,15 +11,11 @@ export interface LayerFiles {
   newFileName(): string;
 }
 
-/** Returns the row with which a layer deletes a key. */
-export function deletionOf(name: string): BackupRow {
-  return { kind: 'delete', name, codec: 0, value: NO_BYTES, fingerprint: 0, version: 0, expiresAt: 0 };
-}
-
 /** Receives the rows of one layer in the order of their names. */
 export class LayerWriter {
   readonly #files: LayerFiles;
   readonly #chunks: Chunk[] = [];
+  readonly #values = new ValueSlabs();
   #rows: BackupRow[] = [];
   #bytes = 0;
 
@@ -35,7 +30,8 @@ export class LayerWriter {
 
   /** Adds a row. Returns true if the chunk is full, and `flush` must be awaited. */
   add(row: BackupRow): boolean {
-    this.#rows.push(row);
+    // The few changed values of an incremental backup must not keep their whole pages or blocks in memory.
+    this.#rows.push({ ...row, value: this.#values.copy(row.value) });
     this.#bytes += backupRowBytes(row);
     return this.#bytes >= BACKUP_FILE_BYTES;
   }

@@ -340,8 +340,8 @@ export class LogFollower {
     const progress = this.#progress[partition]!;
     assert(after === progress.position.index, 'a page begins where the collected entries end');
     const { entries, time, more, clock, stamp } = page;
-    // The copy lets go of the message, which may have carried the replies of other requests.
-    if (entries.length > 0) progress.entries.push(Buffer.from(entries));
+    // The copy lets go of the message, which may have carried the replies of other requests. It is not in the Buffer pool either.
+    if (entries.length > 0) progress.entries.push(new Uint8Array(entries));
     if (entries.length > 0) this.#changedUntil = Math.max(this.#changedUntil, time);
     this.#bytes += entries.length;
     progress.position = positionAfter(page);

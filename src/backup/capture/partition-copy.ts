@@ -7,10 +7,17 @@
 
 import type { Slice } from '../../common/cluster/partition-map.ts';
 import type { BackupRow } from '../../wire/protocol/index.ts';
-import { type Image, isInternalName, mergeRows, type Repository, readLayer } from '../files/index.ts';
+import {
+  deletionOf,
+  type Image,
+  isInternalName,
+  mergeRows,
+  type Repository,
+  readLayer,
+} from '../files/index.ts';
 import type { Throttle } from '../pacing/index.ts';
 import type { ClusterReader, PageOptions } from './cluster-reader.ts';
-import { deletionOf, type LayerFiles, LayerWriter } from './layer-writer.ts';
+import { type LayerFiles, LayerWriter } from './layer-writer.ts';
 import { SlicePages } from './slice-pages.ts';
 
 /** The reader, throttle and files that the copies of all partitions share. */
@@ -102,9 +109,7 @@ export class PartitionCopy {
             pages.rewind(row.name);
             break;
           }
-          // The few changed values of an incremental copy must not keep their whole pages in memory.
-          if (this.#layer.add(old.current === undefined ? row : { ...row, value: Buffer.from(row.value) }))
-            await this.#layer.flush();
+          if (this.#layer.add(row)) await this.#layer.flush();
         }
         if (before !== undefined) old.skip();
         if (!isInternalName(row.name)) this.keys++;

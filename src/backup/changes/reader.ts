@@ -19,8 +19,10 @@ import {
 import type { Inspection, ReadSegment } from '../restorable/index.ts';
 import { SeenEntries } from './seen-entries.ts';
 
-/** The most changes that are held back. Beyond it, as while a partition is unavailable, the order is approximate. */
-const HELD_MAX = 100_000;
+/** The most memory for changes that are held back. Beyond it, as while a partition is unavailable, the order is approximate. */
+const HELD_BYTES_MAX = 24 * 1024 * 1024;
+/** The memory of a held change, beyond its name. */
+const HELD_OVERHEAD_BYTES = 200;
 /** How many of the latest commits are remembered at least, for the parts of their transactions that follow. */
 const COMMITS_MIN = 100_000;
 /** After this many segments without a backlog, `until` is close to the time at which a segment was stored. */
@@ -172,6 +174,12 @@ export class ArchiveReader {
     }
     this.#held.sort((a, b) => a.change.time - b.change.time);
     const due = this.#held.findLastIndex(({ change }) => change.time <= until) + 1;
-    return this.#held.splice(0, Math.max(due, this.#held.length - HELD_MAX)).map(({ change }) => change);
+    let bytes = 0;
+    const excess =
+      this.#held.findLastIndex(({ change }) => {
+        bytes += change.name.length + HELD_OVERHEAD_BYTES;
+        return bytes > HELD_BYTES_MAX;
+      }) + 1;
+    return this.#held.splice(0, Math.max(due, excess)).map(({ change }) => change);
   }
 }

@@ -3,20 +3,26 @@
  * INVARIANT: the folders are listed in the reverse order of a backup's writes. So every listed data file belongs to
  * a listed backup, complete or not, even while other processes write.
  */
-import { mapBounded } from '../../client/context/index.ts';
 import type { Target } from '../targets/index.ts';
 import { type ClockChange, clockChangesIn } from './clock-changes.ts';
 import { DamagedFileError } from './envelope.ts';
-import { backupIdOf, filesOf, type Manifest, manifestName, type Unfinished } from './manifest.ts';
+import {
+  backupIdOf,
+  type Chunk,
+  type Copy,
+  filesOf,
+  type Manifest,
+  manifestName,
+  type Unfinished,
+} from './manifest.ts';
+import { readAhead } from './read-ahead.ts';
 import { type FileRef, isMissing, missingFile, orDamage, type Repository } from './repository.ts';
 import { type Period, parseSegmentName, type SegmentName } from './segment.ts';
 import { type Lapse, lapsesIn } from './standby.ts';
-import { fetchJson } from './unreadable.ts';
+import { fetchFile, fetchJson } from './unreadable.ts';
 
 /** The file in which `prune` notes `archiveFrom`. */
 export const PRUNED_FILE = 'pruned';
-
-const READS_AT_A_TIME = 32;
 
 /** A listed segment of the archive. */
 export type StoredSegment = SegmentName & FileRef;
@@ -51,20 +57,33 @@ export interface Catalog extends Backups {
   readonly lapses: readonly Lapse[];
 }
 
-/** Reads the JSON files of a folder. A file that has been deleted since the listing is left out. */
-async function readFolder<T>(repository: Repository, folder: string): Promise<[T[], DamagedFileError[]]> {
-  const files = (await repository.target.list(folder)).filter(({ name }) => backupIdOf(name) !== null);
-  const results = await mapBounded(
-    files,
-    ({ name }) => orDamage(fetchJson<T>(repository, name)),
-    READS_AT_A_TIME,
-  );
-  return [
-    results.filter((result): result is Awaited<T> => !(result instanceof DamagedFileError)),
-    results.filter(
-      (result) => result instanceof DamagedFileError && !isMissing(result),
-    ) as DamagedFileError[],
-  ];
+/** Returns a copy whose chunks are the objects in `known`, and adds its new ones there. A manifest repeats those of earlier backups. */
+function sharingChunks<T extends Copy>(copy: T, known: Map<string, Chunk>): T {
+  const share = (chunk: Chunk): Chunk => known.getOrInsert(chunk.rows.name, chunk);
+  const images = copy.images.map((image) => ({
+    ...image,
+    layers: image.layers.map((layer) => layer.map(share)),
+  }));
+  return { ...copy, images };
+}
+
+/** Reads the JSON files of a folder, and decodes one at a time. A file that has been deleted since the listing is left out. */
+async function readFolder<T extends Copy>(
+  repository: Repository,
+  folder: string,
+  chunks: Map<string, Chunk>,
+): Promise<[T[], DamagedFileError[]]> {
+  const { target } = repository;
+  const files = (await target.list(folder)).filter(({ name }) => backupIdOf(name) !== null);
+  const decode = (content: Buffer): T => sharingChunks(JSON.parse(content.toString()) as T, chunks);
+  const [copies, damage]: [T[], DamagedFileError[]] = [[], []];
+  for await (const [{ name }, stored] of readAhead(files, (file) => orDamage(fetchFile(target, file.name)))) {
+    const result =
+      stored instanceof DamagedFileError ? stored : await orDamage(repository.open(name, stored, decode));
+    if (!(result instanceof DamagedFileError)) copies.push(result);
+    else if (!isMissing(result)) damage.push(result);
+  }
+  return [copies, damage];
 }
 
 /** Returns an error for each of the files that a listing lacks, or shows with another size. */
@@ -80,8 +99,9 @@ export function findUnlisted(files: readonly FileRef[], listed: readonly FileRef
 /** Lists the backups of a target. */
 export async function readBackups(repository: Repository): Promise<Backups> {
   const listed = (await repository.target.list('data/')).filter(({ name }) => backupIdOf(name) !== null);
-  const [attempts, damagedProgress] = await readFolder<Unfinished>(repository, 'unfinished/');
-  const [backups, damagedManifests] = await readFolder<Manifest>(repository, 'backups/');
+  const chunks = new Map<string, Chunk>();
+  const [attempts, damagedProgress] = await readFolder<Unfinished>(repository, 'unfinished/', chunks);
+  const [backups, damagedManifests] = await readFolder<Manifest>(repository, 'backups/', chunks);
   backups.sort((a, b) => a.time - b.time);
   const known = [...attempts, ...backups].map(({ id }) => id);
   for (const { file } of [...damagedProgress, ...damagedManifests]) known.push(backupIdOf(file)!);

@@ -1,15 +1,17 @@
-/** Compares sorted and merged changes with a `Map`. */
+/** Compares sorted and merged changes with a `Map`, and counts the bytes that merges hold. */
 import { randomBytes } from 'node:crypto';
 import { statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import * as fc from 'fast-check';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { createRandom } from '../../common/random.ts';
 import { CODEC_COUNTER } from '../../common/text/text.ts';
 import type { BackupRow } from '../../wire/protocol/index.ts';
-import { ChangeSorter, sourceOf } from './change-sorter.ts';
+import { ChangeSorter, type SorterOptions, sourceOf } from './change-sorter.ts';
 import { byName, mergeRows, type RowSource } from './rows.ts';
+import { TemporaryFile } from './temporary-file.ts';
 
+const MIB = 1024 * 1024;
 const KINDS = ['put', 'put', 'delete', 'touch'] as const;
 
 function change(kind: BackupRow['kind'], name: string, version: number, text = `v${version}`): BackupRow {
@@ -38,18 +40,51 @@ async function merge(sources: readonly RowSource[]): Promise<string[]> {
   return merged;
 }
 
-function openSorter(bytesMax: number): ChangeSorter {
-  const sorter = new ChangeSorter(bytesMax);
+function openSorter(bytesMax: number, isIncluded?: SorterOptions['isIncluded']): ChangeSorter {
+  const sorter = new ChangeSorter({ bytesMax, isIncluded });
   onTestFinished(() => sorter.close());
   return sorter;
 }
 
-it('merges layers like a Map, wherever their batches end', async () => {
+/** Records the most bytes that readers of temporary files hold together, and the most files that are open. */
+function watchTemporaryFiles(): { heldBytes: number; files: number } {
+  const peak = { heldBytes: 0, files: 0 };
+  const open = new Set<TemporaryFile>();
+  let heldBytes = 0;
+  const { append, read, close } = TemporaryFile.prototype;
+  const spies = [
+    vi.spyOn(TemporaryFile.prototype, 'read').mockImplementation(async function* (
+      this: TemporaryFile,
+      ...range
+    ) {
+      for await (const block of read.apply(this, range)) {
+        heldBytes += block.buffer.byteLength;
+        peak.heldBytes = Math.max(peak.heldBytes, heldBytes);
+        yield block;
+        heldBytes -= block.buffer.byteLength;
+      }
+    }),
+    vi.spyOn(TemporaryFile.prototype, 'append').mockImplementation(function (this: TemporaryFile, content) {
+      peak.files = Math.max(peak.files, open.add(this).size);
+      return append.call(this, content);
+    }),
+    vi.spyOn(TemporaryFile.prototype, 'close').mockImplementation(function (this: TemporaryFile) {
+      open.delete(this);
+      return close.call(this);
+    }),
+  ];
+  onTestFinished(() => {
+    for (const spy of spies) spy.mockRestore();
+  });
+  return peak;
+}
+
+it('merges sources like a Map, wherever their batches end', async () => {
   const batch = fc.record({ size: fc.integer({ min: 1, max: 5 }), startsEmpty: fc.boolean() });
-  const rows = fc.uniqueArray(fc.tuple(fc.nat(15), fc.constantFrom(...KINDS)), { selector: ([key]) => key });
+  const rows = fc.array(fc.tuple(fc.nat(6), fc.constantFrom(...KINDS)));
   const property = fc.property(fc.array(fc.tuple(rows, batch), { maxLength: 5 }), async (specs) => {
     const layers = specs.map(([keys], age) =>
-      keys.map(([key, kind]) => change(kind, `k${key}`, age + 1)).sort(byName),
+      keys.map(([key, kind], at) => change(kind, `k${key}`, 100 * age + at)).sort(byName),
     );
     const sources = layers.map(async function* (layer, age) {
       const { size, startsEmpty } = specs[age]![1];
@@ -75,8 +110,12 @@ it('adds sub-counters to a counter, and to no other value', async () => {
 });
 
 it.each([20_000, 600_000, Number.POSITIVE_INFINITY])('sorts like a Map in %d bytes', async (bytesMax) => {
-  const random = createRandom(Math.floor(Math.random() * 2 ** 32));
-  const sorter = openSorter(bytesMax);
+  const random = createRandom(bytesMax % 2 ** 32 || 1);
+  // As in a restore, it becomes known only later whether a change is included.
+  let known = 0;
+  const isIncluded = ({ version }: BackupRow): boolean =>
+    version <= known && (version < 1_500 || version % 7 === 0);
+  const sorter = openSorter(bytesMax, isIncluded);
   const base = Array.from({ length: 200 }, (_, key) => change('put', `k${2 * key}`, 0)).sort(byName);
   const added: BackupRow[][] = [[], []];
   for (let version = 1; version <= 2_000; version++) {
@@ -85,41 +124,72 @@ it.each([20_000, 600_000, Number.POSITIVE_INFINITY])('sorts like a Map in %d byt
     const partition = random.integer(2);
     added[partition]!.push(row);
     sorter.add(partition, row);
+    if (random.integer(50) === 0) known = version;
     await sorter.spillIfFull();
   }
-  const isWanted = ({ version }: BackupRow): boolean => version < 1_500 || version % 7 === 0;
+  known = Number.POSITIVE_INFINITY;
+  await sorter.finish();
   for (const [partition, changes] of added.entries()) {
-    const sources = sorter.sources(partition, isWanted);
+    const sources = sorter.sources(partition);
     expect(sources.length > 1).toBe(Number.isFinite(bytesMax));
     expect(await merge([sourceOf(base), ...sources])).toEqual(
-      applyToMap([...base, ...changes.filter(isWanted)]),
+      applyToMap([...base, ...changes.filter(isIncluded)]),
     );
   }
 });
 
-it('gives a merge one small change per run of a key that was written very often', async () => {
-  const sorter = openSorter(1_000_000);
-  for (let version = 1; version <= 4_000; version++) {
-    sorter.add(0, change('put', 'hot', version, 'x'.repeat(1_000)));
+it.each([
+  ['one key that is overwritten', 600, () => 'hot', 100_000, true],
+  ['one key whose changes are not yet known to be included', 600, () => 'hot', 100_000, false],
+  ['many keys', 60_000, (at: number) => `k${(at * 7_919) % 60_000}`, 500, true],
+  ['long keys', 10_000, (at: number) => `${at % 97}:${at}`.padEnd(4_096), 2, true],
+  ['large values that compress well', 80, (at: number) => `k${at % 31}`, 600_000, true],
+])('merges within its budget: %s', async (_, count, nameOf, valueBytes, isKnownAtOnce) => {
+  const peak = watchTemporaryFiles();
+  let isKnown = isKnownAtOnce;
+  const sorter = openSorter(MIB, () => isKnown);
+  const versions = new Map<string, number>();
+  for (let version = 0; version < count; version++) {
+    sorter.add(0, change('put', nameOf(version), version, 'x'.repeat(valueBytes)));
+    versions.set(nameOf(version), version);
     await sorter.spillIfFull();
   }
-  const sources = sorter.sources(0, () => true);
-  expect(sources.length).toBeGreaterThan(3);
-  for (const source of sources) {
-    const rows: readonly BackupRow[] = (await source.next()).value;
-    expect(rows).toHaveLength(1);
-    expect(rows[0]!.value.buffer.byteLength).toBeLessThan(100_000);
-  }
+  isKnown = true;
+  await sorter.finish();
+  for await (const rows of mergeRows(sorter.sources(0)))
+    for (const { name, version } of rows) if (versions.get(name) === version) versions.delete(name);
+  expect(versions.size).toBe(0);
+  expect(sorter.spills).toBeGreaterThan(30);
+  expect(peak.heldBytes).toBeGreaterThan(0);
+  expect(peak.heldBytes).toBeLessThan(1.5 * MIB);
+  expect(peak.files).toBeLessThanOrEqual(Math.log2(sorter.spills) + 1);
 });
 
-it('counts the largest block of each run as the memory of a merge, for the partition that needs most', async () => {
-  const sorter = openSorter(1_000_000);
-  for (let run = 0; run < 3; run++) {
-    for (let at = 0; at < 1_000; at++) sorter.add(0, change('put', `k${at}`, 1, 'x'.repeat(1_000)));
-    sorter.add(1, change('put', 'large', 1, 'x'.repeat(300_000)));
-    await sorter.spillIfFull();
+it('keeps no buffer from which a value has come, nor a slab of the Buffer pool', async () => {
+  const sorter = openSorter(MIB);
+  for (let at = 0; at < 1_000; at++) {
+    sorter.add(0, { ...change('put', `k${at}`, 1), value: Buffer.alloc(10_000).subarray(0, 10) });
+    Buffer.allocUnsafe(4_000);
   }
-  expect(sorter.mergeBytes / 300_000).toBeCloseTo(3, 1);
+  const buffers = new Set<ArrayBufferLike>();
+  for await (const rows of mergeRows(sorter.sources(0)))
+    for (const { value } of rows) buffers.add(value.buffer);
+  expect([...buffers].map(({ byteLength }) => byteLength)).toEqual([32 * 1024]);
+});
+
+it('keeps the order of the changes of callers that spill at the same time', async () => {
+  const sorter = openSorter(2_000);
+  const groups = [0, 1, 2, 3];
+  await Promise.all(
+    groups.map(async (group) => {
+      for (let version = 1; version <= 50; version++) {
+        sorter.add(group, change('put', 'a', version));
+        await sorter.spillIfFull();
+      }
+    }),
+  );
+  await sorter.finish();
+  for (const group of groups) expect(await merge(sorter.sources(group))).toEqual(['a=v50 (3) 50 50']);
 });
 
 it('tells which share of the free space its file takes', async () => {

@@ -1,173 +1,178 @@
 /**
- * Sorts the changes of a restore or an incremental backup by partition and name, in bounded memory. Changes that do not fit are
- * written to a temporary file as sorted runs.
+ * Sorts changes by group and name in bounded memory, as an external merge sort. Changes that do not fit are written to
+ * a temporary file, as one sorted *run* for each group. The runs of one file are a *tier*. When merging them would exceed the
+ * budget, they are merged into one run of the next tier, so the number of runs and files grows only logarithmically.
  * INVARIANT: changes of the same name take effect in the order in which they were added.
- * INVARIANT: a run yields at most one change of each name, so a key that was written very often costs a merge no more
- * memory than any other.
- * INVARIANT: the temporary file has no name and is encrypted with a key that only this process knows, so a crash
- * leaves nothing behind.
+ * INVARIANT: a merge holds one block of each run, and these fit into the budget. Only the last one that it takes, or two
+ * blocks with larger values, can exceed it.
  */
-import { randomBytes } from 'node:crypto';
-import { type FileHandle, open, statfs, unlink } from 'node:fs/promises';
+import { statfs } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { RingkeepError } from '../../common/errors.ts';
-import { maxOf } from '../../common/structures/arrays.ts';
-import {
-  type BackupRow,
-  backupRowBytes,
-  packBackupRows,
-  unpackBackupRows,
-} from '../../wire/protocol/index.ts';
-import { Envelope } from './envelope.ts';
-import { byName, combineChanges, type RowSource } from './rows.ts';
+import { BACKUP_SORT_BYTES } from '../../common/limits.ts';
+import { type BackupRow, packBackupRows, unpackBackupRows } from '../../wire/protocol/index.ts';
+import { OUTPUT_PIECE_BYTES } from './envelope.ts';
+import { byName, collapseChanges, inBatches, memoryOfRow, type RowSource } from './rows.ts';
+import { TemporaryFile } from './temporary-file.ts';
+import { ValueSlabs } from './value-slabs.ts';
 
-/** This many bytes of changes are sorted in memory, and the rest in a temporary file. */
-const BACKUP_SORT_BYTES = 16 * 1024 * 1024;
-/** The size of the pieces in which a run is read. A merge holds one piece of every run. */
-const BLOCK_BYTES = 64 * 1024;
-/** The memory of a row's object, beyond its encoded size. */
-const ROW_OVERHEAD_BYTES = 200;
+/** A block ends once its rows take this much memory. */
+const BLOCK_BYTES = 192 * 1024;
 
-/** A piece of the temporary file. */
-interface Block {
-  readonly offset: number;
-  readonly length: number;
+/** Consecutive blocks of a temporary file. */
+interface Run {
+  readonly start: number;
+  readonly end: number;
+  /** The memory that its largest block takes once it is decoded. */
+  readonly blockBytes: number;
 }
 
-function memoryOf(row: BackupRow): number {
-  return backupRowBytes(row) + ROW_OVERHEAD_BYTES;
+/** Runs that have been merged equally often. */
+interface Tier {
+  readonly file: TemporaryFile;
+  /** By group, the oldest first. */
+  readonly runs: Map<number, Run[]>;
 }
 
-/** Splits sorted rows into blocks, but never between the changes of one name. */
-function* splitIntoBlocks(rows: readonly BackupRow[]): Generator<BackupRow[]> {
-  for (let start = 0, at = 0, bytes = 0; at < rows.length; at++) {
-    bytes += backupRowBytes(rows[at]!);
-    const next = rows[at + 1];
-    if (next !== undefined && (bytes < BLOCK_BYTES || next.name === rows[at]!.name)) continue;
-    yield rows.slice(start, at + 1);
-    start = at + 1;
-    bytes = 0;
-  }
+/** The options of a `ChangeSorter`. */
+export interface SorterOptions {
+  /** The memory for unsorted changes, and for each merge. */
+  readonly bytesMax?: number | undefined;
+  /** Returns whether a change takes effect. Until `finish`, the answer may turn from false to true, but never back. */
+  readonly isIncluded?: ((change: BackupRow) => boolean) | undefined;
 }
 
-/** Replaces the sorted puts, deletes and touches of each name with one change that has the same effect. */
-function collapse(changes: readonly BackupRow[]): BackupRow[] {
-  const collapsed: BackupRow[] = [];
-  for (const change of changes) {
-    const before = collapsed.at(-1)?.name === change.name ? collapsed.pop()! : null;
-    collapsed.push(combineChanges(before, change));
-  }
-  return collapsed;
+async function* readRun({ file }: Tier, { start, end }: Run): AsyncGenerator<BackupRow[]> {
+  for await (const block of file.read(start, end)) yield unpackBackupRows(block);
 }
 
-/** Collects changes, and returns them sorted. */
+/** Collects puts, deletes and touches, and returns them sorted. Call `add` and `spillIfFull`, then `finish`, `sources` and `close`. */
 export class ChangeSorter {
   readonly #bytesMax: number;
-  readonly #envelope = new Envelope(randomBytes(32).toString('hex'));
-  readonly #unsorted = new Map<number, BackupRow[]>();
-  /** The runs of each partition, the oldest first. */
-  readonly #runs = new Map<number, Block[][]>();
-  /** By partition, the sum of the memory that the largest block of each run takes once it is decoded. */
-  readonly #mergeBytes = new Map<number, number>();
+  readonly #isIncluded: (change: BackupRow) => boolean;
+  readonly #values = new ValueSlabs();
+  #unsorted = new Map<number, BackupRow[]>();
   #bytes = 0;
-  #file: FileHandle | null = null;
-  #fileBytes = 0;
-  /** How often the memory has been emptied into the file. A merge holds a block of that many runs. */
+  /** The tier with the newest changes is the first. */
+  readonly #tiers: Tier[] = [];
+  /** Resolves when the spills that have begun are complete. */
+  #spilling = Promise.resolve();
+  /** How often the memory has been emptied into a file. */
   spills = 0;
 
-  constructor(bytesMax = BACKUP_SORT_BYTES) {
+  constructor({ bytesMax = BACKUP_SORT_BYTES, isIncluded = () => true }: SorterOptions = {}) {
     this.#bytesMax = bytesMax;
+    this.#isIncluded = isIncluded;
   }
 
-  /** Adds a change. Call `spillIfFull` from time to time. */
-  add(partition: number, row: BackupRow): void {
-    if (!this.#unsorted.has(partition)) this.#unsorted.set(partition, []);
-    // The copy lets go of the segment, of which only a few rows may be kept.
-    this.#unsorted.get(partition)!.push({ ...row, value: Buffer.from(row.value) });
-    this.#bytes += memoryOf(row);
+  /** Adds a change. Await `spillIfFull` from time to time. */
+  add(group: number, row: BackupRow): void {
+    this.#unsorted.getOrInsertComputed(group, () => []).push({ ...row, value: this.#values.copy(row.value) });
+    this.#bytes += memoryOfRow(row);
   }
 
-  /** Moves the changes to the temporary file if they exceed the memory limit. */
-  async spillIfFull(): Promise<void> {
-    if (this.#bytes < this.#bytesMax) return;
-    for (const [partition, rows] of this.#unsorted) {
-      const run: Block[] = [];
-      let largestBytes = 0;
-      for (const block of splitIntoBlocks(rows.sort(byName))) {
-        run.push(await this.#write(block));
-        const blockBytes = block.reduce((sum, row) => sum + memoryOf(row), 0);
-        largestBytes = Math.max(largestBytes, blockBytes);
-      }
-      this.#mergeBytes.set(partition, (this.#mergeBytes.get(partition) ?? 0) + largestBytes);
-      if (!this.#runs.has(partition)) this.#runs.set(partition, []);
-      this.#runs.get(partition)!.push(run);
-    }
-    this.#unsorted.clear();
+  /** Moves the changes to a file if they exceed the budget. Several callers may wait at once. Rejects like `TemporaryFile.append`. */
+  spillIfFull(): Promise<void> {
+    if (this.#bytes < this.#bytesMax) return this.#spilling;
+    const groups = this.#unsorted;
+    this.#unsorted = new Map();
     this.#bytes = 0;
     this.spills++;
+    this.#spilling = this.#spilling.then(() => this.#spill(groups));
+    return this.#spilling;
   }
 
-  /**
-   * The most memory that the merge of one partition may need for the blocks of the file, in bytes. Large values and
-   * keys that were written very often make it large.
-   */
-  get mergeBytes(): number {
-    return maxOf(this.#mergeBytes.values(), 0);
-  }
-
-  /** Resolves with the share of the otherwise free disk space that the temporary file takes, from 0 to 1. */
-  async diskShare(): Promise<number> {
-    if (this.#fileBytes === 0) return 0;
-    const space = await statfs(tmpdir()).catch(() => null);
-    return this.#fileBytes / (this.#fileBytes + (space === null ? 0 : space.bavail * space.bsize));
-  }
-
-  async #write(rows: readonly BackupRow[]): Promise<Block> {
-    const offset = this.#fileBytes;
-    const bytes = await this.#envelope.wrap(`temporary/${offset}`, packBackupRows(rows));
-    try {
-      if (this.#file === null) {
-        const path = join(tmpdir(), `ringkeep-restore-${randomBytes(8).toString('hex')}`);
-        this.#file = await open(path, 'ax+', 0o600);
-        await unlink(path);
-      }
-      await this.#file.appendFile(bytes);
-    } catch (cause) {
-      const { code } = cause as NodeJS.ErrnoException;
-      const text = `cannot sort the archived changes in ${tmpdir()} (${code}); set TMPDIR to a writable directory with enough space`;
-      throw new RingkeepError(code === 'ENOSPC' ? 'DISK_FULL' : 'INVALID_ARGUMENT', text, 'not_applied', {
-        cause,
-      });
+  async #spill(groups: Map<number, BackupRow[]>): Promise<void> {
+    for (const [group, rows] of groups) {
+      groups.delete(group);
+      await this.#writeRun(0, group, [sourceOf(rows.sort(byName))]);
     }
-    this.#fileBytes += bytes.length;
-    return { offset, length: bytes.length };
+    for (let level = 0; this.#exceedsBudget(this.#tiers.slice(level, level + 1)); level++)
+      await this.#mergeTier(level);
   }
 
-  async #read({ offset, length }: Block, isWanted: (row: BackupRow) => boolean): Promise<BackupRow[]> {
-    const { buffer } = await this.#file!.read(Buffer.alloc(length), 0, length, offset);
-    const content = await this.#envelope.unwrap(`temporary/${offset}`, buffer);
-    const rows = collapse(unpackBackupRows(content).filter(isWanted));
-    // A block with many changes of one name is large, and the copy lets go of it.
-    return content.length > 2 * BLOCK_BYTES ? unpackBackupRows(packBackupRows(rows)) : rows;
+  /** Merges runs until each group can be read within the budget. Rejects like `spillIfFull`. */
+  async finish(): Promise<void> {
+    await this.#spilling;
+    for (let level = 0; this.#exceedsBudget(this.#tiers); level++) await this.#mergeTier(level);
   }
 
-  /** Returns the sorted runs of a partition, the oldest first, with only the changes that `isWanted` accepts. */
-  sources(partition: number, isWanted: (row: BackupRow) => boolean): RowSource[] {
-    const read = async function* (this: ChangeSorter, run: readonly Block[]): AsyncGenerator<BackupRow[]> {
-      for (const block of run) yield await this.#read(block, isWanted);
+  /** Returns whether a group has several runs in these tiers, whose blocks do not fit into the budget together. */
+  #exceedsBudget(tiers: readonly Tier[]): boolean {
+    const groups = new Set(tiers.flatMap(({ runs }) => [...runs.keys()]));
+    return groups.values().some((group) => {
+      const runs = tiers.flatMap((tier) => tier.runs.get(group) ?? []);
+      return runs.length > 1 && runs.reduce((sum, { blockBytes }) => sum + blockBytes, 0) > this.#bytesMax;
+    });
+  }
+
+  /** Replaces a tier with one run of each group in the next tier, and releases its file. */
+  async #mergeTier(level: number): Promise<void> {
+    const tier = this.#tiers[level]!;
+    for (const [group, runs] of tier.runs)
+      await this.#writeRun(
+        level + 1,
+        group,
+        runs.map((run) => readRun(tier, run)),
+      );
+    this.#tiers[level] = { file: new TemporaryFile(), runs: new Map() };
+    await tier.file.close();
+  }
+
+  async #writeRun(level: number, group: number, sources: readonly RowSource[]): Promise<void> {
+    this.#tiers[level] ??= { file: new TemporaryFile(), runs: new Map() };
+    const { file, runs } = this.#tiers[level];
+    const start = file.bytes;
+    let largestBytes = 0;
+    // The rows of a block may be the few that remain of many blocks, so they are copied.
+    let block: BackupRow[] = [];
+    let bytes = 0;
+    const values = new ValueSlabs();
+    const flush = async (): Promise<void> => {
+      await file.append(packBackupRows(block));
+      largestBytes = Math.max(largestBytes, bytes);
+      [block, bytes] = [[], 0];
     };
-    const inMemory = collapse((this.#unsorted.get(partition) ?? []).filter(isWanted).sort(byName));
-    return [...(this.#runs.get(partition) ?? []).map((run) => read.call(this, run)), sourceOf(inMemory)];
+    for await (const rows of collapseChanges(sources, this.#isIncluded))
+      for (const row of rows) {
+        block.push({ ...row, value: values.copy(row.value) });
+        bytes += memoryOfRow(row);
+        if (bytes >= BLOCK_BYTES) await flush();
+      }
+    if (block.length > 0) await flush();
+    // Even the smallest block keeps the whole buffer into which it is decompressed.
+    const run = { start, end: file.bytes, blockBytes: largestBytes + OUTPUT_PIECE_BYTES };
+    runs.getOrInsertComputed(group, () => []).push(run);
   }
 
-  /** Releases the temporary file. */
+  /** Resolves with the share of the otherwise free disk space that the temporary files take, from 0 to 1. */
+  async diskShare(): Promise<number> {
+    const bytes = this.#tiers.reduce((sum, { file }) => sum + file.bytes, 0);
+    if (bytes === 0) return 0;
+    const space = await statfs(tmpdir()).catch(() => null);
+    return bytes / (bytes + (space === null ? 0 : space.bavail * space.bsize));
+  }
+
+  /** Returns the included changes of a group as the sources of a merge, the oldest first. */
+  sources(group: number): RowSource[] {
+    const isIncluded = this.#isIncluded;
+    async function* included(batches: AsyncIterable<BackupRow[]> | Iterable<BackupRow[]>): RowSource {
+      for await (const rows of batches) yield rows.filter(isIncluded);
+    }
+    const stored = this.#tiers
+      .toReversed()
+      .flatMap((tier) => (tier.runs.get(group) ?? []).map((run) => readRun(tier, run)));
+    return [...stored, inBatches((this.#unsorted.get(group) ?? []).sort(byName))].map(included);
+  }
+
+  /** Releases the temporary files. */
   async close(): Promise<void> {
-    await this.#file?.close();
+    // The caller of a spill has received its error.
+    await this.#spilling.catch(() => undefined);
+    for (const { file } of this.#tiers) await file.close();
   }
 }
 
 /** Returns sorted rows as a source for a merge. */
 export async function* sourceOf(rows: readonly BackupRow[]): AsyncGenerator<readonly BackupRow[]> {
-  yield rows;
+  yield* inBatches(rows);
 }

@@ -31,7 +31,7 @@ const CIPHER = 'aes-256-gcm';
 const SCRYPT = { N: 2 ** 15, r: 8, p: 1, maxmem: 64 * 1024 * 1024 };
 const CONTENT_BYTES_MAX = 1024 ** 3;
 /** zlib's default of 16 KiB would cost a trip to the thread pool for each such piece. */
-const OUTPUT_PIECE_BYTES = 256 * 1024;
+export const OUTPUT_PIECE_BYTES = 256 * 1024;
 
 /** The error for a file of a backup that is missing or fails its checksum. */
 export class DamagedFileError extends RingkeepError {

@@ -7,7 +7,7 @@
 
 import { CLOCK_DIFFERENCE_ERROR_MS } from '../../common/limits.ts';
 import { maxOf } from '../../common/structures/arrays.ts';
-import { unpackBackupRows } from '../../wire/protocol/index.ts';
+import { splitBackupRows } from '../../wire/protocol/index.ts';
 import {
   type Catalog,
   chainOf,
@@ -28,8 +28,21 @@ import {
   UnreadableFileError,
   withoutUncertain,
 } from '../files/index.ts';
-import { decodeWithEntries, factsOf, type ReadSegment, type SegmentFacts } from './segment-facts.ts';
-import { type ContinuousSpan, continuousSpan, inferPredecessors, listedSpan, type Span } from './span.ts';
+import {
+  decodeWithEntries,
+  factsOf,
+  handOver,
+  type ReadSegment,
+  type SegmentFacts,
+} from './segment-facts.ts';
+import {
+  type ContinuousSpan,
+  continuousSpan,
+  findForked,
+  inferPredecessors,
+  listedSpan,
+  type Span,
+} from './span.ts';
 import { isSteady, STEADY_SEGMENTS } from './wrong-timestamps.ts';
 
 /** A moment that can be restored. It has the id of a backup if it is that backup's own. */
@@ -50,6 +63,7 @@ export class Inspection {
   /** The data files that have been read and are intact. */
   readonly #checked = new Set<string>();
   readonly #predecessors: ReadonlyMap<string, readonly string[]>;
+  readonly #forked: ReadonlySet<string>;
   /** The spans that have been computed since the last file was read. */
   readonly #spans = new Map<Manifest, ContinuousSpan>();
 
@@ -61,6 +75,7 @@ export class Inspection {
     for (const { name, bytes } of catalog.segments)
       if (bytes === 0) this.note(new DamagedFileError(name, 'is empty'));
     this.#predecessors = inferPredecessors(catalog.segments);
+    this.#forked = findForked(catalog.segments);
     if (earlier === undefined) return;
     for (const error of earlier.#damage.values()) this.note(error);
     for (const [name, facts] of earlier.#facts) this.#facts.set(name, facts);
@@ -94,7 +109,8 @@ export class Inspection {
   async check(files: readonly FileRef[], onRead?: (file: FileRef) => Promise<void>): Promise<void> {
     const unread = files.filter(({ name }) => !this.#checked.has(name) && !this.#facts.has(name));
     for await (const [file, stored] of this.#fetch(unread)) {
-      if (/\.(rows|keys)$/.test(file.name)) await this.#open(file.name, stored, unpackBackupRows);
+      if (/\.(rows|keys)$/.test(file.name))
+        await this.#open(file.name, stored, (content) => splitBackupRows(content, Number.POSITIVE_INFINITY));
       else await this.#openSegment(file.name, stored);
       await onRead?.(file);
     }
@@ -145,12 +161,22 @@ export class Inspection {
   async #openSegment(name: string, stored: Fetched): Promise<ReadSegment | DamagedFileError> {
     const segment = await this.#open(name, stored, decodeWithEntries);
     const chain = parseSegmentName(name)?.chain;
-    if (chain !== undefined && !(segment instanceof DamagedFileError)) {
+    if (chain !== undefined && !(segment instanceof DamagedFileError) && !this.#facts.has(name)) {
       const backups = this.catalog.backups.filter((backup) => chainOf(backup) === chain);
-      this.#facts.set(name, factsOf(segment, backups));
-      this.#spans.clear();
+      this.#learn(name, factsOf(segment, backups));
     }
     return segment;
+  }
+
+  #learn(name: string, facts: SegmentFacts): void {
+    this.#facts.set(name, facts);
+    this.#spans.clear();
+    const previous = facts.previous ?? '';
+    const before = this.#facts.get(previous);
+    // Where a chain may fork, each fork needs the predecessor's open transactions.
+    if (before === undefined || !this.#predecessors.has(name) || this.#forked.has(name)) return;
+    const [rest, all] = handOver(before, facts);
+    this.#facts.set(previous, rest).set(name, all);
   }
 
   // ---------------------------------------------------------------- judging

@@ -8,7 +8,7 @@ export interface ReadSegment extends Segment {
   readonly entries: readonly (readonly BackupEntry[])[];
 }
 
-/** A `commit` entry, with the votes whose `finish` entries are not in its segment. */
+/** A `commit` entry, with the votes whose `finish` entries have not been found. */
 export interface OpenCommit {
   readonly partition: number;
   readonly index: number;
@@ -26,9 +26,43 @@ export interface SegmentFacts extends Pick<Segment, 'previous' | 'until'> {
   readonly isFull: boolean;
   /** False if the segment records no clocks. */
   readonly hasClocks: boolean;
+  /** The incomplete transactions of this segment, and those that it has taken over from its predecessor. */
   readonly openCommits: readonly OpenCommit[];
-  /** The votes whose `finish` entry is in this segment, while their `commit` is in another. */
+  /** Likewise, the votes with a `finish` entry whose `commit` has not been found. */
   readonly finishedVotes: readonly string[];
+}
+
+/** Most segments share this list, so that their facts are small. */
+const NONE: readonly never[] = [];
+
+function orNone<Item>(list: readonly Item[]): readonly Item[] {
+  return list.length > 0 ? list : NONE;
+}
+
+type OpenTransactions = Pick<SegmentFacts, 'openCommits' | 'finishedVotes'>;
+
+/** Matches commits with the votes that have a `finish` entry, and returns the rest of both. */
+function settle(commits: readonly OpenCommit[], votes: readonly string[]): OpenTransactions {
+  const finished = new Set(votes);
+  const openCommits = commits
+    .map((commit) => ({ ...commit, votes: commit.votes.filter((vote) => !finished.delete(vote)) }))
+    .filter((commit) => commit.votes.length > 0);
+  return { openCommits: orNone(openCommits), finishedVotes: orNone([...finished]) };
+}
+
+/**
+ * Moves the open transactions of a segment to its only successor, which completes most of them. Returns the new facts of
+ * both. Without this, the facts of an archive would grow with the number of its transactions.
+ */
+export function handOver(before: SegmentFacts, after: SegmentFacts): [SegmentFacts, SegmentFacts] {
+  const open = settle(
+    [...before.openCommits, ...after.openCommits],
+    [...before.finishedVotes, ...after.finishedVotes],
+  );
+  return [
+    { ...before, openCommits: NONE, finishedVotes: NONE },
+    { ...after, ...open },
+  ];
 }
 
 /** Names a vote. */
@@ -45,13 +79,13 @@ export function decodeWithEntries(content: Buffer): ReadSegment {
 /** Returns the facts of a segment. `backups` are those whose anchor is in its chain. */
 export function factsOf(segment: ReadSegment, backups: readonly Manifest[]): SegmentFacts {
   const { previous, until, parts, entries, logAheadMs } = segment;
-  const finished = new Set<string>();
+  const finished: string[] = [];
   const commits: OpenCommit[] = [];
   let latestTimestamp = 0;
   for (const [partition, list] of entries.entries())
     for (const { kind, index, timestamp, links } of list) {
       latestTimestamp = Math.max(latestTimestamp, timestamp);
-      if (kind === 'finish') finished.add(voteName(links[0]!));
+      if (kind === 'finish') finished.push(voteName(links[0]!));
       if (kind === 'commit')
         commits.push({
           partition,
@@ -60,9 +94,6 @@ export function factsOf(segment: ReadSegment, backups: readonly Manifest[]): Seg
           votes: links.filter(({ writes }) => writes).map(voteName),
         });
     }
-  const openCommits = commits
-    .map((commit) => ({ ...commit, votes: commit.votes.filter((vote) => !finished.delete(vote)) }))
-    .filter(({ votes }) => votes.length > 0);
   const needingPrevious = backups
     .filter(({ anchor }) => (previous ?? '') <= anchor!)
     .filter(({ cut }) =>
@@ -75,11 +106,10 @@ export function factsOf(segment: ReadSegment, backups: readonly Manifest[]): Seg
   return {
     previous,
     until,
-    beginsAfter: needingPrevious,
+    beginsAfter: orNone(needingPrevious),
     latestTimestamp,
     isFull: parts.reduce((sum, part) => sum + part.entries.length, 0) >= BACKUP_FILE_BYTES,
     hasClocks: logAheadMs !== undefined,
-    openCommits,
-    finishedVotes: [...finished],
+    ...settle(commits, finished),
   };
 }

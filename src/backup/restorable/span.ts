@@ -56,6 +56,17 @@ export function inferPredecessors(segments: readonly StoredSegment[]): Map<strin
   return predecessors;
 }
 
+/** Returns the names of the segments that share their place in a chain with another, as those of two services do. */
+export function findForked(segments: readonly StoredSegment[]): Set<string> {
+  const forked = new Set<string>();
+  for (const chain of Map.groupBy(segments, (segment) => segment.chain).values()) {
+    chain.sort((a, b) => a.sequence - b.sequence);
+    for (const [at, { name, sequence }] of chain.entries())
+      if (chain[at - 1]?.sequence === sequence || chain[at + 1]?.sequence === sequence) forked.add(name);
+  }
+  return forked;
+}
+
 /** Returns a backup with all listed segments of its chain after its anchor, whether they continue it or not. */
 export function listedSpan(backup: Manifest, listed: readonly StoredSegment[]): Span {
   const anchor = parseSegmentName(backup.anchor ?? '');

@@ -1,20 +1,27 @@
 import { expect, it } from 'vitest';
+import type { BackupRow } from '../../wire/protocol/index.ts';
+import { deletionOf } from '../files/index.ts';
 import { difference } from './difference.ts';
 
-async function* pagesOf(...pages: string[][]): AsyncGenerator<{ name: string }[]> {
-  for (const names of pages) yield names.map((name) => ({ name }));
+async function* pagesOf(...pages: string[][]): AsyncGenerator<BackupRow[]> {
+  for (const names of pages)
+    yield names.map((name) => ({ ...deletionOf(name), kind: 'put', value: Buffer.from(`of ${name}`) }));
 }
 
-it('holds one batch at a time, and reads only the partitions of its rows', async () => {
-  const events: unknown[] = [];
-  const others = {
-    partitionOf: (name: string) => Number(name[0]),
-    read(partition: number) {
-      events.push(partition);
-      return pagesOf([`${partition}a`]);
-    },
-  };
-  for await (const rows of difference(pagesOf(['0a', '0b'], ['1a'], ['3a'], ['5b']), others, 2))
-    events.push(rows.map(({ name }) => name));
-  expect(events).toEqual([0, ['0b'], 1, 3, 5, ['5b']]);
-});
+it.each([1, undefined])(
+  'reads only the partitions of its rows, and each once, with %s bytes',
+  async (sortBytes) => {
+    const partitions: number[] = [];
+    const others = {
+      partitionOf: (name: string) => Number(name[0]),
+      read(partition: number) {
+        partitions.push(partition);
+        return pagesOf([`${partition}a`], [`${partition}z`]);
+      },
+    };
+    const pages = pagesOf(['0a', '5b'], ['1a'], ['3a'], ['0b']);
+    const rows = (await Array.fromAsync(difference(pages, others, sortBytes))).flat();
+    expect(rows.map(({ value }) => String(value))).toEqual(['of 0b', 'of 5b']);
+    expect(partitions.sort()).toEqual([0, 1, 3, 5]);
+  },
+);

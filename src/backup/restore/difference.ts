@@ -1,37 +1,43 @@
 /** Compares the rows of a cluster with those of a backup in bounded memory, whatever the partitions of each. */
+import type { BackupRow } from '../../wire/protocol/index.ts';
+import { ChangeSorter, deletionOf, mergeRows } from '../files/index.ts';
 import { forEachPartition } from '../pacing/index.ts';
-
-/** The most rows that are held at a time. */
-const BATCH_ROWS_MAX = 2 ** 19;
-
-interface Named {
-  readonly name: string;
-}
 
 /** Rows that are read one partition at a time. */
 export interface PartitionedRows {
   partitionOf(name: string): number;
-  read(partition: number): AsyncIterable<readonly Named[]>;
+  read(partition: number): AsyncIterable<readonly Pick<BackupRow, 'name'>[]>;
 }
 
-/** Yields the rows whose names `others` lacks, in batches. For each batch it reads only the partitions that can have them. */
-export async function* difference<T extends Named>(
-  pages: AsyncIterable<readonly T[]>,
+/**
+ * Yields the rows whose names `others` lacks, in sorted batches. It reads only the partitions that can have them, and each
+ * of those once. `sortBytes` is the memory for sorting. Rejects like `ChangeSorter.spillIfFull`.
+ */
+export async function* difference(
+  pages: AsyncIterable<readonly BackupRow[]>,
   others: PartitionedRows,
-  rowsMax: number = BATCH_ROWS_MAX,
-): AsyncGenerator<T[]> {
-  const batch = new Map<string, T>();
-  async function* flush(): AsyncGenerator<T[]> {
-    const partitions = new Set(batch.keys().map((name) => others.partitionOf(name)));
+  sortBytes?: number,
+): AsyncGenerator<BackupRow[]> {
+  const sorter = new ChangeSorter({ bytesMax: sortBytes });
+  try {
+    const partitions = new Set<number>();
+    for await (const rows of pages) {
+      for (const row of rows) {
+        partitions.add(others.partitionOf(row.name));
+        // A merge keeps only puts, and the nodes may have omitted the value.
+        sorter.add(0, { ...row, kind: 'put' });
+      }
+      await sorter.spillIfFull();
+    }
     await forEachPartition([...partitions], undefined, async (partition) => {
-      for await (const rows of others.read(partition)) for (const { name } of rows) batch.delete(name);
+      for await (const rows of others.read(partition)) {
+        for (const { name } of rows) sorter.add(0, deletionOf(name));
+        await sorter.spillIfFull();
+      }
     });
-    if (batch.size > 0) yield [...batch.values()];
-    batch.clear();
+    await sorter.finish();
+    yield* mergeRows(sorter.sources(0));
+  } finally {
+    await sorter.close();
   }
-  for await (const rows of pages) {
-    for (const row of rows) batch.set(row.name, row);
-    if (batch.size >= rowsMax) yield* flush();
-  }
-  yield* flush();
 }

@@ -132,9 +132,13 @@ export class Frontier {
     return times.length > 0 ? minOf(times) : null;
   }
 
-  /** Includes all entries that are not too late, whatever they depend on. A salvage calls it at a gap in the archive. */
+  /** Includes all entries that are not too late, whatever they depend on. A salvage calls it for every segment from a gap in the archive on. */
   ignoreDependencies(): void {
-    for (const state of this.#partitions) Object.assign(state, { included: state.end, waiting: [] });
+    this.#finished.clear();
+    for (const state of this.#partitions) {
+      Object.assign(state, { included: state.end, waiting: [] });
+      for (const index of state.commits.keys()) if (index <= state.end) state.commits.delete(index);
+    }
   }
 
   /** Returns whether the restore applies the entry at `index`. Call `advance` first. */

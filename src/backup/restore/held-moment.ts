@@ -29,7 +29,8 @@ export class PositionFinder {
     const row = rows.find(({ name }) => name === POSITION_NAME);
     if (row === undefined) return;
     this.#settle();
-    this.#later.push({ partition, row });
+    // The copy lets go of the segment.
+    this.#later.push({ partition, row: { ...row, value: new Uint8Array(row.value) } });
   }
 
   #settle(): void {

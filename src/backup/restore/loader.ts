@@ -8,7 +8,7 @@ import { putSpec } from '../../client/calls/index.ts';
 import type { KeyspaceContext } from '../../client/context/index.ts';
 import type { Key, Receipt, RingkeepClient, WriteOptions } from '../../client/index.ts';
 import { rangeOf } from '../../client/ranges/index.ts';
-import { fromLatin1 } from '../../common/bytes/bytes.ts';
+import { detached, fromLatin1 } from '../../common/bytes/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { TTL_MS_MAX } from '../../common/limits.ts';
 import type { BackupRow } from '../../wire/protocol/index.ts';
@@ -86,7 +86,8 @@ export class Loader {
   }
 
   /** Starts the write of a row, and returns its size. */
-  #start({ name, value, codec, expiresAt }: BackupRow): number {
+  #start(row: BackupRow): number {
+    const { name, codec, expiresAt } = row;
     const ttlMs = expiresAt === 0 ? 0 : Math.min(expiresAt - Date.now(), TTL_MS_MAX);
     if (expiresAt !== 0 && ttlMs <= 0) {
       this.counts.expired++;
@@ -94,6 +95,8 @@ export class Loader {
     }
     const keyspace = this.#selection.keyspaceOf(name);
     const key = fromLatin1(this.#selection.keyOf(name));
+    // The row may be the only one of its chunk that is restored, and the window does not count the chunk.
+    const value = detached(row.value);
     const bytes = key.length + value.length;
     const startedAt = performance.now();
     this.#inFlight++;

@@ -6,7 +6,6 @@
  */
 
 import type { RingkeepClient } from '../../client/index.ts';
-import { NO_BYTES } from '../../common/bytes/bytes.ts';
 import {
   ownerOf,
   type PartitionMap,
@@ -17,21 +16,23 @@ import {
 import { RingkeepError } from '../../common/errors.ts';
 import type { BackupRow } from '../../wire/protocol/index.ts';
 import { ClusterReader, SlicePages } from '../capture/index.ts';
-import { FIRST_RECORD_NAME } from '../files/index.ts';
+import {
+  type ChangeSorter,
+  collapseChanges,
+  deletionOf,
+  FIRST_RECORD_NAME,
+  NameTable,
+} from '../files/index.ts';
 import { forEachPartition, type Throttle } from '../pacing/index.ts';
 import { difference } from './difference.ts';
 import { RecordWriter } from './record-writer.ts';
 import { type Destination, Selection, splitName } from './selection.ts';
 import type { RestoredState } from './state.ts';
-import { type Row, scopeOfRecord } from './step-items.ts';
+import { scopeOfRecord } from './step-items.ts';
 import { findUndoneWrites, hasLaterMarker, isLive, type Replacement, scopeOfKey } from './undone-writes.ts';
 
 /** How a restore undoes the cluster's writes: it deletes all keys of its destinations, or overwrites some. */
 type Undoing = 'clean' | 'overwrite' | null;
-
-function deletionOf(name: string): Row {
-  return { kind: 'delete', name, codec: 0, value: NO_BYTES, expiresAt: 0 };
-}
 
 function partitionOfRecord(name: string, map: PartitionMap): number {
   return ownerOf(splitName(scopeOfRecord(name)).key, map);
@@ -56,14 +57,14 @@ export class RecordRestore {
   readonly #area: Selection;
   readonly #throttle: Throttle;
   /** For the restore of a prefix: the hash tags of the restored keys, as the names of rows. */
-  readonly #tags = new Set<string>();
+  readonly #tags: NameTable;
   /** Null if this user cannot write records, or this cluster cannot store them. */
   #writer: RecordWriter | null = null;
   #count = 0;
   /** True if the restore deletes all keys of its keyspaces. */
   #emptiesArea = false;
-  /** Otherwise, the names of the records whose writes it undoes, in batches. */
-  readonly #undone: (readonly string[])[] = [];
+  /** Otherwise, the deletions of the records whose writes it undoes. */
+  readonly #undone: ChangeSorter;
 
   constructor(client: RingkeepClient, state: RestoredState, selection: Selection, throttle: Throttle) {
     this.#client = client;
@@ -72,12 +73,15 @@ export class RecordRestore {
     this.#selection = selection;
     this.#area = areaOf(selection);
     this.#throttle = throttle;
+    this.#tags = state.resources.use(new NameTable());
+    this.#undone = state.openSorter();
   }
 
   /** Notes a restored key, whose hash tag may lie outside the selected prefix. */
   noteKey(name: string): void {
     if (!this.#selection.options.prefix || this.#selection.renames || !name.includes('{')) return;
-    this.#tags.add(scopeOfKey(name));
+    const scope = scopeOfKey(name);
+    if (!this.#selection.has(scope)) this.#tags.add(scope);
   }
 
   get #replacement(): Replacement {
@@ -117,14 +121,12 @@ export class RecordRestore {
     const cleaned = undoing === 'clean' ? this.#selection.destination : null;
     this.#emptiesArea = undoing === 'clean' && !cleaned?.prefix;
     if (undoing === null || this.#emptiesArea) return [];
-    const keyspaces: string[] = [];
-    for await (const rows of this.#later()) {
-      const names = rows.map(({ name }) => name);
-      const { records, uncertain } = await findUndoneWrites(this.#replacement, cleaned, names);
-      this.#undone.push(records);
-      for (const keyspace of uncertain) keyspaces.push(keyspace);
-    }
-    return keyspaces;
+    const uncertain = await findUndoneWrites(this.#replacement, cleaned, this.#later(), (names) => {
+      for (const name of names) this.#undone.add(0, deletionOf(name));
+      return this.#undone.spillIfFull();
+    });
+    await this.#undone.finish();
+    return [...uncertain];
   }
 
   /** Resolves with those of the `keyspaces` that have the idempotency key of a transaction that the restored state lacks. */
@@ -179,7 +181,8 @@ export class RecordRestore {
 
   /** Deletes the records that `plan` has found. Call it before any key changes: a repeated restore finds them by their keys. */
   async deleteUndone(signal: AbortSignal | undefined): Promise<void> {
-    for (const names of this.#undone) await this.#writer!.store(names.map(deletionOf), signal);
+    for await (const rows of collapseChanges(this.#undone.sources(0)))
+      await this.#writer!.store(rows, signal);
   }
 
   /** Deletes the records of the keyspaces that the restore has emptied, so that their writes can be repeated. */

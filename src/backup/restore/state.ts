@@ -27,6 +27,7 @@ import {
   parseSegmentName,
   type RowSource,
   readLayer,
+  type SorterOptions,
   sourceOf,
 } from '../files/index.ts';
 import type { Inspection, ReadSegment } from '../restorable/index.ts';
@@ -73,6 +74,8 @@ export class RestoredState {
   readonly #inspection: Inspection;
   readonly #options: StateOptions;
   readonly #sorter: ChangeSorter;
+  /** The sorters and tables of the state's readers, which end with the state. */
+  readonly resources = new AsyncDisposableStack();
   readonly #frontier: Frontier;
   readonly #positionRow: PositionFinder;
   /** The index up to which each partition's archived entries have been read. */
@@ -103,7 +106,9 @@ export class RestoredState {
     this.#inspection = inspection;
     this.#options = options;
     this.point = point;
-    this.#sorter = new ChangeSorter(options.sortBytes);
+    this.#sorter = this.openSorter(({ fingerprint: writer, version }) =>
+      this.#frontier.includes(writer, version),
+    );
     this.#positions = point.backup.cut.map(({ index }) => index);
     this.#frontier = new Frontier(this.#positions, point.until);
     this.#positionRow = new PositionFinder(this.#frontier);
@@ -127,12 +132,19 @@ export class RestoredState {
       for (const error of point.damage) state.#lose({ error });
       await state.#readBackupLog();
       await state.#readArchive();
+      await state.#sorter.finish();
       state.holding = await state.#positionRow.find(inspection.repository, point.backup);
       return state;
     } catch (error) {
       await state.close();
       throw error;
     }
+  }
+
+  /** Returns a sorter with the state's budget, which is closed with the state. */
+  openSorter(isIncluded?: SorterOptions['isIncluded']): ChangeSorter {
+    const sorter = new ChangeSorter({ bytesMax: this.#options.sortBytes, isIncluded });
+    return this.resources.adopt(sorter, () => sorter.close());
   }
 
   /** The partitions of the backup's images that the selection covers. */
@@ -261,16 +273,34 @@ export class RestoredState {
   }
 
   /** Applies a segment, after those of its predecessors that are needed and have not been read. */
-  async #visit(name: string, fetched?: ReadSegment | DamagedFileError): Promise<void> {
+  async #visit(name: string, segment: ReadSegment | DamagedFileError): Promise<void> {
     if (this.#visited.has(name)) return;
     this.#visited.add(name);
+    // The predecessors are read twice, so that only their names are held.
+    const needed: string[] = [];
+    for (let earlier = this.#neededBefore(segment); earlier !== null;) {
+      this.#visited.add(earlier);
+      needed.push(earlier);
+      earlier = this.#neededBefore(await this.#inspection.readSegment(earlier));
+    }
+    for (const earlier of needed.reverse())
+      await this.#apply(earlier, await this.#inspection.readSegment(earlier));
+    await this.#apply(name, segment);
+  }
+
+  /** Returns the name of a segment's predecessor if that is needed and has not been read, or else null. */
+  #neededBefore(segment: ReadSegment | DamagedFileError): string | null {
+    if (segment instanceof DamagedFileError) return null;
+    const { previous } = segment;
+    if (previous === null || this.#visited.has(previous)) return null;
+    return beginsAfter(segment, this.#positions) || previous > this.point.backup.anchor! ? previous : null;
+  }
+
+  async #apply(name: string, segment: ReadSegment | DamagedFileError): Promise<void> {
     await this.#sorter.spillIfFull();
-    const segment = fetched ?? (await this.#inspection.readSegment(name));
     if (segment instanceof DamagedFileError) return this.#loseSegment(segment);
     const { previous, parts, entries, until, settings } = segment;
-    const hasGap = (): boolean => beginsAfter(segment, this.#positions);
-    if (previous !== null && (hasGap() || previous > this.point.backup.anchor!)) await this.#visit(previous);
-    if (hasGap()) {
+    if (beginsAfter(segment, this.#positions)) {
       const loss = this.#losses.get(previous ?? '') ?? {
         error: new DamagedFileError(name, 'does not continue the backup'),
       };
@@ -329,16 +359,10 @@ export class RestoredState {
     );
   }
 
-  #changes(group: number): RowSource[] {
-    return this.#sorter.sources(group, ({ fingerprint: writer, version }) =>
-      this.#frontier.includes(writer, version),
-    );
-  }
-
   /** Yields all idempotency records of one of `partitions` in batches, whatever the selection. Throws like `load`. */
   records(partition: number): AsyncGenerator<BackupRow[]> {
     const layers = this.#layers(partition, ({ first }) => isInternalName(first));
-    return mergeRows([...layers, ...this.#changes(recordsOf(partition))]);
+    return mergeRows([...layers, ...this.#sorter.sources(recordsOf(partition))]);
   }
 
   /**
@@ -353,7 +377,7 @@ export class RestoredState {
       partition,
       ({ first, last }) => !isInternalName(first) && selection.overlaps(first, last),
     );
-    const changes = this.#changes(partition);
+    const changes = this.#sorter.sources(partition);
     const subCounters = this.#additions.filter(({ name }) => this.imageOf(name) === partition);
     for await (const rows of mergeRows([...layers, ...changes, sourceOf(subCounters.sort(byName))])) {
       yield rows.filter(({ name }) => selection.has(name));
@@ -361,6 +385,6 @@ export class RestoredState {
   }
 
   close(): Promise<void> {
-    return this.#sorter.close();
+    return this.resources.disposeAsync();
   }
 }

@@ -10,6 +10,7 @@ import { fromLatin1, toLatin1 } from '../../common/bytes/bytes.ts';
 import { hashTag } from '../../common/cluster/hash.ts';
 import { TRANSACTION_MARKER_PREFIX } from '../../common/keyspaces/internal-keys.ts';
 import type { BackupRow } from '../../wire/protocol/index.ts';
+import { collapseChanges, deletionOf, NameTable } from '../files/index.ts';
 import { forEachPartition } from '../pacing/index.ts';
 import { difference } from './difference.ts';
 import { type Destination, joinName, Selection, splitName } from './selection.ts';
@@ -23,12 +24,15 @@ export interface Replacement {
   readonly selection: Selection;
 }
 
-/** The fate of the writes that a cluster has and a backup lacks. */
-export interface UndoneWrites {
-  /** The names of the records whose writes are undone. */
-  readonly records: readonly string[];
-  /** The keyspaces with writes that may be undone in part, so that a retry can neither be dropped nor applied. */
-  readonly uncertain: ReadonlySet<string>;
+/** The fates of a hash tag. The restore leaves its records, because it replaces none of its keys, or not all. */
+const KEPT = 0;
+/** It replaces keys under the tag. */
+const CHANGED = 1;
+/** It replaces no key under the tag, but deletes the prefix in which the tag lies. */
+const EMPTIED = 2;
+
+function isUndone(fate: number | undefined): boolean {
+  return fate === CHANGED || fate === EMPTIED;
 }
 
 /** Returns the name of a key's hash tag, which is the scope of the records of its writes. */
@@ -48,10 +52,6 @@ async function* namesIn(client: RingkeepClient, { keyspace, prefix }: Destinatio
     yield joinName(keyspace, toLatin1(keyBytes));
 }
 
-function keyspacesOf(names: Set<string>): Set<string> {
-  return new Set(names.values().map((name) => splitName(name).keyspace));
-}
-
 /** Resolves with whether a keyspace of the cluster has the marker of a transaction that the restored state lacks. */
 export async function hasLaterMarker(
   { client, state, selection }: Replacement,
@@ -63,8 +63,8 @@ export async function hasLaterMarker(
     keyspace: isFilled ? (selection.options.keyspace ?? '') : keyspace,
     prefix,
   });
-  async function* existing(): AsyncGenerator<{ name: string }[]> {
-    for await (const name of namesIn(client, { keyspace, prefix })) yield [{ name }];
+  async function* existing(): AsyncGenerator<BackupRow[]> {
+    for await (const name of namesIn(client, { keyspace, prefix })) yield [deletionOf(name)];
   }
   async function* read(image: number): AsyncGenerator<{ name: string }[]> {
     for await (const rows of state.rows(image, markers))
@@ -75,15 +75,44 @@ export async function hasLaterMarker(
   return false;
 }
 
-/** Resolves with the fate of the `later` records. The restore deletes all keys of `cleaned`, and overwrites others. */
+/**
+ * Passes the names of those `later` records whose writes are undone to `onUndone`, in batches. The restore deletes all keys of
+ * `cleaned`, and overwrites others. Resolves with the keyspaces that have writes which may be undone in part, so that a retry can
+ * neither be dropped nor applied.
+ */
 export async function findUndoneWrites(
   { client, state, selection }: Replacement,
   cleaned: Destination | null,
-  later: readonly string[],
-): Promise<UndoneWrites> {
-  const scopes = new Set(later.map(scopeOfRecord));
-  const replaced = new Set<string>();
-  const replace = (name: string): unknown => scopes.has(scopeOfKey(name)) && replaced.add(name);
+  later: AsyncIterable<readonly BackupRow[]>,
+  onUndone: (names: readonly string[]) => Promise<void>,
+): Promise<Set<string>> {
+  using fates = new NameTable();
+  using replaced = new NameTable();
+  const records = state.openSorter();
+  const emptied = cleaned && new Selection(cleaned);
+  const [touched, uncertain] = [new Set<string>(), new Set<string>()];
+  let count = 0;
+  for await (const rows of later) {
+    count += rows.length;
+    for (const { name } of rows) {
+      const scope = scopeOfRecord(name);
+      // The key of a write may have been deleted since.
+      const isEmptied = emptied?.has(scope) ?? false;
+      fates.set(scope, isEmptied ? EMPTIED : KEPT);
+      if (isEmptied) touched.add(splitName(scope).keyspace);
+      records.add(0, deletionOf(name));
+    }
+    await records.spillIfFull();
+  }
+  if (count === 0) return uncertain;
+
+  const replace = (name: string): void => {
+    const scope = scopeOfKey(name);
+    if (!fates.has(scope)) return;
+    fates.set(scope, CHANGED);
+    replaced.add(name);
+    touched.add(splitName(scope).keyspace);
+  };
   await forEachPartition(state.partitions, undefined, async (partition) => {
     for await (const rows of state.rows(partition))
       for (const { name } of rows.filter(isLive))
@@ -91,17 +120,17 @@ export async function findUndoneWrites(
   });
   if (cleaned !== null) for await (const name of namesIn(client, cleaned)) replace(name);
 
-  const changed = new Set(replaced.values().map(scopeOfKey));
-  const emptied = cleaned && new Selection(cleaned);
-  // The key of a write may have been deleted since.
-  const touched = changed.union(new Set(scopes.values().filter((scope) => emptied?.has(scope))));
-  const remaining = new Set<string>();
-  for (const keyspace of keyspacesOf(touched))
-    for await (const name of namesIn(client, { keyspace, prefix: '' }))
-      if (!replaced.has(name) && touched.has(scopeOfKey(name))) remaining.add(scopeOfKey(name));
-  const undone = touched.difference(remaining);
-  return {
-    records: later.filter((name) => undone.has(scopeOfRecord(name))),
-    uncertain: keyspacesOf(changed.intersection(remaining)),
-  };
+  for (const keyspace of touched)
+    for await (const name of namesIn(client, { keyspace, prefix: '' })) {
+      const scope = scopeOfKey(name);
+      const fate = fates.get(scope);
+      if (!isUndone(fate) || replaced.has(name)) continue;
+      fates.set(scope, KEPT);
+      if (fate === CHANGED) uncertain.add(keyspace);
+    }
+  await records.finish();
+  for await (const rows of collapseChanges(records.sources(0)))
+    await onUndone(rows.map(({ name }) => name).filter((name) => isUndone(fates.get(scopeOfRecord(name)))));
+  await records.close();
+  return uncertain;
 }

@@ -2,6 +2,7 @@
  * Implements `import --dry-run`, which prints the first records as they would be stored. It needs no cluster
  * and writes no file.
  */
+import { NameTable } from '../../backup/index.ts';
 import { CODEC_TAGS } from '../../client/calls/index.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CODEC_COUNTER, keyJson } from '../../common/text/text.ts';
@@ -85,16 +86,21 @@ export async function dryRunLost(
 ): Promise<number> {
   const { json } = flags;
   const bad: BadLine[] = [];
-  const accepted = new Set<string | undefined>([undefined]);
+  const onBadLine = (line: BadLine): void => {
+    if (bad.length < RECORDS) bad.push(line);
+  };
+  using accepted = new NameTable();
   let [shown, selected, excluded] = [0, 0, 0];
-  for await (const transaction of readTransactions(input, (line) => void bad.push(line))) {
+  for await (const transaction of readTransactions(input, onBadLine)) {
     const rows = transaction.rows.map((row) => retarget(row, flags));
     if (rows.every((row) => row === null)) {
       excluded++;
       continue;
     }
     selected++;
-    const isDependent = transaction.rows.some(({ origin }) => !accepted.has(origin.follows));
+    const isDependent = transaction.rows.some(
+      ({ origin: { follows } }) => follows !== undefined && !accepted.has(follows),
+    );
     const cause = whyUnsafe(transaction, flags, Date.now()) ?? (isDependent ? 'dependent' : null);
     if (cause !== null) {
       flags.warn(`warning: transactions are left out, because ${CAUSES[cause]}`);
@@ -107,7 +113,7 @@ export async function dryRunLost(
           escapeJsonControls(rowText(transaction.lines[at]!.number, deleteIfExpired(row!, Date.now()), json)),
         );
   }
-  for (const line of bad.slice(0, RECORDS))
+  for (const line of bad)
     if (json) await printJson(line);
     else printNote(formatBadLine(line));
   if (excluded > 0 && selected === 0) throw missingKeyspaceError(input.name, flags);

@@ -18,7 +18,7 @@ import { withIdempotencyRows } from '../../import-export/idempotency-rows.ts';
 import type { ImporterOptions } from '../../import-export/importer.ts';
 import { firstLines, type Input, isInputFile, openInput, skipTo } from '../../import-export/input.ts';
 import { refuseLinkedKeyspace } from '../../import-export/link-state.ts';
-import { lostFormatOf, replayable } from '../../import-export/lost-input.ts';
+import { lostFormatOf } from '../../import-export/lost-input.ts';
 import { LostRun } from '../../import-export/lost-run.ts';
 import {
   guardingMerges,
@@ -28,6 +28,7 @@ import {
   refuseRecords,
 } from '../../import-export/merge-guard.ts';
 import { MERGE_MANAGED_HELP } from '../../import-export/merge-rules.ts';
+import { replaying } from '../../import-export/replay.ts';
 import { RowTally } from '../../import-export/row-tally.ts';
 import { ImportRun, type ImportStart } from '../../import-export/run.ts';
 import { fieldNamesOf, formatNames } from '../../import-export/table.ts';
@@ -215,11 +216,12 @@ async function runImport(file: string, flags: ImportFlags, command: Command): Pr
   const [lines, whole] = await firstLines(input);
   const lostFormat = lostFormatOf(lines);
   if (lostFormat === null) return importRows(whole, { ...flags, source: keyspaceNamedIn(lines) });
-  const open = await replayable(whole, flags);
-  refuseLostMerge(flags);
-  if (lostFormat === LOST_FORMAT) return importTransactions(open, flags);
-  const omissions = await findOmissions(await open(), flags);
-  return importRows(await open(), { ...flags, omissions });
+  return replaying(whole, flags, async (open) => {
+    refuseLostMerge(flags);
+    if (lostFormat === LOST_FORMAT) return importTransactions(open, flags);
+    const omissions = await findOmissions(await open(), flags);
+    return importRows(await open(), { ...flags, omissions });
+  });
 }
 
 function parseEncoding(text: string): string {

@@ -121,6 +121,24 @@ export function unpackBackupRows(bytes: Uint8Array): BackupRow[] {
 }
 
 /**
+ * Splits packed rows into pieces of at most `rowsMax` rows, without decoding them. The pieces are views on `bytes`. Throws
+ * `RangeError` if the bytes are malformed.
+ */
+export function splitBackupRows(bytes: Uint8Array, rowsMax: number): Uint8Array[] {
+  const packed = asBuffer(bytes);
+  const pieces: Uint8Array[] = [];
+  for (let start = 0, at = 0, count = 1; at < packed.length; count++) {
+    const isKnown = packed[at]! < ROW_KINDS.length;
+    at += ROW_HEADER_BYTES + packed.readUInt16LE(at + 2) + packed.readUInt32LE(at + 4);
+    if (!isKnown || at > packed.length) throw new RangeError('a row is malformed');
+    if (count % rowsMax > 0 && at < packed.length) continue;
+    pieces.push(packed.subarray(start, at));
+    start = at;
+  }
+  return pieces;
+}
+
+/**
  * Returns a function that finds the kind of the row with a given name among packed rows that are sorted by name. That
  * is much cheaper than decoding them if few are looked up. Throws `RangeError` if the bytes are malformed.
  */

@@ -100,6 +100,15 @@ function rowsAddedBy({ id, images }: Manifest): number {
 }
 
 describe('a backup whose changes are in the archive', () => {
+  it('stores one row for a large key that was overwritten very often', async () => {
+    const { db, archive, derive } = await start();
+    for (let count = 1; count <= 400; count++) {
+      await db.put(y, String(count).padEnd(MIB / 4));
+      if (count % 50 === 0) await archive.catchUp();
+    }
+    expect(rowsAddedBy(await derive())).toBe(1);
+  });
+
   it.each([
     ['plain', null],
     ['encrypted', 'the key of the backups'],
@@ -365,16 +374,6 @@ describe('a backup compares all keys', () => {
         await archive.catchUp();
         const share = vi.spyOn(ChangeSorter.prototype, 'diskShare').mockResolvedValue(0.3);
         onTestFinished(() => share.mockRestore());
-      },
-    ],
-    [
-      'merging the changes of a hot key would take too much memory',
-      /too much memory/,
-      async ({ db, archive }) => {
-        for (let count = 1; count <= 400; count++) {
-          await db.put(y, 'v'.repeat(MIB / 4));
-          if (count % 50 === 0) await archive.catchUp();
-        }
       },
     ],
     [
