@@ -1,5 +1,9 @@
 /** Reads synthetic targets, and measures the memory that stays referenced. Each limit is a fraction of what the data would take. */
 import { expect, it, onTestFinished } from 'vitest';
+import { MemoryTarget } from '../../test/support/doubles/memory-target.ts';
+import { liveBytes } from '../../test/support/garbage.ts';
+import { inspect } from '../../test/support/restored-keys.ts';
+import { type BackupEntry, type BackupRow, packBackupEntry } from '../wire/protocol/index.ts';
 import { LayerWriter } from './capture/layer-writer.ts';
 import {
   deletionOf,
@@ -21,10 +25,6 @@ import {
   type RestoredState,
   Selection,
 } from './index.ts';
-import { type BackupEntry, type BackupRow, packBackupEntry } from '../wire/protocol/index.ts';
-import { MemoryTarget } from '../../test/support/doubles/memory-target.ts';
-import { liveBytes } from '../../test/support/garbage.ts';
-import { inspect } from '../../test/support/restored-keys.ts';
 
 const MIB = 1024 * 1024;
 const START = Date.UTC(2027, 0, 1);
