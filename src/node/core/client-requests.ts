@@ -25,6 +25,7 @@ import {
   type ReplyEffect,
   type RequestHandle,
   type SlotRequests,
+  serviceMsOf,
   WriteSlots,
 } from './host/index.ts';
 import type { HotKeyFinder } from './hot-keys/index.ts';
@@ -81,7 +82,7 @@ export class ClientRequests implements SlotRequests {
     return this.#open.size + this.#subscribed.size;
   }
 
-  /** Returns the age at `now` of the oldest open request, ignoring watches, or null if there is none. */
+  /** Returns the longest time for which a request has awaited this node's disk, or null if none does. */
   oldestAgeMs(now: number): number | null {
     const ageMs = Math.max(this.#open.oldestAgeMs(now) ?? -1, now - this.slots.oldestReceivedAt());
     return ageMs < 0 ? null : ageMs;
@@ -278,7 +279,8 @@ export class ClientRequests implements SlotRequests {
   reply(handle: RequestHandle, result: Omit<Reply, 'id' | 'end'>): void {
     if (!this.#open.close(handle) && !this.#subscribed.close(handle)) return;
     const { logAheadMs } = handle;
-    if (handle.receivedAt !== null) this.#node.transfers.recordLatency(this.#node.now - handle.receivedAt);
+    if (handle.receivedAt !== null && !result.failure)
+      this.#node.transfers.recordLatency(serviceMsOf(handle, this.#node.now));
     this.#node.sendReply({
       connection: handle.connection,
       reply: {

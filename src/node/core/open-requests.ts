@@ -14,7 +14,7 @@ import {
   type Request,
   requestMemoryBytes,
 } from '../../wire/protocol/index.ts';
-import { type RequestHandle, timeoutOf } from './host/index.ts';
+import { awaitsOwnDisk, type RequestHandle, timeoutOf } from './host/index.ts';
 import { pageBytes } from './reads/index.ts';
 
 /** The memory that every request counts with, besides its keys and values. */
@@ -43,6 +43,7 @@ export function createHandle(
     isTimed: request.timed === true,
     isPlain: false,
     logAheadMs: 0,
+    waitingSince: 0,
     partition: request.scan?.partition ?? -1,
     appendedAt: 0,
     durableAt: 0,
@@ -126,11 +127,12 @@ export class OpenRequests {
     return true;
   }
 
-  /** Returns the age at `now` of the oldest open request, ignoring watches, or null if there is none. */
+  /** Returns the longest time for which a request has awaited this node's disk, or null if none does. Watches do not count. */
   oldestAgeMs(now: number): number | null {
     let oldest = Number.POSITIVE_INFINITY;
     for (const requests of this.#connections.values())
-      for (const { receivedAt } of requests.values()) oldest = Math.min(oldest, receivedAt ?? oldest);
+      for (const handle of requests.values())
+        if (handle.receivedAt !== null && awaitsOwnDisk(handle)) oldest = Math.min(oldest, handle.appendedAt);
     return oldest > now ? null : now - oldest;
   }
 

@@ -324,8 +324,11 @@ describe('a plain write', () => {
       scene.latencyMs = 40;
       scene.write();
       scene.write(put(B), { timeLeftMs: 30 });
+      // Their age counts while they await the disk, but not while they await the followers.
+      const { requests } = scene.a.core.host;
+      expect(requests.oldestAgeMs(scene.now + 20)).toBe(20);
       scene.advance(20);
-      expect(scene.a.core.host.requests.oldestAgeMs(scene.now)).toBe(20);
+      expect(requests.oldestAgeMs(scene.now)).toBeNull();
     };
     compare(script, ['quorum', 'DEADLINE_EXCEEDED'], 0);
   });

@@ -52,7 +52,7 @@ import { VoterReads } from './voter-reads.ts';
  */
 const DEADLINE_GRACE_MS = 100;
 
-/** A node that leaves a request unanswered for this many ms counts as stuck. Watches wait by design, and do not count. */
+/** A node that leaves requests unanswered for this many ms can count as stuck. Watches wait by design, and do not count. */
 export const STUCK_AFTER_MS = 500;
 
 /** Callbacks through which the dispatcher lists and completes the requests that the proxy has admitted. */
@@ -518,7 +518,7 @@ export class Dispatcher {
     for (const forward of deferred) this.dispatch(forward);
     for (const pipeline of this.#pipelines.values()) {
       pipeline.pollTransfers(now);
-      pipeline.hasStuckRequests = false;
+      pipeline.clearLate();
     }
     let unavailable: ReadonlyMap<number, string> | undefined;
     for (const open of this.#requests.list()) {
@@ -527,7 +527,8 @@ export class Dispatcher {
           this.#extendWhileMoving(forward, now);
           // A healthy node holds watches and low-priority requests too.
           const mayBeHeld = forward.request.watch || forward.request.lowPriority;
-          if (now - forward.sentAt >= STUCK_AFTER_MS && !mayBeHeld) this.#markStuck(forward.node);
+          if (now - forward.sentAt >= STUCK_AFTER_MS && !mayBeHeld)
+            this.#pipelines.get(forward.node)?.noteLate(forward);
           if (now >= forward.replyDeadline + DEADLINE_GRACE_MS)
             this.abandon(forward, 'DEADLINE_EXCEEDED', `node ${forward.node} did not answer in time`);
         } else if (now >= forward.sendDeadline && !isWaitingForTransfer(forward, now)) {
@@ -545,11 +546,6 @@ export class Dispatcher {
       pipeline.compact();
     }
     this.flush(now);
-  }
-
-  #markStuck(node: string): void {
-    const pipeline = this.#pipelines.get(node);
-    if (pipeline !== undefined) pipeline.hasStuckRequests = true;
   }
 
   /**

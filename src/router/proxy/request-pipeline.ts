@@ -89,8 +89,11 @@ export class RequestPipeline {
   readonly address: string;
   /** The last time that the node refused, or was slow to answer, a read that other nodes could also serve. */
   slowAt = Number.NEGATIVE_INFINITY;
-  /** True if the last sweep found a request that the node has left unanswered for STUCK_AFTER_MS. */
-  hasStuckRequests = false;
+  /** Whether the late requests of the last sweep show that the node is stuck, and their number. See `noteLate`. */
+  #hasStuckRequests = false;
+  #lateCount = 0;
+  /** The highest id of a request that the node has answered. */
+  #answeredId = 0;
   readonly #options: PipelineOptions;
   readonly #connection: Reconnecting<RequestStream>;
   /** The current stream. Null while disconnected and until the node's welcome message arrives. */
@@ -152,7 +155,22 @@ export class RequestPipeline {
 
   /** True if a new request would probably wait for long: the node is disconnected, or does not answer. */
   get isStuck(): boolean {
-    return this.hasStuckRequests || !this.ready;
+    return this.#hasStuckRequests || !this.ready;
+  }
+
+  /** Forgets the late requests, before a sweep lists them again. */
+  clearLate(): void {
+    this.#hasStuckRequests = false;
+    this.#lateCount = 0;
+  }
+
+  /**
+   * Records that the node has left a request unanswered for STUCK_AFTER_MS. If it answers later ones, this request only
+   * waits for a voter or a lock. The node is then stuck only if such requests are at least half of those that it has.
+   */
+  noteLate({ request }: ForwardedRequest): void {
+    this.#lateCount += 1;
+    this.#hasStuckRequests ||= request.id > this.#answeredId || 2 * this.#lateCount >= this.sent;
   }
 
   /** The maximum value size in bytes from the node's latest welcome message. 0 before the first welcome. */
@@ -246,6 +264,7 @@ export class RequestPipeline {
     this.#sentSlots.delete(id);
     this.#sentByUser.add(user, -1);
     this.#transfers?.recordReply(id);
+    if (id > this.#answeredId) this.#answeredId = id;
   }
 
   /** Takes `forward` in place of the slot with the same request id, which was sent at `sentAt`. */
@@ -417,6 +436,7 @@ export class RequestPipeline {
     const forward = this.#sent.get(reply.id);
     if (forward === undefined) return;
     this.#transfers?.recordReply(reply.id);
+    if (reply.id > this.#answeredId) this.#answeredId = reply.id;
     forward.hasNodeReplied = true;
     if (reply.end) {
       this.#sent.delete(reply.id);

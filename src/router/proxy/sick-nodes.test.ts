@@ -197,6 +197,23 @@ describe.each([
     },
   );
 
+  it.each([
+    ['one request waits at a node that answers later ones', 2, 'ok'],
+    ['such requests are half of those at the node', 1, 'OVERLOADED'],
+  ])('has a reserve only against a stuck node: %s', async (_, recentCount, expected) => {
+    const { state, nodes, send, result } = await start({ limits });
+    state.mutePuts = true;
+    send(put, 0, LARGE);
+    expect(await result(send(get, 0))).toBe('ok');
+    state.now += STUCK_AFTER_MS - 1;
+    for (let n = 0; n < 3; n += 1) send(put, n < recentCount ? 0 : 1, LARGE);
+    await eventually('all puts at their nodes', () => nodes.flatMap((node) => node.requests()).length === 5);
+    state.now += 1;
+    const { clockReads } = state;
+    await eventually('two sweeps', () => state.clockReads >= clockReads + 4);
+    expect(await result(send(get, 0))).toBe(expected);
+  });
+
   it('has no reserve while all nodes are equally slow', async () => {
     const test = await start({ limits });
     await stall(test, [0, 1, 2]);

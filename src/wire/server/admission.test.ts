@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { putRequest, receiptReply } from '../../../test/support/fixtures/wire.ts';
 import type { Request } from '../protocol/index.ts';
 import { ServerLoad, StreamAdmission } from './admission.ts';
@@ -21,6 +21,18 @@ it.each([
   admission.start(request, 0);
   admission.end(receiptReply(request), 100);
   expect(admission.mayStart({ ...request, id: 2 }, 101)).toBe(mayStart);
+});
+
+it('does not take a stream for a flood because of requests that have long been waiting', () => {
+  const load = new ServerLoad();
+  const admission = new StreamAdmission(DEFAULT_LIMITS, load, 'waiting', () => 0);
+  const noteFlood = vi.spyOn(load.shares.join('waiting', 1, true), 'noteFlood');
+  for (let id = 1; id <= 2_000; id++) admission.start(putRequest(id), 0);
+  admission.account();
+  expect(noteFlood).toHaveBeenCalledTimes(1);
+  for (const now of [125, 250]) load.shares.tick(now);
+  admission.account();
+  expect(noteFlood).toHaveBeenCalledTimes(1);
 });
 
 describe('low-priority requests', () => {

@@ -68,7 +68,10 @@ const LOW_PRIORITY_FRACTION = 1 / 2;
  * of bulk work, then arrives before the client abandons the attempt.
  */
 const LOW_PRIORITY_WAIT_FRACTION = 3 / 4;
-/** A stream floods if it uses more than this fraction of its credit. An SDK uses at most half of the default credit. */
+/**
+ * A stream floods if it uses more than this fraction of its credit, not counting requests that started long ago. An SDK
+ * uses at most half of the default credit.
+ */
 const FLOOD_FRACTION = 3 / 4;
 
 /** Tracks the combined load of all streams and calls of a server. */
@@ -311,7 +314,8 @@ export class StreamAdmission {
     this.#accountedWaiting = this.#waitingBytes;
     const unanswered = this.size - this.#subscriptions.size;
     this.#normal.share.exceedsInFlightLimit = unanswered > inFlightMax;
-    if (unanswered > FLOOD_FRACTION * inFlightMax) this.#normal.share.noteFlood();
+    if (Math.min(unanswered, this.#normal.share.load) > FLOOD_FRACTION * inFlightMax)
+      this.#normal.share.noteFlood();
     return (
       !this.#normal.share.exceedsInFlightLimit &&
       this.#normal.waitingBytes <= waitingBytesMax &&
@@ -344,7 +348,10 @@ export class StreamAdmission {
   }
 
   #hasCapacity({ share }: Lane, isRead: boolean, now: number): boolean {
-    return share.mayStart(now) && (!isRead || this.#replyBudget.mayStart(this.#unreadBytes()));
+    return (
+      share.mayStart(now) &&
+      (!isRead || this.#replyBudget.mayStart(this.#unreadBytes(), this.#load.shares.period))
+    );
   }
 
   /** Registers a request that is passed to the service's handler immediately, without being queued. */
@@ -375,7 +382,7 @@ export class StreamAdmission {
     execution.isLowPriority = lane === this.#low;
     execution.isRead = isRead;
     this.#started.add(id, execution);
-    if (isRead) this.#replyBudget.reserve();
+    if (isRead) this.#replyBudget.reserve(execution.period);
   }
 
   /** Queues a request that cannot start yet. */
@@ -459,26 +466,30 @@ export class StreamAdmission {
     if (execution.units === 0) this.#subscriptions.delete(reply.id);
     // An error reply says nothing about the size of future replies, so it does not update the estimated reply
     // size.
-    this.#release(execution.isRead && !reply.failure ? sizeOfReply(reply) : null, now);
+    this.#release(
+      execution.isRead && !reply.failure ? sizeOfReply(reply) : null,
+      Boolean(reply.failure),
+      now,
+    );
   }
 
   /** Works like `end` for the cursor's current reply. Returns false if its request is not executing. */
   endPlain(reply: PlainReplies, now: number): boolean {
     if (!this.#started.take(reply.id, execution)) return false;
-    this.#release(execution.isRead ? reply.end - reply.start : null, now);
+    this.#release(execution.isRead ? reply.end - reply.start : null, false, now);
     return true;
   }
 
   /** Releases the resources that `execution` holds. `readBytes` is the size of the reply to a successful read, or else null. */
-  #release(readBytes: number | null, now: number): void {
+  #release(readBytes: number | null, hasFailed: boolean, now: number): void {
     // A watch costs 0 work units, and its reply does not count against the connection's fair share either.
-    this.#endExecution(execution.units === 0 ? 0 : unitsOf(readBytes ?? 0), now);
-    if (execution.isRead) this.#replyBudget.release(readBytes);
+    this.#endExecution(execution.units === 0 ? 0 : unitsOf(readBytes ?? 0), hasFailed, now);
+    if (execution.isRead) this.#replyBudget.release(readBytes, execution.period);
   }
 
-  #endExecution(replyUnits: number, now: number): void {
+  #endExecution(replyUnits: number, hasFailed: boolean, now: number): void {
     const { share } = execution.isLowPriority ? this.#low! : this.#normal;
-    share.end(execution, replyUnits, now, execution.isRead);
+    share.end(execution, replyUnits, now, hasFailed ? 'failure' : execution.isRead ? 'read' : 'write');
   }
 
   isStarted(id: number): boolean {
@@ -490,8 +501,7 @@ export class StreamAdmission {
    * `FairShares`.
    */
   close(now: number): void {
-    this.#started.takeAll(execution, () => this.#endExecution(0, now));
-    this.#replyBudget.clear();
+    this.#started.takeAll(execution, () => this.#endExecution(0, true, now));
     this.#subscriptions.clear();
     for (const lane of this.#low === null ? [this.#normal] : [this.#normal, this.#low]) {
       for (const { request } of lane.waiting.values()) lane.share.removeRequest(unitsOfRequest(request), now);

@@ -69,7 +69,8 @@ describe('a fair share', () => {
 
   it('is divided among several flooding connections, and is no smaller than the typical use', () => {
     const fixture = new Fixture();
-    for (let n = 0; n < 18; n += 1) fixture.open(fixture.join(), 4);
+    const ordinary = Array.from({ length: 18 }, () => fixture.join());
+    const open = ordinary.map((share) => fixture.open(share, 4));
     const floods = [fixture.join(), fixture.join(), fixture.join()];
     const first = floods.map((flood) => fixture.open(flood, 2_000));
     fixture.pass(2);
@@ -77,6 +78,11 @@ describe('a fair share', () => {
     for (const flood of floods) expect(fixture.fill(flood, 2_000)).toHaveLength(6);
     for (let n = 0; n < 4; n += 1) floods.push(fixture.join());
     for (const flood of floods.slice(3)) fixture.open(flood, 2_000);
+    // The ordinary requests are replaced, because they stop being demand after two periods.
+    for (const [n, share] of ordinary.entries()) {
+      for (const ticket of open[n]!) share.end(ticket, 0, fixture.now);
+      fixture.open(share, 4);
+    }
     fixture.pass(3);
     // A quarter of 72 is less than 4 for each of seven.
     for (const flood of floods) expect(flood.limit).toBe(4);
@@ -167,6 +173,22 @@ describe('a fair share', () => {
   });
 });
 
+describe('a connection whose requests all wait', () => {
+  it('has no demand, and soon leaves the others alone', () => {
+    const fixture = new Fixture();
+    const waiting = fixture.join();
+    const tickets = fixture.open(waiting, 1_000);
+    fixture.pass(4);
+    expect(waiting.demand).toBe(0);
+    fixture.pass(6);
+    expect(fixture.shares.isIdle).toBe(true);
+    const busy = fixture.join();
+    expect(fixture.open(busy, 5_000)).toHaveLength(5_000);
+    fixture.end(waiting, tickets);
+    expect([busy.isAlone, waiting.latencies.count]).toEqual([true, 0]);
+  });
+});
+
 it('is one request at a time for a connection that exceeds its credit, if there are others', () => {
   const fixture = new Fixture();
   const flood = fixture.join();
@@ -206,6 +228,21 @@ describe('a request that is larger than a share', () => {
     expect(reader.mayStart(fixture.now)).toBe(false);
     fixture.now += 1;
     expect(reader.mayStart(fixture.now)).toBe(true);
+  });
+
+  it.each([
+    ['has failed after a long time', 'failure', false, true],
+    ['was overtaken by a later request', 'write', true, true],
+    ['was slow, but served in its turn', 'write', false, false],
+  ] as const)('is free of a pause only if it has waited: one that %s', (_, ending, isOvertaken, mayStart) => {
+    const fixture = new Fixture();
+    fixture.open(fixture.join(), 1);
+    const bulk = fixture.join();
+    const [large] = fixture.open(bulk, 1, 65);
+    fixture.pass(2);
+    if (isOvertaken) fixture.end(bulk, fixture.open(bulk, 1));
+    bulk.end(large!, 0, fixture.now, ending);
+    expect(bulk.mayStart(fixture.now)).toBe(mayStart);
   });
 
   it('is not charged endlessly after it had to wait for another reason', () => {

@@ -7,10 +7,13 @@
  * INVARIANT: a connection with no work in progress may start a request, unless it is briefly paused after an
  * oversized request, so no connection starves.
  * INVARIANT: started work counts against its connection for only one to two periods. Work that takes longer
- * is waiting for something else, such as a failover, and must not block the connection's other requests.
+ * is waiting for something else, such as a failover. It neither blocks the connection's other requests nor is demand.
+ * INVARIANT: a connection whose requests all wait for something other than load (load-delay.ts) is not active.
  */
 import { assert } from '../../common/errors.ts';
-import { Allowance, Latencies, type Tolerance } from './allowance.ts';
+import { Allowance, type Tolerance } from './allowance.ts';
+import { Latencies } from './load-delay.ts';
+import { RecentWork } from './recent-work.ts';
 
 /**
  * A server shares its request capacity fairly among its connections (wire/server/fair-shares.ts). These are
@@ -80,6 +83,9 @@ export function unitsOf(bytes: number): number {
   return 1 + Math.floor(bytes / BYTES_PER_UNIT);
 }
 
+/** How a request has ended: with the reply to a read or to a write, or with an error. */
+export type Ending = 'read' | 'write' | 'failure';
+
 /** The record of a started request, which is passed to `Share.end` when the request finishes. */
 export interface StartedRequest {
   units: number;
@@ -119,7 +125,7 @@ function medianDemand(shares: Iterable<Share>): number {
 interface Contention {
   /** The number of measurement periods (SHARE_PERIOD_MS each) that have passed. */
   period: number;
-  /** The connections that have unanswered requests, or had some within the last two measurement periods. */
+  /** The connections that had demand in the last two measurement periods, or have requests that load may be delaying. */
   readonly active: Set<Share>;
   /** The same for the shares of low-priority requests, which are not in `active`. */
   readonly activeLowPriority: Set<Share>;
@@ -139,7 +145,7 @@ interface Contention {
 /**
  * Limits how much work each connection may have in progress, so that a flooding client delays itself and not
  * the others. A reply's latency depends mostly on the work in progress ahead of it, anywhere in the cluster.
- * A connection's *demand* is its average amount of unanswered work. A connection is *heavy* if its demand is
+ * A connection's *demand* is its average amount of queued or recently started work. A connection is *heavy* if its demand is
  * much higher than the median. It may then always have in progress the median demand or, if that is more, its
  * part of a quarter of the demand of the connections that are not heavy. It may have more for as long as that does not
  * delay those connections. If all connections have high demand, the median is high too.
@@ -169,6 +175,11 @@ export class FairShares {
       heavy: new Allowance(HEAVY_TOLERANCE, HEAVY_UNITS),
       lowPriority: new Allowance(LOW_PRIORITY_TOLERANCE, LOW_PRIORITY_UNITS),
     };
+  }
+
+  /** The number of measurement periods that have passed. */
+  get period(): number {
+    return this.#contention.period;
   }
 
   get isIdle(): boolean {
@@ -212,44 +223,61 @@ export class FairShares {
     const contention = this.#contention;
     const { active, activeLowPriority, heavy, lowPriority } = contention;
     // Ticks stop while the server is idle, and come late while it is overloaded.
-    const periodMs = Math.min(now - this.#tickedAt, 2 * SHARE_PERIOD_MS);
+    const durationMs = Math.min(now - this.#tickedAt, 2 * SHARE_PERIOD_MS);
     this.#tickedAt = now;
     contention.period += 1;
-    closePeriods(active, now);
-    closePeriods(activeLowPriority, now);
+    this.#closePeriods(active, now, durationMs);
+    this.#closePeriods(activeLowPriority, now, durationMs);
     const median = medianDemand(active);
     contention.heavyThreshold = Math.max(2 * median, HEAVY_UNITS);
     let lightUnits = 0;
     let heavyWeight = 0;
     let heavyDemand = 0;
     let burstUnits = BURST_UNITS;
+    const light: Share[] = [];
+    const heavyShares: Share[] = [];
     for (const share of active) {
-      lowPriority.observe(share, periodMs);
       if (share.isHeavy) {
+        heavyShares.push(share);
         heavyWeight += share.weight;
         heavyDemand = Math.max(heavyDemand, share.demand / share.weight);
       } else {
-        heavy.observe(share, periodMs);
+        light.push(share);
         lightUnits += share.demand;
         if (share.demand >= share.weight * STEADY_DEMAND) burstUnits = 0;
       }
-      share.reads.clear();
-      share.writes.clear();
     }
     const part = Math.max(HEAVY_UNITS, lightUnits / 4) / Math.max(1, heavyWeight);
     contention.heavyMinimum = Math.max(median, part);
-    heavy.adjust(contention.heavyMinimum, Math.max(2 * heavyDemand, burstUnits), heavyWeight > 0);
+    heavy.adjust({
+      durationMs,
+      throttled: heavyShares,
+      others: light,
+      minimum: contention.heavyMinimum,
+      useful: Math.max(2 * heavyDemand, burstUnits),
+    });
     let lowDemand = 0;
     for (const share of activeLowPriority) lowDemand = Math.max(lowDemand, share.demand);
-    lowPriority.adjust(LOW_PRIORITY_UNITS, 2 * lowDemand, activeLowPriority.size > 0);
+    lowPriority.adjust({
+      durationMs,
+      throttled: [...activeLowPriority],
+      others: [...active],
+      minimum: LOW_PRIORITY_UNITS,
+      useful: 2 * lowDemand,
+    });
+    for (const share of active) share.latencies.clear();
+    for (const share of activeLowPriority) share.latencies.clear();
   }
-}
 
-/** Ends the measurement period of each share, and removes those that have become idle. */
-function closePeriods(shares: Set<Share>, now: number): void {
-  for (const share of shares) {
-    share.closePeriod(now);
-    if (share.idle) shares.delete(share);
+  /** Ends the measurement period of each share, and removes those that have become idle or only wait. */
+  #closePeriods(shares: Set<Share>, now: number, durationMs: number): void {
+    const { heavy, lowPriority } = this.#contention;
+    for (const share of shares) {
+      share.closePeriod(now, durationMs);
+      if (share.demand > 0 || share.load > 0 || share.latencies.count > 0) continue;
+      if (!share.hasRequests || (heavy.isWaiting(share) && lowPriority.isWaiting(share)))
+        shares.delete(share);
+    }
   }
 }
 
@@ -263,34 +291,33 @@ export class Share {
    */
   exceedsInFlightLimit = false;
   /**
-   * The connection's average amount of unanswered work, in units of one small request. It is the higher of
+   * The connection's average amount of queued or recently started work, in units of one small request. It is the higher of
    * the averages of the last two measurement periods.
    */
   demand = 0;
-  /** The time from start to end of the requests that ended in the current period. Low-priority shares record none. */
-  readonly reads = new Latencies();
-  readonly writes = new Latencies();
-  /** True if the connection had unanswered requests throughout the last period, and none of them ended. */
-  isStalled = false;
+  /** The time from start to end of the requests that ended in the current period. */
+  readonly latencies = new Latencies();
+  /** For how long the connection has had unanswered requests of which none ended, in whole periods. */
+  stalledMs = 0;
   readonly #isLowPriority: boolean;
   readonly #contention: Contention;
   readonly #limited: boolean;
-  /**
-   * The work units (small requests) of all unanswered requests. `#openMs` is their integral over the current
-   * measurement period, and `#average` their average in the previous one.
-   */
+  /** The work units (small requests) of all unanswered requests, of the queued ones, and of the recently started ones. */
   #open = 0;
-  #openMs = 0;
-  #openAt = 0;
+  #queued = 0;
+  readonly #recent = new RecentWork();
+  /** Whether the connection has had unanswered requests since the current measurement period began. */
+  #wasOpenThroughout = false;
+  /**
+   * The integral of `load` over the current measurement period, up to the time `#loadAt`. `#average` is its average in the
+   * previous one.
+   */
+  #loadMs = 0;
+  #loadAt = 0;
   #periodAt = 0;
   #average = 0;
-  #period = 0;
-  /**
-   * Work units (small requests) that are in progress and were started in the current measurement period.
-   * `#previousUnits` has those that were started in the period before.
-   */
-  #currentUnits = 0;
-  #previousUnits = 0;
+  /** The period in which the newest request that has ended was started. */
+  #answeredPeriod = 0;
   #pausedUntil = Number.NEGATIVE_INFINITY;
   #floodsUntilPeriod = 0;
 
@@ -308,9 +335,13 @@ export class Share {
     this.#limited = limited;
   }
 
-  /** True if the connection has no unanswered requests, and had none in the last two measurement periods. */
-  get idle(): boolean {
-    return this.#open === 0 && this.demand === 0;
+  get hasRequests(): boolean {
+    return this.#open > 0;
+  }
+
+  /** The work units of the requests that are queued, or have started recently. */
+  get load(): number {
+    return this.#queued + this.#recent.amount;
   }
 
   /**
@@ -341,7 +372,7 @@ export class Share {
   }
 
   /**
-   * True if no other connection has unanswered requests, or had some within the last two measurement periods.
+   * True if no other connection is active.
    * Low-priority requests do not count, and they yield to the other requests of their own connection too.
    */
   get isAlone(): boolean {
@@ -358,8 +389,7 @@ export class Share {
   mayStart(now: number): boolean {
     if (!this.#limited || this.isAlone) return true;
     if (now < this.#pausedUntil) return false;
-    this.#advancePeriod();
-    const counted = this.#currentUnits + this.#previousUnits;
+    const counted = this.#recent.amount;
     return counted === 0 || counted < this.limit;
   }
 
@@ -368,8 +398,10 @@ export class Share {
    * queued.
    */
   addRequest(units: number, now: number): void {
-    this.#addOpenUnits(units, now);
-    (this.#isLowPriority ? this.#contention.activeLowPriority : this.#contention.active).add(this);
+    this.#integrateLoad(now);
+    this.#open += units;
+    this.#queued += units;
+    this.#active.add(this);
     this.#contention.onActive();
   }
 
@@ -382,12 +414,13 @@ export class Share {
     now: number,
     started: StartedRequest = { units, startedAt: 0, period: 0, limit: 0 },
   ): StartedRequest {
-    this.#advancePeriod();
+    this.#recent.advance(this.#contention.period);
     started.units = units;
     started.startedAt = now;
-    started.period = this.#period;
+    started.period = this.#contention.period;
     started.limit = this.#limited && !this.isAlone ? this.limit : Number.POSITIVE_INFINITY;
-    this.#currentUnits += units;
+    this.#queued -= units;
+    this.#recent.start(units);
     return started;
   }
 
@@ -400,61 +433,71 @@ export class Share {
     { units, startedAt, period, limit }: StartedRequest,
     replyUnits: number,
     now: number,
-    isRead = false,
+    ending: Ending = 'write',
   ): void {
-    this.#advancePeriod();
-    if (period === this.#period) this.#currentUnits -= units;
-    else if (period === this.#period - 1) this.#previousUnits -= units;
-    assert(this.#currentUnits >= 0 && this.#previousUnits >= 0, 'a started request was ended twice');
+    this.#integrateLoad(now);
+    this.#removeOpen(units);
+    const isRecent = this.#recent.end(units, period);
+    // A watch has no units, and its duration is no latency.
+    if (units === 0) return;
+    // The duration of an old request shows its cost only if it was served, and in its turn.
+    const hasWaited = !isRecent && (ending === 'failure' || this.#answeredPeriod > period + 1);
+    this.#answeredPeriod = Math.max(this.#answeredPeriod, period);
     const excess = Math.max(units, replyUnits) / limit - 1;
-    if (excess > 0) {
+    if (excess > 0 && !hasWaited) {
       const until = Math.max(this.#pausedUntil, now) + excess * (now - startedAt);
       this.#pausedUntil = Math.min(
         until,
         now + (this.#isLowPriority ? LOW_PRIORITY_PAUSE_MS_MAX : PAUSE_MS_MAX),
       );
     }
-    this.removeRequest(units, now);
-    // A watch has no units, and its duration is no latency.
-    if (units === 0) return;
-    if (!this.#isLowPriority) (isRead ? this.reads : this.writes).record(now - startedAt);
+    this.stalledMs = 0;
+    if (!isRecent && !this.#active.has(this)) return;
+    const { reads, writes, failures } = this.latencies;
+    (ending === 'write' ? writes : ending === 'read' ? reads : failures).push(now - startedAt);
     // A large reply shows that the request was more work than it counted for.
-    if (replyUnits > units) this.#openMs += (replyUnits - units) * Math.min(now - startedAt, SHARE_PERIOD_MS);
+    if (replyUnits > units) this.#loadMs += (replyUnits - units) * Math.min(now - startedAt, SHARE_PERIOD_MS);
   }
 
-  /**
-   * Subtracts a request from the connection's unanswered work. Call it directly only for a request that ends
-   * without having started.
-   */
+  /** Subtracts a request that ends without having started from the connection's unanswered work. */
   removeRequest(units: number, now: number): void {
-    this.#addOpenUnits(-units, now);
-    assert(this.#open >= 0, 'more requests were removed from a share than added');
+    this.#integrateLoad(now);
+    this.#queued -= units;
+    this.#removeOpen(units);
   }
 
-  /** Ends a measurement period, and updates `demand` with the period's average amount of unanswered work. */
-  closePeriod(now: number): void {
-    this.#addOpenUnits(0, now);
-    const average = this.#openMs / Math.max(1, now - this.#periodAt);
+  /** Ends a measurement period, which lasted `durationMs`, and updates `demand` and `stalledMs`. */
+  closePeriod(now: number, durationMs: number): void {
+    this.#integrateLoad(now);
+    const average = this.#loadMs / Math.max(1, now - this.#periodAt);
     this.demand = Math.max(average, this.#average);
-    this.isStalled = this.#open > 0 && average >= 1 && this.reads.count + this.writes.count === 0;
+    const isStalled = this.#open > 0 && this.#wasOpenThroughout && this.latencies.count === 0;
+    this.stalledMs = isStalled ? this.stalledMs + durationMs : 0;
+    this.#wasOpenThroughout = this.#open > 0;
     this.#average = average;
-    this.#openMs = 0;
+    this.#loadMs = 0;
     this.#periodAt = now;
+    this.#recent.advance(this.#contention.period);
   }
 
-  #addOpenUnits(units: number, now: number): void {
-    // If the connection was idle, its measurement period starts with this request.
-    if (this.demand === 0 && this.#open === 0 && this.#openMs === 0) this.#periodAt = now;
-    else this.#openMs += this.#open * (now - this.#openAt);
-    this.#openAt = now;
-    this.#open += units;
+  get #active(): Set<Share> {
+    return this.#isLowPriority ? this.#contention.activeLowPriority : this.#contention.active;
   }
 
-  #advancePeriod(): void {
-    const passed = this.#contention.period - this.#period;
-    if (passed === 0) return;
-    this.#period = this.#contention.period;
-    this.#previousUnits = passed === 1 ? this.#currentUnits : 0;
-    this.#currentUnits = 0;
+  #removeOpen(units: number): void {
+    this.#open -= units;
+    assert(this.#open >= 0, 'more requests were removed from a share than added');
+    if (this.#open === 0) this.#wasOpenThroughout = false;
+  }
+
+  /** Must be called before `load` changes. */
+  #integrateLoad(now: number): void {
+    const { load } = this;
+    // If the connection had no demand, its measurement period starts with this request.
+    if (this.demand === 0 && load === 0 && this.#loadMs === 0) {
+      this.#periodAt = now;
+      this.#wasOpenThroughout = true;
+    } else this.#loadMs += load * (now - this.#loadAt);
+    this.#loadAt = now;
   }
 }

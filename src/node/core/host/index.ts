@@ -13,5 +13,12 @@ export {
 export type { Host } from './host.ts';
 export type { NodeCoreOptions, RestoreInput } from './options.ts';
 export { PeerActivity, SILENT_MS } from './peer-activity.ts';
-export { markAwaitingQuorum, markReplicated, type RequestHandle, timeoutOf } from './request-handle.ts';
+export {
+  awaitsOwnDisk,
+  markAwaitingQuorum,
+  markReplicated,
+  type RequestHandle,
+  serviceMsOf,
+  timeoutOf,
+} from './request-handle.ts';
 export { NO_SLOT, type SlotRequests, WRITE_SLOTS, WriteSlots } from './write-slots.ts';

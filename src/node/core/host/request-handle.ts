@@ -4,7 +4,7 @@ import type { Request } from '../../../wire/protocol/index.ts';
 
 /**
  * The progress of a request, which the core marks so that the shell can report where its time went. The marks
- * influence no decision. Times are in ms on the core's monotonic clock, and 0 until they are reached.
+ * influence only the pace of transfers. Times are in ms on the core's monotonic clock, and 0 until they are reached.
  */
 export interface RequestMarks {
   /** The partition that handles the request, or -1 if the request was refused before that was known. */
@@ -53,11 +53,31 @@ export interface RequestHandle extends RequestMarks {
   isPlain: boolean;
   /** For a read: how far its partition's log was ahead of the cluster's time on arrival (reads/wall-times.ts). */
   logAheadMs: number;
+  /** When the request last began to wait for a lock, for all voters or for other partitions, or 0 if it never did. */
+  waitingSince: number;
 }
 
 /** Returns how long a node works on a request with this `timeLeftMs`, in ms. */
 export function timeoutOf(timeLeftMs: number): number {
   return Math.min(timeLeftMs > 0 ? timeLeftMs : REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX);
+}
+
+/** Returns whether the request has begun a wait, and has not been appended or confirmed anew since. */
+function isWaiting({ waitingSince, appendedAt }: RequestHandle): boolean {
+  return waitingSince > 0 && waitingSince >= appendedAt;
+}
+
+/**
+ * Returns the part of a successful request's latency that load can prolong. It leaves out the waits before the request was
+ * appended, such as for a lock or for votes, and those after its commit.
+ */
+export function serviceMsOf(handle: RequestHandle, now: number): number {
+  return (isWaiting(handle) ? handle.waitingSince : now) - (handle.appendedAt || (handle.receivedAt ?? now));
+}
+
+/** Returns whether an open request needs only this node's disk to proceed, and not another replica or a lock. */
+export function awaitsOwnDisk(handle: RequestHandle): boolean {
+  return handle.appendedAt > 0 && (handle.durableAt === 0 || handle.replicatedAt > 0) && !isWaiting(handle);
 }
 
 /** Marks that a read starts to wait for the replies of other replicas. */

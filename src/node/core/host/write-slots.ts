@@ -99,11 +99,12 @@ export class WriteSlots {
     return this.#hashCounts[hash & (this.#hashCounts.length - 1)] !== 0;
   }
 
-  /** Returns the earliest `receivedAt` of a taken slot, or infinity if there is none. */
+  /** Returns the earliest `receivedAt` of a write that `awaitsOwnDisk`, or infinity if there is none. */
   oldestReceivedAt(): number {
     let oldest = Number.POSITIVE_INFINITY;
     for (let slot = 0; this.size > 0 && slot < this.#end; slot++)
-      if (this.#kind[slot] !== 0) oldest = Math.min(oldest, this.receivedAt[slot]!);
+      if (this.#kind[slot] !== 0 && (this.durableAt[slot] === 0 || this.replicatedAt[slot]! > 0))
+        oldest = Math.min(oldest, this.receivedAt[slot]!);
     return oldest;
   }
 
@@ -126,6 +127,7 @@ export class WriteSlots {
       isTimed: this.isTimed[slot] === 1,
       isPlain: true,
       logAheadMs: 0,
+      waitingSince: 0,
       partition: this.partition[slot]!,
       appendedAt: this.receivedAt[slot]!,
       durableAt: this.durableAt[slot]!,

@@ -460,6 +460,7 @@ export class WritePath {
       if (!this.#leader.isCurrent) return this.#failDeposed(handle, result);
       // Clears the mark that the quorum has set: the replication stage lasts until the last voter replies.
       markReplicated(handle, 0, '');
+      handle.waitingSince = this.#host.now;
       this.#ackAllWaiters.push({ ...waiter, result, duplicate });
       return;
     }

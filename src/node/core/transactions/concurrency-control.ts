@@ -221,6 +221,7 @@ export class ConcurrencyControl implements WriteHook {
     };
     const deadline = Math.min(host.now + WAIT_MS_MAX, handle.deadline - REPLY_MARGIN_MS);
     const since = handle.receivedAt ?? host.now;
+    handle.waitingSince = host.now;
     this.waiters.add({
       blocker,
       footprint,

@@ -71,6 +71,7 @@ export class Decisions {
   replyWhenApplied(decision: Decision, handle: RequestHandle, receipt: Receipt): void {
     const client = { handle, receipt };
     if (decision.votes.length === 0) return this.#context.host.succeed(handle, receipt);
+    handle.waitingSince = this.#context.host.now;
     // The result of a duplicate is read from the store, which can outlast the leadership.
     if (!this.#context.leader.isCurrent)
       return this.#failLate(

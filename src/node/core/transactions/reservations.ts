@@ -88,6 +88,7 @@ export class Reservations {
     if (isEmpty || this.size >= LOCK_WAITERS_MAX || usage.lockBytes >= NODE_RESERVATION_BYTES_MAX)
       return this.#reply(handle);
     const reservation = new Reservation(id, footprint, handle, durationMs, host.now);
+    handle.waitingSince = host.now;
     this.#byId.set(id, reservation);
     usage.lockBytes += footprintBytes(footprint);
     this.#queue.splice(this.#queue.findLastIndex((older) => older.id < id) + 1, 0, reservation);

@@ -8,6 +8,7 @@
  * not.
  * INVARIANT: the limit stays between the minimum rate (or the configured rate, if that is lower) and the
  * configured rate. Transfers slow down but never stop.
+ * INVARIANT: the time for which a request waits for an absent voter or a lock is no latency (../host/request-handle.ts).
  */
 
 /**
@@ -66,8 +67,8 @@ export class AdaptiveRate {
   #baselineMs: number | null = null;
 
   /**
-   * Creates the limiter. `oldestRequestMs` returns the age of the oldest open client request, or null if none
-   * is open.
+   * Creates the limiter. `oldestRequestMs` returns the longest time for which an open client request has awaited
+   * this node's disk, or null if none does.
    */
   constructor(rateMin: number, oldestRequestMs: () => number | null = () => null) {
     this.#rateMin = rateMin;
@@ -100,7 +101,7 @@ export class AdaptiveRate {
     const usedRate = (Math.max(sent - this.#sentAtStart, received - this.#receivedAtStart) * 1_000) / elapsed;
     if (usedRate > NEGLIGIBLE_RATE_FACTOR * this.#rateMin) this.#busyAt = now;
     // If no request was answered in this measurement window, clients may be waiting longer than ever. Use the
-    // age of the oldest open request as their latency.
+    // age of the oldest request that awaits the disk as their latency.
     const latencyMs = this.#replyCount > 0 ? this.#latencySumMs / this.#replyCount : this.#oldestRequestMs();
     if (latencyMs !== null) {
       this.#lastRequestAt = now;

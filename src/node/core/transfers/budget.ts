@@ -134,8 +134,8 @@ export class TransferBudget {
   readonly #catchUp: TokenBucket;
 
   /**
-   * Creates the budgets. `chunk` is the maximum chunk size in bytes. `oldestRequestMs` returns the age of the
-   * oldest open client request, or null if none is open.
+   * Creates the budgets. `chunk` is the maximum chunk size in bytes. `oldestRequestMs` is passed to
+   * `AdaptiveRate`.
    */
   constructor(urgentRate: number, chunk: number, oldestRequestMs?: () => number | null) {
     this.#urgentRate = urgentRate;

@@ -186,6 +186,19 @@ describe.each([
     expect(fixture.node('a').driver.report().laggingVoters).toBeUndefined();
   });
 
+  it('does not yield to the writes at `all` that wait for it', () => {
+    const fixture = createFixture();
+    const put = (sequence: number): number =>
+      fixture.put('a', { sequence, ack: 'ACK_ALL', timeLeftMs: 3_000 });
+    put(401);
+    fixture.advance(2_900);
+    const waiting = put(402);
+    fixture.advance(1_400);
+    fixture.cut.delete('c');
+    fixture.advance(1_000);
+    expect(fixture.outcome('a', waiting)).toBe('all');
+  });
+
   it('yields to delayed clients', () => {
     expect(returnAmidDelays(createFixture())).toBeGreaterThan(5_000);
   });

@@ -1,0 +1,69 @@
+/** Tests that the time for which a client's request waits for a voter or a lock does not slow a node's transfers down. */
+import { expect, it, vi } from 'vitest';
+import { CoreFixture, type FixtureNode } from '../../../../test/support/fixtures/core-fixture.ts';
+import {
+  keysOf,
+  putItem,
+  TransactionFixture,
+} from '../../../../test/support/fixtures/transaction-fixture.ts';
+
+/** Returns a function that returns the latencies which the node's transfers have seen since, open requests included. */
+function watchLatencies({ core: { host } }: FixtureNode): () => number[] {
+  const recorded = vi.spyOn(host.transfers, 'recordLatency');
+  return () => {
+    const openMs = host.requests.oldestAgeMs(host.now);
+    return [...recorded.mock.calls.flat(), ...(openMs === null ? [] : [openMs])];
+  };
+}
+
+function withLeader(): CoreFixture {
+  const fixture = new CoreFixture(['a', 'b', 'c']);
+  fixture.lead('a', 1);
+  fixture.advance(200);
+  return fixture;
+}
+
+it('counts a write at `all` only until a quorum has it', () => {
+  const fixture = withLeader();
+  const latencies = watchLatencies(fixture.node('a'));
+  fixture.cut.add('c');
+  const id = fixture.put('a', { sequence: 1, ack: 'ACK_ALL' });
+  fixture.pump();
+  fixture.advance(1_000);
+  expect(latencies()).toEqual([]);
+  fixture.cut.delete('c');
+  fixture.advance(1_000);
+  expect(fixture.outcome('a', id)).toBe('all');
+  expect(latencies()).toEqual([0]);
+});
+
+it.each([false, true])(
+  'does not count a write without a quorum, sent as a plain record: %s',
+  (sendsPlain) => {
+    const fixture = withLeader();
+    fixture.sendsPlain = sendsPlain;
+    fixture.put('a', { sequence: 1 });
+    fixture.advance(20);
+    const latencies = watchLatencies(fixture.node('a'));
+    fixture.cut.add('b').add('c');
+    const id = fixture.put('a', { sequence: 2, timeLeftMs: 3_000 });
+    fixture.advance(1_000);
+    expect(latencies()).toEqual([]);
+    fixture.advance(2_100);
+    expect(fixture.outcome('a', id)).toBe('NO_QUORUM');
+    expect(latencies()).toEqual([]);
+  },
+);
+
+it('counts a write and a read without their time at a lock', () => {
+  const [key] = keysOf(1);
+  const fixture = new TransactionFixture();
+  const commit = fixture.lock([putItem(key, 'transaction')]);
+  const latencies = watchLatencies(fixture.node('b'));
+  const ids = [fixture.get(key), fixture.write(key, 'plain')];
+  fixture.advance(400);
+  expect(latencies()).toEqual([]);
+  commit();
+  expect(ids.map((id) => fixture.summary(id))).toEqual(['plain', 'ok']);
+  expect(latencies()).toEqual([0, 0]);
+});
