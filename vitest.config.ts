@@ -43,7 +43,7 @@ const SLOW = [
   'test/mutants/list.test.ts',
   'test/sim/{contention,archive-retention,moves-under-writes,recovery,revoked-views,sizes,splits,transactions}.test.ts',
   'test/sim/{applications,links,sdk,sickness}/*.test.ts',
-  'test/store/{bad-conditions,many-files,model,purge,reclaimer,value-log,value-log-damage,version-order,views}.test.ts',
+  'test/store/{bad-conditions,large-indexes,many-files,model,purge,reclaimer,value-log,value-log-damage,version-order,views}.test.ts',
   'test/sim/{admin-calls,deadlines,slow-links,takeovers,too-few-members,wrong-clocks}.test.ts',
   'test/types/*.test.ts',
   'test/sim/full-disks.test.ts',

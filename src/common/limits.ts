@@ -1145,7 +1145,7 @@ export const CLOCK_DIFFERENCE_ERROR_MS = 10_000;
 export const FSYNC_WARNING_MS = 10;
 /** Less free space gets a warning, because the WAL and the disk reserve need about this much without any data. */
 export const DISK_FREE_WARNING_BYTES = 1024 * 1024 * 1024;
-/** A lower limit on open files is an error, because LevelDB alone keeps up to 512 open. */
+/** A lower limit on open files is an error, because a node keeps up to 1,024 files of its store open. */
 export const OPEN_FILES_MIN = 1_024;
 /** A lower limit gets a warning. Each connection takes a descriptor, and a large store about 1,600. */
 export const OPEN_FILES_WARNING = 16_384;

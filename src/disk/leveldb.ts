@@ -18,7 +18,9 @@ export interface LevelOptions {
   readonly writeBufferBytes: number;
   /** Table file size; larger means fewer files and longer single compactions. */
   readonly tableBytesMax: number;
-  /** Maximum number of table files that LevelDB keeps open. */
+  /** The uncompressed size at which a block of a table ends. Defaults to 4 KiB. */
+  readonly blockBytes?: number;
+  /** Maximum number of files that LevelDB keeps open, from 74 up. All but ten are tables, each with its index in memory. */
   readonly openFilesMax: number;
 }
 
@@ -57,6 +59,8 @@ export async function openLevel(directory: string, options: LevelOptions): Promi
     cacheSize: options.cacheBytes,
     writeBufferSize: options.writeBufferBytes,
     maxFileSize: options.tableBytesMax,
+    // The binding would read an uninitialized number for `undefined`.
+    blockSize: options.blockBytes ?? 4_096,
     maxOpenFiles: options.openFilesMax,
   });
   try {

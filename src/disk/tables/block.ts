@@ -23,6 +23,7 @@ export const FOOTER_BYTES = 48;
 export const TAG_BYTES = 8;
 const MAGIC = 0xdb4775248b80fb57n;
 const NO_COMPRESSION = 0;
+const SNAPPY = 1;
 
 /** The location of a block in a table file. `bytes` includes the block's trailer. */
 export interface BlockHandle {
@@ -55,11 +56,13 @@ export class VarintReader {
     return { offset: this.next(), bytes: this.next() + TRAILER_BYTES };
   }
 
-  /** Reads a length-prefixed byte string and returns a copy of it. */
+  /** Reads a length-prefixed byte string and returns a copy of it. A table keeps its bounds for long, so the copy is not pooled. */
   lengthPrefixed(): Buffer {
     const length = this.next();
+    const copy = Buffer.alloc(length);
+    this.bytes.copy(copy, 0, this.at, this.at + length);
     this.at += length;
-    return Buffer.from(this.bytes.subarray(this.at - length, this.at));
+    return copy;
   }
 }
 
@@ -117,11 +120,31 @@ export function verifyBlockChecksum(bytes: Buffer, from = 0, to = bytes.length):
  */
 export function decompressBlock(stored: Buffer, isTransient = false): Buffer {
   const contents = stored.subarray(0, -TRAILER_BYTES);
-  if (stored[contents.length] !== NO_COMPRESSION) return decompress(contents);
+  if (isCompressed(stored)) return decompress(contents);
   if (isTransient) return contents;
   const copy = Buffer.allocUnsafeSlow(contents.length);
   copy.set(contents);
   return copy;
+}
+
+/** Returns whether a stored block is compressed. */
+export function isCompressed(stored: Buffer): boolean {
+  return stored[stored.length - TRAILER_BYTES] !== NO_COMPRESSION;
+}
+
+/** Returns the length that `decompressBlock` would return for the verified block in `[from, to)` of `bytes`. */
+export function contentBytesOf(bytes: Buffer, from: number, to: number): number {
+  const end = to - TRAILER_BYTES;
+  // Snappy's format begins with the uncompressed length.
+  return bytes[end] === NO_COMPRESSION ? end - from : new VarintReader(bytes, from).next();
+}
+
+/** Returns a block as it is stored, given its raw or compressed contents. */
+export function withTrailer(contents: Buffer, isSnappy: boolean): Buffer {
+  const stored = Buffer.concat([contents], contents.length + TRAILER_BYTES);
+  stored[contents.length] = isSnappy ? SNAPPY : NO_COMPRESSION;
+  stored.writeUInt32LE(maskCrc(crc32c(stored.subarray(0, -4))), stored.length - 4);
+  return stored;
 }
 
 /** Returns the block handles in a table footer, or null if the bytes are not a valid footer. */
@@ -164,16 +187,23 @@ export function encodeBlock(pairs: readonly (readonly [Buffer, Buffer])[]): Buff
     Buffer.concat([encodeVarints(0, key.length, value.length), key, value]),
   );
   const restarts = Math.max(1, entries.length);
-  const end = Buffer.alloc(4 * restarts + 4 + TRAILER_BYTES);
+  const end = Buffer.alloc(4 * restarts + 4);
   let offset = 0;
   for (const [at, { length }] of entries.entries()) {
     end.writeUInt32LE(offset, 4 * at);
     offset += length;
   }
   end.writeUInt32LE(restarts, 4 * restarts);
-  const stored = Buffer.concat([...entries, end]);
-  stored.writeUInt32LE(maskCrc(crc32c(stored.subarray(0, -4))), stored.length - 4);
-  return stored;
+  return withTrailer(Buffer.concat([...entries, end]), false);
+}
+
+/** Keys above this length are copied and compared by native code, whose call costs as much as a loop over that many bytes. */
+export const LONG_KEY_BYTES = 256;
+
+function compareKeyAt(bytes: Buffer, at: number, length: number, key: Uint8Array): number {
+  return length > LONG_KEY_BYTES
+    ? bytes.compare(key, 0, key.length, at, at + length)
+    : compareAt(bytes, at, length, key);
 }
 
 /** Buffer shared by all `BlockReader`s. It holds the key of the entry that any of them read most recently. */
@@ -187,6 +217,8 @@ export class BlockReader {
   readonly restarts: number;
   readonly #varints: VarintReader;
   readonly #end: number;
+  /** The offset at which `next` stops. */
+  #stopAt: number;
   /** Length of the current entry's key, including LevelDB's 8-byte tag (sequence number and type). */
   #keyBytes = 0;
   #valueAt = 0;
@@ -195,12 +227,13 @@ export class BlockReader {
     this.#varints = new VarintReader(contents);
     this.restarts = contents.readUInt32LE(contents.length - 4);
     this.#end = contents.length - 4 * this.restarts - 4;
+    this.#stopAt = this.#end;
   }
 
   /** Moves to the next entry. Returns false at the end of the block. */
   next(): boolean {
     const reader = this.#varints;
-    if (reader.at >= this.#end) return false;
+    if (reader.at >= this.#stopAt) return false;
     const shared = reader.next();
     const unshared = reader.next();
     const valueBytes = reader.next();
@@ -208,7 +241,8 @@ export class BlockReader {
     this.#keyBytes = shared + unshared;
     if (sharedKey.length < this.#keyBytes) sharedKey = Buffer.concat([sharedKey], 2 * this.#keyBytes);
     const key = sharedKey;
-    for (let i = 0; i < unshared; i++) key[shared + i] = bytes[at + i]!;
+    if (unshared > LONG_KEY_BYTES) bytes.copy(key, shared, at, at + unshared);
+    else for (let i = 0; i < unshared; i++) key[shared + i] = bytes[at + i]!;
     this.#valueAt = at + unshared;
     reader.at = at + unshared + valueBytes;
     return true;
@@ -224,7 +258,7 @@ export class BlockReader {
     for (let high = this.restarts; low < high;) {
       const middle = (low + high) >>> 1;
       const keyBytes = this.#keyAt(middle);
-      if (compareAt(reader.bytes, reader.at, keyBytes - TAG_BYTES, key) < 0) low = middle + 1;
+      if (compareKeyAt(reader.bytes, reader.at, keyBytes - TAG_BYTES, key) < 0) low = middle + 1;
       else high = middle;
     }
     return low;
@@ -263,9 +297,15 @@ export class BlockReader {
     return false;
   }
 
+  /** Makes `next` return the entries from the restart point `from` up to the restart point `to`, which may lie beyond the last. */
+  select(from: number, to: number): void {
+    this.#moveTo(from);
+    this.#stopAt = to < this.restarts ? this.#varints.bytes.readUInt32LE(this.#end + 4 * to) : this.#end;
+  }
+
   /** Compares the current entry's row key to `key`. Returns a negative number, zero or a positive number. */
   compare(key: Uint8Array): number {
-    return compareAt(sharedKey, 0, this.#keyBytes - TAG_BYTES, key);
+    return compareKeyAt(sharedKey, 0, this.#keyBytes - TAG_BYTES, key);
   }
 
   /**
@@ -285,7 +325,8 @@ export class BlockReader {
 
   copyKey(target: Buffer, at: number, length = this.keyBytes): void {
     const source = sharedKey;
-    for (let i = 0; i < length; i++) target[at + i] = source[i]!;
+    if (length > LONG_KEY_BYTES) source.copy(target, at, 0, length);
+    else for (let i = 0; i < length; i++) target[at + i] = source[i]!;
   }
 
   get isDeletion(): boolean {

@@ -11,6 +11,7 @@ export {
   encodeBlock,
   encodeTable,
   FOOTER_BYTES,
+  LONG_KEY_BYTES,
   lowerBound,
   maskCrc,
   TAG_BYTES,
@@ -22,6 +23,8 @@ export {
 export * from './checked.ts';
 export * from './file-cache.ts';
 export * from './files.ts';
+export * from './index-size.ts';
 export * from './manifest.ts';
+export * from './merged-blocks.ts';
 export * from './table-check.ts';
 export * from './table-index.ts';

@@ -8,6 +8,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { crc32c } from '../../common/bytes/crc32c.ts';
 import { encodeVarints, maskCrc, VarintReader } from './block.ts';
 import { StoreDamage, type StoreFiles } from './files.ts';
+import type { IndexSize } from './index-size.ts';
 
 export const CURRENT_NAME = 'CURRENT';
 
@@ -24,6 +25,8 @@ export interface TableEntry {
   readonly largest: Buffer;
   /** Digest of the checksums of the table's data blocks. Absent if the table has never been verified. */
   readonly digest?: number;
+  /** Present if the verification has found the table's index to be large. */
+  readonly largeIndex?: IndexSize;
 }
 
 /** A place in a MANIFEST, with the counters of LevelDB that its records up to there give. */

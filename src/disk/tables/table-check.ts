@@ -7,13 +7,15 @@ import { crc32c } from '../../common/bytes/crc32c.ts';
 import { diskError } from '../node-disk.ts';
 import {
   type BlockHandle,
-  BlockReader,
+  contentBytesOf,
   decodeFooter,
   decompressBlock,
   FOOTER_BYTES,
   verifyBlockChecksum,
 } from './block.ts';
 import { type ReadableFile, StoreDamage, StoreFiles } from './files.ts';
+import { handlesIn } from './index-handles.ts';
+import { type IndexSize, isLargeIndex } from './index-size.ts';
 import {
   CURRENT_NAME,
   decodeCurrent,
@@ -39,10 +41,14 @@ export interface CheckedBlock extends BlockHandle {
 
 /** The index, filters and checksums that the verification of a table has read. */
 export interface TableLayout {
-  /** The contents of LevelDB's index block, and of its filter block. */
-  readonly index: Buffer;
+  /** LevelDB's index block as it is stored. Its contents can be twenty times as large, so they are not kept. */
+  readonly storedIndex: Buffer;
+  /** Undefined unless the index is large. */
+  readonly largeIndex: IndexSize | undefined;
+  /** The contents of LevelDB's filter block. */
   readonly filters: Buffer | null;
-  /** The checksums of the table's data blocks, in file order. */
+  /** The table's data blocks and their checksums, in file order. */
+  readonly blocks: readonly BlockHandle[];
   readonly checksums: Uint32Array;
   readonly digest: number;
 }
@@ -65,24 +71,29 @@ export async function checkTable(file: ReadableFile, entry: TableEntry): Promise
     const stored = await file.read(Buffer.allocUnsafe(bytes), offset);
     if (verifyBlockChecksum(stored) === null)
       throw new StoreDamage(file.name, `its ${label} fails its checksum`);
-    return decompressBlock(stored, true);
+    return stored;
   };
-  const index = await readBlock('index', footer.index);
-  const [handle] = new BlockReader(await readBlock('metaindex block', footer.filters)).handles();
-  const filters = handle === undefined ? null : await readBlock('filter', handle);
-  const checksums = await checkDataBlocks(file, new BlockReader(index).handles(), end);
+  const storedIndex = await readBlock('index', footer.index);
+  const [handle] = handlesIn(await readBlock('metaindex block', footer.filters));
+  const filters = handle === undefined ? null : decompressBlock(await readBlock('filter', handle), true);
+  const blocks = handlesIn(storedIndex);
+  const { checksums, contentBytes } = await checkDataBlocks(file, blocks, end);
   const digest = digestOf(checksums);
   if (digest !== (entry.digest ?? digest))
     throw new StoreDamage(file.name, 'it contains the rows of a different table');
-  return { index, filters, checksums, digest };
+  const bytes = contentBytesOf(storedIndex, 0, storedIndex.length);
+  const indexSize = { bytes, blocks: blocks.length, contentBytes };
+  const largeIndex = isLargeIndex(indexSize, size) ? indexSize : undefined;
+  return { storedIndex, largeIndex, filters, blocks, checksums, digest };
 }
 
 async function checkDataBlocks(
   file: ReadableFile,
   blocks: readonly BlockHandle[],
   end: number,
-): Promise<Uint32Array> {
+): Promise<{ checksums: Uint32Array; contentBytes: number }> {
   const checksums = new Uint32Array(blocks.length);
+  let contentBytes = 0;
   let window = spareWindow ?? Buffer.allocUnsafeSlow(WINDOW_BYTES);
   spareWindow = null;
   let from = 0;
@@ -98,9 +109,10 @@ async function checkDataBlocks(
     const checksum = verifyBlockChecksum(window, offset - from, offset - from + bytes);
     if (checksum === null) throw new StoreDamage(file.name, `the data block at ${offset} fails its checksum`);
     checksums[at] = checksum;
+    contentBytes += contentBytesOf(window, offset - from, offset - from + bytes);
   }
   if (window.length === WINDOW_BYTES) spareWindow = window;
-  return checksums;
+  return { checksums, contentBytes };
 }
 
 /** Opens the file of a table, verifies it and closes it. Rejects with StoreDamage. */

@@ -14,12 +14,21 @@
  * INVARIANT: the header names the checksum of the root, the root those of the pieces, and a piece those of its data blocks.
  */
 import { crc32cBetween } from '../../common/bytes/crc32c.ts';
-import { BlockReader, maskCrc, TRAILER_BYTES, type VarintReader } from './block.ts';
+import {
+  BlockReader,
+  decompressBlock,
+  maskCrc,
+  TRAILER_BYTES,
+  type VarintReader,
+  verifyBlockChecksum,
+} from './block.ts';
 import type { CheckedBlock, TableLayout } from './table-check.ts';
 
 export const INDEX_HEADER_BYTES = 16;
 /** A piece ends once it has about this size. */
 const PIECE_BYTES = 4_096;
+/** With long keys, a piece has the size of this many keys instead. The root repeats one key of each piece. */
+const PIECE_KEYS = 16;
 /** The typical size of an entry without its key, and the most. */
 const ENTRY_BYTES = { typical: 22, max: 48 };
 
@@ -74,7 +83,7 @@ function encodePiece(entries: readonly Entry[], filters: Buffer | null): Buffer 
 }
 
 /** Returns the index of a verified table. */
-export function encodeIndex({ index, filters, checksums, digest }: TableLayout): Buffer {
+export function encodeIndex({ storedIndex, filters, checksums, digest }: TableLayout): Buffer {
   const header = Buffer.alloc(INDEX_HEADER_BYTES);
   const parts: Buffer[] = [header];
   let offset = header.length;
@@ -86,7 +95,7 @@ export function encodeIndex({ index, filters, checksums, digest }: TableLayout):
     const checksum = piece.readUInt32LE(piece.length - 4);
     return { key: entries.at(-1)!.key, checksum, filterFrom: 0, filterTo: 0, ...place };
   };
-  const blocks = new BlockReader(index);
+  const blocks = new BlockReader(decompressBlock(storedIndex, true));
   const pieces: Entry[] = [];
   let entries: Entry[] = [];
   let entryBytes = 0;
@@ -97,14 +106,18 @@ export function encodeIndex({ index, filters, checksums, digest }: TableLayout):
     const filterTo = filterOffset(filters, offset, 1);
     entries.push({ key, offset, bytes, checksum: checksums[at]!, filterFrom, filterTo });
     entryBytes += key.length + ENTRY_BYTES.typical;
-    if (entryBytes + filterTo - entries[0]!.filterFrom < PIECE_BYTES && at + 1 < checksums.length) continue;
+    const pieceBytes = entryBytes + filterTo - entries[0]!.filterFrom;
+    if (pieceBytes < Math.max(PIECE_BYTES, PIECE_KEYS * key.length) && at + 1 < checksums.length) continue;
     pieces.push(add(entries, filters));
     [entries, entryBytes] = [[], 0];
   }
   const root = add(pieces, null);
   for (const [at, number] of [digest, root.offset, root.bytes, root.checksum].entries())
     header.writeUInt32LE(number, 4 * at);
-  return Buffer.concat(parts);
+  // `Buffer.concat` would return a small index as a view of a pooled slab, which the table would keep in memory.
+  const index = Buffer.allocUnsafeSlow(offset);
+  parts.reduce((at, part) => at + part.copy(index, at), 0);
+  return index;
 }
 
 /** Returns where the root of an index of `indexBytes` lies, or null if the header is not that of the table with this digest. */
@@ -115,6 +128,17 @@ export function decodeIndexHeader(header: Buffer, digest: number, indexBytes: nu
     checksum: header.readUInt32LE(12),
   };
   return header.readUInt32LE(0) === digest && root.offset + root.bytes === indexBytes ? root : null;
+}
+
+/** Returns whether `index` is the complete and undamaged index of the table with this digest. */
+export function isIntactIndex(index: Buffer, digest: number): boolean {
+  const isIntact = ({ offset, bytes, checksum }: CheckedBlock): boolean =>
+    verifyBlockChecksum(index, offset, offset + bytes) === checksum;
+  const root = index.length < INDEX_HEADER_BYTES ? null : decodeIndexHeader(index, digest, index.length);
+  if (root === null || !isIntact(root)) return false;
+  const pieces = new BlockReader(index.subarray(root.offset, -TRAILER_BYTES));
+  for (let at = 0; at < pieces.restarts; at++) if (!isIntact(blockAt(pieces, at))) return false;
+  return true;
 }
 
 function readBlock(value: VarintReader): CheckedBlock {

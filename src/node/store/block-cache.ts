@@ -161,7 +161,8 @@ export interface CachedBlock {
  * first, unless it has been read again.
  */
 export class BlockCache {
-  readonly #bytesMax: number;
+  readonly #fullBytes: number;
+  #bytesMax: number;
   readonly #blocks = new Set<CachedBlock>();
   /**
    * The iterator over the cached blocks that yields the next candidate for eviction. It never reaches the end
@@ -180,7 +181,14 @@ export class BlockCache {
    */
   constructor(bytesMax: number, admitEvery = 1) {
     this.#admitEvery = admitEvery;
+    this.#fullBytes = bytesMax;
     this.#bytesMax = bytesMax;
+  }
+
+  /** Makes the cache smaller than its full size by memory that is used elsewhere, but by three quarters at most. */
+  setAside(bytes: number): void {
+    this.#bytesMax = Math.max(this.#fullBytes / 4, this.#fullBytes - bytes);
+    this.#evict();
   }
 
   /** Decides whether the next block that is read should be added to the cache. */
@@ -194,6 +202,11 @@ export class BlockCache {
     tableBlocks.set(offset, block);
     this.#blocks.add(block);
     this.#bytes += contents.length + ENTRY_OVERHEAD_BYTES;
+    this.#evict();
+    return contents;
+  }
+
+  #evict(): void {
     while (this.#bytes > this.#bytesMax) {
       this.#clockHand ??= this.#blocks.values();
       const oldest: CachedBlock = this.#clockHand.next().value;
@@ -203,7 +216,6 @@ export class BlockCache {
         this.#blocks.add(oldest);
       } else this.#remove(oldest);
     }
-    return contents;
   }
 
   /** Evicts all cached blocks of one table. */

@@ -1,13 +1,14 @@
 /**
  * Inspects a store's directory before LevelDB opens it. Tables without an index file are verified, or after
- * damage all tables. Damaged files are repaired or rewritten without their bad blocks. The correctness argument, including crashes during a
- * repair, is in docs/internals/store.md, "Opening".
+ * damage all tables. Damaged files are repaired or rewritten without their bad blocks, and oversized indexes are made
+ * smaller. The correctness argument, including crashes during a repair, is in docs/internals/store.md, "Opening".
  * INVARIANT: LevelDB is opened only on files that have been verified, and of which no damage is known.
  * INVARIANT: when a repair drops rows, their key ranges are recorded durably in the CHECKED file before the
  * damaged bytes are deleted.
  */
 
 import { maxOf } from '../../common/structures/arrays.ts';
+import { DiskError } from '../../disk/disk.ts';
 import {
   CHECKED_NAME,
   type CheckedList,
@@ -21,6 +22,7 @@ import {
   highestFileNumber,
   installManifest,
   manifestName,
+  mergeBlocks,
   openAndCheckTable,
   readChecked,
   readManifest,
@@ -30,13 +32,15 @@ import {
   type TableLayout,
   type TableList,
   tableName,
+  verifyBlockChecksum,
 } from '../../disk/tables/index.ts';
 import type { FileRepair, RowRange } from './contract.ts';
 import { ignoreFullDisk } from './contract.ts';
-import type { LevelStoreOptions } from './options.ts';
+import { flushRoomBytes, type LevelStoreOptions } from './options.ts';
 import { beginTrial, endTrial, hasFailedTrial } from './quick-starts.ts';
-import { hasRoomForIndexes, isIndexFile, TableIndex } from './table-indexes.ts';
+import { hasRoomForIndexes, IndexMemory, isIndexFile, TableIndex } from './table-indexes.ts';
 import { PAGE_BYTES, repairTable } from './table-repair.ts';
+import { BLOCK_BYTES_MAX } from './table-sizes.ts';
 import { parseValueFileName } from './values/index.ts';
 
 /**
@@ -44,6 +48,12 @@ import { parseValueFileName } from './values/index.ts';
  * event loop.
  */
 const READ_CONCURRENCY = 4;
+/**
+ * Sizes of indexes, in multiples of `tableIndexBytes`. One above `each` is oversized, because a compaction loads those of
+ * up to 25 tables. If those exceed `total` together, their tables are rewritten with indexes of `rewritten`. An index
+ * file above `unmeasured` is trusted only if CHECKED says that the table's index is large.
+ */
+const OVERSIZED = { each: 4, total: 32, rewritten: 2, unmeasured: 1.5 };
 
 /** Describes a store directory that has been verified and that LevelDB may open. */
 export interface InspectionResult {
@@ -67,19 +77,15 @@ export interface InspectionResult {
   readonly valueDamage: StoreDamage | null;
 }
 
-type InspectionOptions = Pick<
-  LevelStoreOptions,
-  'repairsDamage' | 'manifestReadBytesMax' | 'verifiesAll' | 'startTableBytes' | 'diskSpace'
->;
-
 class Inspection {
   readonly #files: StoreFiles;
   readonly #names: Set<string>;
-  readonly #options: InspectionOptions;
+  readonly #options: LevelStoreOptions;
   readonly #repairs: FileRepair[] = [];
   readonly #indexes = new Map<number, TableIndex>();
-  /** The bytes of the verified tables whose indexes are in memory. */
-  #tableBytesInMemory = 0;
+  readonly #memory: IndexMemory;
+  /** The verified tables with an oversized index. Their entry in `#indexes` has neither memory nor a file. */
+  readonly #oversized = new Set<number>();
   #isQuick = false;
   /** The tables that have not been verified. */
   readonly #trusted: TableEntry[] = [];
@@ -88,10 +94,11 @@ class Inspection {
   /** The lost ranges in CHECKED, if only its edits are damaged. */
   #lostBeforeEdits: readonly RowRange[] = [];
 
-  constructor(files: StoreFiles, options: InspectionOptions) {
+  constructor(files: StoreFiles, options: LevelStoreOptions) {
     this.#files = files;
     this.#names = new Set(files.list());
     this.#options = options;
+    this.#memory = new IndexMemory(options);
   }
 
   async run(): Promise<InspectionResult> {
@@ -104,6 +111,7 @@ class Inspection {
     let lost = checkedList?.lost ?? this.#lostBeforeEdits;
     const isOrdered = checkedList?.ordered === true && checkedList.manifest === list.manifest;
     if (this.#repairs.length + this.#damaged.size > 0) ({ list, lost } = await this.#repair(list, lost));
+    list = await this.#shrinkIndexes(list, lost);
     await this.#tidy(list);
     const found = { fileRepairs: this.#repairs, valueDamage: this.#valueDamage };
     return { list, indexes: this.#indexes, isQuick: this.#isQuick, lost, isOrdered, ...found };
@@ -234,6 +242,11 @@ class Inspection {
     const index = new TableIndex(this.#files, table, table.digest);
     if (!this.#names.has(index.fileName) || this.#files.stat(tableName(table))?.size !== table.bytes)
       return false;
+    const isSmallEnough =
+      table.largeIndex === undefined
+        ? this.#files.stat(index.fileName)!.size <= OVERSIZED.unmeasured * this.#options.tableIndexBytes
+        : !this.#isOversized(table);
+    if (!isSmallEnough) return false;
     this.#indexes.set(table.number, index);
     this.#trusted.push(table);
     return true;
@@ -246,12 +259,75 @@ class Inspection {
     await this.#check(this.#trusted.splice(0));
   }
 
+  #isOversized({ largeIndex }: Pick<TableEntry | TableLayout, 'largeIndex'>): boolean {
+    return (largeIndex?.bytes ?? 0) > OVERSIZED.each * this.#options.tableIndexBytes;
+  }
+
+  /** Notes a verified table. An oversized index is left to `#shrinkIndexes`. */
+  async #addVerified(table: TableEntry, layout: TableLayout): Promise<void> {
+    if (!this.#isOversized(layout)) return this.#addIndex(table, layout);
+    this.#oversized.add(table.number);
+    const measured = { ...table, largeIndex: layout.largeIndex! };
+    this.#indexes.set(table.number, new TableIndex(this.#files, measured, layout.digest));
+  }
+
   /** Keeps the index of a verified table, in a file if there are many. */
   async #addIndex(table: TableEntry, layout: TableLayout): Promise<void> {
     const index = new TableIndex(this.#files, table, layout);
     this.#indexes.set(table.number, index);
-    if (this.#tableBytesInMemory <= this.#options.startTableBytes) this.#tableBytesInMemory += table.bytes;
-    else if (hasRoomForIndexes(this.#options)) await index.store().catch(ignoreFullDisk);
+    if (this.#memory.admits(table, index)) return;
+    await (hasRoomForIndexes(this.#options) ? index.store().catch(ignoreFullDisk) : index.reuseFile());
+  }
+
+  /** Rewrites the tables with oversized indexes if those are too many and the disk has room, and otherwise indexes them. */
+  async #shrinkIndexes(old: TableList, lost: readonly RowRange[]): Promise<TableList> {
+    const indexBytesOf = ({ number }: TableEntry): number => this.#indexes.get(number)!.largeIndex!.bytes;
+    const oversizedIn = ({ tables }: TableList): TableEntry[] =>
+      tables.filter(({ number }) => this.#oversized.has(number));
+    const due = oversizedIn(old).sort((a, b) => indexBytesOf(b) - indexBytesOf(a));
+    let list = old;
+    if (
+      due.reduce((sum, table) => sum + indexBytesOf(table), 0) >
+      OVERSIZED.total * this.#options.tableIndexBytes
+    ) {
+      const merged = this.#fittingOnDisk(due, old);
+      const merge = (table: TableEntry, number: number): Promise<TableEntry | null> =>
+        merged.has(table.number) ? this.#mergeBlocks(table, number) : this.#rewrite(table, number);
+      if (merged.size > 0) list = await this.#install(await this.#replaceTables(old, merged, merge), lost);
+    }
+    for (const table of oversizedIn(list))
+      await this.#addIndex(table, await openAndCheckTable(this.#files, table));
+    return list;
+  }
+
+  /** Returns the numbers of the first tables for whose rewritten copies the disk has room. */
+  #fittingOnDisk(tables: readonly TableEntry[], list: TableList): Set<number> {
+    const { freeBytes = Number.POSITIVE_INFINITY, reserveBytes = 0 } = this.#options.diskSpace?.() ?? {};
+    // The tables of level 0 may have to be copied too.
+    const level0Bytes = list.tables.reduce((sum, { level, bytes }) => sum + (level === 0 ? bytes : 0), 0);
+    let room = freeBytes - flushRoomBytes(this.#options, reserveBytes) - level0Bytes;
+    const fitting = new Set<number>();
+    for (const { number, bytes } of tables) {
+      // The new index is in the table, and in an index file.
+      room -= bytes + 2 * OVERSIZED.rewritten * this.#options.tableIndexBytes;
+      if (room >= 0) fitting.add(number);
+    }
+    return fitting;
+  }
+
+  /** Copies an intact table to a new one with larger blocks. */
+  async #mergeBlocks(old: TableEntry, number: number): Promise<TableEntry> {
+    const { blocks, checksums, largeIndex } = await openAndCheckTable(this.#files, old);
+    const file = await this.#files.read(tableName(old));
+    const stored = blocks.map(({ offset, bytes }) => file.subarray(offset, offset + bytes));
+    // The copy gets new checksums, so the very bytes from which it is made must be intact.
+    if (stored.some((block, at) => verifyBlockChecksum(block) !== checksums[at]))
+      throw new DiskError('EIO', `${tableName(old)} of the store has changed since it was verified`);
+    const factor = largeIndex!.bytes / (OVERSIZED.rewritten * this.#options.tableIndexBytes);
+    const blockBytes = Math.max(BLOCK_BYTES_MAX, (factor * largeIndex!.contentBytes) / blocks.length);
+    const bytes = mergeBlocks(stored, blockBytes);
+    const { level, smallest, largest } = old;
+    return this.#writeTable({ number, level, bytes: bytes.length, smallest, largest }, bytes);
   }
 
   async #check(tables: readonly TableEntry[]): Promise<void> {
@@ -260,7 +336,7 @@ class Inspection {
       for (const table of queue) {
         const found = await catchDamage(openAndCheckTable(this.#files, table));
         if (found instanceof StoreDamage) this.#damaged.set(table.number, found);
-        else await this.#addIndex(table, found);
+        else await this.#addVerified(table, found);
       }
     };
     await Promise.all(Array.from({ length: READ_CONCURRENCY }, reader));
@@ -290,29 +366,43 @@ class Inspection {
     old: TableList,
     lostBefore: readonly RowRange[],
   ): Promise<Pick<InspectionResult, 'list' | 'lost'>> {
-    let highest = maxOf(this.#damaged.keys(), highestFileNumber(this.#names, old));
     if (this.#damaged.size > 0)
       await this.#files.remove([...this.#names].filter((name) => name.endsWith('.damaged')));
+    const rewrite = (table: TableEntry, number: number) => this.#rewrite(table, number);
+    const list = await this.#replaceTables(old, this.#damaged, rewrite);
+    for (const [number, damage] of this.#damaged)
+      if (!old.tables.some((table) => table.number === number))
+        this.#recordRepair(damage, 'dropped: it was new, and its rows are in the WAL or in older tables');
+    const lost = [...lostBefore, ...this.#repairs.flatMap((repair) => repair.lost)];
+    return { list: await this.#install(list, lost), lost };
+  }
+
+  /** Returns a list in which the tables with the numbers in `due` are replaced by what `rewrite` writes under a new number. */
+  async #replaceTables(
+    old: TableList,
+    due: { has(number: number): boolean },
+    rewrite: (table: TableEntry, number: number) => Promise<TableEntry | null>,
+  ): Promise<TableList> {
+    let highest = maxOf(this.#damaged.keys(), highestFileNumber(this.#names, old));
     const tables: TableEntry[] = [];
     let isLevel0Renumbered = false;
     for (const table of old.tables.toSorted((a, b) => a.number - b.number)) {
       // In level 0, a table with a higher number shadows one with a lower number. Once one table is
       // renumbered, all newer ones must be renumbered too, to keep their order.
-      const isUnchanged: boolean =
-        !this.#damaged.has(table.number) && !(table.level === 0 && isLevel0Renumbered);
-      const entry = isUnchanged ? table : await this.#rewrite(table, ++highest);
-      if (entry !== null) tables.push({ ...entry, digest: this.#indexes.get(entry.number)!.digest });
+      const isUnchanged: boolean = !due.has(table.number) && !(table.level === 0 && isLevel0Renumbered);
+      const entry = isUnchanged ? table : await rewrite(table, ++highest);
+      if (entry !== null) tables.push(this.#indexes.get(entry.number)!.describe(entry));
       isLevel0Renumbered ||= !isUnchanged && table.level === 0;
     }
-    for (const [number, damage] of this.#damaged)
-      if (!old.tables.some((table) => table.number === number))
-        this.#recordRepair(damage, 'dropped: it was new, and its rows are in the WAL or in older tables');
-    const list = { ...emptyList(highest + 1), log: old.log, sequence: old.sequence, tables };
-    const lost = [...lostBefore, ...this.#repairs.flatMap((repair) => repair.lost)];
+    return { ...emptyList(highest + 1), log: old.log, sequence: old.sequence, tables };
+  }
+
+  /** Makes a list of verified tables the store's own. */
+  async #install(list: TableList, lost: readonly RowRange[]): Promise<TableList> {
     await this.#files.replace(CHECKED_NAME, await encodeChecked({ ...list, lost }));
     await this.#files.remove([EDITS_NAME]);
     await installManifest(this.#files, list);
-    return { list, lost };
+    return list;
   }
 
   async #rewrite(old: TableEntry, number: number): Promise<TableEntry | null> {
@@ -326,9 +416,12 @@ class Inspection {
     }
     if (lost.length > 0) await this.#files.link(tableName(old), tableName(old, 'damaged'));
     if (table === null) return null;
-    const entry = { ...table.entry, number };
-    await this.#files.replace(tableName(entry), table.bytes);
-    await this.#addIndex(entry, await openAndCheckTable(this.#files, entry));
+    return this.#writeTable({ ...table.entry, number }, table.bytes);
+  }
+
+  async #writeTable(entry: TableEntry, bytes: Buffer): Promise<TableEntry> {
+    await this.#files.replace(tableName(entry), bytes);
+    await this.#addVerified(entry, await openAndCheckTable(this.#files, entry));
     return entry;
   }
 }
@@ -337,6 +430,6 @@ class Inspection {
  * Verifies a store directory, and repairs it if `repairsDamage` is set. Without that flag, any damage rejects
  * with StoreDamage. With it, the call rejects with StoreDamage only if no usable list of tables remains.
  */
-export function inspectStore(files: StoreFiles, options: InspectionOptions): Promise<InspectionResult> {
+export function inspectStore(files: StoreFiles, options: LevelStoreOptions): Promise<InspectionResult> {
   return new Inspection(files, options).run();
 }

@@ -215,6 +215,8 @@ export class LevelStore implements Store {
    * is flushed while that range is being compacted.
    */
   readonly #steps = new TaskQueue();
+  /** Resolves when the store's latest compaction has ended. It never rejects. */
+  #compaction: Promise<unknown> = Promise.resolve();
   readonly #gets: PendingGets;
 
   /** The result of verifying the store's files when it was opened. */
@@ -482,6 +484,11 @@ export class LevelStore implements Store {
       );
     // Replaced tables keep their space until they are verified, which takes many turns of the event loop. Writes make those turns long.
     if (reader.tables.wasSpaceShort) await reader.tables.settled();
+    if (writer.needsSmallerIndexes && writer.mayWrite(0)) {
+      // A flush ends by reopening LevelDB, but not during a compaction. Its errors fail later calls too.
+      if (!this.#flushing && !this.#closing) this.sync(() => {});
+      await this.#compaction;
+    }
     const isDiskFull = !writer.mayWrite(bytes);
     if (!isDiskFull && reader.recent.bytes > UNCHECKED_BUFFERS_MAX * writeBufferBytes) await reader.refresh();
     await reader.values.write(batches, {
@@ -540,7 +547,9 @@ export class LevelStore implements Store {
     await this.#steps.run(async () => {
       if (this.#closing) throw closedError();
       if (this.#writer.isBehind && this.#failure !== null) throw this.#failure;
-      await this.#writer.compactRange(from, to);
+      const compacted = this.#writer.compactRange(from, to);
+      this.#compaction = compacted.catch(() => {});
+      await compacted;
     });
     await this.#reader.refresh();
   }
@@ -612,7 +621,7 @@ export class LevelStore implements Store {
       await this.#steps.run(() => this.#queue.runExclusively(() => this.#reopen()));
   }
 
-  /** Reopens LevelDB, which is the only way to shorten its MANIFEST. No write, flush or compaction may be running. */
+  /** Reopens LevelDB, which is the only way to shorten its MANIFEST or change its sizes. No write, flush or compaction may be running. */
   async #reopen(): Promise<void> {
     if (!this.#isWritable() || !this.#writer.mayWrite(0)) return;
     if ((await this.#compactLogs(await this.#listLogs())).length > 0) return;

@@ -20,10 +20,11 @@ import {
   readStats,
   toDiskError,
 } from '../../disk/leveldb.ts';
-import { StoreDamage } from '../../disk/tables/index.ts';
+import { StoreDamage, type TablePosition } from '../../disk/tables/index.ts';
 import type { Batches } from './contract.ts';
 import { flushRoomBytes, type LevelStoreOptions } from './options.ts';
 import type { StoreReader } from './reader.ts';
+import { chooseStep, sizesAt } from './table-sizes.ts';
 
 /** The subset of LevelDB's methods that take no snapshot. */
 type WriteOnlyLevel = Pick<LevelDatabase, 'close' | 'compactRange' | 'getProperty'>;
@@ -58,6 +59,10 @@ export class LevelWriter {
   #firstManifestBytes = 0;
   /** The bytes of the tables that LevelDB wrote before it was last reopened. */
   #earlierBytesWritten = 0;
+  /** The step of the sizes with which LevelDB writes tables (table-sizes.ts). */
+  #step = 0;
+  /** The step that the tables at a position need. */
+  #needed: { readonly position: TablePosition; readonly step: number } | null = null;
 
   constructor(directory: string, reader: StoreReader, options: LevelStoreOptions) {
     this.directory = directory;
@@ -117,20 +122,35 @@ export class LevelWriter {
     const { tables } = this.#reader;
     // LevelDB would keep every table that its MANIFEST has ever listed in memory.
     if (tables.set.position.end > this.#options.manifestReadBytesMax) await tables.shortenManifest();
-    const database = await openLevel(this.directory, { ...this.#options, cacheBytes: 0 });
+    this.#step = this.#neededStep();
+    const sizes = sizesAt(this.#step, this.#options);
+    const database = await openLevel(this.directory, { ...this.#options, ...sizes, cacheBytes: 0 });
     this.#database = database;
     this.#batchWriter = new LevelBatchWriter(database);
     await tables.start();
     this.#firstManifestBytes = tables.set.position.end;
   }
 
-  /** True once the MANIFEST consists mostly of tables that are gone, and has reached its limit. */
+  #neededStep(): number {
+    const { set } = this.#reader.tables;
+    if (this.#needed?.position !== set.position)
+      this.#needed = { position: set.position, step: chooseStep(set, this.#step, this.#options) };
+    return this.#needed.step;
+  }
+
+  /** True if the tables that LevelDB writes have too large indexes, until it is reopened. */
+  get needsSmallerIndexes(): boolean {
+    return this.#neededStep() > this.#step;
+  }
+
+  /** True if LevelDB should write tables with other sizes, or if the MANIFEST has reached its limit and is mostly obsolete. */
   get isReopenDue(): boolean {
+    if (this.#neededStep() !== this.#step) return true;
     const { end } = this.#reader.tables.set.position;
     return end > Math.max(this.#options.manifestBytesMax, 2 * this.#firstManifestBytes);
   }
 
-  /** Closes LevelDB and opens it with a short MANIFEST. Its memtable must be empty, because its log is never trusted. */
+  /** Closes LevelDB and opens it again. Its memtable must be empty, because its log is never trusted. */
   async reopen(): Promise<void> {
     const { tables, recent } = this.#reader;
     const database = this.#open;

@@ -17,7 +17,7 @@ const THREAD_POOL_SIZE = Math.max(1, Number.parseInt(process.env.UV_THREADPOOL_S
 export const LEVEL_STORE_DEFAULTS = {
   /**
    * The size of the cache for data blocks. The next option sizes the cache for the tables' indexes, which
-   * make up about 3% of a table.
+   * make up about 3% of a table. It shrinks by what the store needs for its files otherwise (`StoreReader`).
    */
   cacheBytes: 64 * 1024 * 1024,
   indexCacheBytes: 256 * 1024 * 1024,
@@ -45,8 +45,11 @@ export const LEVEL_STORE_DEFAULTS = {
    */
   writeBufferBytes: 16 * 1024 * 1024,
   tableBytesMax: 8 * 1024 * 1024,
-  /** The descriptors that LevelDB keeps open, and those that the store keeps for its own reads. */
-  openFilesMax: 512,
+  /** The memory that the index of a table of that size may take. All limits on indexes in memory are multiples of it. */
+  tableIndexBytes: 1024 * 1024,
+  /** The files that LevelDB keeps open. It opens tables only to write or compact them, so this is the least that it accepts. */
+  openFilesMax: 74,
+  /** The descriptors that the store keeps for its own reads. */
   cachedFilesMax: 1_024,
   /** A store with more tables than this writes its whole list of them only after this many have changed. */
   checkedEditsMax: 1_024,
@@ -92,7 +95,7 @@ export const LEVEL_STORE_DEFAULTS = {
   /** The bounds of the size at which a file of the value log ends. It grows with the value log. */
   valueFileBytesMin: 4 * 1024 * 1024,
   valueFileBytesMax: 32 * 1024 * 1024,
-  /** The value log keeps about this many samples in memory, but at least a few for each file (values/samples.ts). */
+  /** The value log keeps about this many samples in memory, or fewer with long keys, but at least a few for each file (values/samples.ts). */
   valueSamplesMax: 65_536,
   /** The pause between two steps of the value log's garbage collection, unless it has more work. */
   collectPauseMs: 250,

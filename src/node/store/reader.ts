@@ -23,8 +23,9 @@ import { closedError } from './range-removal.ts';
 import { RecentRows } from './recent-rows.ts';
 import { readPage } from './sorted-runs.ts';
 import type { Table } from './table.ts';
-import { hasRoomForIndexes } from './table-indexes.ts';
+import { hasRoomForIndexes, IndexMemory } from './table-indexes.ts';
 import type { TableSet } from './table-set.ts';
+import { levelIndexBytes } from './table-sizes.ts';
 import {
   decodePointer,
   decryptRows,
@@ -38,6 +39,8 @@ import { OpenViews, type StoreState } from './views.ts';
 
 const ROW_CACHE_ADMIT_EVERY = 16;
 const IDLE_REFRESH_FACTOR = 10;
+/** The first and last key of each table are held by the store, by LevelDB, and in a list of tables that is being written. */
+const BOUND_COPIES = 3;
 
 /**
  * Reads a store's rows from recent writes and verified tables, and runs the background verification. Failures
@@ -51,6 +54,7 @@ export class StoreReader {
   readonly deleted = new DeletedRows();
   readonly files: StoreFiles;
   readonly #options: LevelStoreOptions;
+  readonly #indexCache: BlockCache;
   readonly #closed = new AbortController();
   /** The first damage that was found. Only `fail` sets it. */
   damage: StoreDamage | null = null;
@@ -71,11 +75,12 @@ export class StoreReader {
     const loader = new BlockLoader(options.threadReadsMax);
     const fileCache = new FileCache(files, options.cachedFilesMax);
     this.values = new ValueLog(fileCache, loader, options);
+    this.#indexCache = new BlockCache(options.indexCacheBytes);
     const caches = {
       files: fileCache,
       loader,
       rows: new BlockCache(options.cacheBytes, ROW_CACHE_ADMIT_EVERY),
-      indexes: new BlockCache(options.indexCacheBytes),
+      indexes: this.#indexCache,
     };
     this.tables = new LiveTables(inspected, caches, options.checkedEditsMax, () => {
       const space = options.diskSpace?.();
@@ -303,16 +308,24 @@ export class StoreReader {
   /** Moves indexes to files, except those of the newest tables, which LevelDB will soon replace. */
   async #storeIndexes(set: TableSet): Promise<void> {
     if (this.#indexedAt === set.position) return;
-    let bytes = 0;
+    this.#indexCache.setAside(this.#keyMemoryBytes(set));
+    const memory = new IndexMemory(this.#options);
     for (const table of set.tables()) {
-      if (table.index.isInMemory) bytes += table.entry.bytes;
-      if (bytes <= this.#options.startTableBytes || !table.index.isInMemory) continue;
+      if (!table.index.isInMemory || memory.admits(table.entry, table.index)) continue;
       if (this.#closed.signal.aborted || !hasRoomForIndexes(this.#options)) return;
       if (table.isReplaced) continue;
       this.#storingIndex = table.index.store();
       await this.#storingIndex;
     }
     this.#indexedAt = set.position;
+  }
+
+  /** Returns the memory outside the caches that grows with the length of keys. */
+  #keyMemoryBytes(set: TableSet): number {
+    let bytes = levelIndexBytes(set, this.#options) + this.values.samples.keyBytes;
+    for (const { entry, index } of set.tables())
+      bytes += index.memoryBytes + BOUND_COPIES * (entry.smallest.length + entry.largest.length);
+    return bytes;
   }
 
   async #checkAll(): Promise<void> {

@@ -6,6 +6,7 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { compareAt } from '../../common/bytes/bytes.ts';
+import { LONG_KEY_BYTES } from '../../disk/tables/index.ts';
 import type { Page, PageRange, RowRange, StoreRow } from './contract.ts';
 import { type DeletedRows, SKIPS_PER_REPORT } from './deleted-rows.ts';
 import { pointedBytes } from './values/index.ts';
@@ -127,6 +128,7 @@ function compareKeys(
   const endB = fieldsB[atB + 1]! | 0;
   let i = fieldsA[atA]! | 0;
   let k = fieldsB[atB]! | 0;
+  if (endA - i > LONG_KEY_BYTES) return a.compare(b, k, endB, i, endA);
   for (; i < endA && k < endB; i++, k++) if (a[i] !== b[k]) return a[i]! - b[k]!;
   return endA - i - (endB - k);
 }

@@ -1,14 +1,18 @@
 /**
  * Keeps the indexes of a store's tables (disk/tables/table-index.ts). A new table's index is in memory. Once the store has
- * many tables, the indexes of the oldest move to files, which spares both the memory and their verification at a start.
+ * many tables or large indexes, the indexes of the oldest move to files, which spares both the memory and their verification
+ * at a start.
  * INVARIANT: an index file is complete and synced before it gets its name, and that name has the digest of its table.
  * INVARIANT: an index file exists only for a table that has passed its verification.
  */
 import {
   type CheckedBlock,
+  catchDamage,
   decodeIndexHeader,
   encodeIndex,
   INDEX_HEADER_BYTES,
+  type IndexSize,
+  isIntactIndex,
   type OpenFile,
   type ReadableFile,
   StoreDamage,
@@ -27,6 +31,27 @@ export function hasRoomForIndexes({ diskSpace }: Pick<LevelStoreOptions, 'diskSp
   return space === undefined || space.freeBytes > space.reserveBytes;
 }
 
+/** The size of the indexes that stay in memory, in multiples of `tableIndexBytes`. */
+const MEMORY_INDEXES_MAX = 16;
+
+/** Decides which indexes stay in memory. It is asked about tables from the newest to the oldest. */
+export class IndexMemory {
+  #tableBytesLeft: number;
+  #indexBytesLeft: number;
+
+  constructor(options: Pick<LevelStoreOptions, 'startTableBytes' | 'tableIndexBytes'>) {
+    this.#tableBytesLeft = options.startTableBytes;
+    this.#indexBytesLeft = MEMORY_INDEXES_MAX * options.tableIndexBytes;
+  }
+
+  /** Counts an index that is in memory, and returns whether it may stay there. */
+  admits(table: TableEntry, index: TableIndex): boolean {
+    this.#tableBytesLeft -= table.bytes;
+    this.#indexBytesLeft -= index.memoryBytes;
+    return this.#tableBytesLeft >= 0 && this.#indexBytesLeft >= 0;
+  }
+}
+
 /** Returns whether a name is that of an index file, or of one that is being written. */
 export function isIndexFile(name: string): boolean {
   return /^\d+\.[\da-f]{8}\.index(\.tmp)?$/.test(name);
@@ -36,6 +61,8 @@ export function isIndexFile(name: string): boolean {
 export class TableIndex {
   /** A checksum of the checksums of the table's data blocks. */
   readonly digest: number;
+  /** The size of LevelDB's own index of the table, if that is large. */
+  readonly largeIndex: IndexSize | undefined;
   readonly fileName: string;
   readonly #files: StoreFiles;
   /** Null once the index is in its file. */
@@ -48,6 +75,7 @@ export class TableIndex {
   constructor(files: StoreFiles, table: TableEntry, source: TableLayout | number) {
     this.#files = files;
     this.digest = typeof source === 'number' ? source : source.digest;
+    this.largeIndex = (typeof source === 'number' ? table : source).largeIndex;
     this.fileName = tableName(table).replace('ldb', `${this.digest.toString(16).padStart(8, '0')}.index`);
     if (typeof source === 'number') return;
     this.#bytes = encodeIndex(source);
@@ -56,6 +84,17 @@ export class TableIndex {
 
   get isInMemory(): boolean {
     return this.#bytes !== null;
+  }
+
+  get memoryBytes(): number {
+    return this.#bytes?.length ?? 0;
+  }
+
+  /** Returns a table's metadata, with what its verification has found. */
+  describe({ level, number, bytes, smallest, largest }: TableEntry): TableEntry {
+    const { digest, largeIndex } = this;
+    const entry = { level, number, bytes, smallest, largest, digest };
+    return largeIndex === undefined ? entry : { ...entry, largeIndex };
   }
 
   /** Returns the contents of a piece or of the root if the index is in memory, and otherwise undefined. */
@@ -111,9 +150,16 @@ export class TableIndex {
     this.#bytes = null;
   }
 
-  /** Compares the file, if there is one, with what the table gives. */
-  async check(layout: TableLayout): Promise<void> {
-    if (this.#bytes === null && !encodeIndex(layout).equals(await this.#files.read(this.fileName)))
+  /** Frees the memory of the index if its file already has the same bytes. Rejects with DiskError. */
+  async reuseFile(): Promise<void> {
+    if (this.#bytes === null || this.#files.stat(this.fileName)?.size !== this.#bytes.length) return;
+    const found = await catchDamage(this.#files.read(this.fileName));
+    if (!(found instanceof StoreDamage) && found.equals(this.#bytes)) this.#bytes = null;
+  }
+
+  /** Verifies the file, if there is one. */
+  async check(): Promise<void> {
+    if (this.#bytes === null && !isIntactIndex(await this.#files.read(this.fileName), this.digest))
       throw new StoreDamage(this.fileName, 'its content differs from what was written');
   }
 

@@ -11,6 +11,7 @@ import {
   type CheckedBlock,
   checkTable,
   compareTagged,
+  DEFAULT_BLOCK_BYTES,
   type FileCache,
   findBlock,
   type TableEntry,
@@ -21,6 +22,8 @@ import type { TableIndex } from './table-indexes.ts';
 
 /** The initial size of the buffer for the keys of one block. */
 const KEYS_BYTES = 1024;
+/** A larger block is decoded in parts, because its keys can have 16 times its size once their prefixes are restored. */
+const WHOLE_BLOCK_BYTES_MAX = 3 * DEFAULT_BLOCK_BYTES;
 
 /** The block loader and the caches that all tables of a store share. */
 export interface TableCaches {
@@ -50,7 +53,7 @@ export class Table {
   /**
    * The table's metadata. `level` is the level that the table had when it was opened, and may be outdated.
    */
-  readonly entry: Required<TableEntry>;
+  readonly entry: TableEntry;
   readonly index: TableIndex;
   /** True once the store has replaced the table, so that its hard link and index file go with the last reference. */
   isReplaced = false;
@@ -66,8 +69,7 @@ export class Table {
 
   constructor(file: CachedFile, entry: TableEntry, index: TableIndex, caches: TableCaches) {
     this.file = file;
-    const { level, number, bytes, smallest, largest } = entry;
-    this.entry = { level, number, bytes, smallest, largest, digest: index.digest };
+    this.entry = index.describe(entry);
     this.index = index;
     this.#caches = caches;
   }
@@ -91,8 +93,8 @@ export class Table {
   async check(withIndex = false): Promise<void> {
     this.retain();
     try {
-      const layout = await checkTable(this.file, this.entry);
-      if (withIndex) await this.index.check(layout);
+      await checkTable(this.file, this.entry);
+      if (withIndex) await this.index.check();
     } finally {
       this.release();
     }
@@ -115,17 +117,19 @@ export class Table {
   }
 
   /**
-   * Yields the row versions in a key range, one block at a time. The data blocks are not added to the cache,
+   * Yields the row versions in a key range, a few KiB at a time. The data blocks are not added to the cache,
    * so a scan does not evict other data.
    */
   async *sortedRun(range: SortedRunRange): AsyncGenerator<Versions> {
     const root = new BlockReader(await this.#loadRoot(false));
     for (const outer of entriesIn(root, range)) {
       const piece = new BlockReader(await this.#loadPiece(blockAt(root, outer.at), false));
-      for (const { at, isInner } of entriesIn(piece, range))
-        yield andThen(this.#loadBlock(blockAt(piece, at), null, false), (contents) =>
-          versionsIn(contents, range, isInner),
-        );
+      for (const { at, isInner } of entriesIn(piece, range)) {
+        const loaded = this.#loadBlock(blockAt(piece, at), null, false);
+        const contents = loaded instanceof Promise ? await loaded : loaded;
+        if (contents.length <= WHOLE_BLOCK_BYTES_MAX) yield versionsIn(contents, range, isInner);
+        else for (const part of partsOf(contents, range)) yield versionsIn(contents, range, isInner, part);
+      }
     }
   }
 
@@ -209,15 +213,33 @@ function* entriesIn(index: BlockReader, range: SortedRunRange): Generator<{ at: 
     yield { at: range.reverse ? last - step : first + step, isInner: step > 0 && step < last - first };
 }
 
+/** The entries of a data block between two of its restart points. */
+type BlockPart = readonly [from: number, to: number];
+
+/** Yields the parts of a large data block that a range touches, in its order. Each is about as large as a default block. */
+function* partsOf(contents: Buffer, range: SortedRunRange): Generator<BlockPart> {
+  const entries = new BlockReader(contents);
+  const first = Math.max(0, entries.findRestart(range.from) - 1);
+  const restarts = Math.ceil((entries.restarts * DEFAULT_BLOCK_BYTES) / contents.length);
+  const count = Math.ceil((entries.findRestart(range.to) - first) / restarts);
+  for (let step = 0; step < count; step++) {
+    const from = first + restarts * (range.reverse ? count - 1 - step : step);
+    yield [from, from + restarts];
+  }
+}
+
 /**
- * Decodes the versions in a data block that lie within `range`. `isInner` means that the whole block is known
- * to be in the range, so the bounds are not checked.
+ * Decodes the versions in a data block, or in a part of it, that lie within `range`. `isInner` means that the whole
+ * block is known to be in the range, so the bounds are not checked.
  */
-function versionsIn(contents: Buffer, range: SortedRunRange, isInner: boolean): Versions {
+function versionsIn(contents: Buffer, range: SortedRunRange, isInner: boolean, part?: BlockPart): Versions {
   const entries = new BlockReader(contents);
   const versions = new Versions(Buffer.allocUnsafe(KEYS_BYTES), contents);
   let keyAt = 0;
-  for (let more = isInner ? entries.next() : entries.seek(range.from); more; more = entries.next()) {
+  if (part !== undefined) entries.select(part[0], part[1]);
+  let more = isInner || part !== undefined ? entries.next() : entries.seek(range.from);
+  while (more && !isInner && entries.compare(range.from) < 0) more = entries.next();
+  for (; more; more = entries.next()) {
     if (!isInner && entries.compare(range.to) >= 0) break;
     const sequence = entries.sequence();
     const keyEnd = keyAt + entries.keyBytes;

@@ -97,9 +97,10 @@ function sizeOf(files: readonly (Table | ValueFile)[]): number {
 function retainedBy(state: StoreState, counted: ReadonlySet<Part>, replacedOf: ReplacedFiles): Retained {
   const slabs = state.slabs.filter((slab) => !counted.has(slab));
   const tables = replacedOf(state).filter((table) => !counted.has(table));
+  const indexBytes = tables.reduce((sum, file) => sum + ('index' in file ? file.index.memoryBytes : 0), 0);
   return {
     parts: [...slabs, ...tables],
-    memoryBytes: slabs.reduce((sum, slab) => sum + slab.allocatedBytes, 0),
+    memoryBytes: slabs.reduce((sum, slab) => sum + slab.allocatedBytes, indexBytes),
     diskBytes: sizeOf(tables),
   };
 }

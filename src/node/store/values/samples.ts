@@ -11,10 +11,8 @@ const SAMPLES_PER_FILE = 64;
 /** A large value log has fewer, down to this. Its total is still estimated well, but the choice of a file is less exact. */
 const SAMPLES_PER_FILE_MIN = 8;
 
-/** Returns the number of samples of a full file, in a value log with this many files. */
-export function samplesPerFile(files: number, samplesMax: number): number {
-  return Math.max(SAMPLES_PER_FILE_MIN, Math.min(SAMPLES_PER_FILE, samplesMax / Math.max(1, files)));
-}
+/** A sample holds its key. With longer keys than this, a value log has proportionally fewer samples. */
+const TYPICAL_KEY_BYTES = 128;
 
 /** The live bytes are summed by this many first bytes of their keys. In a node, those name the replica and the kind of row. */
 const PREFIX_BYTES = 9;
@@ -53,9 +51,19 @@ export class FileSamples {
 
 /** The samples of all files of a value log, by their keys. */
 export class SampleIndex {
+  /** The total length of the samples' keys. */
+  keyBytes = 0;
+  #samples = 0;
   readonly #byHash = new Map<number, Sample[]>();
   /** The number of live samples and the bytes that they stand for, by the prefix of their keys. */
   readonly #byPrefix = new Map<string, { count: number; bytes: number }>();
+
+  /** Returns the number of samples of the next full file, in a value log with this many files. */
+  countPerFile(files: number, samplesMax: number): number {
+    const weight = Math.max(1, this.keyBytes / Math.max(1, this.#samples) / TYPICAL_KEY_BYTES);
+    const count = samplesMax / weight / Math.max(1, files);
+    return Math.max(SAMPLES_PER_FILE_MIN, Math.min(SAMPLES_PER_FILE, count));
+  }
 
   /** Returns the bytes that the live samples with `from <= key < to` stand for. Keys are given as latin1. */
   bytesBetween(from: string, to: string): number {
@@ -77,6 +85,8 @@ export class SampleIndex {
 
   /** Adds a sample to the total of its prefix, or with -1 removes it. */
   #count({ key, bytes }: Sample, change: 1 | -1): void {
+    this.#samples += change;
+    this.keyBytes += change * key.length;
     const prefix = key.slice(0, PREFIX_BYTES);
     const total = this.#byPrefix.get(prefix) ?? { count: 0, bytes: 0 };
     total.count += change;

@@ -27,7 +27,7 @@ import {
 } from './format.ts';
 import { renewedPointer } from './heads.ts';
 import type { ValueHost } from './host.ts';
-import { FileSamples, SampleIndex, samplesPerFile } from './samples.ts';
+import { FileSamples, SampleIndex } from './samples.ts';
 import { ValueFile, ValueFileSet } from './value-file.ts';
 
 /** A file holds about this fraction of the value log, because the newest one cannot be collected. */
@@ -85,7 +85,7 @@ export class ValueLog {
   }
 
   #newSamples(expectedBytes: number, files: number): FileSamples {
-    return new FileSamples(expectedBytes, samplesPerFile(files, this.#options.valueSamplesMax));
+    return new FileSamples(expectedBytes, this.samples.countPerFile(files, this.#options.valueSamplesMax));
   }
 
   /** Adds files to the set, the oldest first. They must be newer than the others. */
