@@ -96,6 +96,12 @@ export const SEARCHES: readonly Search[] = [
     ({ seeds, size }) => `--seeds ${seeds(4, 50)} --megabytes ${size(40, 150)}`,
   ),
   single(
+    'memory',
+    [2, 60],
+    `${FROM_SOURCE} test/memory/main.ts`,
+    ({ seeds, size }) => `--seeds ${seeds(2, 25)} --seconds ${size(45, 120)}`,
+  ),
+  single(
     'model',
     [2, 40],
     `${FROM_SOURCE} test/model/main.ts`,
