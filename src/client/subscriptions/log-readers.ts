@@ -12,6 +12,7 @@ import { AbortListeners } from '../engine/index.ts';
 import { boundsOf, type Interest, orderedKeyOf } from './interest.ts';
 import { type EndAnswer, EndQuestion } from './log-ends.ts';
 import { LogReader, type ReaderHost } from './log-reader.ts';
+import { StartTurns } from './start-turns.ts';
 import { Subscription, type SubscriptionHost } from './subscription.ts';
 import { PAUSE_MS, pause, subscriptionSpec } from './watch-requests.ts';
 import { type FollowedLog, Watcher } from './watcher.ts';
@@ -22,6 +23,7 @@ function cancelledError(signal: AbortSignal): RingkeepError {
 
 /** The readers of all logs that one client follows. */
 export class LogReaders {
+  readonly startTurns = new StartTurns();
   readonly #host: ReaderHost;
   readonly #readers = new Map<number, LogReader>();
   readonly #subscriptions = new Map<string, Subscription>();

@@ -21,6 +21,7 @@ import type { KeyspaceContext } from '../context/index.ts';
 import { checkWaitOptions, limitWait, type WaitOptions, whenConnected } from '../context/index.ts';
 import { AbortListeners, nameCall } from '../engine/index.ts';
 import {
+  hasOneTag,
   isEmpty,
   RANGE_NAMES,
   type Range,
@@ -173,6 +174,8 @@ export class Watch<T = unknown, Item extends Change<T> = Change<T>> implements A
     const { cluster, requestTimeoutMs, name } = this.#context;
     if (cluster.partitions === 0)
       await whenConnected(this.#context, requestTimeoutMs, this.#abortController.signal);
+    const turn = this.#context.logReaders.startTurns.take(hasOneTag(this.#range) ? 1 : cluster.partitions);
+    if (turn !== null) await turn;
     const fingerprint = fingerprintOf(cluster.clusterId, name, this.#range);
     const { from, snapshot = false, keysOnly = false } = this.#options;
     const context = this.#context;
