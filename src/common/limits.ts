@@ -298,8 +298,9 @@ export const UNARY_IN_FLIGHT_MAX = 1_024;
  */
 export const SERVER_REPLY_BYTES_MAX = 128 * 1024 * 1024;
 /**
- * The budget from which a server's TLS connections to SDK clients raise their limits on pending bytes. Node.js keeps up to twice
- * a connection's limit in buffers until it closes. Once the budget is spent, further connections send in smaller pieces, and so more slowly.
+ * The budget from which the TLS connections of a node's, router's or gateway's clients raise their limits on the bytes that they send
+ * at a time. Node.js keeps up to twice a connection's limit in buffers until it closes. Once the budget is spent, further connections
+ * send in smaller pieces, and so more slowly.
  */
 export const TLS_SEND_BUFFER_BYTES_MAX = 64 * 1024 * 1024;
 /**

@@ -17,7 +17,7 @@ import {
   GATEWAY_PIPELINED_MAX,
   GATEWAY_TRANSFER_TIMEOUT_MS,
 } from '../common/limits.ts';
-import { type Address, formatAddress, listenError } from '../wire/dial/index.ts';
+import { type Address, formatAddress, listenError, sendBuffers } from '../wire/dial/index.ts';
 import { Connections } from './connections.ts';
 import { invalid, Problem, rawProblemResponse, writeProblem } from './http/index.ts';
 import type { ServerTls } from './tls.ts';
@@ -135,6 +135,7 @@ function createHttpsServer(tls: ServerTls, options: ServerOptions, onRequest: Re
     current = latest;
   }, RELOAD_MS).unref();
   explainPlainText(server);
+  server.prependListener('secureConnection', (socket) => sendBuffers.bound(socket));
   return server.on('close', () => clearInterval(reload));
 }
 

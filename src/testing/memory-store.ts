@@ -3,7 +3,7 @@
  * the store is reopened.
  */
 import { createRequire } from 'node:module';
-import { toLatin1 } from '../common/bytes/bytes.ts';
+import { detachFields, toLatin1 } from '../common/bytes/bytes.ts';
 import { RowBatch } from '../common/bytes/row-batch.ts';
 import type { Callback } from '../disk/disk.ts';
 import {
@@ -81,6 +81,7 @@ export class MemoryStore implements NodeStore {
       let bytes = 0;
       for (const write of batch) {
         bytes += write.key.length + (write.value?.length ?? 0);
+        detachFields(write);
         this.#recent.set(toLatin1(write.key), write);
       }
       this.#batches.add(bytes, 0);

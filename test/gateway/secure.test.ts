@@ -1,10 +1,13 @@
 /** The gateway of a secure cluster: it passes credentials on, and has none of its own. */
+import { randomBytes } from 'node:crypto';
+import { Socket } from 'node:net';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { issue } from '../../src/certs/index.ts';
 import { credentialsOf } from '../../src/client/api/index.ts';
 import { certificateFiles } from '../../src/disk/certificate-files.ts';
 import type { GatewayOptions } from '../../src/gateway/index.ts';
 import { createConnector } from '../../src/wire/dial/index.ts';
+import { LARGE_BUFFER_BYTES } from '../../src/wire/dial/send-buffers.ts';
 
 import { HttpClient, openGateway } from '../support/gateway.ts';
 import { CLIENT } from '../support/in-process-cluster.ts';
@@ -289,4 +292,26 @@ it("serves one credential's watches with one client, and ends them all when it i
   await cluster.accessCommand({ order: 'removeUser', name: 'ada' });
   await http.send('PUT', '/v1/keys/cart:2', { ...bob, json: 1 });
   expect(await nextEvents()).toEqual(new Set(['problem']));
+});
+
+it('sends a large response in pieces, so that an idle connection keeps no buffer of its size', async () => {
+  const { cluster, gateway, http } = await start();
+  const value = randomBytes(4 * LARGE_BUFFER_BYTES - 100_000);
+  await cluster.client('r1', { ...cluster.admin, codec: 'bytes' }).put('large', value);
+  const { token } = await cluster.accessCommand({
+    order: 'createToken',
+    user: 'admin',
+    ttlMs: null,
+    note: '',
+  });
+  const writev = vi.spyOn(Socket.prototype, '_writev');
+  onTestFinished(() => writev.mockRestore());
+  const headers = { authorization: `Bearer ${token!.secret}` };
+  expect((await http.send('GET', '/v1/keys/large', { headers })).bytes.equals(value)).toBe(true);
+  const port = Number(new URL(gateway.url).port);
+  const pieces = writev.mock.calls
+    .filter((_, at) => (writev.mock.contexts[at] as Socket).localPort === port)
+    .map(([writes]) => writes.reduce((sum, { chunk }) => sum + chunk.length, 0));
+  expect(pieces.length).toBeGreaterThanOrEqual(4);
+  expect(Math.max(...pieces)).toBeLessThanOrEqual(LARGE_BUFFER_BYTES);
 });

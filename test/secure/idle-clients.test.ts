@@ -1,6 +1,6 @@
 /** Tests how much memory idle TLS clients hold in a router's process after each has read a large value (guarantee G9). */
 
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { readProcessStats } from '../../bench/servers/sampler.ts';
 import { mapBounded } from '../../src/client/context/index.ts';
 import { connect } from '../../src/client/index.ts';
@@ -37,17 +37,7 @@ it('bounds the send buffers of idle SDK clients', OPTIONS, async () => {
   expect(await measureGrowth()).toBeLessThan(GROWTH_MIB_MAX);
 });
 
-describe('idle gRPC clients', () => {
-  let growthMib = 0;
-
-  // This is a test of its own, so that its errors do not count as the expected failure.
-  it('read the value', OPTIONS, async () => {
-    useGrpcStreams();
-    growthMib = await measureGrowth();
-  });
-
-  // Node.js writes HTTP/2 to the TLS socket by itself, so the server cannot limit the size of those writes.
-  it.fails('have bounded send buffers', () => {
-    expect(growthMib).toBeLessThan(GROWTH_MIB_MAX);
-  });
+it('bounds the send buffers of idle gRPC clients', OPTIONS, async () => {
+  useGrpcStreams();
+  expect(await measureGrowth()).toBeLessThan(GROWTH_MIB_MAX);
 });

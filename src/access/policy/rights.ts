@@ -3,7 +3,7 @@
  * INVARIANT: only what a grant explicitly names is allowed. A key range is allowed only if a single grant
  * covers all of it. The one exception: a grant to read in EVERY_REGION includes the key that lists the regions.
  */
-import { equalAt, NO_BYTES } from '../../common/bytes/bytes.ts';
+import { detached, equalAt, NO_BYTES } from '../../common/bytes/bytes.ts';
 import { MEMBERSHIP_KEY, REGION_PREFIX, REGIONS_KEYSPACE } from '../../common/keyspaces/managed-keyspaces.ts';
 import { EVERY_REGION, type Policy, RIGHTS, type Right, type Role, rolesNamed } from './policy.ts';
 
@@ -53,7 +53,12 @@ export class Rights {
   constructor(roles: readonly Role[]) {
     for (const { name: role, grants } of roles) {
       for (const { rights, keyspace, prefix } of grants) {
-        const scope = { role, keyspace, prefix: Buffer.from(prefix), end: prefixEnd(prefix) };
+        const scope = {
+          role,
+          keyspace,
+          prefix: detached(Buffer.from(prefix)),
+          end: detached(prefixEnd(prefix)),
+        };
         for (const right of rights) this.#scopes[right].push(scope);
       }
     }

@@ -4,6 +4,7 @@
  * partition count.
  */
 
+import { asBuffer, ownCopy } from '../../common/bytes/bytes.ts';
 import { hashTag } from '../../common/cluster/hash.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { BATCH_BYTES_MAX, BATCH_DEPENDENT_MAX, BATCH_OPERATIONS_MAX } from '../../common/limits.ts';
@@ -214,7 +215,10 @@ function checkKeys(items: readonly BatchItem[], keyspace: string, first: Uint8Ar
         `the keys of operations 0 and ${items.findIndex((item) => item.key === key)} have different hash tags, so they may be in different partitions; ` +
         'use the same {tag} in every key of a batch, or use a transaction: `transact` in the SDK, ' +
         '`ringkeep batch --transaction`, or POST /v1/transaction';
-      throw new RingkeepError('CROSS_PARTITION', text, 'not_applied', { keyspace, key: Buffer.from(key) });
+      throw new RingkeepError('CROSS_PARTITION', text, 'not_applied', {
+        keyspace,
+        key: ownCopy(asBuffer(key)),
+      });
     }
     names.add(keyText(key));
   }

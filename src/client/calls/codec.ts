@@ -19,6 +19,7 @@
 
 import { isUint8Array } from 'node:util/types';
 import { Packr } from 'msgpackr';
+import { ownCopy } from '../../common/bytes/bytes.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { KEY_BYTES_MAX, KEY_BYTES_MIN } from '../../common/limits.ts';
 import { parseJson } from '../../common/text/json-source.ts';
@@ -31,7 +32,7 @@ import { parseJsonExactly } from './json-numbers.ts';
 import { refusalOf } from './losses.ts';
 import { describeLossInPacked, findLossInMsgpack, hasProtoProperty } from './msgpack-losses.ts';
 import { isContainerMarker } from './msgpack-tokens.ts';
-import { copyBytes, toOwnRealm } from './realms.ts';
+import { toOwnRealm } from './realms.ts';
 
 /** A key, given as a string or as bytes. Strings are encoded as UTF-8. */
 export type Key = string | Uint8Array;
@@ -96,14 +97,6 @@ export class EncodedValue {
   }
 }
 
-/**
- * Copies bytes that are a view into a larger buffer, such as a message, so that they do not keep the whole
- * buffer alive.
- */
-export function detachBytes(bytes: Uint8Array): Uint8Array {
-  return Uint8Array.prototype.slice.call(bytes);
-}
-
 /** Returns whether `name` is a codec. */
 export function isCodecName(name: unknown): name is CodecName {
   return typeof name === 'string' && Object.hasOwn(CODEC_TAGS, name);
@@ -139,7 +132,7 @@ export function checkKey(key: Key): number {
 /** Returns the bytes of a key, a copy if it was given as bytes. */
 export function encodeKey(key: Key): Uint8Array {
   checkKey(key);
-  return typeof key === 'string' ? Buffer.from(key, 'utf8') : copyBytes(key);
+  return typeof key === 'string' ? Buffer.from(key, 'utf8') : ownCopy(key);
 }
 
 /**
@@ -151,7 +144,7 @@ export function encodeKey(key: Key): Uint8Array {
  */
 export function encodeValue(codec: CodecName, value: unknown): Uint8Array {
   const content = borrowEncoded(codec, value);
-  return codec === 'bytes' ? copyBytes(content as Uint8Array) : Buffer.from(content);
+  return codec === 'bytes' ? ownCopy(content as Uint8Array) : Buffer.from(content);
 }
 
 /**
@@ -268,7 +261,7 @@ export function decodeValue(tag: number, bytes: Uint8Array): unknown {
     switch (tag) {
       case UNTAGGED:
       case CODEC_TAGS.bytes:
-        return detachBytes(bytes);
+        return ownCopy(bytes);
       case CODEC_TAGS.string:
         return utf8.decode(bytes);
       case CODEC_COUNTER:
@@ -324,7 +317,7 @@ export function decodeOrBytes(tag: number, bytes: Uint8Array): unknown {
     return decodeValue(tag, bytes);
   } catch (error) {
     if (!(error instanceof RingkeepError)) throw error;
-    return detachBytes(bytes);
+    return ownCopy(bytes);
   }
 }
 

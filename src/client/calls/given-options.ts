@@ -1,7 +1,8 @@
 /** Copies the options of a call that reads them later, when its caller may have changed or reused them. */
 
 import { isUint8Array } from 'node:util/types';
-import { copyBytes, isObjectPrototype } from './realms.ts';
+import { ownCopy } from '../../common/bytes/bytes.ts';
+import { isObjectPrototype } from './realms.ts';
 
 /** Returns a copy of an object literal and its buffers. Anything else is returned as it is, for the call's own checks. */
 export function copyOptions<O>(options: O): O {
@@ -9,7 +10,7 @@ export function copyOptions<O>(options: O): O {
     return options;
   const fields = Object.entries(options).map(([name, value]) => [
     name,
-    isUint8Array(value) ? copyBytes(value) : value,
+    isUint8Array(value) ? ownCopy(value) : value,
   ]);
   return Object.fromEntries(fields);
 }

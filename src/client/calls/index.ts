@@ -21,7 +21,6 @@ export {
   decodeOrBytes,
   decodeRounded,
   decodeValue,
-  detachBytes,
   EncodedValue,
   encodeKey,
   encodeValue,
@@ -75,7 +74,14 @@ export {
   type WriteOptions,
 } from './options.ts';
 export type { PlainRecord } from './plain-record.ts';
-export { PlainSpec, specOfDelete, specOfEncodedPut, specOfGet, specOfPut } from './plain-specs.ts';
+export {
+  detachSpec,
+  PlainSpec,
+  specOfDelete,
+  specOfEncodedPut,
+  specOfGet,
+  specOfPut,
+} from './plain-specs.ts';
 export { warnProcessOnce } from './process-warnings.ts';
 export { isObjectPrototype } from './realms.ts';
 export * from './results.ts';

@@ -6,7 +6,7 @@
  */
 import { isUint8Array } from 'node:util/types';
 import type { ByteBuffer } from '../../common/bytes/byte-buffer.ts';
-import { NO_BYTES } from '../../common/bytes/bytes.ts';
+import { detached, detachFields, NO_BYTES, ownCopy } from '../../common/bytes/bytes.ts';
 import { assert } from '../../common/errors.ts';
 import { CODEC_COUNTER } from '../../common/text/text.ts';
 import {
@@ -22,7 +22,6 @@ import {
   CODEC_TAGS,
   type Content,
   checkKey,
-  detachBytes,
   encodeValue,
   type Key,
 } from './codec.ts';
@@ -127,6 +126,14 @@ export class PlainSpec<R = unknown> implements OperationSpec<R> {
   }
 }
 
+/** Makes a spec that has to wait own its bytes. Their content does not change. A plain spec owns its record already. */
+export function detachSpec(spec: OperationSpec): void {
+  if (spec instanceof PlainSpec) return;
+  spec.key = detached(spec.key);
+  spec.idempotencyKey = detached(spec.idempotencyKey);
+  detachFields([spec.put, spec.batch, spec.scan, spec.transactional]);
+}
+
 /** Validates the arguments of a get, and returns its spec. `resultOf` must keep no part of the reply. */
 export function specOfGet<R>(
   defaults: CallDefaults,
@@ -184,7 +191,7 @@ export function specOfEncodedPut(
 ): OperationSpec<Receipt> {
   return tag !== CODEC_COUNTER && hasPlainOptions(options)
     ? plainPut(defaults, key, value, tag, false, options)
-    : putSpec(defaults, key, detachBytes(value), tag, options);
+    : putSpec(defaults, key, ownCopy(value), tag, options);
 }
 
 function plainPut(

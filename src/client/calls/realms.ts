@@ -8,11 +8,6 @@ import { isDate, isUint8Array } from 'node:util/types';
 /** The Date class that msgpackr captured when it was loaded. Fake timers may replace the global one later. */
 const OwnDate = globalThis.Date;
 
-/** Copies bytes into a Uint8Array of the current JavaScript realm. */
-export function copyBytes(bytes: Uint8Array): Uint8Array {
-  return bytes instanceof Uint8Array ? Uint8Array.prototype.slice.call(bytes) : new Uint8Array(bytes);
-}
-
 /** Returns whether this is the prototype of a plain object, such as an object literal, in any realm. */
 export function isObjectPrototype(prototype: object | null): boolean {
   if (prototype === Object.prototype || prototype === null) return true;

@@ -8,7 +8,7 @@
 
 import { createHash } from 'node:crypto';
 import { isUint8Array } from 'node:util/types';
-import { NO_BYTES } from '../../common/bytes/bytes.ts';
+import { NO_BYTES, ownCopy } from '../../common/bytes/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import {
   CLIENT_IDEMPOTENCY_KEY_BYTES_MAX,
@@ -25,7 +25,7 @@ import {
   type Reply,
   visibleValue,
 } from '../../wire/protocol/index.ts';
-import { type CodecName, decodeValue, detachBytes, encodeKey, type Key } from './codec.ts';
+import { type CodecName, decodeValue, encodeKey, type Key } from './codec.ts';
 import { withCounter } from './counter-values.ts';
 import { toFencedBatch } from './fence.ts';
 import { checkOptionsObject, invalid, isIntegerIn } from './invalid.ts';
@@ -46,7 +46,6 @@ import {
   READS,
   type ReadOptions,
 } from './options.ts';
-import { copyBytes } from './realms.ts';
 import type { CounterReceipt, Entry, Receipt, StoredEntry } from './results.ts';
 import { Session } from './session.ts';
 import { checkSignal } from './signals.ts';
@@ -234,7 +233,7 @@ export function asEntry<T>(reply: Reply, operation: AnsweredOperation): Entry<T>
 /** Parses the reply to a get into the stored entry, without decoding the value. */
 export function asStored(reply: Reply, operation: AnsweredOperation): StoredEntry {
   const stored = valueIn(reply, operation);
-  return { ...stored, value: detachBytes(stored.value) };
+  return { ...stored, value: ownCopy(stored.value) };
 }
 
 /** Works like `asStored`, but keeps a value that a read-only cluster has marked as expired. */
@@ -326,7 +325,7 @@ export function checkIdempotencyKey(key: string | Uint8Array | undefined): Uint8
   if (key === undefined) return NO_BYTES;
   const isText = typeof key === 'string' && key.isWellFormed();
   if (!isText && !isUint8Array(key)) throw invalid('idempotencyKey must be well-formed text or bytes');
-  const bytes = isText ? Buffer.from(key) : copyBytes(key as Uint8Array);
+  const bytes = isText ? Buffer.from(key) : ownCopy(key as Uint8Array);
   if (!isIntegerIn(bytes.length, 1, CLIENT_IDEMPOTENCY_KEY_BYTES_MAX))
     throw invalid(
       `idempotencyKey must have 1 to ${CLIENT_IDEMPOTENCY_KEY_BYTES_MAX} bytes, not ${bytes.length}`,

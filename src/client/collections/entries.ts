@@ -5,7 +5,7 @@
  * INVARIANT: a document has few enough entries that one transaction can replace all of them.
  */
 
-import { toLatin1 } from '../../common/bytes/bytes.ts';
+import { asBuffer, ownCopy, toLatin1 } from '../../common/bytes/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { DOCUMENT_ENTRIES_MAX, DOCUMENT_ENTRY_BYTES_MAX, KEY_BYTES_MAX } from '../../common/limits.ts';
 import { CODEC_TAGS, decodeRounded, type StoredEntry } from '../calls/index.ts';
@@ -156,6 +156,6 @@ export function uniqueViolation(
   return new RingkeepError('UNIQUE_VIOLATION', text, 'not_applied', {
     keyspace,
     index,
-    key: Buffer.from(owner),
+    key: ownCopy(asBuffer(owner)),
   });
 }

@@ -3,7 +3,7 @@
  * are certain only if the reads are those of a transaction. Builds and verification share this code.
  */
 
-import { asBuffer, toLatin1 } from '../../common/bytes/bytes.ts';
+import { asBuffer, ownCopy, toLatin1 } from '../../common/bytes/bytes.ts';
 import type { Catalog, StoredIndex } from './catalog.ts';
 import { describeDuplicate, describeRefusal, entriesOf } from './entries.ts';
 import { documentKey, generationOf, idOf, isDocumentId } from './layout.ts';
@@ -46,7 +46,7 @@ function problemOf(
   id: Uint8Array,
   message: string,
 ): IndexProblem {
-  const keyBytes = Buffer.from(id);
+  const keyBytes = ownCopy(asBuffer(id));
   return { kind, index: index?.name ?? null, key: keyBytes.toString(), keyBytes, message };
 }
 

@@ -8,7 +8,7 @@
  */
 
 import { isUint8Array } from 'node:util/types';
-import { NO_BYTES, toLatin1 } from '../../common/bytes/bytes.ts';
+import { asBuffer, NO_BYTES, ownCopy, toLatin1 } from '../../common/bytes/bytes.ts';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import {
   CODEC_TAGS,
@@ -232,7 +232,7 @@ async function addEntries(
 
 /** Returns a refusal that has the key of its document, because a transaction can write many. */
 function withKey(refusal: RingkeepError, { context }: TransactionStore, id: Uint8Array): RingkeepError {
-  const details = { index: refusal.index, keyspace: context.name, key: Buffer.from(id) };
+  const details = { index: refusal.index, keyspace: context.name, key: ownCopy(asBuffer(id)) };
   return new RingkeepError(refusal.code, messageWithoutCode(refusal), refusal.outcome, details);
 }
 

@@ -8,6 +8,7 @@
  */
 
 import { isUint8Array } from 'node:util/types';
+import { asBuffer, ownCopy } from '../../common/bytes/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import type { Key } from '../calls/index.ts';
 import {
@@ -137,7 +138,7 @@ export class PendingCalls {
     keyspace?: string,
     key?: Key,
   ): Promise<R> {
-    const givenKey = isUint8Array(key) ? Buffer.from(key) : key;
+    const givenKey = isUint8Array(key) ? ownCopy(asBuffer(key)) : key;
     // A nested call must not prolong the wait for its function.
     const release = this.isClosed ? null : this.hold();
     try {
@@ -167,7 +168,7 @@ export class PendingCalls {
     keyspace?: string,
     key?: Key,
   ): G {
-    const givenKey = isUint8Array(key) ? Buffer.from(key) : key;
+    const givenKey = isUint8Array(key) ? ownCopy(asBuffer(key)) : key;
     const name = (error: unknown): unknown => nameCall(error, operation, keyspace, givenKey);
     const next = interruptible(items).next.bind(items);
     let isCounted: boolean | undefined;

@@ -8,6 +8,7 @@ import { modulusOf } from '../../common/cluster/partition-map.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import type { Clock } from '../../common/time/clock.ts';
 import { isSubscriptionPoll, LINEARIZABLE_GET } from '../../wire/protocol/index.ts';
+import { detachSpec } from '../calls/index.ts';
 import type { ClusterInfo } from './cluster-view.ts';
 import { hasMoved, type SequenceWindows, type WindowUser } from './dedup.ts';
 import type { Hedging } from './hedging.ts';
@@ -137,6 +138,7 @@ export class AttemptSender {
 
   /** Makes an operation wait until `wakeAt` or, if it is `wakeable`, until there is a new leader or connection. */
   park(operation: Operation, wakeAt: number, wakeable: boolean): void {
+    if (!this.parked.has(operation)) detachSpec(operation.spec);
     operation.state = 'parked';
     operation.retries.wakeAt = wakeAt;
     operation.retries.wakeable = wakeable;

@@ -3,8 +3,9 @@
  * and a slow read may have a second one, its *hedge*. request-pipeline.ts sends attempts and ends them.
  * INVARIANT: an attempt is sent at most once, and is never used again after it has ended.
  */
+import { ownCopy } from '../../common/bytes/bytes.ts';
 import type { GetOperation, Rows, TransferMonitor } from '../../wire/protocol/index.ts';
-import { detachBytes, type ScanRow } from '../calls/index.ts';
+import type { ScanRow } from '../calls/index.ts';
 
 /** The part of `RequestPipeline` that an attempt uses. */
 export interface AttemptPipeline<O> {
@@ -65,7 +66,7 @@ export class AttemptOf<O> {
     this.rows ??= [];
     for (const row of rows) {
       const { expiresAt = 0, key, value } = row;
-      this.rows.push({ ...row, expiresAt, key: detachBytes(key), value: detachBytes(value) });
+      this.rows.push({ ...row, expiresAt, key: ownCopy(key), value: ownCopy(value) });
     }
   }
 }

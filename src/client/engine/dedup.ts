@@ -23,7 +23,7 @@
  * Source: docs/internals/protocol.md, "Deduplication".
  */
 
-import { NO_BYTES } from '../../common/bytes/bytes.ts';
+import { asBuffer, NO_BYTES, ownCopy } from '../../common/bytes/bytes.ts';
 import type { PartitionMap } from '../../common/cluster/partition-map.ts';
 import { assert } from '../../common/errors.ts';
 import { PARTITIONS_MAX, SESSION_SEQUENCES_MAX, SESSION_WINDOW_MS } from '../../common/limits.ts';
@@ -374,7 +374,7 @@ export class SequenceWindows<W extends SequencedWrite = SequencedWrite> {
 
   /** Derives an id that differs for each window, and is as unlikely to be another client's as a random one. */
   #derivedClientId(slot: number): Uint8Array {
-    const id = Buffer.from(this.#ackAllClientId);
+    const id = ownCopy(asBuffer(this.#ackAllClientId));
     id.writeUInt16BE(id.readUInt16BE(6) ^ slot, 6);
     return id;
   }

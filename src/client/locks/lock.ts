@@ -9,8 +9,10 @@
  * INVARIANT: between the write that acquires a lock and the log entry that ends it, no other write acquires
  * it. A valid fence therefore belongs to exactly one holder.
  */
+
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
+import { detached } from '../../common/bytes/bytes.ts';
 import { assert } from '../../common/errors.ts';
 import {
   asEntry,
@@ -102,7 +104,7 @@ export function leaseTarget(
 ): LeaseTarget<null> {
   const rows = rowOperations(context);
   // `encodeKey` copies a key that was passed as bytes, so the caller cannot modify it later.
-  const row = encodeKey(key);
+  const row = detached(encodeKey(key));
   return {
     take: (staleVersion, options) =>
       rows.put(row, value, { ...options, ttlMs, ...takeCondition(staleVersion) }),
@@ -176,7 +178,7 @@ export async function takeLease(
   options: LeaseOptions,
 ): Promise<Lease> {
   // Encode the value now, so that later changes to it have no effect while the call waits for the key.
-  const bytes = encodeValue(context.codec, value);
+  const bytes = detached(encodeValue(context.codec, value));
   return assertAcquired(
     await acquire(context, 'lease', options, (ttlMs) => leaseTarget(context, key, bytes, ttlMs)),
   );

@@ -135,15 +135,24 @@ export class ShardFeed {
         end = window.end;
         await this.#pauseDuringBacklog(window);
         if (this.#listener.crowding.pauseMs > 0) await this.#listener.crowding.pause();
-        const changes = await unlessSplit(watch.nextChanges(WAIT_MS));
-        this.polledAt = performance.now();
-        // A shard has one hash tag, so a split leaves it in one of the halves.
-        if (changes === null) watch = watch.fork()[0]!;
-        else this.#apply(window, changes);
+        watch = await this.#applyNext(window, watch);
       }
     } finally {
       watch[Symbol.dispose]();
     }
+  }
+
+  /**
+   * Applies the next changes, and returns the watch to continue with. The changes are views of a message, which a variable
+   * of the calling loop would keep in memory during the next wait.
+   */
+  async #applyNext(window: ShardWindow, watch: WatchFeed): Promise<WatchFeed> {
+    const changes = await unlessSplit(watch.nextChanges(WAIT_MS));
+    this.polledAt = performance.now();
+    // A shard has one hash tag, so a split leaves it in one of the halves.
+    if (changes === null) return watch.fork()[0]!;
+    this.#apply(window, changes);
+    return watch;
   }
 
   /** Pauses in steps, so that the next poll follows soon after the backlog has ended. */

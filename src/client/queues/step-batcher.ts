@@ -120,9 +120,9 @@ export class StepBatcher {
         // A full disk refuses a claim, but accepts the deletions of an acknowledgement.
         const isDiskFull =
           error instanceof RingkeepError && error.code === 'DISK_FULL' && error.outcome === 'not_applied';
-        for (const { reject } of isDiskFull ? this.#sendHome(batch) : batch) reject(ownCopy(error));
+        for (const { reject } of isDiskFull ? this.#sendHome(batch) : batch) reject(errorForStep(error));
         const unsent = asNotApplied(error);
-        for (const { reject } of this.#waiting.splice(0)) reject(ownCopy(unsent));
+        for (const { reject } of this.#waiting.splice(0)) reject(errorForStep(unsent));
       }
       clearInterval(timer);
     }
@@ -229,6 +229,6 @@ function isWithdrawn({ limit }: Pending): boolean {
 }
 
 /** Gives each step its own error, because each call adds its name and its callers to it. */
-function ownCopy(error: unknown): unknown {
+function errorForStep(error: unknown): unknown {
   return error instanceof RingkeepError ? copyError(error) : error;
 }

@@ -2,10 +2,11 @@
  * Converts the key ranges that callers specify (a prefix and bounds) into the half-open ranges that servers
  * accept. Keys are ordered by their bytes, which are UTF-8 for string keys. A range whose keys all share one
  * hash tag lies in a single partition.
+ * INVARIANT: a range owns its bytes, because a watch or a scan keeps it for any time.
  */
 
 import { isUint8Array } from 'node:util/types';
-import { NO_BYTES } from '../../common/bytes/bytes.ts';
+import { detached, keyAfter, NO_BYTES } from '../../common/bytes/bytes.ts';
 import { hashTag } from '../../common/cluster/hash.ts';
 import { INTERNAL_PREFIXES, isInternalKey } from '../../common/keyspaces/internal-keys.ts';
 import { checkOptionsObject, encodeKey, invalid, type Key } from '../calls/index.ts';
@@ -38,12 +39,7 @@ export interface Range {
   readonly hidesInternalKeys?: boolean;
 }
 
-const ZERO = Uint8Array.of(0);
-
-/** Returns the smallest key that is greater than `key`. */
-export function keyAfter(key: Uint8Array): Uint8Array {
-  return Buffer.concat([key, ZERO]);
-}
+export { keyAfter };
 
 /**
  * Returns the smallest key greater than all keys that begin with `prefix`, or an empty array if there is
@@ -85,14 +81,14 @@ export function rangeOf(prefix: Key, options: RangeOptions): Range {
   }
   if ((gt !== undefined && gte !== undefined) || (lt !== undefined && lte !== undefined))
     throw invalid('gt and gte are mutually exclusive, as are lt and lte');
-  const begin = isEmptyKey(prefix) ? NO_BYTES : encodeKey(prefix);
+  const begin = isEmptyKey(prefix) ? NO_BYTES : detached(encodeKey(prefix));
   let from = begin;
   let to = prefixEnd(begin);
   if (gte !== undefined) from = maxKey(from, encodeKey(gte));
   if (gt !== undefined) from = maxKey(from, keyAfter(encodeKey(gt)));
   if (lt !== undefined) to = minEnd(to, encodeKey(lt));
   if (lte !== undefined) to = minEnd(to, keyAfter(encodeKey(lte)));
-  return { from, to, prefix: begin };
+  return { from: detached(from), to: detached(to), prefix: begin };
 }
 
 const INTERNAL_RANGES = INTERNAL_PREFIXES.map((prefix) => {
@@ -136,7 +132,8 @@ export function isEmpty({ from, to }: Range): boolean {
 
 /** Returns the range of one key. */
 export function rangeOfKey(key: Uint8Array): Range {
-  return { from: key, to: keyAfter(key), prefix: key };
+  const own = detached(key);
+  return { from: own, to: keyAfter(key), prefix: own };
 }
 
 /** Returns whether a key is in a range. */

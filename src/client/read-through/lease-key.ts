@@ -6,6 +6,7 @@
  */
 
 import { createHash, randomBytes } from 'node:crypto';
+import { detached } from '../../common/bytes/bytes.ts';
 import { partitionOf } from '../../common/cluster/hash.ts';
 import { type PartitionMap, sliceOfKey } from '../../common/cluster/partition-map.ts';
 import { LOAD_LEASE_KEPT_BYTES, LOAD_LEASE_PREFIX } from '../../common/keyspaces/internal-keys.ts';
@@ -45,7 +46,7 @@ export function trackLeaseKey(key: Uint8Array, map: PartitionMap): () => Uint8Ar
   let known: { readonly modulus: number; readonly leaseKey: Uint8Array } | undefined;
   return () => {
     const { modulus } = sliceOfKey(key, map);
-    if (known?.modulus !== modulus) known = { modulus, leaseKey: leaseKeyOf(key, modulus) };
+    if (known?.modulus !== modulus) known = { modulus, leaseKey: detached(leaseKeyOf(key, modulus)) };
     return known.leaseKey;
   };
 }

@@ -7,7 +7,7 @@
  * load by it (features/running-loads.ts). Unlike the lease, it needs no renewal, and so outlasts an overload.
  */
 
-import { NO_BYTES } from '../../common/bytes/bytes.ts';
+import { detached, NO_BYTES } from '../../common/bytes/bytes.ts';
 import { sliceOfKey } from '../../common/cluster/partition-map.ts';
 import { REQUEST_TIMEOUT_MS_MAX } from '../../common/limits.ts';
 import type { TransactionItem, TransactionRead } from '../../wire/protocol/index.ts';
@@ -114,7 +114,7 @@ export class LoadAttempt {
 
   async #markRunning(): Promise<void> {
     const { context, key, timeoutMs } = this.#target;
-    this.#runningKey = newRunningKeyOf(key, sliceOfKey(key, context.cluster).modulus);
+    this.#runningKey = detached(newRunningKeyOf(key, sliceOfKey(key, context.cluster).modulus));
     const options = { ack: 'quorum', ttlMs: RUNNING_TTL_MS, timeoutMs: timeoutMs() } as const;
     await context.runner.submit(putSpec(context, this.#runningKey, NO_BYTES, CODEC_TAGS.bytes, options));
   }
@@ -153,7 +153,7 @@ export class LoadAttempt {
     const lease = leaseTarget(
       { ...context, codec: 'string' },
       this.#leaseKey,
-      Buffer.from(holderName()),
+      detached(Buffer.from(holderName())),
       ttlMs,
     );
     return {

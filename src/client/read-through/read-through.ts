@@ -5,7 +5,7 @@
  */
 
 import { AsyncResource } from 'node:async_hooks';
-import { toLatin1 } from '../../common/bytes/bytes.ts';
+import { detached, toLatin1 } from '../../common/bytes/bytes.ts';
 import { ownerOf } from '../../common/cluster/partition-map.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { decodeValue, encodeKey, invalid, type Key, type ReadOptions, timeoutOf } from '../calls/index.ts';
@@ -83,7 +83,7 @@ export class ReadThrough {
     loadOptions: LoadOptions,
   ): Promise<T | undefined> {
     const [settings, options] = splitArguments(context, load, loadOptions);
-    const key = encodeKey(given);
+    const key = detached(encodeKey(given));
     const call = {
       context,
       settings,

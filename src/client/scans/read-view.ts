@@ -4,7 +4,7 @@
  * node keep-alive reads while the view is open.
  */
 
-import { NO_BYTES } from '../../common/bytes/bytes.ts';
+import { detached, NO_BYTES } from '../../common/bytes/bytes.ts';
 import { hashTag } from '../../common/cluster/hash.ts';
 import type { Slice } from '../../common/cluster/partition-map.ts';
 import { RingkeepError } from '../../common/errors.ts';
@@ -73,7 +73,7 @@ export class ReadView<T = unknown> {
     if (cluster.partitions === 0) await whenConnected(context, query.timeoutMs, query.signal);
     return askOwner(cluster, bytes, async (slice) => {
       const firstPage = await readPage(context, slice, query, NO_BYTES, 1, 'VIEW_OPEN');
-      return new ReadView<T>(context, slice, hashTag(bytes), firstPage);
+      return new ReadView<T>(context, slice, detached(hashTag(bytes)), firstPage);
     });
   }
 

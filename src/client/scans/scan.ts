@@ -8,7 +8,7 @@
  * until the caller has consumed the buffered one.
  */
 
-import { asBuffer, NO_BYTES } from '../../common/bytes/bytes.ts';
+import { asBuffer, detached, NO_BYTES, ownCopy } from '../../common/bytes/bytes.ts';
 import type { Slice } from '../../common/cluster/partition-map.ts';
 import { assert } from '../../common/errors.ts';
 import { internalPrefixOf } from '../../common/keyspaces/internal-keys.ts';
@@ -20,7 +20,6 @@ import {
   checkSignal,
   createSpec,
   decodeValue,
-  detachBytes,
   invalid,
   isIntegerIn,
   type Key,
@@ -145,7 +144,7 @@ export function defaultPageBytes(partitions: number): number {
 /** Parses the reply to a scan request into a page. */
 export function asPage(reply: Reply, operation: AnsweredOperation): ScanPage {
   const { cursor, index = 0, count = 0, view = '' } = reply.rows ?? throwUnexpectedReply(reply, operation);
-  return { rows: operation.rows ?? [], cursor: detachBytes(cursor), index, count, view };
+  return { rows: operation.rows ?? [], cursor: ownCopy(cursor), index, count, view };
 }
 
 /** Requests one scan page from a slice. Rejects with PARTITION_SPLIT if that has been split. */
@@ -184,7 +183,7 @@ function withoutHiddenKeys(page: ScanPage, keyspace: string, { range, reverse }:
   const start = keyspaceStart(keyspace);
   const prefix = internalPrefixOf(page.cursor.subarray(start.length));
   if (prefix === undefined) return { ...page, rows };
-  const first = Buffer.concat([start, Buffer.from(prefix)]);
+  const first = detached(Buffer.concat([start, Buffer.from(prefix)]));
   return { ...page, rows, cursor: reverse ? first : prefixEnd(first) };
 }
 

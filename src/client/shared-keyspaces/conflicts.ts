@@ -6,6 +6,7 @@
  *
  * INVARIANT: the key depends only on the loser, so a value that two regions overwrite is listed once.
  */
+import { ownCopy } from '../../common/bytes/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { SHARED_CONFLICT_MS } from '../../common/limits.ts';
 import type { TransactionItem } from '../../wire/protocol/index.ts';
@@ -59,7 +60,7 @@ export function toConflict<T>(context: SharedContext, record: ScanRow): SharedCo
   const row = keyEnd > 0 ? decodeRow(head.subarray(keyEnd + 1).toString(), record) : null;
   if (!row?.content)
     throw new RingkeepError('DAMAGED', `the record of a conflict in ${record.keyspace} is malformed`);
-  const keyBytes = head.subarray(0, keyEnd);
+  const keyBytes = ownCopy(head.subarray(0, keyEnd));
   return {
     key: keyBytes.toString(),
     keyBytes,

@@ -4,7 +4,7 @@
  * INVARIANT: the pages that are joined are read in one transaction. Even a list of the keys could otherwise miss one whose new row
  * arrives after the first read, and whose old row is cleaned away before the second.
  */
-import { NO_BYTES, toLatin1 } from '../../common/bytes/bytes.ts';
+import { NO_BYTES, ownCopy, toLatin1 } from '../../common/bytes/bytes.ts';
 import { REGION_PREFIX } from '../../common/keyspaces/managed-keyspaces.ts';
 import { keyspaceStart } from '../../wire/protocol/index.ts';
 import {
@@ -102,7 +102,7 @@ export function scanEntries<T>(
   for (const bound of [options.gt, options.gte, options.lt, options.lte])
     if (bound !== undefined) encodeSharedKey(bound);
   return scanJoined(context, query, transact, joinValues, ({ key, values }) => {
-    const keyBytes = callerKey(context, key);
+    const keyBytes = ownCopy(callerKey(context, key));
     return { key: keyBytes.toString(), keyBytes, ...toEntry<T>(context, values)! };
   });
 }

@@ -5,10 +5,9 @@
  * INVARIANT: a watcher holds at most one page of changes, plus one entry.
  */
 
-import { NO_BYTES } from '../../common/bytes/bytes.ts';
+import { NO_BYTES, ownCopy } from '../../common/bytes/bytes.ts';
 import type { RingkeepError } from '../../common/errors.ts';
 import { type Change, type Changes, pageBytesOfChange } from '../../wire/protocol/index.ts';
-import { detachBytes } from '../calls/index.ts';
 import { copyError } from '../engine/index.ts';
 import { isSplit } from '../ranges/index.ts';
 import type { Interest } from './interest.ts';
@@ -151,5 +150,5 @@ export class Watcher {
 
 /** Returns a change of a reply as one watch gets it. Another range of the request may have needed its value. */
 export function copyFor({ keysOnly }: Interest, change: Change): Change {
-  return { ...change, key: detachBytes(change.key), value: keysOnly ? NO_BYTES : detachBytes(change.value) };
+  return { ...change, key: ownCopy(change.key), value: keysOnly ? NO_BYTES : ownCopy(change.value) };
 }

@@ -5,7 +5,7 @@
  */
 
 import { isGeneratorFunction } from 'node:util/types';
-import { NO_BYTES } from '../../common/bytes/bytes.ts';
+import { detached, detachFields, NO_BYTES } from '../../common/bytes/bytes.ts';
 import { modulusOf, ownerOf } from '../../common/cluster/partition-map.ts';
 import { assert } from '../../common/errors.ts';
 import {
@@ -355,7 +355,7 @@ export class Attempt {
       this.#readBytes += stored.value.length;
       this.#versions.set(name, stored.found ? stored.version : 0);
       this.#endRead();
-      if (!this.#hasEnded) this.#record({ keyspace, key, index: stored.seenIndex });
+      if (!this.#hasEnded) this.#record({ keyspace, key: detached(key), index: stored.seenIndex });
       return stored;
     }, this.#onReadError);
     this.#results.set(name, result);
@@ -395,6 +395,7 @@ export class Attempt {
       if (modulus > cluster.basePartitions) read.modulus = modulus;
       this.checkOpen();
       this.#grow({ reads: 1, keyBytes: transactionKeyBytes(read) });
+      detachFields(read);
       this.#record(read);
       for (const { key, value } of page.rows) this.#readBytes += key.length + value.length;
       return patchPage(page, span, scan!.reverse === true, patchesIn({ partition, modulus }));
@@ -416,6 +417,7 @@ export class Attempt {
       dependentItems: Number(dependsOnValue(after)) - Number(before !== undefined && dependsOnValue(before)),
       itemBytes: batchBytes([after]) - batchBytes(before === undefined ? [] : [before]),
     });
+    detachFields(after);
     this.writes.set(name, after);
   }
 }

@@ -5,7 +5,7 @@
  * Keys are named as in features/key-name.ts.
  */
 
-import { fromLatin1, NO_BYTES, toLatin1 } from '../../common/bytes/bytes.ts';
+import { asBuffer, fromLatin1, NO_BYTES, ownCopy, toLatin1 } from '../../common/bytes/bytes.ts';
 import { partitionOf } from '../../common/cluster/hash.ts';
 import type { Slice } from '../../common/cluster/partition-map.ts';
 import { RingkeepError } from '../../common/errors.ts';
@@ -51,7 +51,7 @@ export function addToCounter(
       'NOT_A_COUNTER',
       'the key holds a value that is not a counter; delete it first, or use another key (only increment creates a counter, and put does not)',
       'not_applied',
-      { key: Buffer.from(key) },
+      { key: ownCopy(asBuffer(key)) },
     );
   const sum = (before === undefined ? 0n : parseCounter(before.value)!) + delta;
   if (!isInt64(sum))
@@ -59,7 +59,7 @@ export function addToCounter(
       'COUNTER_OVERFLOW',
       'the counter would leave the signed 64-bit range',
       'not_applied',
-      { key: Buffer.from(key) },
+      { key: ownCopy(asBuffer(key)) },
     );
   return {
     value: Buffer.from(String(sum)),
@@ -115,7 +115,7 @@ export function patchPage(
     const content = apply(rows.get(name));
     if (content === undefined) rows.delete(name);
     // The caller receives the key, and may change it.
-    else rows.set(name, { ...content, keyspace, key: Buffer.from(key) });
+    else rows.set(name, { ...content, keyspace, key: ownCopy(asBuffer(key)) });
   }
   const sorted = [...rows].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, row]) => row);
   return { ...page, rows: reverse ? sorted.reverse() : sorted };

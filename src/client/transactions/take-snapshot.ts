@@ -6,7 +6,7 @@
  * releases vouch for every partition, with moduli that divide the keys without gap or overlap.
  */
 
-import { NO_BYTES } from '../../common/bytes/bytes.ts';
+import { NO_BYTES, ownCopy } from '../../common/bytes/bytes.ts';
 import { impliedCount, type PartitionMap, slicesOf } from '../../common/cluster/partition-map.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { CLUSTER_SNAPSHOT_HOLD_MS, CLUSTER_SNAPSHOT_HOLD_MS_MAX } from '../../common/limits.ts';
@@ -24,7 +24,6 @@ import {
   type CallOptions,
   callSpec,
   checkOptionNames,
-  detachBytes,
   type ResultOf,
   throwUnexpectedReply,
   timeoutOf,
@@ -218,8 +217,8 @@ class SnapshotTaker {
       const { changes } = await read({ step: 'SNAPSHOT_READ_PREPARED', partition, transaction });
       for (const { keyspace, key, deleted, value, codec, expiresAt } of changes!.changes) {
         const isGone = deleted || (expiresAt > 0 && expiresAt <= result.get(partition)!.time);
-        const content = isGone ? undefined : { value: detachBytes(value), codec, expiresAt, version: 0 };
-        add(partition, { keyspace, key: detachBytes(key), apply: () => content });
+        const content = isGone ? undefined : { value: ownCopy(value), codec, expiresAt, version: 0 };
+        add(partition, { keyspace, key: ownCopy(key), apply: () => content });
       }
     };
     await mapBounded(findUnfinishedParts(all), readPart, READS_AT_A_TIME);
@@ -234,7 +233,7 @@ class SnapshotTaker {
         (total, { value }) => total + (value!.found ? parseCounter(value!.value)! : 0n),
         0n,
       );
-      const key = detachBytes(counter.key);
+      const key = ownCopy(counter.key);
       add(home, {
         keyspace: counter.keyspace,
         key,

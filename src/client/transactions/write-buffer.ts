@@ -3,6 +3,7 @@
  * key is combined with the earlier one.
  */
 
+import { asBuffer, ownCopy } from '../../common/bytes/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { CODEC_COUNTER, isInt64, narrowBigInt } from '../../common/text/text.ts';
 import type { PutOperation, TransactionItem } from '../../wire/protocol/index.ts';
@@ -46,7 +47,7 @@ export function combineWrites(first: TransactionItem | undefined, second: Transa
         'COUNTER_OVERFLOW',
         'the increments of one counter exceed the signed 64-bit range',
         'not_applied',
-        { key: Buffer.from(key) },
+        { key: ownCopy(asBuffer(key)) },
       );
     return { ...first, increment: { ...first.increment, delta: narrowBigInt(delta) } };
   }

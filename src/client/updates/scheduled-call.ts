@@ -7,6 +7,7 @@
  * unless that function began without both.
  */
 
+import { asBuffer, ownCopy } from '../../common/bytes/bytes.ts';
 import { type ErrorCode, RingkeepError } from '../../common/errors.ts';
 import { CLIENT_HELD_BYTES_MAX, RESERVATION_MS_MAX } from '../../common/limits.ts';
 import { type CallOptions, checkSignal, timeoutOf } from '../calls/index.ts';
@@ -301,7 +302,7 @@ export class ScheduledCall implements SlotUser, QueuedCall {
 
   #queueTimeout(turn: TurnWait | null): RingkeepError {
     const { lastFailure: cause } = this.#scheduler;
-    const busyKey = turn && { keyspace: turn.busyKey.keyspace, key: Buffer.from(turn.busyKey.key) };
+    const busyKey = turn && { keyspace: turn.busyKey.keyspace, key: ownCopy(asBuffer(turn.busyKey.key)) };
     const where = busyKey === null ? '' : ' on the same key';
     const reason = cause instanceof Error ? `. The last of those failed with ${cause.message}` : '';
     return new RingkeepError(

@@ -5,6 +5,7 @@
  * not computed again, because the second value could be built on top of the first.
  */
 
+import { detached } from '../../common/bytes/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { backoff } from '../../common/load/backoff.ts';
 import { CODEC_COUNTER, isInt64 } from '../../common/text/text.ts';
@@ -146,7 +147,7 @@ export async function runUpdate<T>(
   let isComputing = false;
   const call = new ScheduledCall(context, options, () => (isComputing ? null : 0));
   const { deadline } = call;
-  const key = encodeKey(given);
+  const key = detached(encodeKey(given));
   const turnKeys = (): TurnKeys => ({
     level: WHOLE_RUN,
     keys: new Map([[nameOf(context.name, key), { keyspace: context.name, key }]]),

@@ -5,7 +5,7 @@
  * watch-buffer.ts holds the changes until the caller takes them.
  */
 
-import { asBuffer, NO_BYTES } from '../../common/bytes/bytes.ts';
+import { asBuffer, NO_BYTES, ownCopy } from '../../common/bytes/bytes.ts';
 import { impliedCount, parentOf, type Slice, sliceOf } from '../../common/cluster/partition-map.ts';
 import {
   allowManyListeners,
@@ -13,7 +13,6 @@ import {
   checkOptionNames,
   checkSignal,
   decodeOrBytes,
-  detachBytes,
   invalid,
   type Key,
 } from '../calls/index.ts';
@@ -325,7 +324,7 @@ export function toChange<T>(
     type,
     key: asBuffer(key).toString('utf8'),
     // The caller may change these bytes, while a consumer group still needs them for a retry or a dead letter.
-    keyBytes: detachBytes(key),
+    keyBytes: ownCopy(key),
     value: type === 'put' ? (decode?.(codec, value) as T) : undefined,
     version,
     partition,

@@ -2,6 +2,11 @@
  * Compares and hashes byte strings, and reads and writes integers in them. Integers are little-endian. 64-bit
  * fields are written as two 32-bit halves and hold only safe integers (below 2^53), which covers all indexes,
  * epochs, times and LSNs.
+ *
+ * A view keeps its whole buffer in memory. Received messages, the output of msgpackr, and the small results of `Buffer.from`,
+ * `Buffer.concat` and `Buffer.allocUnsafe` are all views, the latter of slabs of 64 KiB.
+ * INVARIANT: bytes that outlive a request, or can wait long, have come from `ownCopy`, `detached` or `detachFields`, or were
+ * allocated outside the pool (docs/internals/architecture.md, "Owning bytes").
  */
 import { assert } from '../errors.ts';
 
@@ -97,12 +102,39 @@ export function fromLatin1(text: string): Buffer {
   return Buffer.from(text, 'latin1');
 }
 
-/** `detached` leaves bytes in a buffer that is at most this much larger than twice their length. */
-const SLAB_BYTES = 16 * 1024;
+/** Returns a copy that shares its memory with nothing. That of a Buffer is a Buffer, and that of another realm's array is of this realm. */
+export function ownCopy<Bytes extends Uint8Array>(bytes: Bytes): Bytes {
+  const isOurs = bytes instanceof Uint8Array || Buffer.isBuffer(bytes);
+  return (isOurs ? Uint8Array.prototype.slice.call(bytes) : new Uint8Array(bytes)) as Bytes;
+}
 
-/** Returns the bytes, or a copy if they are a small part of a large buffer, which they would keep in memory. */
-export function detached(bytes: Uint8Array): Uint8Array {
-  return bytes.buffer.byteLength > SLAB_BYTES + 2 * bytes.length ? Buffer.from(bytes) : bytes;
+/** Returns the bytes if they fill at least seven eighths of their buffer, and otherwise an `ownCopy`. They must not change later. */
+export function detached<Bytes extends Uint8Array>(bytes: Bytes): Bytes {
+  return bytes.byteOffset > bytes.length || 7 * bytes.buffer.byteLength > 8 * bytes.length
+    ? ownCopy(bytes)
+    : bytes;
+}
+
+/** Makes all bytes in a message `detached`, in place. The message must consist of plain objects and arrays, without cycles. */
+export function detachFields(message: object): void {
+  const fields = message as Record<string, unknown>;
+  for (const name of Array.isArray(message) ? message.keys() : Object.keys(message)) {
+    const field = fields[name];
+    if (typeof field !== 'object' || field === null) continue;
+    if (!ArrayBuffer.isView(field)) detachFields(field);
+    else {
+      const own = detached(field as Uint8Array);
+      if (own !== field) fields[name] = own;
+    }
+  }
+}
+
+/**
+ * Returns uninitialized memory for bytes that are derived from `source` and live as long. It is from Node's pool, which is faster,
+ * only if `source` lies within a larger buffer anyway.
+ */
+export function allocateLike(source: Uint8Array, length: number): Buffer {
+  return source.byteOffset === 0 ? Buffer.allocUnsafeSlow(length) : Buffer.allocUnsafe(length);
 }
 
 /** Compares two byte strings for equality. */
@@ -148,5 +180,7 @@ export function hashBetween(bytes: Uint8Array, start: number, end: number): numb
 
 /** Returns the smallest key that sorts after `key`, which is `key` followed by a zero byte. */
 export function keyAfter(key: Uint8Array): Uint8Array {
-  return Buffer.concat([key], key.length + 1);
+  const after = Buffer.alloc(key.length + 1);
+  after.set(key);
+  return after;
 }

@@ -42,7 +42,8 @@ export function getOrCreate<T>(cache: Map<string, T>, name: string, make: () => 
   if (value !== undefined) return value;
   if (cache.size >= CACHE_ENTRIES_MAX) cache.delete(cache.keys().next().value!);
   value = make();
-  cache.set(name, value);
+  // A name that was cut from a header would keep the whole header in memory.
+  cache.set(structuredClone(name), value);
   return value;
 }
 

@@ -44,7 +44,10 @@ export async function receiveBody(operation: Operation, call: RequestCall): Prom
     if (needed > body.length) {
       const capacity = Math.min(Number(headers['content-length'] ?? bytesMax), 2 * needed);
       call.reserve(capacity);
-      body = Buffer.concat([body], capacity);
+      // The request may wait, so its body is not from Node's pool.
+      const larger = Buffer.allocUnsafeSlow(capacity);
+      body.copy(larger, 0, 0, length);
+      body = larger;
     }
     length += chunk.copy(body, length);
   };

@@ -3,6 +3,7 @@
  * common decoders do. Bytes that are not UTF-8 pass through validation as the lone surrogates U+DC80 to U+DCFF.
  * INVARIANT: `bytesOfUrlText(decodeUrlText(encoded))` has exactly the bytes that `encoded` spells.
  */
+import { detached } from '../../common/bytes/bytes.ts';
 import { textOf } from '../../common/text/text.ts';
 import { invalid, type Problem } from './problems.ts';
 
@@ -31,13 +32,14 @@ export function strayPercentProblem(where: string): Problem {
 }
 
 /**
- * Returns the bytes of a key in a decoded path or query.
+ * Returns the bytes of a key in a decoded path or query. They own their memory, because a request can stay open for long.
  * @throws Problem if `encoding` is base64url and the text is not
  */
 export function bytesOfUrlText(text: string, encoding: string | undefined, name: string): Buffer {
-  if (encoding !== 'base64url') return Buffer.from(text, /\p{Surrogate}/u.test(text) ? 'latin1' : 'utf8');
+  if (encoding !== 'base64url')
+    return detached(Buffer.from(text, /\p{Surrogate}/u.test(text) ? 'latin1' : 'utf8'));
   const bytes = Buffer.from(text, 'base64url');
-  if (bytes.toString('base64url') === text.replace(/(?<=[^=])={1,2}$/, '')) return bytes;
+  if (bytes.toString('base64url') === text.replace(/(?<=[^=])={1,2}$/, '')) return detached(bytes);
   throw invalid(`${name} is not base64url, which uses - and _ in place of + and /`);
 }
 

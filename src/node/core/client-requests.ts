@@ -159,7 +159,8 @@ export class ClientRequests implements SlotRequests {
   #admit(handle: RequestHandle, request: Request, clientId: Uint8Array): void {
     const { connection } = handle;
     const { valueBytesMax } = this.#node.options;
-    if (!(request.watch?.subscription ? this.#subscribed : this.#open).open(handle)) {
+    const requests = request.watch?.subscription ? this.#subscribed : this.#open;
+    if (!requests.open(handle)) {
       const details = { retryAfterMs: OVERLOADED_RETRY_AFTER_MS };
       const error = new RingkeepError(
         'OVERLOADED',
@@ -171,6 +172,7 @@ export class ClientRequests implements SlotRequests {
       this.#node.sendReply({ connection, reply, calls: handle.calls, handle });
       return;
     }
+    requests.borrowBuffer(handle, request);
     const client = request.clientId.length > 0 ? request.clientId : clientId;
     const problem =
       checkRequest(request, valueBytesMax) ??

@@ -2,6 +2,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { CoreFixture } from '../../../test/support/fixtures/core-fixture.ts';
 import { keysOf, putItem, TransactionFixture } from '../../../test/support/fixtures/transaction-fixture.ts';
+import { slabsKeptBy, survivorsOf, withinMessage } from '../../../test/support/shared-buffers.ts';
 import { NO_BYTES, toLatin1 } from '../../common/bytes/bytes.ts';
 import { RowBatch } from '../../common/bytes/row-batch.ts';
 import {
@@ -12,9 +13,11 @@ import {
   WAL_READS_MAX,
 } from '../../common/limits.ts';
 import { createRandom } from '../../common/random.ts';
-import type { Request, WatchOperation } from '../../wire/protocol/index.ts';
+import { LINEARIZABLE_GET, type Request, type WatchOperation } from '../../wire/protocol/index.ts';
+import { BORROWED_BYTES_MAX } from '../../wire/protocol/request-buffers.ts';
+import { EntrySlabs } from './state/entry-slabs.ts';
 import { TABLE_OUTCOMES, tableOf } from './state/layout.ts';
-import { holdsLargeValue } from './state/outcomes.ts';
+import { holdsLargeValue, Outcomes } from './state/outcomes.ts';
 import { WriteThrottle } from './transfers/index.ts';
 
 const MIB = 1024 * 1024;
@@ -291,5 +294,55 @@ describe('a node that returns to many partitions', () => {
     fixture.advance(4_000);
     expect(appliedIndexes(fixture, 'c')).toEqual(appliedIndexes(fixture, 'a'));
     expect(node.core.host.valueBudget.snapshotBytes).toBe(0);
+  });
+});
+
+describe('shared buffers', () => {
+  const MESSAGE_BYTES = BORROWED_BYTES_MAX / 4;
+  const GET = { operation: 'get', put: null, get: LINEARIZABLE_GET } as const;
+
+  /** Starts a leader whose followers no longer answer, so that requests wait. */
+  function cutOff(): CoreFixture {
+    const fixture = filled(['a', 'b', 'c'], 0);
+    fixture.cut.add('b').add('c');
+    return fixture;
+  }
+
+  it('keeps a bounded number of the messages of waiting requests, and no slab for the other requests', async () => {
+    const fixture = cutOff();
+    const messages: WeakRef<ArrayBufferLike>[] = [];
+    const slabs = await slabsKeptBy(20, (at) => {
+      const [key] = withinMessage(messages, MESSAGE_BYTES, `k${at}`);
+      fixture.put('a', { sequence: at + 1, key: key!, ...GET });
+      fixture.pump();
+    });
+    expect(fixture.node('a').core.host.requests.size).toBe(20);
+    expect(await survivorsOf(messages)).toBeLessThanOrEqual(4);
+    expect(slabs).toBeLessThanOrEqual(4);
+  });
+
+  it('keeps neither the message nor a slab for a waiting watch', async () => {
+    const fixture = filled(['a'], 0);
+    const after = fixture.node('a').replica.machine.decidedIndex;
+    const messages: WeakRef<ArrayBufferLike>[] = [];
+    const slabs = await slabsKeptBy(20, (at) => {
+      const [from, to] = withinMessage(messages, 1_000, `k${at}`, at % 2 === 0 ? 'l' : '');
+      const watch = { ...WATCH, after, from: from!, to: to!, waitMs: 10_000 };
+      fixture.put('a', { sequence: 0, key: NO_BYTES, operation: 'watch', put: null, watch });
+      fixture.pump();
+    });
+    expect(fixture.node('a').core.host.requests.size).toBe(20);
+    expect([slabs, await survivorsOf(messages)]).toEqual([0, 0]);
+  });
+
+  it('keeps at most one slab for the entries and outcomes of a log', async () => {
+    const log = new EntrySlabs();
+    const outcomes = new Outcomes(0, null);
+    const slabs = await slabsKeptBy(20, (at) => {
+      const start = log.allocate(2_000);
+      log.push(log.newest, start, start + 2_000, 2_000 * at);
+      outcomes.set(at + 1, Buffer.from([0, 0]));
+    });
+    expect([slabs, log.length, outcomes.bytes]).toEqual([1, 20, 40]);
   });
 });

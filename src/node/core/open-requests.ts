@@ -12,6 +12,7 @@ import {
   type PlainRequests,
   plainMemoryBytes,
   type Request,
+  RequestBuffers,
   requestMemoryBytes,
 } from '../../wire/protocol/index.ts';
 import { awaitsOwnDisk, type RequestHandle, timeoutOf } from './host/index.ts';
@@ -44,6 +45,7 @@ export function createHandle(
     isPlain: false,
     logAheadMs: 0,
     waitingSince: 0,
+    loan: null,
     partition: request.scan?.partition ?? -1,
     appendedAt: 0,
     durableAt: 0,
@@ -78,6 +80,7 @@ export class OpenRequests {
   readonly #bytesMax: number;
   readonly #count = new UserUsage();
   readonly #bytes = new UserUsage();
+  readonly #buffers = new RequestBuffers();
 
   constructor(countMax: number, bytesMax: number) {
     this.#countMax = countMax;
@@ -94,6 +97,11 @@ export class OpenRequests {
    */
   open(handle: RequestHandle): boolean {
     return this.reserve(handle.user, handle.bytes) && this.register(handle);
+  }
+
+  /** Bounds the memory that the bytes of a request keep alive while it is open. Call it after `open`, before they are used. */
+  borrowBuffer(handle: RequestHandle, request: Request): void {
+    handle.loan = this.#buffers.borrow(request);
   }
 
   /** Counts a request against the limits, or returns false if it does not fit. `release` or `register` must follow. */
@@ -147,7 +155,7 @@ export class OpenRequests {
     if (requests === undefined || requests.get(handle.id) !== handle) return false;
     requests.delete(handle.id);
     if (requests.size === 0) this.#connections.delete(handle.connection);
-    this.release(handle.user, handle.bytes);
+    this.#end(handle);
     return true;
   }
 
@@ -155,7 +163,13 @@ export class OpenRequests {
   closeConnection(connection: number): void {
     const requests = this.#connections.get(connection);
     if (requests === undefined) return;
-    for (const handle of requests.values()) this.release(handle.user, handle.bytes);
+    for (const handle of requests.values()) this.#end(handle);
     this.#connections.delete(connection);
+  }
+
+  #end(handle: RequestHandle): void {
+    this.release(handle.user, handle.bytes);
+    this.#buffers.release(handle.loan);
+    handle.loan = null;
   }
 }

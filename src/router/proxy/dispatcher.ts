@@ -20,7 +20,6 @@ import {
   viewOfRequest,
 } from '../../wire/protocol/index.ts';
 import {
-  copyBuffers,
   decideReforward,
   type ForwardedRequest,
   failureReply,
@@ -223,7 +222,6 @@ export class Dispatcher {
         overloadedReply(this.#counters, 'node', `the queue for node ${pipeline.node}`),
       );
     } else {
-      if (!pipeline.ready) copyBuffers(forward);
       forward.epoch = route.epoch;
       pipeline.enqueue(forward);
     }
@@ -235,7 +233,6 @@ export class Dispatcher {
       const text = `the leader of partition ${forward.partition} cannot be reached`;
       return this.#requests.finish(forward, failureReply('UNAVAILABLE', 'not_applied', text));
     }
-    copyBuffers(forward);
     pipeline.enqueue(forward);
   }
 

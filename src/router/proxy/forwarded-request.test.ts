@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { putRequest } from '../../../test/support/fixtures/wire.ts';
 import type { Request } from '../../wire/protocol/messages.ts';
-import { copyBuffers, createForward, decideReforward, FORWARDS_MAX } from './forwarded-request.ts';
+import { createForward, decideReforward, FORWARDS_MAX } from './forwarded-request.ts';
 import type { Route } from './routing.ts';
 
 const sent = { attempts: 1, node: 'n1', epoch: 5, deadline: 1_000 };
@@ -47,21 +47,7 @@ describe('createForward', () => {
     expect([none.deadline, much.deadline]).toEqual([10_000, 300_000]);
   });
 
-  it('keeps its own copy of the bytes once detached', () => {
-    const message = Buffer.from('keyvalue');
-    const request = {
-      ...putRequest(1),
-      key: message.subarray(0, 3),
-      put: { value: message.subarray(3), codec: 1, ttlMs: 0 },
-    };
-    const forward = createForward(owner, request, 0, 0);
-    copyBuffers(forward);
-    message.fill(0);
-    expect(Buffer.from(forward.request.key).toString()).toBe('key');
-    expect(Buffer.from(forward.request.put?.value ?? []).toString()).toBe('value');
-  });
-
-  it('counts all the bytes of a batch, and keeps its own copy of those too', () => {
+  it('counts all the bytes of a batch', () => {
     const message = Buffer.from('keyvalue'.padEnd(100_008, 'v'));
     const item = {
       key: message.subarray(0, 3),
@@ -77,11 +63,5 @@ describe('createForward', () => {
     };
     const forward = createForward(owner, request, 0, 0);
     expect(forward.bytes).toBeGreaterThan(200_000);
-    copyBuffers(forward);
-    message.fill(0);
-    const [first] = forward.request.batch!.items;
-    expect(Buffer.from(first!.key).toString()).toBe('key');
-    expect(Buffer.from(first!.put!.value).subarray(0, 5).toString()).toBe('value');
-    expect(Buffer.from(forward.request.idempotencyKey!).toString()).toBe('keyv');
   });
 });

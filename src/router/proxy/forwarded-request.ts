@@ -16,6 +16,7 @@ import {
 } from '../../common/limits.ts';
 import { NO_USER } from '../../common/load/user-shares.ts';
 import {
+  type BufferLoan,
   type Failure,
   isWriteOperation,
   NO_DETAILS,
@@ -139,11 +140,8 @@ export interface ForwardedRequest {
   joinedGet: { readonly forward: ForwardedRequest } | null;
   /** For a hedged read, the node that has not answered the first attempt. Empty otherwise. */
   slowNode: string;
-  /**
-   * True once the request's keys and values have been copied, so that they no longer keep the client's whole
-   * received message in memory.
-   */
-  ownsBuffers: boolean;
+  /** The buffer that the request's keys and values lie in, or null if the request owns them. */
+  loan: BufferLoan | null;
   /** The router's span, if the request is sampled and has not been answered yet. Null otherwise. */
   span: RequestSpan | null;
 }
@@ -185,7 +183,7 @@ export function createForward(
     isInFlight: false,
     joinedGet: null,
     slowNode: '',
-    ownsBuffers: false,
+    loan: null,
     span: null,
   };
 }
@@ -214,39 +212,6 @@ export function isWaitingForTransfer({ deadline, replyDeadline }: ForwardedReque
 /** Returns whether the request can modify data. */
 export function isWrite({ operation }: Request): boolean {
   return isWriteOperation(operation);
-}
-
-/**
- * Copies the request's keys and values, so that a waiting request does not keep the whole received message in
- * memory.
- */
-export function copyBuffers(forward: ForwardedRequest): void {
-  if (forward.ownsBuffers) return;
-  forward.ownsBuffers = true;
-  const { request } = forward;
-  request.key = Buffer.from(request.key);
-  if (request.put) request.put.value = Buffer.from(request.put.value);
-  if (request.idempotencyKey) request.idempotencyKey = Buffer.from(request.idempotencyKey);
-  for (const range of [request.scan, request.watch]) {
-    if (range?.from) range.from = Buffer.from(range.from);
-    if (range?.to) range.to = Buffer.from(range.to);
-  }
-  for (const range of request.watch?.subscription?.ranges ?? [])
-    for (const field of ['from', 'to'] as const) range[field] = Buffer.from(range[field]);
-  if (request.scan) request.scan.cursor = Buffer.from(request.scan.cursor);
-  if (request.gets) request.gets.keys = request.gets.keys.map((key) => Buffer.from(key));
-  const { transact, validate, reserve, snapshot } = request;
-  for (const read of [...((transact ?? validate ?? reserve)?.reads ?? []), ...(reserve?.writes ?? [])]) {
-    read.key = Buffer.from(read.key);
-    if (read.to) read.to = Buffer.from(read.to);
-  }
-  if (snapshot?.counter) snapshot.counter.key = Buffer.from(snapshot.counter.key);
-  for (const item of (request.batch ?? transact)?.items ?? []) {
-    item.key = Buffer.from(item.key);
-    if (item.put) item.put.value = Buffer.from(item.put.value);
-  }
-  for (const item of transact?.items ?? [])
-    if (item.idempotencyKey?.length) item.idempotencyKey = Buffer.from(item.idempotencyKey);
 }
 
 /**

@@ -7,7 +7,7 @@
  */
 
 import { pushAll } from '../../common/structures/arrays.ts';
-import { copyBuffers, type ForwardedRequest } from './forwarded-request.ts';
+import type { ForwardedRequest } from './forwarded-request.ts';
 
 /** The requests that are waiting for their partition to get a leader. */
 export class HeldRequests {
@@ -18,9 +18,8 @@ export class HeldRequests {
     return this.#count;
   }
 
-  /** Holds a request. Its buffers are copied so that the received message can be garbage-collected. */
+  /** Holds a request. */
   add(forward: ForwardedRequest): void {
-    copyBuffers(forward);
     forward.state = 'held';
     this.#count += 1;
     const list = this.#lists.get(forward.partition);

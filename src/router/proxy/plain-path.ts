@@ -9,6 +9,7 @@
  */
 
 import { ByteBuffer } from '../../common/bytes/byte-buffer.ts';
+import { detachFields } from '../../common/bytes/bytes.ts';
 import { partitionBetween } from '../../common/cluster/hash.ts';
 import { isModulus } from '../../common/cluster/partition-map.ts';
 import { assert } from '../../common/errors.ts';
@@ -230,6 +231,7 @@ export class PlainPath implements PlainEvents {
     const partition = partitionBetween(bytes, items.keyStart(0), items.keyEnd(0), modulus);
     // The record has the header that the node got, and `createForward` takes that of the client.
     const request = record.toRequest();
+    detachFields(request);
     request.id = slots.clientRequestId[slot]!;
     request.timed = slots.isTimed[slot] === 1;
     const forward = createForward(client, request, partition, sentAt);

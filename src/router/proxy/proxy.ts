@@ -24,6 +24,7 @@ import {
   type Reply,
   type ReplyStream,
   type Request,
+  RequestBuffers,
   type RequestSink,
 } from '../../wire/protocol/index.ts';
 import { ClientStream } from './client-stream.ts';
@@ -64,6 +65,7 @@ export class RequestProxy implements KeyValueHandler {
   readonly #singleFlight = new SingleFlight();
   /** The shared gets in progress. Each is one forwarded request that answers several client gets of a key. */
   readonly #joinedGets = new Set<ForwardedRequest>();
+  readonly #buffers = new RequestBuffers();
   readonly #load: RouterLoad;
   /** The reads and polls of subscriptions, which have a limit of their own. */
   readonly #subscribed = new RouterLoad({
@@ -290,7 +292,9 @@ export class RequestProxy implements KeyValueHandler {
   }
 
   /** Counts a request against the limits, and asks the node to time it. */
-  #charge({ user, bytes, request }: ForwardedRequest): void {
+  #charge(forward: ForwardedRequest): void {
+    const { user, bytes, request } = forward;
+    forward.loan = this.#buffers.borrow(request);
     this.#startSweep();
     if (this.#options.latency !== undefined) request.timed = true;
     this.#loadOf(request).charge(user, bytes);
@@ -310,6 +314,7 @@ export class RequestProxy implements KeyValueHandler {
     this.#answer(forward, reply);
     forward.state = 'done';
     this.#loadOf(forward.request).release(forward.user, forward.bytes);
+    this.#buffers.release(forward.loan);
     if (forward.sharedKey !== null) this.#endJoinedGet(forward);
   }
 

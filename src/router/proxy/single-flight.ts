@@ -14,7 +14,7 @@ import { NO_USER } from '../../common/load/user-shares.ts';
 import { combineTraceParents } from '../../common/monitoring/trace-parent.ts';
 import { maxOf } from '../../common/structures/arrays.ts';
 import { LINEARIZABLE_GET, type Reply, type Request } from '../../wire/protocol/index.ts';
-import { copyBuffers, type ForwardedRequest, type ForwardOwner } from './forwarded-request.ts';
+import type { ForwardedRequest, ForwardOwner } from './forwarded-request.ts';
 import { bucketOf, KEY_BUCKETS } from './key-buckets.ts';
 
 /** The maximum number of gets of one key that are in flight at a time. Further gets wait and are combined. */
@@ -73,7 +73,6 @@ export class SingleFlight {
     else {
       key.waiting.push(forward);
       forward.state = 'joined';
-      copyBuffers(forward);
       return true;
     }
     forward.isInFlight = true;

@@ -6,8 +6,10 @@
  * INVARIANT: only the stream's first message is sent before the server has echoed the preface, so the retry
  * cannot deliver any other message twice.
  */
+
 import { connect, getDefaultAutoSelectFamily, type Socket } from 'node:net';
 import { status as Status, type StatusObject } from '@grpc/grpc-js';
+import { detached } from '../../common/bytes/bytes.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { type Method, methods } from '../codecs/index.ts';
 import type { Inbound, Rpcs } from '../protocol/index.ts';
@@ -188,7 +190,7 @@ export class FramedCall<Name extends StreamName> implements Call<Name>, RecordWr
       ...(credentials?.isMember && { ALPNProtocols: ['h2'] }),
       onread: { buffer: reusedReadBuffer(), callback },
     };
-    const first = encodeFrame(this.#method.requestSerialize(options.first));
+    const first = detached(encodeFrame(this.#method.requestSerialize(options.first)));
     let hasSentPreface = false;
     const sendPreface = (): void => {
       hasSentPreface = true;

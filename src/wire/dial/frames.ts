@@ -170,7 +170,11 @@ export class FrameReader {
 
   #reserve(bytes: number, frameBytes: number): Buffer {
     if (this.#body !== null && this.#body.length >= bytes) return this.#body;
-    const larger = Buffer.allocUnsafe(Math.min(frameBytes, 2 * bytes));
+    // The rest of a frame may take long to arrive, and a view of Node's pool would keep a whole slab until then.
+    const larger =
+      bytes === frameBytes
+        ? Buffer.allocUnsafe(bytes)
+        : Buffer.allocUnsafeSlow(Math.min(frameBytes, 2 * bytes));
     this.#body?.copy(larger, 0, 0, this.#filled);
     this.#body = larger;
     return larger;

@@ -41,5 +41,6 @@ export { connectFailure, presentedIdentity } from './port-probes.ts';
 export { type ConnectionSignals, keepConnected, type Reconnecting } from './reconnecting.ts';
 export { RECORD_FRAME_BYTES_TARGET } from './record-run.ts';
 export { isServingAt, PAIR_SERVICE, ROLE_SERVICE } from './role-health.ts';
+export { sendBuffers } from './send-buffers.ts';
 export { destroyWhenSilent, GRPC_PING_TIMEOUT_MS } from './silence.ts';
 export { type CertificateIdentity, describeCertificateError, parseIdentity, protocolOptions } from './tls.ts';

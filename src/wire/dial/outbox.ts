@@ -122,6 +122,11 @@ export class Outbox<T> {
     return this.#bytes;
   }
 
+  /** True while the transport takes no further message, so that a new item may wait as long as the receiver likes. */
+  get isBlocked(): boolean {
+    return this.#inTransport >= IN_TRANSPORT_MAX;
+  }
+
   /**
    * Queues an item for the next message.
    * @returns false if the item was not queued, because the byte limit is reached or the outbox is closed

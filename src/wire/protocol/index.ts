@@ -20,6 +20,7 @@ export * from './plain-replies.ts';
 export * from './plain-requests.ts';
 export * from './read-view-id.ts';
 export * from './reads.ts';
+export { type BufferLoan, RequestBuffers } from './request-buffers.ts';
 export * from './request-spans.ts';
 export * from './salt-hints.ts';
 export * from './scrub.ts';

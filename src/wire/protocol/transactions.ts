@@ -3,6 +3,7 @@
  * transaction in the same way.
  */
 
+import { asBuffer, ownCopy } from '../../common/bytes/bytes.ts';
 import { ownerOf, type PartitionMap } from '../../common/cluster/partition-map.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import {
@@ -97,5 +98,5 @@ export function conflictError({ keyspace, key, reason }: TransactionConflict, at
   const where = keyspace === '' ? '' : ` in keyspace ${JSON.stringify(keyspace)}`;
   const count = attempts === 1 ? 'conflicted' : `conflicted ${attempts} times, last`;
   const text = `the transaction ${count} on a key${where}: ${CONFLICT_REASONS[reason] ?? reason}`;
-  return new RingkeepError('CONFLICT', text, 'not_applied', { keyspace, key: Buffer.from(key) });
+  return new RingkeepError('CONFLICT', text, 'not_applied', { keyspace, key: ownCopy(asBuffer(key)) });
 }

@@ -5,8 +5,10 @@
  * buffered here. TCP flow control holds back the sender.
  * INVARIANT: 'cancelled' is emitted exactly once, when the connection closes for any reason.
  */
+
 import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
+import { detached, ownCopy } from '../../common/bytes/bytes.ts';
 import { type Method, methods } from '../codecs/index.ts';
 import {
   FrameReader,
@@ -22,7 +24,6 @@ import {
 import { readInto } from './accepted-reads.ts';
 import { PieceWriter } from './piece-writer.ts';
 import { peerOf } from './port.ts';
-import type { PendingLimit } from './send-buffers.ts';
 import type { Call, Valve } from './streams.ts';
 
 /**
@@ -46,9 +47,9 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Val
 
   /**
    * Takes over a paused socket from which the preface, the fixed string that opens a framed connection, has
-   * been read. `pendingLimit` bounds the bytes that are passed to the socket at a time.
+   * been read.
    */
-  constructor(name: StreamName, socket: Socket, pendingLimit?: PendingLimit) {
+  constructor(name: StreamName, socket: Socket) {
     super();
     this.#socket = socket;
     this.#peer = peerOf(socket);
@@ -68,14 +69,14 @@ export class FramedServerCall extends EventEmitter implements Call<unknown>, Val
     const onProgress = (): void => {
       if (this.#isPaused) this.#keepalive.markReceived();
     };
-    this.#writer = new PieceWriter(socket, onProgress, pendingLimit);
+    this.#writer = new PieceWriter(socket, onProgress);
     const onRecords = (bytes: Buffer, start: number, end: number): void => {
       if (!this.#isHolding()) return this.#emitRecords(bytes, start, end);
-      this.#heldFrames.push({ bytes: Buffer.from(bytes.subarray(start, end)), hasRecords: true });
+      this.#heldFrames.push({ bytes: ownCopy(bytes.subarray(start, end)), hasRecords: true });
     };
     this.#reader = new FrameReader(
       (bytes) => {
-        if (this.#isHolding()) this.#heldFrames.push({ bytes, hasRecords: false });
+        if (this.#isHolding()) this.#heldFrames.push({ bytes: detached(bytes), hasRecords: false });
         else this.#decode(bytes);
       },
       () => this.#keepalive.ping(),

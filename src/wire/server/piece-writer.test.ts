@@ -23,47 +23,12 @@ it('reports progress within a large buffer, and keeps later writes and the end b
   expect(events.join(' ')).toBe('progress progress progress 0 progress 1 progress progress 2');
 });
 
-it('keeps the pending bytes within a limit, in order and without a gap in which a ping could be written', async () => {
-  const limit = 1_000;
-  const batches: Buffer[] = [];
-  const socket = new Writable({
-    writev: (chunks, done) => {
-      batches.push(Buffer.concat(chunks.map(({ chunk }) => chunk)));
-      setImmediate(() => {
-        done();
-        pendingAfterBatches.push(socket.writableLength);
-      });
-    },
-  });
-  const pendingAfterBatches: number[] = [];
-  const writer = new PieceWriter(
-    socket as Socket,
-    () => {},
-    () => limit,
-  );
-  const buffers = [4, 5_000, 996, 4, 300, 300, 300, 300, 1_000, 1_001].map((size) => randomBytes(size));
-  const written: number[] = [];
-  socket.cork();
-  for (const [at, bytes] of buffers.entries()) writer.write(bytes, () => written.push(at));
-  socket.uncork();
-  writer.end();
-  await once(socket, 'finish');
-  expect(Buffer.concat(batches).equals(Buffer.concat(buffers))).toBe(true);
-  expect(written).toEqual([...buffers.keys()]);
-  expect(Math.max(...batches.map(({ length }) => length))).toBeLessThanOrEqual(limit + 1);
-  expect(pendingAfterBatches.indexOf(0)).toBe(batches.length - 1);
-});
-
 it('reports every write when the socket fails while pieces wait', async () => {
   const socket = new Writable({ write: (_chunk, _, done) => setImmediate(done, new Error('reset')) });
   socket.on('error', () => {});
-  const writer = new PieceWriter(
-    socket as Socket,
-    () => {},
-    () => 1_000,
-  );
-  const writes = [5_000, 10, 5_000].map(
+  const writer = new PieceWriter(socket as Socket, () => {});
+  const writes = [600_000, 10, 600_000].map(
     (size) => new Promise((resolve) => writer.write(Buffer.alloc(size), () => resolve(size))),
   );
-  expect(await Promise.all(writes)).toEqual([5_000, 10, 5_000]);
+  expect(await Promise.all(writes)).toEqual([600_000, 10, 600_000]);
 });

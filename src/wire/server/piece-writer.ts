@@ -1,12 +1,10 @@
 /**
  * Writes large buffers to a socket piece by piece. Node reports a write only when all of it is done, so a
- * caller that slowly reads one large reply would otherwise look like a caller that reads nothing. With TLS, the
- * pieces also keep a connection's send buffer within its limit (send-buffers.ts).
+ * caller that slowly reads one large reply would otherwise look like a caller that reads nothing.
  * INVARIANT: buffers are written in order, and the socket has a pending write until the last one is done.
  */
 import type { Socket } from 'node:net';
 import { writeAtOnce } from '../dial/index.ts';
-import type { PendingLimit } from './send-buffers.ts';
 
 /** The size of one piece. It crosses a link of 256 kbit/s within the server's timeout for a silent caller. */
 const PIECE_BYTES = 256 * 1024;
@@ -15,18 +13,13 @@ const PIECE_BYTES = 256 * 1024;
 export class PieceWriter {
   readonly #socket: Socket;
   readonly #onProgress: () => void;
-  readonly #pendingLimit: PendingLimit | undefined;
   /** The calls that wait for the buffer that is being written in pieces. Null if there is no such buffer. */
   #deferred: (() => void)[] | null = null;
 
-  /**
-   * `onProgress` is called whenever the socket has accepted a buffer or a piece of one. With `pendingLimit`, the socket's
-   * pending bytes stay within that limit, apart from single bytes.
-   */
-  constructor(socket: Socket, onProgress: () => void, pendingLimit?: PendingLimit) {
+  /** `onProgress` is called whenever the socket has accepted a buffer or a piece of one. */
+  constructor(socket: Socket, onProgress: () => void) {
     this.#socket = socket;
     this.#onProgress = onProgress;
-    this.#pendingLimit = pendingLimit;
   }
 
   /** Writes the first `length` bytes after all earlier ones. Calls `onWritten` when they are written or the socket fails. */
@@ -39,7 +32,7 @@ export class PieceWriter {
 
   #writeLater(bytes: Uint8Array, onWritten: () => void): void {
     if (this.#deferred !== null) return void this.#deferred.push(() => this.#writeLater(bytes, onWritten));
-    if (this.#pieceBytesOf(bytes) < bytes.length) {
+    if (bytes.length > PIECE_BYTES) {
       this.#deferred = [];
       return this.#writePieces(bytes, onWritten);
     }
@@ -55,19 +48,11 @@ export class PieceWriter {
     else this.#deferred.push(() => this.end());
   }
 
-  /** Returns how many of the bytes the socket may get now. A full socket gets one, whose callback tells when it has drained. */
-  #pieceBytesOf(bytes: Uint8Array): number {
-    const wanted = Math.min(bytes.length, PIECE_BYTES);
-    if (this.#pendingLimit === undefined) return wanted;
-    const pending = this.#socket.writableLength;
-    return Math.min(wanted, Math.max(1, this.#pendingLimit(pending + wanted) - pending));
-  }
-
   #writePieces(rest: Uint8Array, onWritten: () => void): void {
-    const pieceBytes = this.#pieceBytesOf(rest);
-    this.#socket.write(rest.subarray(0, pieceBytes), (error) => {
+    this.#socket.write(rest.subarray(0, PIECE_BYTES), (error) => {
       this.#onProgress();
-      if (!error && rest.length > pieceBytes) return this.#writePieces(rest.subarray(pieceBytes), onWritten);
+      if (!error && rest.length > PIECE_BYTES)
+        return this.#writePieces(rest.subarray(PIECE_BYTES), onWritten);
       const deferred = this.#deferred!;
       this.#deferred = null;
       for (const resume of deferred) resume();

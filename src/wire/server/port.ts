@@ -8,7 +8,14 @@ import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { HANDSHAKES_MAX } from '../../common/limits.ts';
-import { type Address, listenError, PREFACE_BYTES, PREFACES, type StreamName } from '../dial/index.ts';
+import {
+  type Address,
+  listenError,
+  PREFACE_BYTES,
+  PREFACES,
+  type StreamName,
+  sendBuffers,
+} from '../dial/index.ts';
 import type { Caller } from '../protocol/index.ts';
 import { ConnectionTable } from './connection-table.ts';
 import { type AuthRequest, type ConnectionInfo, type Guard, isMemberConnection } from './guard.ts';
@@ -43,6 +50,14 @@ export function peerOf({ remoteAddress, remotePort }: Socket): string {
 }
 
 /**
+ * Returns whether a port bounds a connection's send buffers (dial/send-buffers.ts). Nodes and routers are few, and carry the
+ * replies of many clients, so they must not be slowed down.
+ */
+export function hasBoundedBuffers(info: ConnectionInfo): boolean {
+  return info.isSecure && !isMemberConnection(info);
+}
+
+/**
  * The settings of a port and the handlers that take over its connections. All received bytes can still be
  * read from the socket that a handler gets, except for the fixed string (the preface) that opens a framed
  * connection.
@@ -59,8 +74,8 @@ export interface PortOptions {
    * Returns whether the server offers the streaming method `name` over framed connections (dial/frames.ts).
    */
   acceptsFrames(name: StreamName): boolean;
-  onFrames(name: StreamName, socket: Socket, info: ConnectionInfo): void;
-  onOther(socket: Socket): void;
+  onFrames(name: StreamName, socket: Socket): void;
+  onOther(socket: Socket, info: ConnectionInfo): void;
 }
 
 /**
@@ -244,8 +259,9 @@ export class Port {
       if (!info.isSecure) this.#options.guard?.countPlaintext(1);
       socket.off('data', onData).pause();
       socket.unshift(name === undefined ? firstBytes : firstBytes.subarray(PREFACE_BYTES));
-      if (name === undefined) this.#options.onOther(socket);
-      else this.#options.onFrames(name, socket, info);
+      if (hasBoundedBuffers(info)) sendBuffers.bound(socket);
+      if (name === undefined) this.#options.onOther(socket, info);
+      else this.#options.onFrames(name, socket);
     };
     socket.on('data', onData).resume();
   }

@@ -4,8 +4,14 @@
  * INVARIANT: after reading is paused, at most one more message arrives: the one whose read was already
  * requested.
  */
-import { type Metadata, ServerInterceptingCall, type ServerInterceptor } from '@grpc/grpc-js';
+import {
+  type Metadata,
+  ServerInterceptingCall,
+  type ServerInterceptingCallInterface,
+  type ServerInterceptor,
+} from '@grpc/grpc-js';
 import { assert } from '../../common/errors.ts';
+import { dropReceivedChunks } from './received-chunks.ts';
 import type { Valve } from './streams.ts';
 
 /**
@@ -27,8 +33,14 @@ export function valveOf({ metadata }: { readonly metadata: Metadata }): Valve {
  * individual reads, so that HTTP/2 flow control holds back the sender during a pause.
  */
 class ReadValve extends ServerInterceptingCall {
+  readonly #call: ServerInterceptingCallInterface;
   #isPaused = false;
   #readWanted = false;
+
+  constructor(call: ServerInterceptingCallInterface) {
+    super(call);
+    this.#call = call;
+  }
 
   pauseReading(): void {
     this.#isPaused = true;
@@ -49,7 +61,10 @@ class ReadValve extends ServerInterceptingCall {
         valves.set(metadata, this);
         listener.onReceiveMetadata(metadata);
       },
-      onReceiveMessage: (message: unknown) => listener.onReceiveMessage(message),
+      onReceiveMessage: (message: unknown) => {
+        dropReceivedChunks(this.#call);
+        listener.onReceiveMessage(message);
+      },
       onReceiveHalfClose: () => listener.onReceiveHalfClose(),
       onCancel: () => listener.onCancel(),
     });

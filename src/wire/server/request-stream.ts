@@ -5,6 +5,7 @@
  * starts. A plain request stays bytes if it can start at once, and is otherwise converted to an object.
  */
 
+import { detachFields } from '../../common/bytes/bytes.ts';
 import type { RouterRecord } from '../../common/cluster/topology.ts';
 import { RingkeepError } from '../../common/errors.ts';
 import { logRecords } from '../codecs/index.ts';
@@ -162,7 +163,10 @@ export class ServerRequestStream implements ReplyStream {
       const refusal = this.#requests.checkReply(reply);
       if (refusal !== null || reply.end) this.#requests.end(reply, now);
       if (refusal !== null) this.#end(reply.id, refusal);
-      else this.#stream.outbox.pushUnbounded(reply);
+      else {
+        if (this.#stream.outbox.isBlocked) detachFields(reply);
+        this.#stream.outbox.pushUnbounded(reply);
+      }
     }
     this.#afterReplies(now);
   }
@@ -362,7 +366,11 @@ export class ServerRequestStream implements ReplyStream {
         this.#turnBudget -= 1;
         this.#requests.start(request, now);
         accepted.push(request);
-      } else this.#requests.enqueue(request, now);
+      } else {
+        // A request that has only missed this turn waits together with the rest of its message.
+        if (this.#turnBudget > 0) detachFields(request);
+        this.#requests.enqueue(request, now);
+      }
     }
     if (accepted.length > 0) sink.onRequests(accepted);
     this.#resumeAfterPause(now);

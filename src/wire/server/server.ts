@@ -43,12 +43,12 @@ import type { ServerContext } from './context.ts';
 import { SHARE_PERIOD_MS } from './fair-shares.ts';
 import { FramedServerCall } from './framed-server-call.ts';
 import { type Guard, isMemberConnection } from './guard.ts';
+import { relayHttp2 } from './http2-relay.ts';
 import { KnownSplits } from './known-splits.ts';
-import { Port } from './port.ts';
+import { hasBoundedBuffers, Port } from './port.ts';
 import { serveAttach, serveSubscribe, serveWatch } from './push-streams.ts';
 import { readValves, valveOf } from './read-valve.ts';
 import { ServerRequestStream } from './request-stream.ts';
-import { SendBuffers } from './send-buffers.ts';
 import { type Evict, type Slot, type SlotKind, Slots } from './slots.ts';
 import { StandardServices } from './standard-services.ts';
 import type { Call, Valve } from './streams.ts';
@@ -182,22 +182,20 @@ class ListeningServer implements WireServer {
     this.#addServices(guard?.protect(options.services) ?? options.services);
     // `Port` terminates TLS, so gRPC gets decrypted connections and needs no credentials.
     this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
-    const sendBuffers = new SendBuffers();
     this.#port = new Port({
       helloTimeoutMs: this.#context.limits.helloTimeoutMs,
       connectionsMax: this.#context.limits.connectionsMax,
       guard,
       alpn: 'h2',
       acceptsFrames: (name) => name in this.#streamHandlers,
-      onFrames: (name, socket, info) => {
-        // Nodes and routers are few, and carry the replies of many clients, so they must not be slowed down.
-        const isLimited = info.isSecure && !isMemberConnection(info);
-        const call = new FramedServerCall(name, socket, isLimited ? sendBuffers.limitOf(socket) : undefined);
+      onFrames: (name, socket) => {
+        const call = new FramedServerCall(name, socket);
         this.#streamHandlers[name]!(call, call);
       },
-      onOther: (socket) => {
+      onOther: (socket, info) => {
         destroyWhenSilent(socket, 2 * SERVER_KEEPALIVE_MS, true);
-        this.#injector.injectConnection(socket);
+        if (hasBoundedBuffers(info)) relayHttp2(socket, this.#injector.injectConnection);
+        else this.#injector.injectConnection(socket);
       },
     });
   }

@@ -8,7 +8,9 @@
  * until the server has ended it, so a client that does not read cannot accumulate ended streams. The
  * exception is a stream that was evicted (slots.ts), whose connection is destroyed if it does not finish.
  */
+
 import type { EventEmitter } from 'node:events';
+import { detachFields } from '../../common/bytes/bytes.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { Outbox, type OutboxOptions, type RecordWriter } from '../dial/index.ts';
 import {
@@ -180,6 +182,7 @@ export class ServerStream<Item, Message, Sink extends EndSink = EndSink> impleme
       this.#deferredEvents = null;
       const welcome = answerHello(hello, this.#context.identity(), this.#context.limits.inFlightMax);
       assert(hello !== null, 'answerHello accepted a missing hello');
+      detachFields(hello);
       this.#slot!.assign(slotOwnerOf(caller, hello));
       const peer = {
         hello,

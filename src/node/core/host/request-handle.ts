@@ -1,6 +1,6 @@
 /** Defines the state that a node keeps for a client request until it has answered it. */
 import { REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX } from '../../../common/limits.ts';
-import type { Request } from '../../../wire/protocol/index.ts';
+import type { BufferLoan, Request } from '../../../wire/protocol/index.ts';
 
 /**
  * The progress of a request, which the core marks so that the shell can report where its time went. The marks
@@ -55,6 +55,8 @@ export interface RequestHandle extends RequestMarks {
   logAheadMs: number;
   /** When the request last began to wait for a lock, for all voters or for other partitions, or 0 if it never did. */
   waitingSince: number;
+  /** The buffer that the request's keys and values lie in, or null if the request owns them. */
+  loan: BufferLoan | null;
 }
 
 /** Returns how long a node works on a request with this `timeLeftMs`, in ms. */

@@ -128,6 +128,7 @@ export class WriteSlots {
       isPlain: true,
       logAheadMs: 0,
       waitingSince: 0,
+      loan: null,
       partition: this.partition[slot]!,
       appendedAt: this.receivedAt[slot]!,
       durableAt: this.durableAt[slot]!,

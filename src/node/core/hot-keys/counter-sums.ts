@@ -16,7 +16,7 @@
  * one set of sub-counters.
  */
 
-import { toLatin1 } from '../../../common/bytes/bytes.ts';
+import { ownCopy, toLatin1 } from '../../../common/bytes/bytes.ts';
 import { isInt64 } from '../../../common/text/text.ts';
 import type { Value } from '../../../wire/protocol/index.ts';
 import type { Host, RequestHandle } from '../host/index.ts';
@@ -140,7 +140,7 @@ export class CounterSums {
     const name = toLatin1(key);
     const known = this.#states.get(name);
     if (known !== undefined) return known;
-    const state: SumState = { key: Buffer.from(key), waiting: [], round: null };
+    const state: SumState = { key: ownCopy(key), waiting: [], round: null };
     this.#states.set(name, state);
     return state;
   }

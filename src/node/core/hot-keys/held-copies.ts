@@ -8,7 +8,7 @@
  * once. A reordered or duplicated request, or one from a deposed leader, therefore installs nothing.
  */
 
-import { toLatin1 } from '../../../common/bytes/bytes.ts';
+import { asBuffer, ownCopy, toLatin1 } from '../../../common/bytes/bytes.ts';
 import { ownerOf } from '../../../common/cluster/partition-map.ts';
 import { recoveryEpochOf } from '../../../common/cluster/topology.ts';
 import { RingkeepError } from '../../../common/errors.ts';
@@ -125,7 +125,7 @@ export class HeldCopies {
       held.token = '';
       if (this.#counts.keyCopyBytes + value.value.byteLength <= COPIES_HELD_BYTES_MAX) {
         // A copy in Node's pool would keep a whole slab alive, which the limit does not count.
-        held.value = { ...value, value: Buffer.from(new Uint8Array(value.value).buffer) };
+        held.value = { ...value, value: ownCopy(asBuffer(value.value)) };
         this.#counts.keyCopyBytes += value.value.byteLength;
       } else this.#replica.event('warn', 'key_copy_refused');
     }

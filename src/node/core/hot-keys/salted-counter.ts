@@ -3,6 +3,7 @@
  * progress in opening or closing the sub-counters in other partitions.
  */
 
+import { ownCopy } from '../../../common/bytes/bytes.ts';
 import type { RequestHandle } from '../host/index.ts';
 import type { Proposal } from '../replication/index.ts';
 import { type Command, incrementOf, keyCommands, type SubCounterSet, splitUserKey } from '../state/index.ts';
@@ -83,7 +84,7 @@ export function createSaltedCounter(key: Uint8Array, set: SubCounterSet, phase: 
     unsaltNotBefore: 0,
   };
   return {
-    key: Buffer.from(key),
+    key: ownCopy(key),
     set,
     phase,
     ...defaults,

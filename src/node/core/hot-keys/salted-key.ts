@@ -3,6 +3,7 @@
  * each of its copies on other leaders, and any pending change to the partitions that hold them.
  */
 
+import { ownCopy } from '../../../common/bytes/bytes.ts';
 import type { Replica as ReplicaName } from '../../../common/cluster/topology.ts';
 import type { CopyOrderKind } from '../../../wire/protocol/index.ts';
 import type { RequestHandle } from '../host/index.ts';
@@ -118,7 +119,7 @@ export function createSaltedKey(key: Uint8Array, lastWriteIndex: number): Salted
     copyReads: 0,
     automatic: false,
   };
-  return { key: Buffer.from(key), copies: [], lastWriteIndex, ...defaults };
+  return { key: ownCopy(key), copies: [], lastWriteIndex, ...defaults };
 }
 
 /** Creates the state of a copy that an earlier leader may have installed. */

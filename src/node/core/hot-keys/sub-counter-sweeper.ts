@@ -9,7 +9,7 @@
  * never appear later.
  */
 
-import { keyAfter } from '../../../common/bytes/bytes.ts';
+import { keyAfter, ownCopy } from '../../../common/bytes/bytes.ts';
 import type { Page } from '../../store/index.ts';
 import type { Host } from '../host/index.ts';
 import type { Leader, Replica } from '../replication/index.ts';
@@ -124,7 +124,7 @@ export class SubCounterSweeper {
   }
 
   #queryHome({ counter, isOpen, key }: SubCounterKey): void {
-    const salted = Buffer.from(key);
+    const salted = ownCopy(key);
     this.#pendingCount++;
     this.#requests.send('COUNTER_ASK', salted, counter, 'home', ({ closed: isUnused }) => {
       this.#pendingCount--;

@@ -6,6 +6,7 @@
  * is safe because a decided change to a sub-counter is final, whoever requested it.
  */
 
+import { ownCopy } from '../../../common/bytes/bytes.ts';
 import { recoveryEpochOf } from '../../../common/cluster/topology.ts';
 import { narrowBigInt } from '../../../common/text/text.ts';
 import type { CounterOrder } from '../../../wire/protocol/index.ts';
@@ -139,7 +140,7 @@ export class SubCounters {
       return;
     }
     if (!this.#leader.mayAppend) return;
-    const salted = Buffer.from(request.key);
+    const salted = ownCopy(request.key);
     const command: Command = { kind: 'sub', action, salted, counter: counterSetOf(request) };
     const index = this.#leader.append(command);
     this.#waiting.push({ action, index, requester, request });

@@ -3,7 +3,7 @@
  * ordered by the keys' bytes.
  */
 
-import { compareAt, NO_BYTES } from '../../../common/bytes/bytes.ts';
+import { compareAt, detached, NO_BYTES } from '../../../common/bytes/bytes.ts';
 import { keyspaceEnd } from '../../../wire/protocol/index.ts';
 import type { RowRange } from '../../store/index.ts';
 import { INTERNAL_KEY_PREFIX, userKey } from '../state/index.ts';
@@ -30,10 +30,10 @@ export function rangeOf(
   keyspace: string,
   { allKeyspaces, from = NO_BYTES, to = NO_BYTES }: RequestedRange,
 ): KeyRange {
-  if (allKeyspaces) return { from: NO_BYTES, to: Buffer.of(INTERNAL_KEY_PREFIX) };
+  if (allKeyspaces) return { from: NO_BYTES, to: Buffer.alloc(1, INTERNAL_KEY_PREFIX) };
   return {
     from: userKey(keyspace, from),
-    to: to.byteLength > 0 ? userKey(keyspace, to) : keyspaceEnd(keyspace),
+    to: to.byteLength > 0 ? userKey(keyspace, to) : detached(keyspaceEnd(keyspace)),
   };
 }
 

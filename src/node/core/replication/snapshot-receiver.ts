@@ -6,7 +6,7 @@
  * INVARIANT: until the switch, the old state is unchanged and keeps serving requests; a damaged chunk is
  * never installed.
  */
-import { bytesEqual, NO_BYTES } from '../../../common/bytes/bytes.ts';
+import { bytesEqual, detached, NO_BYTES, ownCopy } from '../../../common/bytes/bytes.ts';
 import type { PeerBody, SnapshotChunk, SnapshotOffer } from '../../../wire/protocol/index.ts';
 import type { StoreWrite } from '../../store/index.ts';
 import type { Host } from '../host/index.ts';
@@ -186,7 +186,7 @@ export class SnapshotReceiver {
         this.#isWritingToStore = false;
         if (error !== null) return this.#hooks.abort(`store: ${error.message}`);
         if (chunk.done) return this.#finish();
-        this.#cursor = chunk.next;
+        this.#cursor = detached(chunk.next);
         this.#pull();
       },
     });
@@ -205,7 +205,7 @@ export class SnapshotReceiver {
       this.#mark = decodeApplied(bytes);
       this.#trailer = decodeTrailer(appliedMarkTrailer(bytes));
     }
-    if (table === TABLE_EPOCH_TIMES) this.#epochTimes = Buffer.from(stripRowChecksum(row, value));
+    if (table === TABLE_EPOCH_TIMES) this.#epochTimes = ownCopy(stripRowChecksum(row, value));
     if (table === TABLE_EPOCHS)
       this.#epochs = EpochStarts.decode(stripRowChecksum(row, value), this.#epochTimes);
     if (table !== TABLE_DEDUP) return;

@@ -44,7 +44,8 @@ export class EntrySlabs {
     if (this.#used + packedBytes > this.newest.length) {
       // Entries of one size fill the slab without a remainder.
       const count = Math.max(1, Math.floor(this.#slabBytes() / packedBytes));
-      this.newest = Buffer.allocUnsafe(count * packedBytes);
+      // A log that keeps entries must not keep slabs of Node's pool with them. Most logs are emptied all the time.
+      this.newest = (this.length === 0 ? Buffer.allocUnsafe : Buffer.allocUnsafeSlow)(count * packedBytes);
       this.#nextSlabBytes = Math.min(2 * this.newest.length, SLAB_BYTES_MAX);
       this.#used = 0;
     }

@@ -33,6 +33,7 @@
  */
 
 import {
+  allocateLike,
   asBuffer,
   copyBytes,
   NO_BYTES,
@@ -90,7 +91,7 @@ export function userKey(keyspace: string, key: Uint8Array): Uint8Array {
     lastKeyspace = { keyspace, prefix: new Uint8Array([name.length, ...name]) };
   }
   const { prefix } = lastKeyspace;
-  const buffer = Buffer.allocUnsafe(prefix.length + key.length);
+  const buffer = allocateLike(key, prefix.length + key.length);
   buffer.set(prefix);
   buffer.set(key, prefix.length);
   return buffer;

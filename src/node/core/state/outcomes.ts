@@ -20,7 +20,7 @@
  * index, and no history up to that index is served any more.
  */
 
-import { asBuffer, NO_BYTES, readU64, writeU64 } from '../../../common/bytes/bytes.ts';
+import { asBuffer, detached, NO_BYTES, readU64, writeU64 } from '../../../common/bytes/bytes.ts';
 import type { RowBatch } from '../../../common/bytes/row-batch.ts';
 import { VALUE_LOG_BYTES_MIN } from '../../../common/limits.ts';
 import { isRecordKey } from '../../../wire/protocol/index.ts';
@@ -251,7 +251,7 @@ export class Outcomes {
 
   /** Keeps the encoded changes of a newly decided entry in memory. */
   set(index: number, row: Buffer): void {
-    this.#rows.set(index, row);
+    this.#rows.set(index, detached(row));
     this.bytes += row.length;
   }
 

@@ -7,7 +7,15 @@
  * decided index.
  */
 
-import { asBuffer, fromLatin1, NO_BYTES, readU64, toLatin1, writeU64 } from '../../../common/bytes/bytes.ts';
+import {
+  asBuffer,
+  detached,
+  fromLatin1,
+  NO_BYTES,
+  readU64,
+  toLatin1,
+  writeU64,
+} from '../../../common/bytes/bytes.ts';
 import { DamagedRowError } from './layout.ts';
 
 /** Identifies the set of sub-counters that a salted counter is split into. */
@@ -144,7 +152,7 @@ export class SaltSets {
       header.writeUInt32LE(encoded.byteLength, 4);
       return [header, key, encoded];
     });
-    return Buffer.concat(parts);
+    return detached(Buffer.concat(parts));
   }
 
   /** Decodes salt sets from the format of `encoded`. Throws `DamagedRowError`. */

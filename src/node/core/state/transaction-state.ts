@@ -10,7 +10,7 @@
  * on all replicas at the same decided index.
  */
 
-import { fromLatin1, NO_BYTES, toLatin1 } from '../../../common/bytes/bytes.ts';
+import { fromLatin1, NO_BYTES, ownCopy, toLatin1 } from '../../../common/bytes/bytes.ts';
 import { type Footprint, FootprintIndex, NAME_OVERHEAD_BYTES } from './footprint-index.ts';
 import { DamagedRowError } from './layout.ts';
 import { type ItemResult, type PackedItem, packItems, packr, unpackItems } from './result.ts';
@@ -141,10 +141,12 @@ export class TransactionState {
   get encoded(): Uint8Array {
     this.#encoded ??= this.isEmpty
       ? NO_BYTES
-      : packr.pack([
-          [...this.#locks.values()].map(packLock),
-          [...this.#decisions.values()].map(packDecision),
-        ]);
+      : ownCopy(
+          packr.pack([
+            [...this.#locks.values()].map(packLock),
+            [...this.#decisions.values()].map(packDecision),
+          ]),
+        );
     return this.#encoded;
   }
 

@@ -9,6 +9,7 @@
  * INVARIANT: a part is locked only if the log owns all its keys, and never while the partition is being split.
  */
 
+import { detachFields } from '../../../common/bytes/bytes.ts';
 import { assert, type ErrorCode } from '../../../common/errors.ts';
 import { NODE_LOCK_BYTES_MAX, PARTITION_LOCK_BYTES_MAX } from '../../../common/limits.ts';
 import { checkDiskSpace, stepLeadMs, toReceiptItem } from '../replication/index.ts';
@@ -89,6 +90,8 @@ export class Participant {
     const isInProgress = held !== undefined || this.#preparing.has(id);
     if (!part) return;
     this.#preparing.set(id, incoming);
+    // The part may wait for a lock, and shares its message with the log entries of all partitions.
+    if (incoming.request.mayWait) detachFields(part);
     if (!isInProgress)
       this.#prepare(id, toPart(part, leader.clock, stepLeadMs(replica)), host.now + PART_WAIT_MS);
   }
