@@ -1,5 +1,7 @@
+import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { temporaryFolder } from '../../test/support/temporary-folder.ts';
 import { TemporaryFile } from '../backup/index.ts';
 import { openReader } from './formats.ts';
 import type { Input } from './input.ts';
@@ -31,4 +33,16 @@ it('reads a pipe twice, and keeps all but its last lines on disk', async () => {
   const blocks = append.mock.calls.map(([{ length }]) => length);
   expect(blocks).toHaveLength(4);
   for (const bytes of blocks) expect(bytes / 2 ** 20).toBeCloseTo(1, 1);
+});
+
+it('refuses a long pipe before the import begins if TMPDIR is not writable, and says what to do', async () => {
+  vi.stubEnv('TMPDIR', join(temporaryFolder(), 'missing'));
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const use = vi.fn(async () => 'imported');
+  const line = `{"id":1,"text":"${'x'.repeat(10_000)}"}\n`;
+  await expect(replaying(await pipeOf(line.repeat(200)), OPTIONS, use)).rejects.toThrow(
+    /nothing was imported.*set TMPDIR.*or pass a file/,
+  );
+  expect(use).not.toHaveBeenCalled();
+  expect(await replaying(await pipeOf(line), OPTIONS, use)).toBe('imported');
 });

@@ -1,6 +1,7 @@
 /** Lets an import read its input more than once, also if that is a pipe. */
 import { deserialize, serialize } from 'node:v8';
 import { TemporaryFile } from '../backup/index.ts';
+import { messageWithoutCode, RingkeepError } from '../common/errors.ts';
 import type { ReaderOptions } from './formats.ts';
 import { type Input, openInput } from './input.ts';
 import type { Line } from './line-splitter.ts';
@@ -10,7 +11,16 @@ const BLOCK_BYTES = 1024 * 1024;
 /** The memory of a line, beyond its content. */
 const LINE_OVERHEAD_BYTES = 200;
 
-/** Calls `use` with a function that opens `input` from its beginning, as often as it is called. Resolves with the result of `use`. */
+function cannotKeep({ name }: Input, cause: unknown): never {
+  if (!(cause instanceof RingkeepError)) throw cause;
+  const text = `nothing was imported, because ${name} must be read twice: ${messageWithoutCode(cause)}, or pass a file instead of a pipe`;
+  throw new RingkeepError(cause.code, text, 'not_applied', { cause });
+}
+
+/**
+ * Calls `use` with a function that opens `input` from its beginning, as often as it is called. Resolves with the result of `use`.
+ * If a pipe cannot be kept, it rejects like `TemporaryFile.append` without calling `use`.
+ */
 export async function replaying<Result>(
   input: Input,
   options: ReaderOptions,
@@ -32,7 +42,7 @@ export async function replaying<Result>(
       last.push(line);
       bytes += (line.bytes?.length ?? 0) + LINE_OVERHEAD_BYTES;
       if (bytes < BLOCK_BYTES) continue;
-      await file.append(serialize(last));
+      await file.append(serialize(last)).catch((error) => cannotKeep(input, error));
       [last, bytes] = [[], 0];
     }
     return await use(async () => ({ ...input, lines: replay() }));

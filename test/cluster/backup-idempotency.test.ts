@@ -1,5 +1,5 @@
 /** Tests that a restore brings back the idempotency keys of the writes that it restores, and no others. */
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { LogFollower } from '../../src/backup/capture/index.ts';
 import { decodeSegment, encodeSegment, isInternalName, sourceOf } from '../../src/backup/files/index.ts';
@@ -12,6 +12,7 @@ import { backup, backupJson, folderOf } from '../support/backup-command.ts';
 import { goldenTarget } from '../support/golden-target.ts';
 import { inspect } from '../support/restored-keys.ts';
 import { SteppedArchive } from '../support/stepped-archive.ts';
+import { temporaryFolder } from '../support/temporary-folder.ts';
 import { eventually } from '../support/wait.ts';
 
 async function open(partitions: number) {
@@ -172,6 +173,22 @@ describe('a restore', () => {
     await restore(url, '--keep-existing');
     await payOne();
     expect([await db.get('late'), await pay(db, 'in-image')]).toEqual([1, 100]);
+  });
+
+  it('finds out while planning that it cannot sort them to keep those of the cluster', async () => {
+    const { db } = await openForTest(1);
+    const selection = new Selection();
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const planning = findState(
+      await inspect(archive.repository),
+      {},
+      { selection, sortBytes: 1 },
+      (state) => {
+        vi.stubEnv('TMPDIR', join(temporaryFolder(), 'missing'));
+        return new Restore(db, state, { selection, existing: 'keep' }).plan();
+      },
+    );
+    await expect(planning).rejects.toThrow('set TMPDIR');
   });
 
   it('has them from derived and compared layers, and neither counts nor lists them as keys', async () => {

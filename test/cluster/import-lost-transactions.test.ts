@@ -1,6 +1,7 @@
 /** Loses writes in a real promotion, and imports them into the new primary while it is in use. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { StatementSync } from 'node:sqlite';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { RingkeepClient } from '../../src/client/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
@@ -400,3 +401,21 @@ describe('an import', () => {
     expect(await us.get('short0')).toBeUndefined();
   });
 });
+
+it.each([
+  ['transactions', (lines: string[]) => lines, 'get'],
+  ['format 4', toFormat4, 'run'],
+] as const)(
+  'stops an import of %s if its table of keys fails, and blames no line',
+  async (_, format, method) => {
+    const { us, run, lines } = await lose(async (eu) => {
+      await putAll(eu, ['a'], 1, 'once');
+      await eu.put('a', 2);
+    });
+    await us.put('a', 3);
+    const failing = vi.spyOn(StatementSync.prototype, method);
+    onTestFinished(() => failing.mockRestore());
+    failing.mockThrowOnce({ errcode: 10, errstr: 'disk I/O error' });
+    await expect(run(format(lines), '--overwrite')).rejects.toThrow(/disk I\/O error.*set TMPDIR/);
+  },
+);

@@ -7,7 +7,6 @@
  * belongs to. Whatever casts doubt on that is thrown, and the caller compares the keys instead.
  */
 
-import { tmpdir } from 'node:os';
 import { messageWithoutCode, RingkeepError } from '../../common/errors.ts';
 import { BACKUP_ARCHIVE_AGE_MS_MAX } from '../../common/limits.ts';
 import { type BackupRow, isCounterSet } from '../../wire/protocol/index.ts';
@@ -41,7 +40,7 @@ const ARCHIVE_SHARE_MAX = 0.5;
 const SMALL_ARCHIVE_BYTES = 16 * 1024 * 1024;
 /** How often the sorter may empty its memory. That is about 8 GiB of changes. */
 const SPILLS_MAX = 512;
-/** The share of the free space that the temporary file may take. The disk may also be that of a node. */
+/** The share of the free space that the temporary files may take. The disk may also be that of a node. */
 const DISK_SHARE_MAX = 0.25;
 
 const TOO_MANY_CHANGES = 'the archive has too many changes since the last backup';
@@ -107,7 +106,7 @@ export class ArchivedChanges {
   readonly #fork: readonly StoredSegment[];
   /** The last segment of the fork. */
   readonly #end: Segment;
-  readonly #sorter = new ChangeSorter();
+  readonly #sorter = new ChangeSorter({ diskShareMax: DISK_SHARE_MAX });
 
   private constructor(inspection: Inspection, base: Manifest, fork: readonly StoredSegment[], end: Segment) {
     this.base = base;
@@ -202,15 +201,8 @@ export class ArchivedChanges {
 
   /** Lets the sorter empty its memory, and throws if the sorting has outgrown a limit. */
   async #spillIfFull(): Promise<void> {
-    const sorter = this.#sorter;
-    const spillsBefore = sorter.spills;
-    await sorter.spillIfFull().catch(throwAsUnusable);
-    if (sorter.spills === spillsBefore) return;
-    if (sorter.spills > SPILLS_MAX) throw new UnusableArchiveError(TOO_MANY_CHANGES);
-    if ((await sorter.diskShare()) > DISK_SHARE_MAX)
-      throw new UnusableArchiveError(
-        `${tmpdir()} has too little free space for sorting the archived changes; set TMPDIR to a larger directory`,
-      );
+    await this.#sorter.spillIfFull().catch(throwAsUnusable);
+    if (this.#sorter.spills > SPILLS_MAX) throw new UnusableArchiveError(TOO_MANY_CHANGES);
   }
 
   /** Yields one put, delete or touch for each changed key of an image, in batches and sorted by name. */

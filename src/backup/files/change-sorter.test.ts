@@ -1,6 +1,8 @@
 /** Compares sorted and merged changes with a `Map`, and counts the bytes that merges hold. */
 import { randomBytes } from 'node:crypto';
 import { statfsSync } from 'node:fs';
+import fs from 'node:fs/promises';
+import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import * as fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
@@ -200,4 +202,30 @@ it('tells which share of the free space its file takes', async () => {
   const { bavail, bsize } = statfsSync(tmpdir());
   // Other tests use the same disk, so only the magnitude is certain.
   expect(Math.log10((await sorter.diskShare()) * bavail * bsize)).toBeCloseTo(6, 0);
+});
+
+it('keeps to its share of the free space while it merges', async () => {
+  const diskBytes = 4 * MIB;
+  const append = vi.spyOn(TemporaryFile.prototype, 'append');
+  const usedBytes = (): number =>
+    [...new Set(append.mock.contexts as TemporaryFile[])].reduce((sum, { bytes }) => sum + bytes, 0);
+  const statfs = vi.spyOn(fs, 'statfs');
+  statfs.mockImplementation(async () => ({ bavail: diskBytes - usedBytes(), bsize: 1 }) as never);
+  syncBuiltinESMExports();
+  const sorter = new ChangeSorter({ bytesMax: 1, diskShareMax: 0.25 });
+  onTestFinished(() => {
+    append.mockRestore();
+    statfs.mockRestore();
+    syncBuiltinESMExports();
+    return sorter.close();
+  });
+  const spill = (name: string): Promise<void> => {
+    sorter.add(0, { ...change('put', name, 1), value: randomBytes(400_000) });
+    return sorter.spillIfFull();
+  };
+  await spill('a');
+  // Both runs fit, but not together with the result of their merge.
+  await expect(spill('b')).rejects.toThrow('too little free space');
+  expect(usedBytes()).toBeGreaterThan(800_000);
+  expect(usedBytes()).toBeLessThanOrEqual(diskBytes / 4);
 });

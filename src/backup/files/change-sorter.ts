@@ -8,6 +8,7 @@
  */
 import { statfs } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
+import { RingkeepError } from '../../common/errors.ts';
 import { BACKUP_SORT_BYTES } from '../../common/limits.ts';
 import { type BackupRow, packBackupRows, unpackBackupRows } from '../../wire/protocol/index.ts';
 import { OUTPUT_PIECE_BYTES } from './envelope.ts';
@@ -39,6 +40,8 @@ export interface SorterOptions {
   readonly bytesMax?: number | undefined;
   /** Returns whether a change takes effect. Until `finish`, the answer may turn from false to true, but never back. */
   readonly isIncluded?: ((change: BackupRow) => boolean) | undefined;
+  /** The share of the otherwise free disk space that the files may take, also during a merge. Beyond it, sorting fails with DISK_FULL. */
+  readonly diskShareMax?: number | undefined;
 }
 
 async function* readRun({ file }: Tier, { start, end }: Run): AsyncGenerator<BackupRow[]> {
@@ -49,6 +52,7 @@ async function* readRun({ file }: Tier, { start, end }: Run): AsyncGenerator<Bac
 export class ChangeSorter {
   readonly #bytesMax: number;
   readonly #isIncluded: (change: BackupRow) => boolean;
+  readonly #diskShareMax: number | undefined;
   readonly #values = new ValueSlabs();
   #unsorted = new Map<number, BackupRow[]>();
   #bytes = 0;
@@ -59,9 +63,10 @@ export class ChangeSorter {
   /** How often the memory has been emptied into a file. */
   spills = 0;
 
-  constructor({ bytesMax = BACKUP_SORT_BYTES, isIncluded = () => true }: SorterOptions = {}) {
+  constructor({ bytesMax = BACKUP_SORT_BYTES, isIncluded = () => true, diskShareMax }: SorterOptions = {}) {
     this.#bytesMax = bytesMax;
     this.#isIncluded = isIncluded;
+    this.#diskShareMax = diskShareMax;
   }
 
   /** Adds a change. Await `spillIfFull` from time to time. */
@@ -128,7 +133,9 @@ export class ChangeSorter {
     let bytes = 0;
     const values = new ValueSlabs();
     const flush = async (): Promise<void> => {
-      await file.append(packBackupRows(block));
+      const content = packBackupRows(block);
+      await this.#checkRoom(content.length);
+      await file.append(content);
       largestBytes = Math.max(largestBytes, bytes);
       [block, bytes] = [[], 0];
     };
@@ -144,12 +151,19 @@ export class ChangeSorter {
     runs.getOrInsertComputed(group, () => []).push(run);
   }
 
-  /** Resolves with the share of the otherwise free disk space that the temporary files take, from 0 to 1. */
-  async diskShare(): Promise<number> {
+  async #checkRoom(addedBytes: number): Promise<void> {
+    if (this.#diskShareMax === undefined || (await this.diskShare(addedBytes)) <= this.#diskShareMax) return;
+    const text = `${tmpdir()} has too little free space for sorting the changes; set TMPDIR to a larger directory`;
+    throw new RingkeepError('DISK_FULL', text);
+  }
+
+  /** Resolves with the share of the otherwise free disk space that the temporary files take once they have grown by `addedBytes`. */
+  async diskShare(addedBytes = 0): Promise<number> {
     const bytes = this.#tiers.reduce((sum, { file }) => sum + file.bytes, 0);
-    if (bytes === 0) return 0;
     const space = await statfs(tmpdir()).catch(() => null);
-    return bytes / (bytes + (space === null ? 0 : space.bavail * space.bsize));
+    // If the directory is unusable, creating the first file reports the reason.
+    if (space === null) return bytes === 0 ? 0 : 1;
+    return (bytes + addedBytes) / Math.max(1, bytes + space.bavail * space.bsize);
   }
 
   /** Returns the included changes of a group as the sources of a merge, the oldest first. */

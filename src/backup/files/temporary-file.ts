@@ -17,10 +17,13 @@ const LENGTH_BYTES = 4;
 /** All files share one envelope, because deriving its master key takes 100 ms and 32 MiB. */
 let envelope: Envelope | undefined;
 
-/** Returns the error for temporary data that cannot be written. `reason` is the system's code or message. */
+/**
+ * Returns the error for temporary data that cannot be written. `reason` is the system's code or message. The error never has
+ * the code INVALID_ARGUMENT, for which an import would blame one line and continue.
+ */
 export function temporaryFileError(reason: string, isFull: boolean, cause: unknown): RingkeepError {
   const text = `cannot write a temporary file in ${tmpdir()} (${reason}); set TMPDIR to a writable directory with enough space`;
-  return new RingkeepError(isFull ? 'DISK_FULL' : 'INVALID_ARGUMENT', text, 'not_applied', { cause });
+  return new RingkeepError(isFull ? 'DISK_FULL' : 'UNAVAILABLE', text, 'not_applied', { cause });
 }
 
 /** A file that is created by its first block. Close it when done. */
@@ -30,7 +33,7 @@ export class TemporaryFile {
   /** The size of the file, which is the offset of the next block. */
   bytes = 0;
 
-  /** Appends a block. Only one call may run at a time. Rejects with DISK_FULL or INVALID_ARGUMENT. */
+  /** Appends a block. Only one call may run at a time. Rejects with DISK_FULL or UNAVAILABLE. */
   async append(content: Uint8Array): Promise<void> {
     envelope ??= new Envelope(randomBytes(32).toString('hex'));
     const wrapped = await envelope.wrap(`${this.#id}/${this.bytes}`, content);

@@ -24,7 +24,7 @@ import {
   NameTable,
 } from '../files/index.ts';
 import { forEachPartition, type Throttle } from '../pacing/index.ts';
-import { difference } from './difference.ts';
+import { difference, type PartitionedRows } from './difference.ts';
 import { RecordWriter } from './record-writer.ts';
 import { type Destination, Selection, splitName } from './selection.ts';
 import type { RestoredState } from './state.ts';
@@ -129,6 +129,25 @@ export class RecordRestore {
     return [...uncertain];
   }
 
+  /**
+   * Rejects like `ChangeSorter.spillIfFull` if `write` could not sort the records to keep the existing ones. It discards the
+   * result, because the cluster gains records until then. For the same reason, it sorts in half of the memory.
+   */
+  async checkComparison(): Promise<void> {
+    if (this.#count === 0) return;
+    for await (const _ of this.#missing(this.#state.sortBytes / 2)) return;
+  }
+
+  /** Yields the records that the restore has and the cluster lacks. */
+  #missing(sortBytes: number, signal?: AbortSignal): AsyncGenerator<BackupRow[]> {
+    const { map } = this.#reader;
+    const existing: PartitionedRows = {
+      partitionOf: (name) => partitionOfRecord(name, map),
+      read: (partition) => this.#existing(sliceOf(partition, map), signal),
+    };
+    return difference(this.#saved(this.#state.partitions), existing, sortBytes);
+  }
+
   /** Resolves with those of the `keyspaces` that have the idempotency key of a transaction that the restored state lacks. */
   async findLaterTransactions(keyspaces: readonly string[]): Promise<string[]> {
     const found: string[] = [];
@@ -206,11 +225,7 @@ export class RecordRestore {
       return forEachPartition(partitions, outer, async (partition, signal) => {
         for await (const rows of this.#saved([partition])) await this.#writer!.store(rows, signal);
       });
-    const { map } = this.#reader;
-    const missing = difference(this.#saved(partitions), {
-      partitionOf: (name) => partitionOfRecord(name, map),
-      read: (partition) => this.#existing(sliceOf(partition, map), outer),
-    });
-    for await (const rows of missing) await this.#writer!.store(rows, outer);
+    for await (const rows of this.#missing(this.#state.sortBytes, outer))
+      await this.#writer!.store(rows, outer);
   }
 }

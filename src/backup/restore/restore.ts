@@ -91,7 +91,7 @@ export class Restore {
 
   /**
    * Reads the whole state and the cluster.
-   * @throws DamagedFileError, or RingkeepError KEY_TOO_LARGE, VALUE_TOO_LARGE or PERMISSION_DENIED
+   * @throws DamagedFileError, or RingkeepError KEY_TOO_LARGE, VALUE_TOO_LARGE or PERMISSION_DENIED, or the errors of a temporary file
    */
   async plan(): Promise<RestorePlan> {
     const { selection, existing } = this.#options;
@@ -116,6 +116,7 @@ export class Restore {
     const { selection, existing, allowsPartialUndo } = this.#options;
     const undoes = existing === 'clean' || (existing === 'overwrite' && occupied.length > 0);
     const mixed = await this.#records.plan(undoes ? existing : null, occupied);
+    if (existing === 'keep') await this.#records.checkComparison();
     if (!undoes || allowsPartialUndo) return [];
     // A transaction can write to any keyspace, so only the deletion of all keys is sure to undo it whole.
     const all = used.filter((name) => !selection.spares(name));

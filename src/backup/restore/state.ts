@@ -8,6 +8,7 @@
 
 import { ownerOf, type PartitionMap, parentOf } from '../../common/cluster/partition-map.ts';
 import { TRANSACTION_MARKER_PREFIX } from '../../common/keyspaces/internal-keys.ts';
+import { BACKUP_SORT_BYTES } from '../../common/limits.ts';
 import type { Holding } from '../../common/links/link-history.ts';
 import { maxOf } from '../../common/structures/arrays.ts';
 import { type BackupEntry, type BackupRow, unpackBackupRows } from '../../wire/protocol/index.ts';
@@ -141,9 +142,14 @@ export class RestoredState {
     }
   }
 
+  /** The memory for sorting changes. */
+  get sortBytes(): number {
+    return this.#options.sortBytes ?? BACKUP_SORT_BYTES;
+  }
+
   /** Returns a sorter with the state's budget, which is closed with the state. */
   openSorter(isIncluded?: SorterOptions['isIncluded']): ChangeSorter {
-    const sorter = new ChangeSorter({ bytesMax: this.#options.sortBytes, isIncluded });
+    const sorter = new ChangeSorter({ bytesMax: this.sortBytes, isIncluded });
     return this.resources.adopt(sorter, () => sorter.close());
   }
 
