@@ -1,7 +1,8 @@
-import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { ConnectOptions, Message, RingkeepClient, Transaction } from '../../src/client/index.ts';
 import { keysOf, packRow, partitionOfShard } from '../../src/client/messages/index.ts';
 import { RETRY_PAUSE_MS } from '../../src/client/queues/index.ts';
+import { WatchFeed } from '../../src/client/watches/index.ts';
 import { RingkeepError } from '../../src/common/errors.ts';
 import { QUEUE_SHARDS } from '../../src/common/limits.ts';
 import { clusterForFile, type OperatedCluster, openCluster } from '../support/cluster.ts';
@@ -521,18 +522,23 @@ describe('a worker', () => {
     await rows.putMany(
       numbers(100).map((number) => [keysOf(0).due(1_000, `${number}`), stored(`${number}`)]),
     );
-    const { runner } = db.context;
-    const submit = runner.submit.bind(runner);
+    const { nextChanges } = WatchFeed.prototype;
+    await db.ready();
+    const partition = partitionOfShard(0, db.context.cluster);
     const pauses: number[] = [];
     let answeredAt: number | null = null;
     let handled = 0;
-    vi.spyOn(runner, 'submit').mockImplementation(async (spec) => {
-      if (!spec.watch?.from || !Buffer.from(spec.watch.from).includes(keysOf(0).watched)) return submit(spec);
+    const waits = vi.spyOn(WatchFeed.prototype, 'nextChanges').mockImplementation(async function (
+      this: WatchFeed,
+      waitMs,
+    ) {
+      if (this.slice.partition !== partition) return nextChanges.call(this, waitMs);
       if (answeredAt !== null) pauses.push(performance.now() - answeredAt);
-      const changes = await submit(spec);
+      const changes = await nextChanges.call(this, waitMs);
       answeredAt = handled > 0 && handled < 99 ? performance.now() : null;
       return changes;
     });
+    onTestFinished(() => waits.mockRestore());
     const worker = db.queue('jobs').consume(() => handled++);
     await soon(() => expect(pauses.length).toBeGreaterThan(0));
     // A claim in flight could otherwise move its message past the clean-up, into the next test.

@@ -8,5 +8,5 @@ export function forSalvage<C extends KeyspaceContext>(context: C): C {
     submit: (spec, ...rest) => inner.submit(Object.assign(spec, { isSalvage: true }), ...rest),
     ready: (timeoutMs) => inner.ready(timeoutMs),
   };
-  return { ...context, runner };
+  return { ...context, runner, logReaders: context.logReaders.through(runner) };
 }

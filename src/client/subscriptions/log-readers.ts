@@ -50,6 +50,12 @@ export class LogReaders {
     };
   }
 
+  /** Returns separate readers, whose requests pass a wrapper of the client's runner. */
+  through({ submit }: Pick<SubscriptionHost['runner'], 'submit'>): LogReaders {
+    const { runner, pageBytes } = this.#host;
+    return new LogReaders({ runner: { submit, hurry: (spec) => runner.hurry(spec) }, pageBytes });
+  }
+
   /**
    * Returns a watcher of the changes after a log index. An interest has at most one in each slice. The caller must close
    * it, or abort the interest's signal.

@@ -165,7 +165,8 @@ export class WatchFeed {
     const feeds: WatchFeed[] = [];
     const halves: Slice[] = [];
     for (const [at, answer] of answers.entries()) {
-      if (answer instanceof RingkeepError) halves.push(...halvesIn(options.range, slices[at]!));
+      if (answer instanceof RingkeepError)
+        for (const half of halvesIn(options.range, slices[at]!)) halves.push(half);
       else feeds.push(new WatchFeed(slices[at]!, options, { index: answer!.index, skip: 0, cursor: null }));
     }
     return halves.length === 0 ? feeds : feeds.concat(await WatchFeed.allFromNow(halves, options));
