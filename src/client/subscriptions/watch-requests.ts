@@ -33,10 +33,10 @@ export const PAUSE_MS = 200;
 /** The reply to a request with many ranges. */
 export type NewsReply = Changes & { readonly news: WatchNews };
 
-/** Returns whether a watch request that has failed with this error can succeed later. */
+/** Returns whether a watch request that has failed with this error can succeed later, and is still wanted. */
 export function isTransient(error: unknown): boolean {
   if (!(error instanceof RingkeepError) || isPermanentDataLoss(error) || isSplit(error)) return false;
-  return retryClass(error.code) !== 'never';
+  return error.code !== 'CANCELLED' && retryClass(error.code) !== 'never';
 }
 
 /** Resolves after `ms`, or as soon as the signal is aborted. */
