@@ -1,9 +1,13 @@
 /** The real store keeps the indexes of its tables small in memory, whatever its keys and values are (G9). */
 import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
+import { basename } from 'node:path';
 import { describe, expect, it, vi } from 'vitest';
 import { KEY_BYTES_MAX } from '../../src/common/limits.ts';
+import { DiskError } from '../../src/disk/disk.ts';
 import {
+  BlockReader,
+  blockAt,
   CHECKED_NAME,
   DEFAULT_BLOCK_BYTES,
   emptyList,
@@ -12,8 +16,10 @@ import {
   openAndCheckTable,
   readChecked,
   readManifest,
+  StoreDamage,
   StoreFiles,
   type TableLayout,
+  TRAILER_BYTES,
 } from '../../src/disk/tables/index.ts';
 import { type LevelStoreOptions, TableIndex } from '../../src/node/store/index.ts';
 import { LevelWriter } from '../../src/node/store/level-writer.ts';
@@ -89,6 +95,12 @@ async function expectRows(
     }
 }
 
+function flipFirstByte(path: string): void {
+  const bytes = fs.readFileSync(path);
+  bytes[0]! ^= 1;
+  fs.writeFileSync(path, bytes);
+}
+
 describe('the sizes of new tables', () => {
   it.each([
     ['keys with a shared prefix', prefixed, 8],
@@ -153,12 +165,50 @@ describe("the store's own indexes", () => {
     await expectRows(fixture, 100, prefixed);
   });
 
+  it('have pieces that can be read without a thread', async () => {
+    const fixture = await new ValueLogFixture().open(UNLIMITED);
+    await flush(fixture, span(0, 100), prefixed);
+    const { bytes } = encodeIndex((await layoutsOf(fixture))[0]!);
+    const root = new BlockReader(bytes.subarray(bytes.readUInt32LE(4), -TRAILER_BYTES));
+    expect(Math.max(...span(0, root.restarts).map((at) => blockAt(root, at).bytes))).toBeLessThan(64 * KIB);
+  });
+
+  it('have a name that the previous release deletes if it would build other pieces, and are trusted under it', async () => {
+    const options = { ...UNLIMITED, startTableBytes: 0 };
+    const fixture = await new ValueLogFixture().open(options);
+    await flush(fixture, span(0, 100), prefixed);
+    await flush(fixture, span(0, 20_000), short);
+    await soon(() => expect(fixture.paths('.index')).toHaveLength(2));
+    const [long, usual] = fixture.paths('.ldb').map((path) => basename(path, '.ldb'));
+    const names = fixture.paths('.index').map((path) => basename(path));
+    expect(names.map((name) => /^(\d+)\.[\da-f]{8}\.index$/.exec(name)?.[1])).toEqual([`0${long}`, usual]);
+    const store = vi.spyOn(TableIndex.prototype, 'store');
+    await fixture.open(options);
+    expect(store).not.toHaveBeenCalled();
+    await expectRows(fixture, 100, prefixed);
+  });
+
+  it.each([
+    ['is known to be full', 1e9 - 1],
+    ['turns out to be full', 1e12],
+  ])('stay in the files of the previous release if the disk %s', async (_, freeBytes) => {
+    const fixture = new ValueLogFixture();
+    const golden = fixture.restoreGolden('short-pieces.json');
+    const before = fixture.paths('.index');
+    expect(before).toHaveLength(1);
+    vi.spyOn(StoreFiles.prototype, 'add').mockRejectedValue(new DiskError('ENOSPC', 'the disk is full'));
+    const diskSpace = () => ({ freeBytes, reserveBytes: 1e9 });
+    await fixture.open({ tableIndexBytes: 8 * KIB, startTableBytes: 0, repairsDamage: false, diskSpace });
+    expect(fixture.paths('.index')).toEqual(before);
+    await golden.expectRows();
+  });
+
   it('and the bounds of their tables keep no larger buffer in memory', async () => {
     const fixture = await new ValueLogFixture().open();
     await flush(fixture, span(0, 3), short);
     const files = new StoreFiles(fixture.folder);
     const { tables } = await readManifest(files, emptyList((await readChecked(files)).manifest));
-    const kept = [tables[0]!.smallest, tables[0]!.largest, encodeIndex((await layoutsOf(fixture))[0]!)];
+    const kept = [tables[0]!.smallest, tables[0]!.largest, encodeIndex((await layoutsOf(fixture))[0]!).bytes];
     expect(kept.map(({ buffer }) => buffer.byteLength)).toEqual(kept.map(({ length }) => length));
   });
 
@@ -260,6 +310,54 @@ describe('tables with oversized indexes', () => {
       await crash();
       await expectRewritten(fixture);
     }
+  });
+
+  it('lose only the damaged block of a newer table of level 0, which has to be copied', async () => {
+    const fixture = await filled();
+    flipFirstByte(fixture.paths('.ldb').at(-1)!);
+    await fixture.open(SMALL);
+    expect(fixture.store.checked.lost.map(({ from }) => prefixed(0).equals(from))).toEqual([true]);
+    expect(span(2, COUNT).filter((at) => !newest(at).equals(fixture.store.getSync(prefixed(at))!))).toEqual(
+      [],
+    );
+  });
+
+  it('lose only a block that is damaged during the rewrite, after another start', async () => {
+    const fixture = await filled();
+    const newestTable = fixture.paths('.ldb').at(-1)!;
+    const { replace } = StoreFiles.prototype;
+    let isDamaged = false;
+    vi.spyOn(StoreFiles.prototype, 'replace').mockImplementation(function (this: StoreFiles, ...given) {
+      if (!isDamaged && given[0].endsWith('.ldb')) {
+        flipFirstByte(newestTable);
+        isDamaged = true;
+      }
+      return replace.apply(this, given);
+    });
+    const error: unknown = await fixture.open(SMALL).catch((thrown: unknown) => thrown);
+    expect(error).toMatchObject({ code: 'EIO' });
+    expect(error).not.toBeInstanceOf(StoreDamage);
+    await fixture.open(SMALL);
+    expect(fixture.store.checked.lost).toHaveLength(1);
+    expect(span(2, COUNT).filter((at) => !newest(at).equals(fixture.store.getSync(prefixed(at))!))).toEqual(
+      [],
+    );
+  });
+
+  it('get small indexes also if LevelDB has shortened the keys in theirs', async () => {
+    // LevelDB shortens a key if the first byte that differs from the next key does so by more than one.
+    const keyOf: KeyOf = (index) => {
+      const key = Buffer.alloc(KEY_BYTES_MAX, 'folder/');
+      key.set([2 * (index >> 6), 2 * (index & 63)], 100);
+      return key;
+    };
+    const options = { ...SMALL, tableIndexBytes: 4 * KIB };
+    const fixture = await new ValueLogFixture().open({ ...UNLIMITED, writeBufferBytes: 32 * KIB * KIB });
+    await flush(fixture, span(0, 3_000), keyOf);
+    expect(await indexBytesOf(fixture)).toBeGreaterThan(32 * options.tableIndexBytes);
+    await fixture.open(options);
+    expect(await indexBytesOf(fixture)).toBeLessThan(2 * options.tableIndexBytes + 2 * KEY_BYTES_MAX);
+    await expectRows(fixture, 3_000, keyOf);
   });
 
   it('are read as they are while the disk has no room for copies', async () => {

@@ -40,8 +40,8 @@ async function fillTables(): Promise<void> {
     writeFileSync(join(directory, tables.tableName(entry)), bytes);
     const layout = await tables.openAndCheckTable(files, entry);
     writeFileSync(
-      join(directory, new TableIndex(files, entry, layout.digest).fileName),
-      tables.encodeIndex(layout),
+      join(directory, new TableIndex(files, entry, layout).fileName),
+      tables.encodeIndex(layout).bytes,
     );
     entries.push({ ...entry, digest: layout.digest });
   }

@@ -5,6 +5,9 @@
 import { compress } from '../snappy.ts';
 import { BlockReader, decompressBlock, encodeTable, TAG_BYTES, withTrailer } from './block.ts';
 
+/** The most that an entry of LevelDB's index has beside its key. */
+const INDEX_ENTRY_BYTES = 20;
+
 /** Joins the contents of blocks. Each begins with a restart point, so their entries need no change. */
 function joinBlocks(blocks: readonly Buffer[]): Buffer {
   const entries: Buffer[] = [];
@@ -29,8 +32,11 @@ function lastKeyOf(contents: Buffer): Buffer {
   return entries.key(TAG_BYTES);
 }
 
-/** Returns a table without a Bloom filter whose blocks have about `blockBytes`. `stored` has all verified blocks of a table. */
-export function mergeBlocks(stored: readonly Buffer[], blockBytes: number): Buffer {
+/**
+ * Returns a table without a Bloom filter. `stored` has all verified blocks of a table. A new block has at least `blockBytesMin`,
+ * and is so large that its entry in the index has at most `indexShare` of its uncompressed size. The last block may be smaller.
+ */
+export function mergeBlocks(stored: readonly Buffer[], blockBytesMin: number, indexShare: number): Buffer {
   const merged: { stored: Buffer; last: Buffer }[] = [];
   let group: Buffer[] = [];
   let groupBytes = 0;
@@ -38,8 +44,12 @@ export function mergeBlocks(stored: readonly Buffer[], blockBytes: number): Buff
     const contents = decompressBlock(block, true);
     group.push(contents);
     groupBytes += contents.length;
-    if (groupBytes < blockBytes && at + 1 < stored.length) continue;
-    merged.push({ stored: withTrailer(compress(joinBlocks(group)), true), last: lastKeyOf(contents) });
+    const hasMore = at + 1 < stored.length;
+    if (hasMore && groupBytes < blockBytesMin) continue;
+    // The new index has this whole key, even where LevelDB's has a shortened one.
+    const last = lastKeyOf(contents);
+    if (hasMore && last.length + INDEX_ENTRY_BYTES > indexShare * groupBytes) continue;
+    merged.push({ stored: withTrailer(compress(joinBlocks(group)), true), last });
     [group, groupBytes] = [[], 0];
   }
   return encodeTable(merged);

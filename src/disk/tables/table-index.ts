@@ -27,8 +27,11 @@ import type { CheckedBlock, TableLayout } from './table-check.ts';
 export const INDEX_HEADER_BYTES = 16;
 /** A piece ends once it has about this size. */
 const PIECE_BYTES = 4_096;
-/** With long keys, a piece has the size of this many keys instead. The root repeats one key of each piece. */
-const PIECE_KEYS = 16;
+/**
+ * With long keys, a piece has the size of `keys` keys instead, because the root repeats one key of each piece. With its last
+ * entry, a piece of `bytesMax` is still small enough to be read without a thread (node/store/block-cache.ts).
+ */
+const LONG_PIECE = { keys: 16, bytesMax: 48 * 1024 };
 /** The typical size of an entry without its key, and the most. */
 const ENTRY_BYTES = { typical: 22, max: 48 };
 
@@ -82,8 +85,15 @@ function encodePiece(entries: readonly Entry[], filters: Buffer | null): Buffer 
   return piece.subarray(0, piece.writeUInt32LE(maskCrc(crc32cBetween(piece, 0, at)), at));
 }
 
+/** The index of a table. */
+export interface EncodedIndex {
+  readonly bytes: Buffer;
+  /** True if long keys have made a piece continue beyond the usual size. */
+  readonly hasLongPieces: boolean;
+}
+
 /** Returns the index of a verified table. */
-export function encodeIndex({ storedIndex, filters, checksums, digest }: TableLayout): Buffer {
+export function encodeIndex({ storedIndex, filters, checksums, digest }: TableLayout): EncodedIndex {
   const header = Buffer.alloc(INDEX_HEADER_BYTES);
   const parts: Buffer[] = [header];
   let offset = header.length;
@@ -99,6 +109,7 @@ export function encodeIndex({ storedIndex, filters, checksums, digest }: TableLa
   const pieces: Entry[] = [];
   let entries: Entry[] = [];
   let entryBytes = 0;
+  let hasLongPieces = false;
   for (let at = 0; at < checksums.length; at++) {
     const key = blocks.keyAt(at);
     const { offset, bytes } = blocks.handleAt(at);
@@ -107,7 +118,11 @@ export function encodeIndex({ storedIndex, filters, checksums, digest }: TableLa
     entries.push({ key, offset, bytes, checksum: checksums[at]!, filterFrom, filterTo });
     entryBytes += key.length + ENTRY_BYTES.typical;
     const pieceBytes = entryBytes + filterTo - entries[0]!.filterFrom;
-    if (pieceBytes < Math.max(PIECE_BYTES, PIECE_KEYS * key.length) && at + 1 < checksums.length) continue;
+    const longBytes = Math.min(LONG_PIECE.bytesMax, LONG_PIECE.keys * key.length);
+    if (pieceBytes < Math.max(PIECE_BYTES, longBytes) && at + 1 < checksums.length) {
+      hasLongPieces ||= pieceBytes >= PIECE_BYTES;
+      continue;
+    }
     pieces.push(add(entries, filters));
     [entries, entryBytes] = [[], 0];
   }
@@ -117,7 +132,7 @@ export function encodeIndex({ storedIndex, filters, checksums, digest }: TableLa
   // `Buffer.concat` would return a small index as a view of a pooled slab, which the table would keep in memory.
   const index = Buffer.allocUnsafeSlow(offset);
   parts.reduce((at, part) => at + part.copy(index, at), 0);
-  return index;
+  return { bytes: index, hasLongPieces };
 }
 
 /** Returns where the root of an index of `indexBytes` lies, or null if the header is not that of the table with this digest. */

@@ -38,7 +38,14 @@ import type { FileRepair, RowRange } from './contract.ts';
 import { ignoreFullDisk } from './contract.ts';
 import { flushRoomBytes, type LevelStoreOptions } from './options.ts';
 import { beginTrial, endTrial, hasFailedTrial } from './quick-starts.ts';
-import { hasRoomForIndexes, IndexMemory, isIndexFile, TableIndex } from './table-indexes.ts';
+import {
+  findIntactIndex,
+  hasRoomForIndexes,
+  IndexMemory,
+  indexFileNames,
+  isIndexFile,
+  TableIndex,
+} from './table-indexes.ts';
 import { PAGE_BYTES, repairTable } from './table-repair.ts';
 import { BLOCK_BYTES_MAX } from './table-sizes.ts';
 import { parseValueFileName } from './values/index.ts';
@@ -88,7 +95,7 @@ class Inspection {
   readonly #oversized = new Set<number>();
   #isQuick = false;
   /** The tables that have not been verified. */
-  readonly #trusted: TableEntry[] = [];
+  #trusted: TableEntry[] = [];
   readonly #damaged = new Map<number, StoreDamage>();
   #valueDamage: StoreDamage | null = null;
   /** The lost ranges in CHECKED, if only its edits are damaged. */
@@ -111,10 +118,24 @@ class Inspection {
     let lost = checkedList?.lost ?? this.#lostBeforeEdits;
     const isOrdered = checkedList?.ordered === true && checkedList.manifest === list.manifest;
     if (this.#repairs.length + this.#damaged.size > 0) ({ list, lost } = await this.#repair(list, lost));
-    list = await this.#shrinkIndexes(list, lost);
+    const shrunk = await catchDamage(this.#shrinkIndexes(list, lost));
+    if (shrunk instanceof StoreDamage) throw this.#errorForLateDamage(shrunk);
+    list = shrunk;
     await this.#tidy(list);
     const found = { fileRepairs: this.#repairs, valueDamage: this.#valueDamage };
     return { list, indexes: this.#indexes, isQuick: this.#isQuick, lost, isOrdered, ...found };
+  }
+
+  /**
+   * Returns the error for a table that fails when it is read again after its verification. StoreDamage would give up the whole
+   * store. Any other error acts like a crash, and the next start verifies the table again and repairs it.
+   */
+  #errorForLateDamage(damage: StoreDamage): DiskError {
+    if (!this.#options.repairsDamage) return damage;
+    return new DiskError(
+      'EIO',
+      `${damage.file} of the store has changed since it was verified: ${damage.problem}`,
+    );
   }
 
   /** Removes the hard links that a crash has left, and the index files that no table uses. */
@@ -217,6 +238,7 @@ class Inspection {
         this.#recordRepair(new StoreDamage(name, 'it is missing'), 'restored from its hard link');
     }
     await this.#check(list.tables.filter((table) => !this.#trust(table)));
+    if (this.#oversized.size > 0) await this.#distrustLevel0();
     await this.#distrustIfDamaged();
     if (checkedList === null) return list;
     // Another MANIFEST may have the writes of another build. Without new writes, LevelDB has only been opened and has compacted.
@@ -239,17 +261,24 @@ class Inspection {
   /** Returns true if a table was verified before, and may be verified again later. Each read verifies its blocks anyway. */
   #trust(table: TableEntry): boolean {
     if (!this.#isQuick || table.digest === undefined) return false;
-    const index = new TableIndex(this.#files, table, table.digest);
-    if (!this.#names.has(index.fileName) || this.#files.stat(tableName(table))?.size !== table.bytes)
-      return false;
+    const { digest, largeIndex } = table;
+    const fileName = indexFileNames(table, digest).find((name) => this.#names.has(name));
+    if (fileName === undefined || this.#files.stat(tableName(table))?.size !== table.bytes) return false;
     const isSmallEnough =
-      table.largeIndex === undefined
-        ? this.#files.stat(index.fileName)!.size <= OVERSIZED.unmeasured * this.#options.tableIndexBytes
+      largeIndex === undefined
+        ? this.#files.stat(fileName)!.size <= OVERSIZED.unmeasured * this.#options.tableIndexBytes
         : !this.#isOversized(table);
     if (!isSmallEnough) return false;
-    this.#indexes.set(table.number, index);
+    this.#indexes.set(table.number, new TableIndex(this.#files, table, { digest, largeIndex, fileName }));
     this.#trusted.push(table);
     return true;
+  }
+
+  /** Verifies the trusted tables of level 0, which are copied if an older one is rewritten. */
+  async #distrustLevel0(): Promise<void> {
+    const level0 = this.#trusted.filter(({ level }) => level === 0);
+    this.#trusted = this.#trusted.filter(({ level }) => level > 0);
+    await this.#check(level0);
   }
 
   /** Verifies the trusted tables too once any damage is found, because a repair may read all rows. */
@@ -267,16 +296,20 @@ class Inspection {
   async #addVerified(table: TableEntry, layout: TableLayout): Promise<void> {
     if (!this.#isOversized(layout)) return this.#addIndex(table, layout);
     this.#oversized.add(table.number);
-    const measured = { ...table, largeIndex: layout.largeIndex! };
-    this.#indexes.set(table.number, new TableIndex(this.#files, measured, layout.digest));
+    const { digest, largeIndex } = layout;
+    const [fileName] = indexFileNames(table, digest);
+    this.#indexes.set(table.number, new TableIndex(this.#files, table, { digest, largeIndex, fileName }));
   }
 
-  /** Keeps the index of a verified table, in a file if there are many. */
+  /** Keeps the index of a verified table, in a file if there are many. On a full disk, it uses the file that exists. */
   async #addIndex(table: TableEntry, layout: TableLayout): Promise<void> {
-    const index = new TableIndex(this.#files, table, layout);
+    const findFile = (): Promise<TableIndex | null> => findIntactIndex(this.#files, table, layout);
+    const hasRoom = hasRoomForIndexes(this.#options);
+    const index = (hasRoom ? null : await findFile()) ?? new TableIndex(this.#files, table, layout);
     this.#indexes.set(table.number, index);
-    if (this.#memory.admits(table, index)) return;
-    await (hasRoomForIndexes(this.#options) ? index.store().catch(ignoreFullDisk) : index.reuseFile());
+    if (!index.isInMemory || this.#memory.admits(table, index) || !hasRoom) return;
+    await index.store().catch(ignoreFullDisk);
+    if (index.isInMemory) this.#indexes.set(table.number, (await findFile()) ?? index);
   }
 
   /** Rewrites the tables with oversized indexes if those are too many and the disk has room, and otherwise indexes them. */
@@ -322,10 +355,9 @@ class Inspection {
     const stored = blocks.map(({ offset, bytes }) => file.subarray(offset, offset + bytes));
     // The copy gets new checksums, so the very bytes from which it is made must be intact.
     if (stored.some((block, at) => verifyBlockChecksum(block) !== checksums[at]))
-      throw new DiskError('EIO', `${tableName(old)} of the store has changed since it was verified`);
-    const factor = largeIndex!.bytes / (OVERSIZED.rewritten * this.#options.tableIndexBytes);
-    const blockBytes = Math.max(BLOCK_BYTES_MAX, (factor * largeIndex!.contentBytes) / blocks.length);
-    const bytes = mergeBlocks(stored, blockBytes);
+      throw new StoreDamage(tableName(old), 'a data block fails its checksum');
+    const indexShare = (OVERSIZED.rewritten * this.#options.tableIndexBytes) / largeIndex!.contentBytes;
+    const bytes = mergeBlocks(stored, BLOCK_BYTES_MAX, indexShare);
     const { level, smallest, largest } = old;
     return this.#writeTable({ number, level, bytes: bytes.length, smallest, largest }, bytes);
   }

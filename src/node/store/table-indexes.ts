@@ -57,6 +57,32 @@ export function isIndexFile(name: string): boolean {
   return /^\d+\.[\da-f]{8}\.index(\.tmp)?$/.test(name);
 }
 
+/**
+ * Returns the names that a table's index file can have. That of an index with long pieces begins with another zero. The
+ * previous release takes such pieces for damage under the usual name, but under this one it deletes the file and builds its own.
+ */
+export function indexFileNames(table: TableEntry, digest: number): [withLongPieces: string, usual: string] {
+  const usual = tableName(table).replace('ldb', `${digest.toString(16).padStart(8, '0')}.index`);
+  return [`0${usual}`, usual];
+}
+
+/** Returns the index of a verified table from an intact file, whatever the size of its pieces, or null. Rejects with DiskError. */
+export async function findIntactIndex(
+  files: StoreFiles,
+  table: TableEntry,
+  { digest, largeIndex }: TableLayout,
+): Promise<TableIndex | null> {
+  for (const fileName of indexFileNames(table, digest)) {
+    const found = files.stat(fileName) && (await catchDamage(files.read(fileName)));
+    if (found instanceof Buffer && isIntactIndex(found, digest))
+      return new TableIndex(files, table, { digest, largeIndex, fileName });
+  }
+  return null;
+}
+
+/** Describes an index that is not in memory. */
+type StoredIndex = Pick<TableIndex, 'digest' | 'largeIndex' | 'fileName'>;
+
 /** The index of one table. Methods that read its file fail with StoreDamage if that is damaged. */
 export class TableIndex {
   /** A checksum of the checksums of the table's data blocks. */
@@ -71,14 +97,18 @@ export class TableIndex {
   /** The read of the header that is in progress. Concurrent gets share it. */
   #readingRoot: Promise<CheckedBlock> | null = null;
 
-  /** Creates the index of a table that has just been verified, or with only a digest, one that is read from its file. */
-  constructor(files: StoreFiles, table: TableEntry, source: TableLayout | number) {
+  /** Creates the index of a table that has just been verified, or one that is read from its file. */
+  constructor(files: StoreFiles, table: TableEntry, source: TableLayout | StoredIndex) {
     this.#files = files;
-    this.digest = typeof source === 'number' ? source : source.digest;
-    this.largeIndex = (typeof source === 'number' ? table : source).largeIndex;
-    this.fileName = tableName(table).replace('ldb', `${this.digest.toString(16).padStart(8, '0')}.index`);
-    if (typeof source === 'number') return;
-    this.#bytes = encodeIndex(source);
+    this.digest = source.digest;
+    this.largeIndex = source.largeIndex;
+    if ('fileName' in source) {
+      this.fileName = source.fileName;
+      return;
+    }
+    const { bytes, hasLongPieces } = encodeIndex(source);
+    this.fileName = indexFileNames(table, this.digest)[hasLongPieces ? 0 : 1];
+    this.#bytes = bytes;
     this.#root = decodeIndexHeader(this.#bytes, this.digest, this.#bytes.length);
   }
 
@@ -148,13 +178,6 @@ export class TableIndex {
     if (this.#bytes === null) return;
     await this.#files.add(this.fileName, this.#bytes);
     this.#bytes = null;
-  }
-
-  /** Frees the memory of the index if its file already has the same bytes. Rejects with DiskError. */
-  async reuseFile(): Promise<void> {
-    if (this.#bytes === null || this.#files.stat(this.fileName)?.size !== this.#bytes.length) return;
-    const found = await catchDamage(this.#files.read(this.fileName));
-    if (!(found instanceof StoreDamage) && found.equals(this.#bytes)) this.#bytes = null;
   }
 
   /** Verifies the file, if there is one. */
