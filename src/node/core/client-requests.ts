@@ -88,6 +88,11 @@ export class ClientRequests implements SlotRequests {
     return ageMs < 0 ? null : ageMs;
   }
 
+  /** Returns whether any request awaits a disk or a quorum. */
+  isReplicating(): boolean {
+    return this.slots.size > 0 || this.#open.isReplicating();
+  }
+
   /** Returns true if the request is still waiting for its reply. */
   isOpen(handle: RequestHandle): boolean {
     const { connection, id } = handle;

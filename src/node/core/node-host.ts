@@ -157,8 +157,11 @@ export class NodeHost implements Host {
     this.archiveRetention = new ArchiveRetention(this, this.replicas.byPartition, this.checkpoints);
     this.voterRetention = new VoterRetention(this, this.replicas.byPartition, this.checkpoints);
     this.walRelease = new WalRelease(this, this.checkpoints);
-    this.transfers = new TransferBudget(options.snapshotBytesPerSecond, options.snapshotChunkBytes, () =>
-      this.requests.oldestAgeMs(this.now),
+    this.transfers = new TransferBudget(
+      options.snapshotBytesPerSecond,
+      options.snapshotChunkBytes,
+      () => this.requests.oldestAgeMs(this.now),
+      () => this.requests.isReplicating(),
     );
     this.hotKeys = new HotKeyFinder(options.boot);
     this.disk = new DiskStatus(this);

@@ -15,7 +15,7 @@ import {
   RequestBuffers,
   requestMemoryBytes,
 } from '../../wire/protocol/index.ts';
-import { awaitsOwnDisk, type RequestHandle, timeoutOf } from './host/index.ts';
+import { awaitsOwnDisk, awaitsReplication, type RequestHandle, timeoutOf } from './host/index.ts';
 import { pageBytes } from './reads/index.ts';
 
 /** The memory that every request counts with, besides its keys and values. */
@@ -142,6 +142,14 @@ export class OpenRequests {
       for (const handle of requests.values())
         if (handle.receivedAt !== null && awaitsOwnDisk(handle)) oldest = Math.min(oldest, handle.appendedAt);
     return oldest > now ? null : now - oldest;
+  }
+
+  /** Returns whether any request awaits a disk or a quorum. Watches do not count. */
+  isReplicating(): boolean {
+    for (const requests of this.#connections.values())
+      for (const handle of requests.values())
+        if (handle.receivedAt !== null && awaitsReplication(handle)) return true;
+    return false;
   }
 
   /** Returns the open request with this id on this connection, or undefined if there is none. */

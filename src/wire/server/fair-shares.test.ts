@@ -245,6 +245,23 @@ describe('a request that is larger than a share', () => {
     expect(bulk.mayStart(fixture.now)).toBe(mayStart);
   });
 
+  it.each([
+    ['write', 65, 0],
+    ['read', 1, 65],
+  ] as const)(
+    'is charged for two periods if only a get has overtaken it: a %s',
+    (ending, units, replyUnits) => {
+      const fixture = new Fixture();
+      fixture.open(fixture.join(), 1);
+      const bulk = fixture.join();
+      const [large] = fixture.open(bulk, 1, units);
+      fixture.pass(4);
+      bulk.end(fixture.open(bulk, 1)[0]!, 1, fixture.now, 'read');
+      bulk.end(large!, replyUnits, fixture.now, ending);
+      expect(bulk.pauseLeftMs(fixture.now)).toBe((65 / 8 - 1) * 250);
+    },
+  );
+
   it('is not charged endlessly after it had to wait for another reason', () => {
     const fixture = new Fixture();
     fixture.open(fixture.join(), 1);

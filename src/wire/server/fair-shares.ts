@@ -316,8 +316,9 @@ export class Share {
   #loadAt = 0;
   #periodAt = 0;
   #average = 0;
-  /** The period in which the newest request that has ended was started. */
+  /** The period in which the newest request that has ended was started, and the same for successful writes. */
   #answeredPeriod = 0;
+  #writtenPeriod = 0;
   #pausedUntil = Number.NEGATIVE_INFINITY;
   #floodsUntilPeriod = 0;
 
@@ -440,12 +441,15 @@ export class Share {
     const isRecent = this.#recent.end(units, period);
     // A watch has no units, and its duration is no latency.
     if (units === 0) return;
-    // The duration of an old request shows its cost only if it was served, and in its turn.
-    const hasWaited = !isRecent && (ending === 'failure' || this.#answeredPeriod > period + 1);
+    // The duration of an old request shows its cost only if it was served, and in its turn. Only a later write proves
+    // that it was not, because a get can pass the disk's queue. After other replies, at most two periods are charged.
+    const hasWaited = !isRecent && (ending === 'failure' || this.#writtenPeriod > period + 1);
+    const chargedMsMax = this.#answeredPeriod > period + 1 ? 2 * SHARE_PERIOD_MS : Number.POSITIVE_INFINITY;
+    if (ending === 'write') this.#writtenPeriod = Math.max(this.#writtenPeriod, period);
     this.#answeredPeriod = Math.max(this.#answeredPeriod, period);
     const excess = Math.max(units, replyUnits) / limit - 1;
     if (excess > 0 && !hasWaited) {
-      const until = Math.max(this.#pausedUntil, now) + excess * (now - startedAt);
+      const until = Math.max(this.#pausedUntil, now) + excess * Math.min(now - startedAt, chargedMsMax);
       this.#pausedUntil = Math.min(
         until,
         now + (this.#isLowPriority ? LOW_PRIORITY_PAUSE_MS_MAX : PAUSE_MS_MAX),

@@ -68,6 +68,25 @@ it("serves a router's writes while 500 of its reads wait", () => {
   expect(beside!.count / alone!.count).toBeGreaterThan(0.9);
 });
 
+describe("a client's gets, while 16 of its writes and 4 of another client wait,", () => {
+  function keptFraction(waitMs: (n: number) => number): number {
+    const gets: Load = { ...OWN, inFlight: 32, isRead: true, fromMs: 300 };
+    const writes: Load = { inFlight: 4, waitMs, fromMs: 500 };
+    const [alone] = run(SLOW_LINKS, [gets]);
+    const [beside] = run(SLOW_LINKS, [gets, { ...writes, ...OWN, inFlight: 16 }, writes]);
+    return beside!.count / alone!.count;
+  }
+
+  it('keep their rate if the writes wait for a slow voter', () => {
+    expect(keptFraction(() => 900)).toBeGreaterThan(0.75);
+  });
+
+  // Known defect: the waiting writes are too many to be skipped, so they are taken for a queue.
+  it.fails('keep their rate if the writes wait for locks', () => {
+    expect(keptFraction(between(100, 900))).toBeGreaterThan(0.75);
+  });
+});
+
 describe('a light client is still protected', () => {
   const LIGHT: Load = { inFlight: 2 };
   const FLOOD: Load = { inFlight: 1_000, fromMs: 1_000 };
@@ -82,6 +101,22 @@ describe('a light client is still protected', () => {
     ['a flood of large values', [{ ...FLOOD, inFlight: 16, bytes: 1_000_000 }], 20],
   ])('from %s', (_, others, p99Ms) => {
     expect(run(SATURATED_CPU, [LIGHT, ...others])[0]!.p99Ms).toBeLessThan(p99Ms);
+  });
+
+  it('from a flood whose requests all fail after it has been served quickly', () => {
+    const machine: Machine = { ...SATURATED_CPU, unitMs: 0.1 };
+    const quick: Load = { ...OWN, inFlight: 12, isRead: true, untilMs: 1_500 };
+    const failing: Load = { ...OWN, inFlight: 200, bytes: 100_000, fails: true, fromMs: 1_500 };
+    expect(run(machine, [{ everyMs: 20 }, quick, failing])[0]!.p99Ms).toBeLessThan(50);
+  });
+
+  // Known defect: by their latencies alone, these writes look like writes that wait for a slow voter, which must not throttle.
+  it.fails('from writes that fill the disk among far more gets', () => {
+    const machine: Machine = { unitMs: 0.005, syncMs: (_, count) => 1 + 10 * count, stepMs: 1 };
+    const writes: Load = { ...OWN, inFlight: 64, fromMs: 1_500 };
+    const [withoutGets] = run(machine, [LIGHT, writes]);
+    const [withGets] = run(machine, [LIGHT, { ...OWN, inFlight: 32, isRead: true }, writes]);
+    expect(withGets!.count / withoutGets!.count).toBeGreaterThan(0.75);
   });
 
   it('from a flood that ran alone and delays it by a second', () => {
@@ -111,6 +146,13 @@ describe('the delay of some work', () => {
     const load = new LoadDelay();
     load.measure([periodOf([...repeated(3, 240), ...repeated(30, 8)])], 125, 8, 0);
     expect(load.delayMs).toBe(30);
+  });
+
+  it('is not taken to be short while none of the work succeeds', () => {
+    const load = new LoadDelay();
+    load.measure([periodOf(repeated(1, 500))], 125, 8, 0);
+    load.measure([periodOf([], repeated(300, 500))], 125, 8, 0);
+    expect(load.waitingMs(1)).toBeGreaterThan(300);
   });
 
   it.each([

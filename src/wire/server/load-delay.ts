@@ -13,7 +13,7 @@
 const COUNTED_FACTOR = 3;
 /** A request that is later than this multiple of the work's delay has waited for something else, and does not count. */
 const WAITING_FACTOR = 16;
-/** The delay that is assumed until a request of the work has succeeded. */
+/** The delay that is assumed, at least, while no request of the work succeeds. */
 const UNKNOWN_DELAY_MS = 50;
 /** Differences in latency below this are timing noise. */
 export const NOISE_MS = 1;
@@ -61,7 +61,7 @@ export class LoadDelay {
 
   /** For how long the work can keep another connection from getting any reply. It is longer if the work gets none either. */
   get silenceMs(): number {
-    return this.#isSilent ? WAITING_FACTOR * Math.max(this.#delayMs, UNKNOWN_DELAY_MS) : this.countedMs(0);
+    return this.#isSilent ? WAITING_FACTOR * this.#delayMs : this.countedMs(0);
   }
 
   /** Returns whether the work is itself delayed for a whole period. */
@@ -87,7 +87,11 @@ export class LoadDelay {
     const isSettled = atMinimumMs > Math.max(periodMs, 2 * latencyMs, 2 * this.#latencyMs);
     this.#latencyMs = latencyMs;
     this.#isSilent = count === 0;
-    if (count === 0) return isSettled;
+    if (count === 0) {
+      // The work may have stopped succeeding because its queue has grown, so a short delay is out of date.
+      this.#delayMs = Math.max(this.#delayMs, UNKNOWN_DELAY_MS);
+      return isSettled;
+    }
     if (isSettled) [this.#baseMs, this.#baseMinimum] = [latencyMs, minimum];
     else this.#baseMs = Math.min(this.#baseMs, latencyMs);
     // A large request delays others without standing in a queue, but for no longer than the time between two replies.

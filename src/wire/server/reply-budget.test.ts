@@ -62,3 +62,8 @@ it('keeps the estimate of large replies while reads are slow', () => {
   }
   expect([0, 2, 4].map((period) => fill(budget, 0, period))).toEqual([8, 8, 8]);
 });
+
+it('stops raising the number of reads in a round while no reply has shown their size', () => {
+  const budget = new ReplyBudget(8 * MIB);
+  expect([0, 2, 4, 6, 8].map((period) => fill(budget, 0, period))).toEqual([32, 128, 512, 512, 512]);
+});

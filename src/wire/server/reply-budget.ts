@@ -15,6 +15,8 @@ import { RecentWork } from './recent-work.ts';
  * starts only a few reads at once.
  */
 const INITIAL_ESTIMATE_BYTES = 256 * 1024;
+/** Slow reads lower that estimate to no less than this, because their replies may still be large. */
+const INITIAL_ESTIMATE_BYTES_MIN = 16 * 1024;
 /** The weight of a new reply in the moving average, which therefore reflects about the last eight replies. */
 const EWMA_WEIGHT = 1 / 8;
 
@@ -22,7 +24,8 @@ const EWMA_WEIGHT = 1 / 8;
 export class ReplyBudget {
   readonly #bytesMax: number;
   #estimateBytes = INITIAL_ESTIMATE_BYTES;
-  #lastBytes = 0;
+  /** Slow reads lower the estimate to no less than this, which is the size of the last reply once there is one. */
+  #floorBytes = INITIAL_ESTIMATE_BYTES_MIN;
   readonly #pendingReads = new RecentWork();
 
   constructor(bytesMax: number) {
@@ -54,12 +57,15 @@ export class ReplyBudget {
     this.#pendingReads.end(1, period);
     if (bytes === null) return;
     this.#estimateBytes += (bytes - this.#estimateBytes) * EWMA_WEIGHT;
-    this.#lastBytes = bytes;
+    this.#floorBytes = bytes;
   }
 
   #advance(period: number): void {
     // Waiting reads bring no replies that would correct the initial estimate, and many of them would start only slowly.
     if (this.#pendingReads.advance(period) > 0)
-      this.#estimateBytes = Math.min(this.#estimateBytes, Math.max(this.#lastBytes, this.#estimateBytes / 4));
+      this.#estimateBytes = Math.min(
+        this.#estimateBytes,
+        Math.max(this.#floorBytes, this.#estimateBytes / 4),
+      );
   }
 }

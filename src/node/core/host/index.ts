@@ -15,6 +15,7 @@ export type { NodeCoreOptions, RestoreInput } from './options.ts';
 export { PeerActivity, SILENT_MS } from './peer-activity.ts';
 export {
   awaitsOwnDisk,
+  awaitsReplication,
   markAwaitingQuorum,
   markReplicated,
   type RequestHandle,

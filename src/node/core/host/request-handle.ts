@@ -82,6 +82,11 @@ export function awaitsOwnDisk(handle: RequestHandle): boolean {
   return handle.appendedAt > 0 && (handle.durableAt === 0 || handle.replicatedAt > 0) && !isWaiting(handle);
 }
 
+/** Returns whether an open request needs a disk or a quorum to proceed, which a transfer can delay. */
+export function awaitsReplication(handle: RequestHandle): boolean {
+  return handle.appendedAt > 0 && !isWaiting(handle);
+}
+
 /** Marks that a read starts to wait for the replies of other replicas. */
 export function markAwaitingQuorum(marks: RequestMarks, now: number): void {
   marks.appendedAt = now;

@@ -9,6 +9,8 @@
  * INVARIANT: the limit stays between the minimum rate (or the configured rate, if that is lower) and the
  * configured rate. Transfers slow down but never stop.
  * INVARIANT: the time for which a request waits for an absent voter or a lock is no latency (../host/request-handle.ts).
+ * INVARIANT: while no request succeeds and some await a quorum, the limit is held. A transfer that fills the network or a
+ * follower's disk may be the cause, but so may absent voters.
  */
 
 /**
@@ -51,6 +53,9 @@ export const NO_CLIENTS_MS = 1_000;
 export class AdaptiveRate {
   readonly #rateMin: number;
   readonly #oldestRequestMs: () => number | null;
+  readonly #isReplicating: () => boolean;
+  /** True if the last sign of clients was a request that awaited a quorum. It may have failed since. */
+  #isHeld = false;
   #rateMax = 0;
   #allowedRate: number;
   #windowStart = 0;
@@ -68,9 +73,14 @@ export class AdaptiveRate {
 
   /**
    * Creates the limiter. `oldestRequestMs` returns the longest time for which an open client request has awaited
-   * this node's disk, or null if none does.
+   * this node's disk, or null if none does. `isReplicating` returns whether one awaits a disk or a quorum.
    */
-  constructor(rateMin: number, oldestRequestMs: () => number | null = () => null) {
+  constructor(
+    rateMin: number,
+    oldestRequestMs: () => number | null = () => null,
+    isReplicating: () => boolean = () => false,
+  ) {
+    this.#isReplicating = isReplicating;
     this.#rateMin = rateMin;
     this.#oldestRequestMs = oldestRequestMs;
     this.#allowedRate = INITIAL_RATE_FACTOR * rateMin;
@@ -105,9 +115,13 @@ export class AdaptiveRate {
     const latencyMs = this.#replyCount > 0 ? this.#latencySumMs / this.#replyCount : this.#oldestRequestMs();
     if (latencyMs !== null) {
       this.#lastRequestAt = now;
+      this.#isHeld = false;
       this.#adjust(usedRate, latencyMs + this.#lateSumMs / this.#ticks);
+    } else if (this.#isReplicating()) {
+      this.#lastRequestAt = now;
+      this.#isHeld = true;
     } else if (now - this.#lastRequestAt >= NO_CLIENTS_MS) this.#allowedRate = Number.POSITIVE_INFINITY;
-    else this.#grow(usedRate);
+    else if (!this.#isHeld) this.#grow(usedRate);
     this.#windowStart = now;
     this.#sentAtStart = sent;
     this.#receivedAtStart = received;

@@ -134,17 +134,22 @@ export class TransferBudget {
   readonly #catchUp: TokenBucket;
 
   /**
-   * Creates the budgets. `chunk` is the maximum chunk size in bytes. `oldestRequestMs` is passed to
-   * `AdaptiveRate`.
+   * Creates the budgets. `chunk` is the maximum chunk size in bytes. `oldestRequestMs` and `isReplicating` are
+   * passed to `AdaptiveRate`.
    */
-  constructor(urgentRate: number, chunk: number, oldestRequestMs?: () => number | null) {
+  constructor(
+    urgentRate: number,
+    chunk: number,
+    oldestRequestMs?: () => number | null,
+    isReplicating?: () => boolean,
+  ) {
     this.#urgentRate = urgentRate;
     this.#chunk = chunk;
-    this.#adaptive = new AdaptiveRate(CHUNKS_PER_SECOND_MIN * chunk, oldestRequestMs);
+    this.#adaptive = new AdaptiveRate(CHUNKS_PER_SECOND_MIN * chunk, oldestRequestMs, isReplicating);
     this.#urgent = new TokenBucket(urgentRate, chunk);
     this.#outbound = new TokenBucket(CHUNKS_PER_SECOND_MIN * chunk, chunk);
     this.#inbound = new TokenBucket(CHUNKS_PER_SECOND_MIN * chunk, chunk);
-    this.#catchUpRate = new AdaptiveRate(CHUNKS_PER_SECOND_MIN * chunk, oldestRequestMs);
+    this.#catchUpRate = new AdaptiveRate(CHUNKS_PER_SECOND_MIN * chunk, oldestRequestMs, isReplicating);
     this.#catchUp = new TokenBucket(CHUNKS_PER_SECOND_MIN * chunk, chunk);
   }
 

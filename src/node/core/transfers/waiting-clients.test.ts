@@ -6,6 +6,7 @@ import {
   putItem,
   TransactionFixture,
 } from '../../../../test/support/fixtures/transaction-fixture.ts';
+import { MOVE_SETTINGS } from '../../../common/cluster/topology.ts';
 
 /** Returns a function that returns the latencies which the node's transfers have seen since, open requests included. */
 function watchLatencies({ core: { host } }: FixtureNode): () => number[] {
@@ -66,4 +67,43 @@ it('counts a write and a read without their time at a lock', () => {
   commit();
   expect(ids.map((id) => fixture.summary(id))).toEqual(['plain', 'ok']);
   expect(latencies()).toEqual([0, 0]);
+});
+
+/** Lets `a` answer writes for a second, and then cuts nodes off. Returns a function that runs a move at its limit. */
+function moveAfterCut(fixture: CoreFixture, cut: readonly string[]): (ms: number) => number {
+  const { transfers } = fixture.node('a').core.host;
+  for (let sequence = 1; sequence <= 50; sequence++) {
+    fixture.put('a', { sequence });
+    fixture.pump();
+    fixture.advance(20);
+  }
+  for (const id of cut) fixture.cut.add(id);
+  return (ms) => {
+    for (let elapsedMs = 0; elapsedMs < ms; elapsedMs += 20) {
+      transfers.sentBytes += transfers.moveLimit / 50;
+      fixture.advance(20);
+    }
+    return transfers.moveLimit;
+  };
+}
+
+it.each([false, true])('holds the rate of moves while a write awaits its quorum, plain: %s', (sendsPlain) => {
+  const fixture = withLeader();
+  fixture.sendsPlain = sendsPlain;
+  const move = moveAfterCut(fixture, ['b', 'c']);
+  const id = fixture.put('a', { sequence: 51, timeLeftMs: 2_000 });
+  const limit = move(300);
+  expect(limit).toBeLessThan(MOVE_SETTINGS.bytesPerSecond);
+  expect(move(1_500)).toBe(limit);
+  // The client has time to send the write again.
+  expect(move(800)).toBe(limit);
+  expect(fixture.outcome('a', id)).toBe('DEADLINE_EXCEEDED');
+  expect(move(1_000)).toBe(MOVE_SETTINGS.bytesPerSecond);
+});
+
+it('does not hold the rate of moves for a write that awaits only the last voter', () => {
+  const fixture = withLeader();
+  const move = moveAfterCut(fixture, ['c']);
+  fixture.put('a', { sequence: 51, ack: 'ACK_ALL', timeLeftMs: 3_000 });
+  expect(move(1_600)).toBe(MOVE_SETTINGS.bytesPerSecond);
 });
