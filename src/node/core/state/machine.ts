@@ -318,7 +318,8 @@ export class Machine {
     const dependencies = this.#dependenciesOf(entry);
     const readsBytes = dependencies.length > 0 && dependencies.some(({ needsBytes }) => needsBytes);
     if (readsBytes && !this.#hooks.budget.takeTurn(this.#hooks)) return this.#wait();
-    if (dependencies.length > 0 && !prefetcher.ensureAllFetched(dependencies)) return this.#wait();
+    if (dependencies.length > 0 && !prefetcher.ensureAllFetched(entry.index, dependencies))
+      return this.#wait();
     if (dependencies.length > 0 && lacksPreparedRow(entry, this.#values, this.transactions)) {
       this.#hooks.onDamaged('the store has lost the prepared writes of a transaction');
       return false;

@@ -81,6 +81,8 @@ export class Prefetcher {
   #runningFetches = 0;
   /** The index of the waiting entry for which the values for later entries were last requested. */
   #fetchedAheadAt = -1;
+  /** The last missing key of the entry that waits, and that entry's index. */
+  #awaited: { readonly index: number; readonly needed: Needed } | null = null;
   #closed = false;
 
   constructor(budget: ValueBudget, overlay: UnwrittenValues, hooks: PrefetcherHooks) {
@@ -112,6 +114,7 @@ export class Prefetcher {
 
   /** Discards all fetched values, and forgets which entries depend on them. */
   clear(): void {
+    this.#awaited = null;
     for (const needed of this.#needed.toArray()) {
       needed.dependents = 0;
       this.#setValue(needed, undefined);
@@ -156,7 +159,7 @@ export class Prefetcher {
     const last = Math.min(limit, waiting + FETCH_AHEAD_ENTRIES);
     for (let index = waiting + 1; index <= last; index++) {
       if (log.read(index).isPlain) continue;
-      this.ensureAllFetched(entryDependencies(log.entryAt(index)).filter(({ needsBytes }) => !needsBytes));
+      this.#fetchMissing(entryDependencies(log.entryAt(index)).filter(({ needsBytes }) => !needsBytes));
     }
   }
 
@@ -171,13 +174,24 @@ export class Prefetcher {
     if (needed.dependents === 0) this.#setValue(needed, undefined);
   }
 
-  /** Returns true if the values of all dependencies are in memory. Starts fetching those that are not. */
-  ensureAllFetched(dependencies: readonly Dependency[]): boolean {
-    let allFetched = true;
-    for (const { key, needsBytes } of dependencies)
-      if (!this.#overlay.has(key) && !this.#ensureFetched(this.#need(key), needsBytes, needsBytes))
-        allFetched = false;
-    return allFetched;
+  /** Returns true if the values of all dependencies of the entry at `index` are in memory. Starts fetching those that are not. */
+  ensureAllFetched(index: number, dependencies: readonly Dependency[]): boolean {
+    // Every value that arrives resumes the machine. Looking up all keys of a batch each time would take quadratic time.
+    if (this.#awaited?.index === index && this.#awaited.needed.fetch !== null) return false;
+    const needed = this.#fetchMissing(dependencies);
+    this.#awaited = needed === null ? null : { index, needed };
+    return needed === null;
+  }
+
+  /** Starts fetching the values that are not in memory. Returns the record of the last one, or null if none is missing. */
+  #fetchMissing(dependencies: readonly Dependency[]): Needed | null {
+    let missing: Needed | null = null;
+    for (const { key, needsBytes } of dependencies) {
+      if (this.#overlay.has(key)) continue;
+      const needed = this.#need(key);
+      if (!this.#ensureFetched(needed, needsBytes, needsBytes)) missing = needed;
+    }
+    return missing;
   }
 
   /** Returns the record of a key, which is new if there was none. */
