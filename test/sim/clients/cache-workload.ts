@@ -158,8 +158,12 @@ export class CacheWorkload {
     request.keyspace = '';
     if (transact)
       request.transact = { ...transact, items: transact.items.map((item) => ({ ...item, keyspace: '' })) };
+    if (watch?.subscription) {
+      const ranges = watch.subscription.ranges.map((range) => ({ ...range, keyspace: '' }));
+      request.watch = { ...watch, subscription: { ...watch.subscription, ranges } };
+    }
     // Small replies stop short of the end of the log.
-    if (watch && world.chance(0.1)) request.watch = { ...watch, bytesMax: 1 };
+    if (request.watch && world.chance(0.1)) request.watch = { ...request.watch, bytesMax: 1 };
     return (reply, deliver) => {
       this.#cluster.checks.seenIndex.onReply(HOST, request, reply);
       const pass = (): void => deliver(this.#beforeDelivery(request, reply));
@@ -176,6 +180,10 @@ export class CacheWorkload {
       this.#reportedVersions.set(toLatin1(change.key), change.version);
     if (value && value.seenIndex < (this.#reportedVersions.get(toLatin1(key)) ?? 0))
       this.#world.count('near cache get overtaken by a write');
+    if (changes) {
+      const named = changes.changes.map((change) => ({ ...change, keyspace: this.#cached.name }));
+      return { ...reply, changes: { ...changes, changes: named } };
+    }
     if (!shape.highSeenIndex) return reply;
     const inflate = (each: Value): Value => ({ ...each, seenIndex: ghosts[each.partition]!.length });
     if (values) return { ...reply, values: { ...values, values: values.values.map(inflate) } };
