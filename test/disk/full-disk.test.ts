@@ -221,7 +221,7 @@ faultTest(
     await (await mount(path, MIB)).fill();
     const program = `
     import { rmSync } from 'node:fs';
-    import { createLog } from '${new URL('../../dist/common/log.js', import.meta.url)}';
+    import { createLog } from '${new URL('../../dist/common/logging/log.js', import.meta.url)}';
     const log = createLog({ process: 'test', level: 'info' });
     log.info('kept');
     log.info('dropped');
