@@ -34,7 +34,20 @@ const BREAKS: Readonly<Record<string, readonly string[]>> = {
     ...['', '.address', '.user', '.protocol', '.server'].map((field) => `ringkeep SplitOldClient${field}`),
     'ringkeep SplitPlan.oldClients',
   ],
-  'gRPC calls and fields': ['.ringkeep.v1.Append.entries = 4: bytes[]'],
+  'gRPC calls and fields': [
+    'Append.entries = 4: bytes[]',
+    // A subscription now keeps its ranges, and gets the changes themselves.
+    'Changes.news = 9: WatchNews',
+    'Changes.node = 8: string',
+    'WatchHit.after = 3: uint64',
+    'WatchHit.log = 2: uint32',
+    'WatchHit.range = 1: uint32',
+    'WatchNews.hits = 2: WatchHit[]',
+    'WatchNews.logs = 1: WatchedLog[]',
+    'WatchSubscription.logs = 2: WatchedLog[]',
+    'WatchSubscription.ranges = 1: WatchedRange[]',
+    'WatchedRange.logs = 4: bytes',
+  ].map((field) => `.ringkeep.v1.${field}`),
   'commands and flags': ['node', 'router'].map((command) => `ringkeep ${command} --protocol-max VALUE`),
   'HTTP API': ['/v1/watch', '/v1/keyspaces/{keyspace}/watch'].flatMap((path) =>
     ['', '/name', '/in', '/description', '/schema', '/schema/type', '/schema/type boolean'].map(
