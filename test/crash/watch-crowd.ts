@@ -64,7 +64,8 @@ async function restart(pauseMs: number): Promise<void> {
 }
 
 const follow = db === null ? followEvents : followWatch;
-await follow('live:');
+// The browser with the live watch is not one of the crowd, so it has a process of its own.
+if (db !== null || count === '0') await follow('live:');
 const prefixes = Array.from({ length: Number(count) }, (_, at) => `user:${at}:`).values();
 await Promise.all(
   Array.from({ length: 64 }, async () => {

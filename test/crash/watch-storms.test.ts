@@ -3,6 +3,7 @@
  * changes must arrive once, and at most 2 s after those of a watch that is alone on its client.
  */
 import { fork } from 'node:child_process';
+import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../src/client/index.ts';
@@ -22,15 +23,16 @@ const PARTITIONS = 12;
 /** Starts the crowd, the lone watch and the writes. */
 async function startStorm(cluster: ProcessCluster, url: string, kind: string) {
   const [alone, inCrowd] = [new Map<string, number>(), new Map<string, number[]>()];
-  const child = fork(`${import.meta.dirname}/watch-crowd.ts`, [url, `${WATCHES}`, kind], {
-    execArgv: ['--conditions=ringkeep-source'],
+  const children = (kind === 'gateway' ? [WATCHES, 0] : [WATCHES]).map((count) => {
+    const child = fork(`${import.meta.dirname}/watch-crowd.ts`, [url, `${count}`, kind], {
+      execArgv: ['--conditions=ringkeep-source'],
+    });
+    return child.on('message', (message: CrowdMessage) => {
+      if (message === 'ready') child.emit('ready');
+      else for (const [key, at] of message.arrivals) inCrowd.getOrInsert(key, []).push(at);
+    });
   });
-  let ready = Promise.withResolvers<void>();
-  child.on('exit', (status) => ready.reject(new Error(`the crowd has exited with ${status}`)));
-  child.on('message', (message: CrowdMessage) => {
-    if (message === 'ready') return ready.resolve();
-    for (const [key, at] of message.arrivals) inCrowd.getOrInsert(key, []).push(at);
-  });
+  const whenReady = (): Promise<unknown> => Promise.all(children.map((child) => once(child, 'ready')));
   const db = connect(cluster.url, {
     mode: kind === 'direct' ? 'direct' : 'routed',
     requestTimeoutMs: 60_000,
@@ -38,10 +40,10 @@ async function startStorm(cluster: ProcessCluster, url: string, kind: string) {
   let timer: NodeJS.Timeout | undefined;
   onTestFinished(() => {
     clearInterval(timer);
-    child.removeAllListeners('exit').kill();
+    for (const child of children) child.kill();
     db.destroy();
   });
-  await ready.promise;
+  await whenReady();
   const lone = db.watch('');
   await lone.ready();
   void (async () => {
@@ -61,10 +63,9 @@ async function startStorm(cluster: ProcessCluster, url: string, kind: string) {
   return {
     db,
     lateMs,
-    restartCrowd(): Promise<void> {
-      ready = Promise.withResolvers();
-      child.send(5_000);
-      return ready.promise;
+    restartCrowd(): Promise<unknown> {
+      children[0]!.send(5_000);
+      return whenReady();
     },
     /** Records the greatest delay of the keys with `prefix` that are written during an event, and until the crowd has caught up. */
     async measure(name: string, event: () => Promise<unknown>, prefix = ''): Promise<void> {

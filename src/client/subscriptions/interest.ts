@@ -19,8 +19,6 @@ export interface Interest {
   readonly isPerPartition?: boolean;
   /** Set if the caller copies what it keeps, so that a feed that is waiting can get views of the whole reply. */
   readonly takesViews?: boolean;
-  /** Set if the positions come from a token or from stored offsets, so that many other watches may soon resume near them. */
-  readonly isResumed?: boolean;
   readonly signal: AbortSignal;
   /** Receives each transient error after which a request is repeated. */
   readonly onRetry?: (error: unknown) => void;

@@ -58,9 +58,9 @@ export class LogReaders {
 
   /**
    * Returns a watcher of the changes after a log index. An interest has at most one in each slice. The caller must close
-   * it, or abort the interest's signal.
+   * it, or abort the interest's signal. `isResumed` says that many other watches may soon resume near that index.
    */
-  follow(interest: Interest, slice: Slice, index: number): Watcher {
+  follow(interest: Interest, slice: Slice, index: number, isResumed: boolean): Watcher {
     const reader = this.#readerOf(slice);
     const { from, to, name } = boundsOf(interest);
     if (!this.#watchers.has(interest)) {
@@ -69,7 +69,7 @@ export class LogReaders {
     }
     const watchers = this.#watchers.get(interest)!.value;
     assert(!watchers.has(reader), 'an interest has one watcher in a log');
-    const watcher = new Watcher(interest, name, reader, index);
+    const watcher = new Watcher(interest, name, reader, index, isResumed);
     watchers.set(reader, watcher);
     reader.use();
     if (interest.signal.aborted) this.#onAbort(interest);

@@ -50,12 +50,12 @@ export class Watcher {
   #error: RingkeepError | null = null;
   #wake: (() => void) | null = null;
 
-  constructor(interest: Interest, name: string, log: FollowedLog, index: number) {
+  constructor(interest: Interest, name: string, log: FollowedLog, index: number, isResumed: boolean) {
     this.name = name;
     this.interest = interest;
     this.log = log;
     this.#index = index;
-    this.isResumed = interest.isResumed === true;
+    this.isResumed = isResumed;
   }
 
   /** All changes up to this log index have been added. */

@@ -41,6 +41,8 @@ export interface FeedItem {
 /** The settings shared by all partition feeds of one watch. */
 export interface FeedOptions extends Interest {
   readonly context: KeyspaceContext;
+  /** Set if the feeds begin at the positions of a token or at stored offsets. */
+  readonly isResumed?: boolean;
 }
 
 /**
@@ -129,8 +131,15 @@ export class WatchFeed {
   #page: ScanPage | null = null;
   /** Null until the feed first waits for changes. */
   #watcher: Watcher | null = null;
+  readonly #isResumed: boolean;
 
-  constructor(slice: Slice, options: FeedOptions, position: Position) {
+  constructor(
+    slice: Slice,
+    options: FeedOptions,
+    position: Position,
+    isResumed = options.isResumed === true,
+  ) {
+    this.#isResumed = isResumed;
     this.slice = slice;
     this.#options = options;
     this.#position = position;
@@ -196,7 +205,9 @@ export class WatchFeed {
   /** Returns the feeds that continue this one, after it has rejected with PARTITION_SPLIT. */
   fork(): WatchFeed[] {
     const options = this.#options;
-    return halvesIn(options.range, this.slice).map((half) => new WatchFeed(half, options, this.#position));
+    return halvesIn(options.range, this.slice).map(
+      (half) => new WatchFeed(half, options, this.#position, false),
+    );
   }
 
   /** Stops following the log. */
@@ -237,6 +248,7 @@ export class WatchFeed {
       this.#options,
       this.slice,
       this.#position.index,
+      this.#isResumed,
     );
     return this.#watcher.waitThen(wake);
   }

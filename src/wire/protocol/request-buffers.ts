@@ -17,6 +17,12 @@ export interface BufferLoan {
   requests: number;
 }
 
+/** Returns a key of a request that may borrow its buffer. That includes a list of ranges, which may have thousands of bounds. */
+function keyOf({ key, watch }: Request): Uint8Array | undefined {
+  if (!watch) return key;
+  return watch.waitMs > 0 ? undefined : watch.subscription?.ranges.find(({ from }) => from.length > 0)?.from;
+}
+
 /** The buffers that the open requests of one node or router have borrowed. */
 export class RequestBuffers {
   #bytes = 0;
@@ -24,10 +30,11 @@ export class RequestBuffers {
 
   /**
    * Lends a new request the buffer of its key, in which its other bytes lie too. Pass the result to `release` when the request
-   * ends. Returns null if the request has got copies instead. A watch always does, because it is meant to wait.
+   * ends. Returns null if the request has got copies instead. A watch that may wait always does.
    */
   borrow(request: Request): BufferLoan | null {
-    const loan = request.key.length === 0 || request.watch ? null : this.#loanOf(request.key.buffer);
+    const key = keyOf(request);
+    const loan = key?.length ? this.#loanOf(key.buffer) : null;
     if (loan === null) detachFields(request);
     else loan.requests += 1;
     return loan;
