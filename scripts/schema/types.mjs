@@ -58,7 +58,7 @@ const OPTIONAL = {
     'lowPriority',
     'salvage',
   ],
-  Reply: ['timing'],
+  Reply: ['timing', 'waitedMs'],
   Timing: ['isNodeUntimed'],
   IncrementOperation: ['unread'],
   BatchOperation: ['run', 'probe'],

@@ -27,6 +27,7 @@ import {
   type SlotRequests,
   serviceMsOf,
   WriteSlots,
+  waitedMsOf,
 } from './host/index.ts';
 import type { HotKeyFinder } from './hot-keys/index.ts';
 import { createHandle, OpenRequests, plainRequestBytes } from './open-requests.ts';
@@ -286,14 +287,17 @@ export class ClientRequests implements SlotRequests {
   reply(handle: RequestHandle, result: Omit<Reply, 'id' | 'end'>): void {
     if (!this.#open.close(handle) && !this.#subscribed.close(handle)) return;
     const { logAheadMs } = handle;
+    const { now } = this.#node;
     if (handle.receivedAt !== null && !result.failure)
-      this.#node.transfers.recordLatency(serviceMsOf(handle, this.#node.now));
+      this.#node.transfers.recordLatency(serviceMsOf(handle, now));
+    const waitedMs = waitedMsOf(handle, now);
     this.#node.sendReply({
       connection: handle.connection,
       reply: {
         id: handle.id,
         end: true,
         ...(logAheadMs === 0 ? result : toWallTimes(result, logAheadMs, this.#node.role.kind)),
+        ...(waitedMs > 0 && { waitedMs }),
       },
       calls: result.values?.values.length ?? handle.calls,
       handle,

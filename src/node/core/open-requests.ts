@@ -44,7 +44,8 @@ export function createHandle(
     isTimed: request.timed === true,
     isPlain: false,
     logAheadMs: 0,
-    waitingSince: 0,
+    // Until it is appended, such a request waits for other partitions, which may wait for locks in turn.
+    waitingSince: request.transact || request.validate || request.snapshot || request.salt ? now : 0,
     loan: null,
     partition: request.scan?.partition ?? -1,
     appendedAt: 0,

@@ -212,6 +212,7 @@ export class Dispatcher {
     route = this.#readRoute(forward) ?? this.#leaderRoute(forward.partition),
   ): void {
     const pipeline = route === null ? undefined : this.#pipelines.get(route.node);
+    forward.hasWaited ||= forward.attempts > 0 || !pipeline?.ready;
     if (isSubscriptionPoll(forward.request)) {
       this.#subscribe(forward, pipeline);
     } else if (route === null || pipeline === undefined) {

@@ -15,6 +15,7 @@ import {
   REQUEST_TIMEOUT_MS_MAX,
 } from '../../common/limits.ts';
 import { NO_USER } from '../../common/load/user-shares.ts';
+import type { Clock } from '../../common/time/clock.ts';
 import {
   type BufferLoan,
   type Failure,
@@ -97,6 +98,8 @@ export interface ForwardedRequest {
   /** When the request arrived, and when it was last sent to a node (0 until then). */
   readonly receivedAt: number;
   sentAt: number;
+  /** True once the request has had to wait for a leader, or for the connection to its node. */
+  hasWaited: boolean;
   /** True once the node that the request was last sent to has replied. */
   hasNodeReplied: boolean;
   /** True if the client has asked for `Reply.timing`. The router asks the node for it in any case. */
@@ -169,6 +172,7 @@ export function createForward(
     bytes: REQUEST_BYTES + requestMemoryBytes(request),
     receivedAt: now - queuedMs,
     sentAt: 0,
+    hasWaited: false,
     hasNodeReplied: false,
     isTimed: request.timed === true,
     deadline: now + timeMs,
@@ -299,4 +303,14 @@ export function unsentReply(
   return pipeline === undefined || pipeline.ready
     ? answer('DEADLINE_EXCEEDED', `the request timed out before node ${node} accepted it`)
     : answer('UNAVAILABLE', `node ${node} cannot be reached (${pipeline.lastError})`);
+}
+
+/** Returns a final reply whose `waitedMs` includes the time for which the router had no leader to send the request to. */
+export function withRouterWait(
+  { hasWaited, receivedAt, sentAt }: ForwardedRequest,
+  reply: Reply,
+  clock: Clock,
+): Reply {
+  if (!hasWaited) return reply;
+  return { ...reply, waitedMs: (reply.waitedMs ?? 0) + Math.round((sentAt || clock.now()) - receivedAt) };
 }

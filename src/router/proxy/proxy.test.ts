@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, describe, expect, it } from 'vitest';
 import {
   CLIENT_ID,
@@ -99,6 +100,18 @@ describe('routing', () => {
     router.apply(['n2', 'n1', 'n1', 'n1'], 2);
     router.apply(['n1', 'n1', 'n1', 'n1'], 3);
     expect(client.replies.has(2)).toBe(false);
+  });
+
+  it("adds its wait for a leader to the wait that a node's reply states", async () => {
+    const { client } = await start((request) => ({ ...answer(request), waitedMs: 7 }));
+    client.session.send(put(1, 0));
+    expect((await replyTo(client, 1)).waitedMs).toBe(7);
+    router.apply([null, null, null, null], 2);
+    client.session.send(put(2, 0));
+    await eventually('the request is held', () => router.proxy.stats().held === 1);
+    await delay(20);
+    router.apply(['n1', 'n1', 'n1', 'n1'], 3);
+    expect((await replyTo(client, 2)).waitedMs).toBeGreaterThan(7 + 15);
   });
 
   it('ends waiting watches when it is about to stop', async () => {

@@ -36,6 +36,7 @@ import {
   isWrite,
   overloadedReply,
   stoppingReply,
+  withRouterWait,
 } from './forwarded-request.ts';
 import { NodeReach } from './node-reach.ts';
 import { PROXY_LIMITS, type ProxyOptions, type ProxySettings, type ProxyStats } from './options.ts';
@@ -328,7 +329,7 @@ export class RequestProxy implements KeyValueHandler {
       this.counters.redirectedReads += redirectedReads(forward, reply);
       this.#options.latency?.onReply(forward, reply, this.#options.clock.now());
     }
-    owner.answer(forward, reply);
+    owner.answer(forward, withRouterWait(forward, reply, this.#options.clock));
   }
 
   /**

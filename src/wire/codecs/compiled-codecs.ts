@@ -292,9 +292,10 @@ function writeReply(writer: ProtoWriter, message: wire.Reply, bytesMax: number):
   if (message.values) { const max = bytesMax, mark = writer.begin(8, max); writeValues(writer, message.values); writer.end(mark); }
   if (message.snapshot) { const max = bytesMax, mark = writer.begin(10, max); writeSnapshotReply(writer, message.snapshot, max); writer.end(mark); }
   if (message.timing) { const max = bytesMax, mark = writer.begin(9, max); writeTiming(writer, message.timing); writer.end(mark); }
+  if (message.waitedMs) writer.uint(11, message.waitedMs);
 }
 function readReply(reader: ProtoReader, outer: number): wire.Reply {
-  const message: Writable<wire.Reply> = { id: 0, end: false, result: undefined as never, value: null, receipt: null, failure: null, rows: null, changes: null, values: null, snapshot: null, timing: null };
+  const message: Writable<wire.Reply> = { id: 0, end: false, result: undefined as never, value: null, receipt: null, failure: null, rows: null, changes: null, values: null, snapshot: null, timing: null, waitedMs: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 1) message.id = reader.uint();
     else if (field === 2) message.end = reader.bool();
@@ -306,6 +307,7 @@ function readReply(reader: ProtoReader, outer: number): wire.Reply {
     else if (field === 8) { message.values = readValues(reader, reader.enter()); message.result = 'values'; }
     else if (field === 10) { message.snapshot = readSnapshotReply(reader, reader.enter()); message.result = 'snapshot'; }
     else if (field === 9) message.timing = readTiming(reader, reader.enter());
+    else if (field === 11) message.waitedMs = reader.uint();
     else reader.skip();
   reader.leave(outer);
   return message;

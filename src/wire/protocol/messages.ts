@@ -370,6 +370,7 @@ export interface Reply {
   values?: Values | null;
   snapshot?: SnapshotReply | null;
   timing?: Timing | null; // Present if the request was timed, unless it was a watch or refused on arrival.
+  waitedMs?: number; // How long the request has waited for something other than load, such as a lock, a leader or its last voter. Servers do not throttle anybody because of that time.
 }
 /** Where a request spent its time in the servers, in microseconds. The stages do not overlap. */
 export interface Timing {

@@ -296,7 +296,7 @@ export function setPlainStage(bytes: Buffer, start: number, stage: number, us: n
  */
 export function writePlainReply(out: ByteBuffer, reply: Reply): boolean {
   const { id, receipt, timing } = reply;
-  if (!reply.end || (timing && !isPlainTiming(timing))) return false;
+  if (!reply.end || reply.waitedMs || (timing && !isPlainTiming(timing))) return false;
   let start: number;
   if (receipt) {
     if (!isPlainReceipt(receipt)) return false;

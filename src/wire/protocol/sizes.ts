@@ -262,7 +262,7 @@ function sizeOfTiming({ causes, stalledProcess, follower }: Timing): number {
 
 /** Returns an upper bound of the encoded size of a reply within its message. */
 export function sizeOfReply(reply: Reply): number {
-  let size = 2 * NESTED + 2 * NUMBER;
+  let size = 2 * NESTED + 2 * NUMBER + (reply.waitedMs ? NUMBER : 0);
   if (reply.value) size += sizeOfValue(reply.value);
   if (reply.values) for (const value of reply.values.values) size += NESTED + sizeOfValue(value);
   if (reply.receipt) size += 11 * NUMBER + 12 + reply.receipt.items.length * (NESTED + 3 * NUMBER);

@@ -145,6 +145,11 @@ class Lane {
   }
 }
 
+/** Returns whether a reply is an error that load cannot have caused by a delay. A client cancels an attempt that takes too long. */
+function isRefusal({ failure }: Reply): boolean {
+  return Boolean(failure) && failure!.code !== 'DEADLINE_EXCEEDED' && failure!.code !== 'CANCELLED';
+}
+
 /** Returns whether the request yields to others. A watch never does, because it costs no work units. */
 function isLowPriority(request: Request): boolean {
   return request.lowPriority === true && request.operation !== 'watch';
@@ -466,11 +471,8 @@ export class StreamAdmission {
     if (execution.units === 0) this.#subscriptions.delete(reply.id);
     // An error reply says nothing about the size of future replies, so it does not update the estimated reply
     // size.
-    this.#release(
-      execution.isRead && !reply.failure ? sizeOfReply(reply) : null,
-      Boolean(reply.failure),
-      now,
-    );
+    const readBytes = execution.isRead && !reply.failure ? sizeOfReply(reply) : null;
+    this.#release(readBytes, isRefusal(reply), now, reply.waitedMs);
   }
 
   /** Works like `end` for the cursor's current reply. Returns false if its request is not executing. */
@@ -481,15 +483,21 @@ export class StreamAdmission {
   }
 
   /** Releases the resources that `execution` holds. `readBytes` is the size of the reply to a successful read, or else null. */
-  #release(readBytes: number | null, hasFailed: boolean, now: number): void {
+  #release(readBytes: number | null, isRefused: boolean, now: number, waitedMs = 0): void {
     // A watch costs 0 work units, and its reply does not count against the connection's fair share either.
-    this.#endExecution(execution.units === 0 ? 0 : unitsOf(readBytes ?? 0), hasFailed, now);
+    this.#endExecution(execution.units === 0 ? 0 : unitsOf(readBytes ?? 0), isRefused, now, waitedMs);
     if (execution.isRead) this.#replyBudget.release(readBytes, execution.period);
   }
 
-  #endExecution(replyUnits: number, hasFailed: boolean, now: number): void {
+  #endExecution(replyUnits: number, isRefused: boolean, now: number, waitedMs = 0): void {
     const { share } = execution.isLowPriority ? this.#low! : this.#normal;
-    share.end(execution, replyUnits, now, hasFailed ? 'failure' : execution.isRead ? 'read' : 'write');
+    share.end(
+      execution,
+      replyUnits,
+      now,
+      isRefused ? 'refusal' : execution.isRead ? 'read' : 'write',
+      waitedMs,
+    );
   }
 
   isStarted(id: number): boolean {

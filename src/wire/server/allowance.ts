@@ -6,10 +6,7 @@
  * fair-shares.ts has one allowance for heavy connections and one for low-priority requests. This file does no I/O.
  * INVARIANT: a baseline rises only in periods in which the throttled work was absent or at its minimum, so that work
  * cannot make its own delay look normal.
- * INVARIANT: a delay that the throttled work cannot have caused (load-delay.ts) neither cuts the allowance, nor keeps it
- * from growing, nor raises a baseline.
  */
-import { type Latencies, LoadDelay, NOISE_MS } from './load-delay.ts';
 
 /** How much delay the protected connections accept, and how fast the allowance grows. */
 export interface Tolerance {
@@ -41,31 +38,40 @@ const BASELINE_WEIGHT = 0.3;
 const SLOW_FALL = 8;
 /** A baseline takes in at most this multiple of itself, so that one failover does not hide later delays. */
 const BASELINE_RISE_MAX = 4;
-/** A cut is deep if it leaves less than this fraction of the useful allowance. */
-const DEEP_CUT = 1 / 4;
+/** Differences in latency below this are timing noise. */
+const NOISE_MS = 1;
+
+/** The latencies of the reads, or of the writes, that ended in one period. */
+export class Latencies {
+  count = 0;
+  sumMs = 0;
+  peakMs = 0;
+
+  record(ms: number): void {
+    this.count += 1;
+    this.sumMs += ms;
+    if (ms > this.peakMs) this.peakMs = ms;
+  }
+
+  add({ count, sumMs, peakMs }: Latencies): void {
+    this.count += count;
+    this.sumMs += sumMs;
+    if (peakMs > this.peakMs) this.peakMs = peakMs;
+  }
+
+  clear(): void {
+    this.count = 0;
+    this.sumMs = 0;
+    this.peakMs = 0;
+  }
+}
 
 /** The usual latency of reads, or of writes, and their latencies in the current period. */
 class Baseline {
+  readonly current = new Latencies();
   /** The usual mean and maximum of a period. Both are 0 until they have been measured. */
   meanMs = 0;
   peakMs = 0;
-  readonly current = { count: 0, sumMs: 0, peakMs: 0 };
-
-  /** Adds latencies to the current period, as far as `load` explains them. Returns how many have counted. */
-  record(latencies: readonly number[], load: LoadDelay): number {
-    const { current } = this;
-    const before = current.count;
-    const waitingMs = load.waitingMs(this.meanMs);
-    const countedMs = load.countedMs(this.meanMs);
-    for (const latencyMs of latencies) {
-      if (latencyMs > waitingMs) continue;
-      const ms = Math.min(latencyMs, countedMs);
-      current.count += 1;
-      current.sumMs += ms;
-      if (ms > current.peakMs) current.peakMs = ms;
-    }
-    return current.count - before;
-  }
 
   /** Takes in the current period and clears it. `isUnloaded` says that throttled work was absent or at its minimum. */
   learn(isUnloaded: boolean): void {
@@ -73,7 +79,7 @@ class Baseline {
     if (count === 0) return;
     this.meanMs = blend(this.meanMs, sumMs / count, isUnloaded, BASELINE_WEIGHT);
     this.peakMs = blend(this.peakMs, peakMs, isUnloaded, BASELINE_WEIGHT / SLOW_FALL);
-    Object.assign(this.current, { count: 0, sumMs: 0, peakMs: 0 });
+    this.current.clear();
   }
 }
 
@@ -85,134 +91,86 @@ function blend(usualMs: number, measuredMs: number, isUnloaded: boolean, fallWei
   return usualMs + BASELINE_WEIGHT * (Math.min(measuredMs, BASELINE_RISE_MAX * usualMs + NOISE_MS) - usualMs);
 }
 
-/** The measurements of a connection that an allowance uses at the end of a period. */
-export interface Measured {
+/** The measurements of a protected connection that an allowance uses at the end of a period. */
+export interface Protected {
   readonly weight: number;
-  readonly latencies: Latencies;
-  /** For how long the connection has had unanswered requests of which none ended, in whole periods. */
-  readonly stalledMs: number;
+  readonly reads: Latencies;
+  readonly writes: Latencies;
+  /** True if none of the connection's requests ended in the period, and load may be the reason. */
+  readonly isStalled: boolean;
 }
 
-/** What an allowance needs to know about a period. */
-export interface Period {
-  readonly durationMs: number;
-  /** The connections that the allowance limits, and those that it protects. */
-  readonly throttled: readonly Measured[];
-  readonly others: readonly Measured[];
-  /** The allowance becomes at least this. */
-  readonly minimum: number;
-  /** It exceeds this only if `minimum` does, so that an unused allowance does not grow without bound. */
-  readonly useful: number;
-}
-
-/** A limit on work in progress, which is adjusted once in each period. */
+/** Adjusts a limit on work in progress once in each period: call `observe` for each protected connection, then `adjust`. */
 export class Allowance {
   /** The work units that a throttled connection of weight 1 may have in progress. */
   units: number;
   readonly #tolerance: Tolerance;
   readonly #reads = new Baseline();
   readonly #writes = new Baseline();
-  readonly #load = new LoadDelay();
+  /** The further delay that the requests of this period accept in total (see `Tolerance.delayedFraction`). */
+  #slackMs = 0;
+  #periodMs = 1;
+  #hasProtected = false;
+  #hasStalled = false;
   #cutsInARow = 0;
-  /** While true, the allowance is at its minimum so that the throttled work can be measured. */
-  #isProbing = false;
-  /** The allowance that the last such probe has interrupted, or 0 once it has been regained. */
-  #probedFrom = 0;
   #calmPeriods = Number.POSITIVE_INFINITY;
-  #isAtMinimum = true;
-  /** The number of consecutive periods, up to the current one, that began with work throttled to the minimum. */
-  #throttledPeriods = 0;
+  /** The number of consecutive periods, up to the current one, that began with the allowance at its minimum. */
+  #periodsAtMinimum = 1;
 
   constructor(tolerance: Tolerance, units: number) {
     this.#tolerance = tolerance;
     this.units = units;
   }
 
-  /** Returns whether a connection has been stalled for longer than the throttled work can explain. */
-  isWaiting({ stalledMs }: Measured): boolean {
-    return stalledMs > Math.max(this.#load.waitingMs(0), this.#load.silenceMs);
-  }
-
-  /** Ends a period, and sets `units`. */
-  adjust({ durationMs, throttled, others, minimum, useful }: Period): void {
-    const { cautiousPeriods, cautiousGrowth } = this.#tolerance;
-    const isUsed = throttled.length > 0;
-    // Without throttled work, the others show which of their requests wait, so that those stay out of the baselines.
-    const work = (isUsed ? throttled : others).map(({ latencies }) => latencies);
-    const isSettled = this.#load.measure(
-      work,
-      durationMs,
-      minimum,
-      isUsed ? this.#throttledPeriods * durationMs : 0,
-    );
-    const slackMs = this.#record(others, durationMs, isUsed);
-    const count = this.#reads.current.count + this.#writes.current.count;
-    const strain = isUsed && count > 0 ? this.#strain(count, slackMs) : 0;
-    this.#calmPeriods = strain > 1 / 2 ? 0 : this.#calmPeriods + 1;
-    // Connections without a reply give no verdict, unless they have been silent for longer than the work explains.
-    const { silenceMs } = this.#load;
-    const mayBeDelayed = others.filter(
-      ({ latencies, stalledMs }) => latencies.count === 0 && stalledMs <= silenceMs,
-    );
-    const isStalled = mayBeDelayed.some(({ stalledMs }) => stalledMs > 0);
-    if (count > 0 || mayBeDelayed.length === 0) this.#cutsInARow = strain > 1 ? this.#cutsInARow + 1 : 0;
-    let units = this.units;
-    if (others.length === 0) units = useful;
-    else if (strain > 1) units = Math.min(units, useful) / 2 ** this.#cutsInARow;
-    else if (count === 0 && isStalled)
-      units = this.#isAtMinimum && this.#load.fills(durationMs) ? minimum : units;
-    else units = Math.min(units * (this.#calmPeriods > cautiousPeriods ? 2 : cautiousGrowth), useful);
-    this.#reads.learn(!isUsed || isSettled);
-    this.#writes.learn(!isUsed || isSettled);
-    // After a cut to the minimum, the allowance stays there until the baselines have been measured again.
-    if (this.#isAtMinimum && this.#cutsInARow > 0) units = minimum;
-    if (!isUsed || others.length === 0 || isSettled) this.#isProbing = false;
-    else if (strain > 1 && units < useful * DEEP_CUT) this.#startProbe(units);
-    this.units = Math.max(minimum, this.#isProbing ? minimum : this.#regain(units));
-    this.#isAtMinimum = this.units === minimum;
-    this.#throttledPeriods =
-      this.#isAtMinimum && isUsed && others.length > 0 ? this.#throttledPeriods + 1 : 0;
-  }
-
-  /** Turns a cut to `units` into one to the minimum, if it is not known how much of the work's latency is delay. */
-  #startProbe(units: number): void {
-    if (this.#isProbing || this.#load.hasBase) return;
-    this.#isProbing = true;
-    this.#probedFrom = units;
-  }
-
-  /** Returns `units`, but makes the growth after a probe stop at the level above which the delay began, and turn cautious. */
-  #regain(units: number): number {
-    const level = this.#probedFrom;
-    if (units < level) return units;
-    this.#probedFrom = 0;
-    if (level <= this.units) return units;
-    this.#calmPeriods = 0;
-    return level;
-  }
-
-  /** Records the latencies of the protected connections. Returns the further delay that they accept in total. */
-  #record(others: readonly Measured[], periodMs: number, isUsed: boolean): number {
+  /** Records a protected connection's latencies and stalls in the period that is ending, which lasted `periodMs`. */
+  observe({ weight, reads, writes, isStalled }: Protected, periodMs: number): void {
     const { delayedFraction, delayMsMax } = this.#tolerance;
-    let slackMs = 0;
-    for (const { weight, latencies } of others) {
-      // Load can make requests time out, but the time after which one fails is no usual latency.
-      const failures = isUsed ? latencies.failures.filter((ms) => ms > this.#writes.meanMs) : [];
-      const count =
-        this.#reads.record(latencies.reads, this.#load) +
-        this.#writes.record(latencies.writes, this.#load) +
-        this.#writes.record(failures, this.#load);
-      slackMs += Math.min(count * delayMsMax, weight * delayedFraction * periodMs);
-    }
-    return slackMs;
+    this.#reads.current.add(reads);
+    this.#writes.current.add(writes);
+    this.#slackMs += Math.min((reads.count + writes.count) * delayMsMax, weight * delayedFraction * periodMs);
+    this.#periodMs = periodMs;
+    this.#hasProtected = true;
+    this.#hasStalled ||= isStalled;
+  }
+
+  /**
+   * Ends a period, and sets `units` to at least `minimum`. It exceeds `useful` only if `minimum` does, so that an unused
+   * allowance does not grow without bound. `isUsed` says whether there was any work to throttle, and `slowestMs` is the
+   * longest recent latency of any request.
+   */
+  adjust(minimum: number, useful: number, isUsed: boolean, slowestMs: number): void {
+    const { cautiousPeriods, cautiousGrowth } = this.#tolerance;
+    const count = this.#reads.current.count + this.#writes.current.count;
+    const strain = isUsed && count > 0 ? this.#strain(count) : 0;
+    this.#calmPeriods = strain > 1 / 2 ? 0 : this.#calmPeriods + 1;
+    if (count > 0 || !this.#hasProtected) this.#cutsInARow = strain > 1 ? this.#cutsInARow + 1 : 0;
+    let units = this.units;
+    if (!this.#hasProtected) units = useful;
+    else if (strain > 1) units = Math.min(units, useful) / 2 ** this.#cutsInARow;
+    // A stall gives no verdict. A falling minimum takes the allowance with it only if the queues are that long.
+    else if (count === 0 && this.#hasStalled)
+      units = this.#periodsAtMinimum > 0 && slowestMs >= this.#periodMs ? minimum : units;
+    else units = Math.min(units * (this.#calmPeriods > cautiousPeriods ? 2 : cautiousGrowth), useful);
+    // The work that started before the cut stays in the queues for a period, or for about as long as requests take.
+    const peakMs = Math.max(this.#reads.current.peakMs, this.#writes.current.peakMs);
+    const isUnloaded = !isUsed || this.#periodsAtMinimum > Math.max(1, (2 * peakMs) / this.#periodMs);
+    this.#reads.learn(isUnloaded);
+    this.#writes.learn(isUnloaded);
+    // After a cut to the minimum, the allowance stays there until the baselines have been measured again.
+    if (this.#periodsAtMinimum > 0 && this.#cutsInARow > 0) units = minimum;
+    this.units = Math.max(minimum, units);
+    this.#periodsAtMinimum = units <= minimum ? this.#periodsAtMinimum + 1 : 0;
+    this.#slackMs = 0;
+    this.#hasProtected = false;
+    this.#hasStalled = false;
   }
 
   /** Returns the delay of the `count` requests that ended in this period, as a fraction of what they tolerate. */
-  #strain(count: number, slackMs: number): number {
+  #strain(count: number): number {
     const { delayRatio, judgesPeak } = this.#tolerance;
-    const peakSlackMs = Math.max(NOISE_MS, slackMs / count);
+    const peakSlackMs = Math.max(NOISE_MS, this.#slackMs / count);
     let delayMs = 0;
-    let toleratedMs = slackMs;
+    let toleratedMs = this.#slackMs;
     let peakStrain = 0;
     for (const { current, meanMs, peakMs } of [this.#reads, this.#writes]) {
       delayMs += current.sumMs - current.count * meanMs;

@@ -184,8 +184,11 @@ describe('a connection whose requests all wait', () => {
     expect(fixture.shares.isIdle).toBe(true);
     const busy = fixture.join();
     expect(fixture.open(busy, 5_000)).toHaveLength(5_000);
-    fixture.end(waiting, tickets);
-    expect([busy.isAlone, waiting.latencies.count]).toEqual([true, 0]);
+    for (const ticket of tickets.slice(1))
+      waiting.end(ticket, 0, fixture.now, 'write', fixture.now - ticket.startedAt - 1);
+    expect([busy.isAlone, waiting.writes.count]).toEqual([true, 0]);
+    waiting.end(tickets[0]!, 0, fixture.now);
+    expect([busy.isAlone, waiting.writes.count], 'after a reply that states no wait').toEqual([false, 1]);
   });
 });
 
@@ -231,34 +234,21 @@ describe('a request that is larger than a share', () => {
   });
 
   it.each([
-    ['has failed after a long time', 'failure', false, true],
-    ['was overtaken by a later request', 'write', true, true],
-    ['was slow, but served in its turn', 'write', false, false],
-  ] as const)('is free of a pause only if it has waited: one that %s', (_, ending, isOvertaken, mayStart) => {
-    const fixture = new Fixture();
-    fixture.open(fixture.join(), 1);
-    const bulk = fixture.join();
-    const [large] = fixture.open(bulk, 1, 65);
-    fixture.pass(2);
-    if (isOvertaken) fixture.end(bulk, fixture.open(bulk, 1));
-    bulk.end(large!, 0, fixture.now, ending);
-    expect(bulk.mayStart(fixture.now)).toBe(mayStart);
-  });
-
-  it.each([
-    ['write', 65, 0],
-    ['read', 1, 65],
+    ['was refused after a long time', 'refusal', 0, 0],
+    ['has waited for most of it', 'write', 190, 10],
+    ['was slow', 'write', 0, 200],
   ] as const)(
-    'is charged for two periods if only a get has overtaken it: a %s',
-    (ending, units, replyUnits) => {
+    'is charged only for the time in which it was served: one that %s',
+    (_, ending, waitedMs, servedMs) => {
       const fixture = new Fixture();
       fixture.open(fixture.join(), 1);
       const bulk = fixture.join();
-      const [large] = fixture.open(bulk, 1, units);
-      fixture.pass(4);
-      bulk.end(fixture.open(bulk, 1)[0]!, 1, fixture.now, 'read');
-      bulk.end(large!, replyUnits, fixture.now, ending);
-      expect(bulk.pauseLeftMs(fixture.now)).toBe((65 / 8 - 1) * 250);
+      const [large] = fixture.open(bulk, 1, 65);
+      fixture.pass(2);
+      // A later request that is answered first says nothing about this one.
+      fixture.end(bulk, fixture.open(bulk, 1));
+      bulk.end(large!, 0, fixture.now, ending, waitedMs);
+      expect(bulk.pauseLeftMs(fixture.now)).toBe((65 / 8 - 1) * servedMs);
     },
   );
 

@@ -8,11 +8,11 @@
  * oversized request, so no connection starves.
  * INVARIANT: started work counts against its connection for only one to two periods. Work that takes longer
  * is waiting for something else, such as a failover. It neither blocks the connection's other requests nor is demand.
- * INVARIANT: a connection whose requests all wait for something other than load (load-delay.ts) is not active.
+ * INVARIANT: the time that a request waits for something other than load, such as a lock or an absent voter, is no latency.
+ * Its reply states that time (`Reply.waitedMs`). Until then, it counts as delayed only for as long as other requests are.
  */
 import { assert } from '../../common/errors.ts';
-import { Allowance, type Tolerance } from './allowance.ts';
-import { Latencies } from './load-delay.ts';
+import { Allowance, Latencies, type Tolerance } from './allowance.ts';
 import { RecentWork } from './recent-work.ts';
 
 /**
@@ -52,6 +52,11 @@ const FLOOD_PERIODS = 8;
  */
 const BURST_UNITS = 512;
 const STEADY_DEMAND = 0.5;
+/**
+ * A connection that has had no reply for this multiple of the longest recent latency, or of a period, waits for something
+ * other than load. A request may pass a queue several times, as a transaction does.
+ */
+const STALL_FACTOR = 4;
 
 /** The delay that light connections accept from heavy ones. */
 const HEAVY_TOLERANCE: Tolerance = {
@@ -83,8 +88,8 @@ export function unitsOf(bytes: number): number {
   return 1 + Math.floor(bytes / BYTES_PER_UNIT);
 }
 
-/** How a request has ended: with the reply to a read or to a write, or with an error. */
-export type Ending = 'read' | 'write' | 'failure';
+/** How a request has ended: as a read or a write, which may have timed out, or with an error that says nothing about load. */
+export type Ending = 'read' | 'write' | 'refusal';
 
 /** The record of a started request, which is passed to `Share.end` when the request finishes. */
 export interface StartedRequest {
@@ -130,6 +135,8 @@ interface Contention {
   /** The same for the shares of low-priority requests, which are not in `active`. */
   readonly activeLowPriority: Set<Share>;
   readonly onActive: () => void;
+  /** The longest latency of any recent request, in ms. */
+  slowestMs: number;
   /**
    * A connection counts as heavy if its unanswered work, in units of one small request and divided by the
    * connection's weight, exceeds this. A heavy connection may have only the `heavy` allowance times its weight in
@@ -170,6 +177,7 @@ export class FairShares {
       active: new Set(),
       activeLowPriority: new Set(),
       onActive,
+      slowestMs: 0,
       heavyThreshold: HEAVY_UNITS,
       heavyMinimum: HEAVY_UNITS,
       heavy: new Allowance(HEAVY_TOLERANCE, HEAVY_UNITS),
@@ -226,58 +234,47 @@ export class FairShares {
     const durationMs = Math.min(now - this.#tickedAt, 2 * SHARE_PERIOD_MS);
     this.#tickedAt = now;
     contention.period += 1;
-    this.#closePeriods(active, now, durationMs);
-    this.#closePeriods(activeLowPriority, now, durationMs);
+    this.#closePeriods(now, durationMs);
     const median = medianDemand(active);
     contention.heavyThreshold = Math.max(2 * median, HEAVY_UNITS);
     let lightUnits = 0;
     let heavyWeight = 0;
     let heavyDemand = 0;
     let burstUnits = BURST_UNITS;
-    const light: Share[] = [];
-    const heavyShares: Share[] = [];
     for (const share of active) {
+      lowPriority.observe(share, durationMs);
       if (share.isHeavy) {
-        heavyShares.push(share);
         heavyWeight += share.weight;
         heavyDemand = Math.max(heavyDemand, share.demand / share.weight);
       } else {
-        light.push(share);
+        heavy.observe(share, durationMs);
         lightUnits += share.demand;
         if (share.demand >= share.weight * STEADY_DEMAND) burstUnits = 0;
       }
+      share.reads.clear();
+      share.writes.clear();
     }
     const part = Math.max(HEAVY_UNITS, lightUnits / 4) / Math.max(1, heavyWeight);
     contention.heavyMinimum = Math.max(median, part);
-    heavy.adjust({
-      durationMs,
-      throttled: heavyShares,
-      others: light,
-      minimum: contention.heavyMinimum,
-      useful: Math.max(2 * heavyDemand, burstUnits),
-    });
+    heavy.adjust(
+      contention.heavyMinimum,
+      Math.max(2 * heavyDemand, burstUnits),
+      heavyWeight > 0,
+      contention.slowestMs,
+    );
     let lowDemand = 0;
     for (const share of activeLowPriority) lowDemand = Math.max(lowDemand, share.demand);
-    lowPriority.adjust({
-      durationMs,
-      throttled: [...activeLowPriority],
-      others: [...active],
-      minimum: LOW_PRIORITY_UNITS,
-      useful: 2 * lowDemand,
-    });
-    for (const share of active) share.latencies.clear();
-    for (const share of activeLowPriority) share.latencies.clear();
+    lowPriority.adjust(LOW_PRIORITY_UNITS, 2 * lowDemand, activeLowPriority.size > 0, contention.slowestMs);
+    // A latency is remembered for twice as long as it has lasted, and so until the next one of a slow disk.
+    contention.slowestMs = Math.max(0, contention.slowestMs - durationMs / 2);
   }
 
   /** Ends the measurement period of each share, and removes those that have become idle or only wait. */
-  #closePeriods(shares: Set<Share>, now: number, durationMs: number): void {
-    const { heavy, lowPriority } = this.#contention;
-    for (const share of shares) {
-      share.closePeriod(now, durationMs);
-      if (share.demand > 0 || share.load > 0 || share.latencies.count > 0) continue;
-      if (!share.hasRequests || (heavy.isWaiting(share) && lowPriority.isWaiting(share)))
-        shares.delete(share);
-    }
+  #closePeriods(now: number, durationMs: number): void {
+    const contention = this.#contention;
+    const sets = [contention.active, contention.activeLowPriority];
+    for (const shares of sets) for (const share of shares) share.closePeriod(now, durationMs);
+    for (const shares of sets) for (const share of shares) if (share.isIdle) shares.delete(share);
   }
 }
 
@@ -295,10 +292,11 @@ export class Share {
    * the averages of the last two measurement periods.
    */
   demand = 0;
-  /** The time from start to end of the requests that ended in the current period. */
-  readonly latencies = new Latencies();
+  /** The latencies of the requests that ended in the current period. Low-priority shares record none. */
+  readonly reads = new Latencies();
+  readonly writes = new Latencies();
   /** For how long the connection has had unanswered requests of which none ended, in whole periods. */
-  stalledMs = 0;
+  #stalledMs = 0;
   readonly #isLowPriority: boolean;
   readonly #contention: Contention;
   readonly #limited: boolean;
@@ -306,7 +304,7 @@ export class Share {
   #open = 0;
   #queued = 0;
   readonly #recent = new RecentWork();
-  /** Whether the connection has had unanswered requests since the current measurement period began. */
+  /** Whether the connection has had unanswered requests since the current period began, of which none has ended. */
   #wasOpenThroughout = false;
   /**
    * The integral of `load` over the current measurement period, up to the time `#loadAt`. `#average` is its average in the
@@ -316,9 +314,6 @@ export class Share {
   #loadAt = 0;
   #periodAt = 0;
   #average = 0;
-  /** The period in which the newest request that has ended was started, and the same for successful writes. */
-  #answeredPeriod = 0;
-  #writtenPeriod = 0;
   #pausedUntil = Number.NEGATIVE_INFINITY;
   #floodsUntilPeriod = 0;
 
@@ -336,8 +331,17 @@ export class Share {
     this.#limited = limited;
   }
 
-  get hasRequests(): boolean {
-    return this.#open > 0;
+  /** True if none of the connection's requests ended in the last period, and load may be the reason. */
+  get isStalled(): boolean {
+    const stalledMsMax = STALL_FACTOR * Math.max(SHARE_PERIOD_MS, this.#contention.slowestMs);
+    return this.#stalledMs > 0 && this.#stalledMs <= stalledMsMax;
+  }
+
+  /** True if the connection has had no demand for two periods, and has no requests or only waiting ones. */
+  get isIdle(): boolean {
+    return (
+      this.demand === 0 && this.load === 0 && this.reads.count + this.writes.count === 0 && !this.isStalled
+    );
   }
 
   /** The work units of the requests that are queued, or have started recently. */
@@ -428,39 +432,44 @@ export class Share {
   /**
    * Ends a started request. If the request or its reply was larger than the connection's limit on work in
    * progress, the connection may start no further requests for a while. `replyUnits`, the cost of the reply,
-   * is passed here because the size of a read is known only from its reply.
+   * is passed here because the size of a read is known only from its reply. `waitedMs` is as in `Reply`.
    */
   end(
     { units, startedAt, period, limit }: StartedRequest,
     replyUnits: number,
     now: number,
     ending: Ending = 'write',
+    waitedMs = 0,
   ): void {
     this.#integrateLoad(now);
     this.#removeOpen(units);
     const isRecent = this.#recent.end(units, period);
     // A watch has no units, and its duration is no latency.
     if (units === 0) return;
-    // The duration of an old request shows its cost only if it was served, and in its turn. Only a later write proves
-    // that it was not, because a get can pass the disk's queue. After other replies, at most two periods are charged.
-    const hasWaited = !isRecent && (ending === 'failure' || this.#writtenPeriod > period + 1);
-    const chargedMsMax = this.#answeredPeriod > period + 1 ? 2 * SHARE_PERIOD_MS : Number.POSITIVE_INFINITY;
-    if (ending === 'write') this.#writtenPeriod = Math.max(this.#writtenPeriod, period);
-    this.#answeredPeriod = Math.max(this.#answeredPeriod, period);
+    this.#stalledMs = 0;
+    this.#wasOpenThroughout = false;
+    // A late refusal has waited for a leader or a quorum.
+    if (ending === 'refusal' && !isRecent) return;
+    const ms = Math.max(0, now - startedAt - waitedMs);
     const excess = Math.max(units, replyUnits) / limit - 1;
-    if (excess > 0 && !hasWaited) {
-      const until = Math.max(this.#pausedUntil, now) + excess * Math.min(now - startedAt, chargedMsMax);
+    if (excess > 0) {
+      const until = Math.max(this.#pausedUntil, now) + excess * ms;
       this.#pausedUntil = Math.min(
         until,
         now + (this.#isLowPriority ? LOW_PRIORITY_PAUSE_MS_MAX : PAUSE_MS_MAX),
       );
     }
-    this.stalledMs = 0;
-    if (!isRecent && !this.#active.has(this)) return;
-    const { reads, writes, failures } = this.latencies;
-    (ending === 'write' ? writes : ending === 'read' ? reads : failures).push(now - startedAt);
+    if (ending === 'refusal') return;
+    if (ms > this.#contention.slowestMs) this.#contention.slowestMs = ms;
+    if (!isRecent && !this.#active.has(this)) {
+      // The connection was taken to be waiting, which was wrong only if load has delayed it.
+      if (ms < SHARE_PERIOD_MS) return;
+      this.#active.add(this);
+      this.#contention.onActive();
+    }
+    if (!this.#isLowPriority) (ending === 'read' ? this.reads : this.writes).record(ms);
     // A large reply shows that the request was more work than it counted for.
-    if (replyUnits > units) this.#loadMs += (replyUnits - units) * Math.min(now - startedAt, SHARE_PERIOD_MS);
+    if (replyUnits > units) this.#loadMs += (replyUnits - units) * Math.min(ms, SHARE_PERIOD_MS);
   }
 
   /** Subtracts a request that ends without having started from the connection's unanswered work. */
@@ -470,13 +479,14 @@ export class Share {
     this.#removeOpen(units);
   }
 
-  /** Ends a measurement period, which lasted `durationMs`, and updates `demand` and `stalledMs`. */
+  /** Ends a measurement period, which lasted `durationMs`, and updates `demand` and `isStalled`. */
   closePeriod(now: number, durationMs: number): void {
     this.#integrateLoad(now);
     const average = this.#loadMs / Math.max(1, now - this.#periodAt);
     this.demand = Math.max(average, this.#average);
-    const isStalled = this.#open > 0 && this.#wasOpenThroughout && this.latencies.count === 0;
-    this.stalledMs = isStalled ? this.stalledMs + durationMs : 0;
+    this.#stalledMs = this.#open > 0 && this.#wasOpenThroughout ? this.#stalledMs + durationMs : 0;
+    // While a connection has more to send and gets no replies, no latency shows how long the queues are.
+    if (this.#queued > 0) this.#contention.slowestMs = Math.max(this.#contention.slowestMs, this.#stalledMs);
     this.#wasOpenThroughout = this.#open > 0;
     this.#average = average;
     this.#loadMs = 0;

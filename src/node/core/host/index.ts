@@ -21,5 +21,6 @@ export {
   type RequestHandle,
   serviceMsOf,
   timeoutOf,
+  waitedMsOf,
 } from './request-handle.ts';
 export { NO_SLOT, type SlotRequests, WRITE_SLOTS, WriteSlots } from './write-slots.ts';

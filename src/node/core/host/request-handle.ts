@@ -4,7 +4,7 @@ import type { BufferLoan, Request } from '../../../wire/protocol/index.ts';
 
 /**
  * The progress of a request, which the core marks so that the shell can report where its time went. The marks
- * influence only the pace of transfers. Times are in ms on the core's monotonic clock, and 0 until they are reached.
+ * influence only what counts as load. Times are in ms on the core's monotonic clock, and 0 until they are reached.
  */
 export interface RequestMarks {
   /** The partition that handles the request, or -1 if the request was refused before that was known. */
@@ -75,6 +75,15 @@ function isWaiting({ waitingSince, appendedAt }: RequestHandle): boolean {
  */
 export function serviceMsOf(handle: RequestHandle, now: number): number {
   return (isWaiting(handle) ? handle.waitingSince : now) - (handle.appendedAt || (handle.receivedAt ?? now));
+}
+
+/** Shorter waits are not reported, because that takes a reply off the byte path. */
+const WAITED_MS_MIN = 2;
+
+/** Returns `Reply.waitedMs` for a request that is answered now. */
+export function waitedMsOf(handle: RequestHandle, now: number): number {
+  const waitedMs = now - (handle.receivedAt ?? now) - serviceMsOf(handle, now);
+  return waitedMs >= WAITED_MS_MIN ? Math.round(waitedMs) : 0;
 }
 
 /** Returns whether an open request needs only this node's disk to proceed, and not another replica or a lock. */

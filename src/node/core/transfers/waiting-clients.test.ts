@@ -1,4 +1,4 @@
-/** Tests that the time for which a client's request waits for a voter or a lock does not slow a node's transfers down. */
+/** Tests that the time for which a client's request waits for a voter or a lock does not slow a node's transfers down, and is in its reply. */
 import { expect, it, vi } from 'vitest';
 import { CoreFixture, type FixtureNode } from '../../../../test/support/fixtures/core-fixture.ts';
 import {
@@ -15,6 +15,10 @@ function watchLatencies({ core: { host } }: FixtureNode): () => number[] {
     const openMs = host.requests.oldestAgeMs(host.now);
     return [...recorded.mock.calls.flat(), ...(openMs === null ? [] : [openMs])];
   };
+}
+
+function waitedMsOf({ replies }: FixtureNode, id: number): number | undefined {
+  return replies.find((reply) => reply.id === id)!.waitedMs;
 }
 
 function withLeader(): CoreFixture {
@@ -36,6 +40,7 @@ it('counts a write at `all` only until a quorum has it', () => {
   fixture.advance(1_000);
   expect(fixture.outcome('a', id)).toBe('all');
   expect(latencies()).toEqual([0]);
+  expect(waitedMsOf(fixture.node('a'), id)).toBeGreaterThanOrEqual(1_000);
 });
 
 it.each([false, true])(
@@ -56,6 +61,16 @@ it.each([false, true])(
   },
 );
 
+it('states no wait for a write whose quorum is slow, because load can cause that', () => {
+  const fixture = withLeader();
+  fixture.cut.add('b').add('c');
+  const id = fixture.put('a', { sequence: 1 });
+  fixture.advance(100);
+  fixture.cut.clear();
+  fixture.advance(1_000);
+  expect([fixture.outcome('a', id), waitedMsOf(fixture.node('a'), id)]).toEqual(['quorum', undefined]);
+});
+
 it('counts a write and a read without their time at a lock', () => {
   const [key] = keysOf(1);
   const fixture = new TransactionFixture();
@@ -67,6 +82,7 @@ it('counts a write and a read without their time at a lock', () => {
   commit();
   expect(ids.map((id) => fixture.summary(id))).toEqual(['plain', 'ok']);
   expect(latencies()).toEqual([0, 0]);
+  expect(ids.map((id) => waitedMsOf(fixture.node('b'), id))).toEqual([400, 400]);
 });
 
 /** Lets `a` answer writes for a second, and then cuts nodes off. Returns a function that runs a move at its limit. */

@@ -1,7 +1,6 @@
 /** Tests that requests which wait for something other than load throttle nobody, and hide no overload. */
 import { describe, expect, it } from 'vitest';
 import { type Load, type Machine, run } from '../../../test/support/fixtures/queueing-model.ts';
-import { Latencies, LoadDelay } from './load-delay.ts';
 
 /** A client's rate depends on its requests in flight, so any throttling shows. */
 const SLOW_LINKS: Machine = { unitMs: 0.02, syncMs: () => 2, linkMs: 60, stepMs: 1 };
@@ -81,8 +80,7 @@ describe("a client's gets, while 16 of its writes and 4 of another client wait,"
     expect(keptFraction(() => 900)).toBeGreaterThan(0.75);
   });
 
-  // Known defect: the waiting writes are too many to be skipped, so they are taken for a queue.
-  it.fails('keep their rate if the writes wait for locks', () => {
+  it('keep their rate if the writes wait for locks', () => {
     expect(keptFraction(between(100, 900))).toBeGreaterThan(0.75);
   });
 });
@@ -110,8 +108,7 @@ describe('a light client is still protected', () => {
     expect(run(machine, [{ everyMs: 20 }, quick, failing])[0]!.p99Ms).toBeLessThan(50);
   });
 
-  // Known defect: by their latencies alone, these writes look like writes that wait for a slow voter, which must not throttle.
-  it.fails('from writes that fill the disk among far more gets', () => {
+  it('from writes that fill the disk among far more gets', () => {
     const machine: Machine = { unitMs: 0.005, syncMs: (_, count) => 1 + 10 * count, stepMs: 1 };
     const writes: Load = { ...OWN, inFlight: 64, fromMs: 1_500 };
     const [withoutGets] = run(machine, [LIGHT, writes]);
@@ -123,46 +120,5 @@ describe('a light client is still protected', () => {
     const machine: Machine = { ...SATURATED_CPU, unitMs: 1, stepMs: 1 };
     const [light] = run(machine, [{ inFlight: 1, fromMs: 500 }, { inFlight: 1_000 }]);
     expect(light!.count).toBeGreaterThan(100);
-  });
-});
-
-describe('the delay of some work', () => {
-  function periodOf(writes: readonly number[], failures: readonly number[] = []): Latencies {
-    const latencies = new Latencies();
-    latencies.writes.push(...writes);
-    latencies.failures.push(...failures);
-    return latencies;
-  }
-  const repeated = (ms: number, count: number): number[] => Array(count).fill(ms);
-
-  it('is its latency beyond that at its minimum, without its failures and its few waiting requests', () => {
-    const load = new LoadDelay();
-    load.measure([periodOf(repeated(60, 16))], 125, 8, 250);
-    load.measure([periodOf([...repeated(70, 120), ...repeated(900, 5)], repeated(5_000, 100))], 125, 8, 0);
-    expect(load.delayMs).toBe(10 + 1);
-  });
-
-  it('includes a stall of all requests in progress, although they are few of those that ended', () => {
-    const load = new LoadDelay();
-    load.measure([periodOf([...repeated(3, 240), ...repeated(30, 8)])], 125, 8, 0);
-    expect(load.delayMs).toBe(30);
-  });
-
-  it('is not taken to be short while none of the work succeeds', () => {
-    const load = new LoadDelay();
-    load.measure([periodOf(repeated(1, 500))], 125, 8, 0);
-    load.measure([periodOf([], repeated(300, 500))], 125, 8, 0);
-    expect(load.waitingMs(1)).toBeGreaterThan(300);
-  });
-
-  it.each([
-    ['another connection joins', 2, 64],
-    ['the minimum falls', 1, 8],
-  ])('is its whole latency again after %s', (_, connections, minimum) => {
-    const load = new LoadDelay();
-    load.measure([periodOf(repeated(60, 125))], 125, 64, 250);
-    expect(load.delayMs).toBe(1);
-    load.measure(Array(connections).fill(periodOf(repeated(60, 125))), 125, minimum, 0);
-    expect(load.delayMs).toBe(60);
   });
 });
