@@ -25,6 +25,12 @@ import type { Workload } from '../workload/workload.ts';
 import type { Server } from './sampler.ts';
 import { adminEndpoint, createUser } from './user.ts';
 
+/** Additional command-line flags for the servers of a spawned cluster. */
+export interface ServerArgs {
+  readonly nodeArgs?: readonly string[];
+  readonly routerArgs?: readonly string[];
+}
+
 /** The exit or restart of a process in a spawned cluster. */
 export interface ProcessEvent {
   readonly node: string;
@@ -204,13 +210,13 @@ class SpawnedCluster implements ClusterUnderTest {
   #access: Promise<AccessOptions> | null = null;
   endpoint = anonymousEndpoint('');
 
-  constructor(layout: Layout, nodeArgs: readonly string[]) {
+  constructor(layout: Layout, args: ServerArgs) {
     const recordEvent = (node: string, event: ProcessEvent['event'], reason: string) =>
       this.events.push({ node, event, at: monotonicMs(), reason });
     this.#layout = layout;
     this.#cluster = new Cluster(
       layout,
-      { port: 0, logLevel: undefined, startMs: START_TIMEOUT_MS, ack: undefined, nodeArgs },
+      { port: 0, logLevel: undefined, startMs: START_TIMEOUT_MS, ack: undefined, ...args },
       {
         ended: (name, _pid, { reason }) => void recordEvent(name, 'ended', reason),
         restarted: (name, ready, reason) => {
@@ -307,9 +313,9 @@ export async function spawnCluster(
   shape: RequestedShape,
   stopped: AbortSignal,
   directory: string | null = null,
-  nodeArgs: readonly string[] = [],
+  args: ServerArgs = {},
 ): Promise<ClusterUnderTest> {
-  const cluster = new SpawnedCluster(await openLayout(directory, shape), nodeArgs);
+  const cluster = new SpawnedCluster(await openLayout(directory, shape), args);
   stopped.addEventListener('abort', () => void cluster.stop(), { once: true });
   try {
     stopped.throwIfAborted();

@@ -277,8 +277,8 @@ export const SERVER_WAITING_BYTES_MAX = 64 * 1024 * 1024;
 /** Maximum number of streams per connection. */
 export const CONNECTION_STREAMS_MAX = 256;
 /**
- * The default `--clients-max`: the streams of clients on one node or router. It is lower if memory or file descriptors
- * are short (see [Clients](#clients)).
+ * The default `--clients-max`: the streams of clients on one node or router. It is a third of this with TLS, and lower if
+ * memory or file descriptors are short (see [Clients](#clients)).
  */
 export const SERVER_STREAMS_MAX = 12_288;
 /** The fraction of `--clients-max` from which health reports `clients_near_limit`. */

@@ -50,8 +50,9 @@ export interface ClusterFlags {
   readonly allowPlain?: boolean;
   /** If true, the cluster is ready once all its processes run, even if partitions have no leader. */
   readonly forRecovery?: boolean;
-  /** Additional flags to pass to `ringkeep node`. */
+  /** Additional flags to pass to `ringkeep node` and to `ringkeep router`. */
   readonly nodeArgs?: readonly string[];
+  readonly routerArgs?: readonly string[];
 }
 
 /** A process of a started cluster. */
@@ -383,14 +384,19 @@ export class Cluster {
 
   #newRouter(name: string): SupervisedProcess {
     const { nodes, partitions, replicationFactor } = this.#layout.shape;
-    const { port, ack } = this.#flags;
+    const { port, ack, routerArgs = [] } = this.#flags;
     const shape = ['--initial-nodes', `${nodes}`, '--partitions', `${partitions}`];
     const factor = hasDefaultFactor(this.#layout.shape)
       ? []
       : ['--replication-factor', `${replicationFactor}`];
     const writes = [...factor, ...(ack ? ['--ack', ack] : [])];
     const listen = name === 'router' ? `127.0.0.1:${port}` : (this.#layout.addresses[name] ?? ANY_ADDRESS);
-    return this.#supervise(name, listen, 'router', () => [...shape, ...writes, ...this.#topologyFlags(name)]);
+    return this.#supervise(name, listen, 'router', () => [
+      ...shape,
+      ...writes,
+      ...this.#topologyFlags(name),
+      ...routerArgs,
+    ]);
   }
 
   /**

@@ -363,11 +363,13 @@ class NodeShell {
       applyAccess: this.#guard && ((access) => this.#applyAccess(access)),
     });
     const listenerOptions = { insecure: mayListenAnywhere(options), guard: this.#guard ?? undefined };
+    const resources = processResources();
+    const memoryBytes = Math.min(resources.memoryBytes, options.memoryBytes ?? Number.POSITIVE_INFINITY);
     this.#server = await createServer({
       listen: options.listen,
       ...listenerOptions,
       identity: () => this.#reporter.identity(),
-      limits: capacityOf(processResources(), options.clientsMax, this.#guard !== null),
+      limits: capacityOf({ ...resources, memoryBytes }, options.clientsMax, this.#guard !== null),
       services: options.hooks?.intercept(services) ?? services,
     });
     this.#server.setServing(true);

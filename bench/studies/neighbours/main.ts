@@ -167,7 +167,8 @@ await runStudy<Flags>({
       const sequences = [false, true].map((secure): Sequence => {
         const nameOf = (step: string): string => `${step}, ${secure ? 'TLS' : 'plain'}`;
         const plan = {
-          size: { ...SIZE, secure },
+          // The crowd is larger than the default limit with TLS, and the measuring clients come on top.
+          size: { ...SIZE, secure, routerArgs: ['--clients-max', `${crowd + 1_000}`] },
           clients: crowd,
           seconds: 2 * seconds,
           stopped: context.stopped,

@@ -52,8 +52,9 @@ export interface Size {
   readonly distribution?: Distribution;
   /** Whether the cluster uses TLS and a user whose rights are limited to the records. */
   readonly secure?: boolean;
-  /** Additional command-line flags for the nodes. */
+  /** Additional command-line flags for the nodes, and for the router. */
   readonly nodeArgs?: readonly string[];
+  readonly routerArgs?: readonly string[];
 }
 
 /** The number of records that a loading phase wrote, and its duration. */
@@ -142,7 +143,7 @@ export class Testbed {
 
   /** Starts an empty cluster of the given size. On failure, it cleans up and rejects. */
   static async open(
-    { nodes, partitions, nodeArgs = [], secure = false }: Size,
+    { nodes, partitions, nodeArgs = [], routerArgs = [], secure = false }: Size,
     study: StudyContext,
   ): Promise<Testbed> {
     const directory = join(study.directory, 'cluster');
@@ -150,7 +151,7 @@ export class Testbed {
     const shape = { nodes, partitions, replicationFactor: REPLICATION_FACTOR, secure };
     try {
       const from = monotonicMs();
-      const cluster = await spawnCluster(shape, study.stopped, directory, nodeArgs);
+      const cluster = await spawnCluster(shape, study.stopped, directory, { nodeArgs, routerArgs });
       return new Testbed(study, cluster, directory, (monotonicMs() - from) / 1_000);
     } catch (error) {
       removeDirectory(directory);

@@ -19,8 +19,8 @@ it.each([
 it.each([
   [GIB / 8, 1_024],
   [GIB, 4_096],
-  [3 * GIB, 12_288],
-  [64 * GIB, 12_288],
+  [3 * GIB, 4_096],
+  [64 * GIB, 4_096],
 ])('gives a server with TLS and %i bytes %i clients', (memoryBytes, streamsMax) => {
   expect(capacityOf({ openFilesMax: null, memoryBytes }, undefined, true)).toMatchObject({ streamsMax });
 });

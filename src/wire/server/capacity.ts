@@ -11,7 +11,7 @@ import type { StreamLimits } from './bounds.ts';
 export interface Resources {
   /** The limit on open files. Null if it is unknown. */
   readonly openFilesMax: number | null;
-  /** The memory of the machine or container. */
+  /** The memory of the machine or container, or the process's own budget if that is less. */
   readonly memoryBytes: number;
 }
 
@@ -19,7 +19,7 @@ export interface Resources {
 const SERVER_MEMORY_BYTES = 1024 ** 3;
 /** A TLS client needs about 120 KiB, mostly for OpenSSL. SERVER_STREAMS_MAX such clients take up to half of this memory. */
 const SECURE_SERVER_MEMORY_BYTES = 3 * SERVER_MEMORY_BYTES;
-/** Released versions accept this many clients with any amount of memory. */
+/** A server accepts this many clients with any amount of memory. */
 const CLIENTS_BY_MEMORY_MIN = 1_024;
 const CONNECTIONS_SHARE = 3 / 4;
 
@@ -30,7 +30,7 @@ function clientsAllowedBy(connections: number): number {
 
 /**
  * Returns a server's limits on the streams of clients and on connections. `clientsMax` is the operator's choice, if any, and
- * `isSecure` says whether the server accepts TLS.
+ * `isSecure` says whether the server accepts TLS. More memory than that of guarantee G9 does not raise the default.
  * @throws RingkeepError INVALID_ARGUMENT if it is not a positive whole number, or needs more descriptors than there are
  */
 export function capacityOf(
@@ -41,7 +41,7 @@ export function capacityOf(
   const connections = Math.floor((openFilesMax ?? Number.POSITIVE_INFINITY) * CONNECTIONS_SHARE);
   const byDescriptors = clientsAllowedBy(connections);
   const neededBytes = isSecure ? SECURE_SERVER_MEMORY_BYTES : SERVER_MEMORY_BYTES;
-  const byMemory = Math.ceil(SERVER_STREAMS_MAX * Math.min(1, memoryBytes / neededBytes));
+  const byMemory = Math.ceil(SERVER_STREAMS_MAX * (Math.min(memoryBytes, SERVER_MEMORY_BYTES) / neededBytes));
   const streamsMax = clientsMax ?? Math.min(Math.max(byMemory, CLIENTS_BY_MEMORY_MIN), byDescriptors);
   if (!Number.isInteger(streamsMax) || streamsMax < 1)
     throw new RingkeepError(
