@@ -14,10 +14,12 @@ import {
   nameSegment,
   newBackupId,
   readBackups,
+  type SegmentName,
 } from './files/index.ts';
 import {
   ArchiveReader,
   findState,
+  type ListedFile,
   listChanges,
   type Moment,
   openForWriting,
@@ -48,7 +50,12 @@ async function openTarget(): Promise<Repository> {
   return (await openForWriting(new MemoryTarget(), null, 'cluster')).repository;
 }
 
-async function storeManifest(repository: Repository, images: readonly Image[], time = START): Promise<void> {
+async function storeManifest(
+  repository: Repository,
+  images: readonly Image[],
+  time = START,
+  anchor = segmentName(0),
+): Promise<void> {
   const cut = images.map(() => ({ index: 0, patches: '' }));
   const copy = { id: newBackupId(time), clusterId: 'cluster', fullAt: time, isFull: true, images };
   const manifest: Manifest = {
@@ -56,7 +63,7 @@ async function storeManifest(repository: Repository, images: readonly Image[], t
     time,
     cut,
     log: [],
-    anchor: segmentName(0),
+    anchor,
     keys: 0,
     addedBytes: 0,
     settings: null,
@@ -219,4 +226,78 @@ it('holds back a limited size of changes with long keys while the archive does n
   );
   expect(batches.reduce((sum, count) => sum + count)).toBe(20_000);
   expect(batches.at(-1)! * 4_096).toBeLessThan(24 * MIB);
+});
+
+/** So many segments make the fixed memory, and the error of a measurement, a few bytes for each. */
+const OLD_SEGMENTS = 50_000;
+
+/**
+ * Stores 100 idle segments, and 50 backups of an older chain whose `OLD_SEGMENTS` are listed but cannot be read. As in
+ * S3's listings, their names are slices of longer strings.
+ */
+async function storeLongArchive(): Promise<Repository> {
+  const repository = await storeArchive(100, () => [[], []]);
+  const oldSegment = (sequence: number): SegmentName =>
+    nameSegment(START - 1_000 * (OLD_SEGMENTS + 10 - sequence), sequence, '11111111', '11111111');
+  for (let sequence = 0; sequence < OLD_SEGMENTS; sequence += OLD_SEGMENTS / 50) {
+    const { name, until } = oldSegment(sequence);
+    await storeManifest(repository, [NO_IMAGE, NO_IMAGE], until, name);
+  }
+  const { target } = repository;
+  const list = target.list.bind(target);
+  target.list = async (folder: string): Promise<ListedFile[]> => {
+    const old = Array.from({ length: folder === 'archive/' ? OLD_SEGMENTS : 0 }, (_, sequence) => {
+      const { name } = oldSegment(sequence);
+      return { name: Buffer.from(name.padStart(300)).toString().slice(-name.length), bytes: 100 };
+    });
+    return [...old, ...(await list(folder))];
+  };
+  return repository;
+}
+
+it.each([
+  ['the latest state', {}],
+  ['a moment', { until: START + 5_000 }],
+])('holds little for each segment that a restore of %s does not read', async (_, moment) => {
+  const repository = await storeLongArchive();
+  const before = await liveBytes();
+  const { state } = await findState(
+    await inspect(repository),
+    moment,
+    { selection: new Selection() },
+    async () => {},
+  );
+  onTestFinished(() => state.close());
+  expect(((await liveBytes()) - before) / OLD_SEGMENTS).toBeLessThan(220);
+  expect(state.point.backup.time).toBe(START);
+});
+
+it('holds little for each segment outside the period whose changes are listed', async () => {
+  const repository = await storeLongArchive();
+  const before = await liveBytes();
+  const reader = new ArchiveReader(await inspect(repository));
+  const batches = reader.read({ from: START + 99_000, until: START + 100_000 }, () => true);
+  await batches.next();
+  expect(((await liveBytes()) - before) / OLD_SEGMENTS).toBeLessThan(220);
+  await Array.fromAsync(batches);
+  expect(reader.damage).toEqual([]);
+});
+
+it('holds no list of segments for each backup once it knows the restorable periods', async () => {
+  const repository = await storeLongArchive();
+  const before = await liveBytes();
+  const inspection = await inspect(repository);
+  expect(inspection.periods).toHaveLength(2);
+  expect(((await liveBytes()) - before) / OLD_SEGMENTS).toBeLessThan(220);
+  expect(inspection.nearestBefore(START - 1)).toEqual({ time: START - 11_000, backup: null });
+});
+
+it('holds a few hundred bytes for each segment that has been read', async () => {
+  const count = 8_000;
+  const repository = await storeArchive(count, () => [[], []]);
+  const before = await liveBytes();
+  const inspection = await inspect(repository);
+  await inspection.check(inspection.catalog.segments);
+  expect(((await liveBytes()) - before) / count).toBeLessThan(400);
+  expect(inspection.periods).toEqual([{ from: START, until: START + 1_000 * count }]);
 });

@@ -67,8 +67,8 @@ export async function verify(repository: Repository, options: VerifyOptions = {}
     if (result instanceof DamagedFileError && !(name === PRUNED_FILE && isMissing(result)))
       problems.push(result);
   }
-  const named = [...catalog.backups.flatMap(filesOf), ...catalog.segments];
-  const files = [...new Map(named.map((file) => [file.name, file])).values()];
+  const dataFiles = new Map(catalog.backups.flatMap(filesOf).map((file) => [file.name, file]));
+  const files = [...dataFiles.values(), ...catalog.segments];
   const total = files.reduce((sum, file) => sum + file.bytes, 0);
   const throttle = new Throttle(options.bytesPerSecond);
   let bytes = 0;

@@ -81,8 +81,8 @@ export class ArchiveReader {
   async *read(period: Period, isSelected: (name: string) => boolean): AsyncGenerator<Change[]> {
     const { segments } = this.inspection.catalog;
     const files = segments.slice(await this.#firstAfter(period.from), this.#endAfter(period.until));
-    const listed = new Set(segments.map(({ name }) => name));
-    const chainEnds = new Map(segments.map(({ chain, name }) => [chain, name]));
+    const damaged = new Set<string>();
+    const chainEnds = new Map(segments.values().map(({ chain, name }) => [chain, name]));
     const inPeriod = (changes: Change[]): Change[] =>
       changes.filter(({ time }) => time >= period.from && time <= period.until);
     let last: { readonly chain: string; readonly until: number } | undefined;
@@ -92,14 +92,14 @@ export class ArchiveReader {
       this.progress.done++;
       if (segment instanceof DamagedFileError) {
         this.damage.push(segment);
-        listed.delete(name);
+        damaged.add(name);
         continue;
       }
       const { previous } = segment;
       const isContinued =
         previous === null
           ? chainEnds.get(last?.chain ?? '')! > name
-          : listed.has(previous) ||
+          : (this.inspection.index.has(previous) && !damaged.has(previous)) ||
             continuedParts(segment).every((part, at) => this.#seen[at]?.isContinuedBy(chain, part));
       if (last !== undefined && !isContinued)
         this.gaps.push({

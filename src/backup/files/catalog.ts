@@ -127,9 +127,14 @@ export async function listSegments(
   backups: readonly Manifest[] = [],
 ): Promise<Catalog['segments']> {
   const anchors = backups.flatMap(({ anchor }) => anchor ?? []);
+  const chains = new Map<string, string>();
   return (await target.list('archive/', anchors)).flatMap(({ name, bytes }) => {
-    const parsed = parseSegmentName(name);
-    return parsed === null ? [] : { ...parsed, bytes };
+    // A listed name may be a slice that keeps a longer string in memory, such as a page of S3's listing. A copy does not.
+    const parsed = parseSegmentName(Buffer.from(name).toString());
+    if (parsed === null) return [];
+    const { until, sequence, chain } = parsed;
+    // An object with spelled-out fields is smaller than one that is made by spreading.
+    return { name: parsed.name, until, sequence, chain: chains.getOrInsert(chain, chain), bytes };
   });
 }
 

@@ -35,14 +35,8 @@ import {
   type ReadSegment,
   type SegmentFacts,
 } from './segment-facts.ts';
-import {
-  type ContinuousSpan,
-  continuousSpan,
-  findForked,
-  inferPredecessors,
-  listedSpan,
-  type Span,
-} from './span.ts';
+import { SegmentIndex } from './segment-index.ts';
+import { type ContinuousSpan, continuousSpan, listedSpan, type Span } from './span.ts';
 import { isSteady, STEADY_SEGMENTS } from './wrong-timestamps.ts';
 
 /** A moment that can be restored. It has the id of a backup if it is that backup's own. */
@@ -58,14 +52,16 @@ type Fetched = Buffer | null | DamagedFileError;
 export class Inspection {
   readonly repository: Repository;
   readonly catalog: Catalog;
+  /** The index of the catalog's segments. */
+  readonly index: SegmentIndex;
   readonly #damage = new Map<string, DamagedFileError>();
   readonly #facts = new Map<string, SegmentFacts>();
   /** The data files that have been read and are intact. */
   readonly #checked = new Set<string>();
-  readonly #predecessors: ReadonlyMap<string, readonly string[]>;
-  readonly #forked: ReadonlySet<string>;
   /** The spans that have been computed since the last file was read. */
   readonly #spans = new Map<Manifest, ContinuousSpan>();
+  /** The periods of all spans, sorted by their start, if they have been computed since then. */
+  #periods: readonly Period[] | undefined;
 
   /** Takes over the findings of `earlier`, an inspection of the same target. */
   constructor(repository: Repository, catalog: Catalog, earlier?: Inspection) {
@@ -74,8 +70,7 @@ export class Inspection {
     for (const error of catalog.damagedData) this.note(error);
     for (const { name, bytes } of catalog.segments)
       if (bytes === 0) this.note(new DamagedFileError(name, 'is empty'));
-    this.#predecessors = inferPredecessors(catalog.segments);
-    this.#forked = findForked(catalog.segments);
+    this.index = new SegmentIndex(catalog.segments);
     if (earlier === undefined) return;
     for (const error of earlier.#damage.values()) this.note(error);
     for (const [name, facts] of earlier.#facts) this.#facts.set(name, facts);
@@ -84,7 +79,12 @@ export class Inspection {
   /** Records that a file is damaged or missing. */
   note(error: DamagedFileError): void {
     this.#damage.set(error.file, error);
+    this.#forgetJudgements();
+  }
+
+  #forgetJudgements(): void {
     this.#spans.clear();
+    this.#periods = undefined;
   }
 
   /** A number that grows whenever the inspection learns of damage, or reads a segment for the first time. */
@@ -163,18 +163,21 @@ export class Inspection {
     const chain = parseSegmentName(name)?.chain;
     if (chain !== undefined && !(segment instanceof DamagedFileError) && !this.#facts.has(name)) {
       const backups = this.catalog.backups.filter((backup) => chainOf(backup) === chain);
-      this.#learn(name, factsOf(segment, backups));
+      // The facts share the listing's copy of the name.
+      const previous = this.index.find(segment.previous ?? '')?.name ?? segment.previous;
+      this.#learn(name, factsOf({ ...segment, previous }, backups));
     }
     return segment;
   }
 
   #learn(name: string, facts: SegmentFacts): void {
     this.#facts.set(name, facts);
-    this.#spans.clear();
+    this.#forgetJudgements();
     const previous = facts.previous ?? '';
     const before = this.#facts.get(previous);
+    const listed = this.index.find(name);
     // Where a chain may fork, each fork needs the predecessor's open transactions.
-    if (before === undefined || !this.#predecessors.has(name) || this.#forked.has(name)) return;
+    if (before === undefined || listed === undefined || this.index.isForked(listed)) return;
     const [rest, all] = handOver(before, facts);
     this.#facts.set(previous, rest).set(name, all);
   }
@@ -195,14 +198,17 @@ export class Inspection {
 
   /** Returns a backup with the segments that continue it. */
   spanOf(backup: Manifest): ContinuousSpan {
-    return this.#spans.getOrInsertComputed(backup, () =>
-      continuousSpan(backup, {
-        segments: this.catalog.segments,
-        predecessors: this.#predecessors,
-        facts: this.#facts,
-        damage: this.#damage,
-      }),
-    );
+    return this.#spans.getOrInsertComputed(backup, () => this.#computeSpan(backup));
+  }
+
+  #computeSpan(backup: Manifest): ContinuousSpan {
+    const { catalog, index } = this;
+    return continuousSpan(backup, {
+      segments: catalog.segments,
+      index,
+      facts: this.#facts,
+      damage: this.#damage,
+    });
   }
 
   /** Returns the span that a backup would have without damage. The segments that `prune` has removed are no damage. */
@@ -211,18 +217,24 @@ export class Inspection {
     return backup.time < archiveFrom ? this.spanOf(backup) : listedSpan(backup, segments);
   }
 
-  /** The spans of the intact backups, the oldest first. */
+  /** The backups whose own moments can be restored, the oldest first. */
+  get intactBackups(): Manifest[] {
+    return this.catalog.backups.filter((backup) => this.isIntact(backup));
+  }
+
+  /** The spans of the intact backups, the oldest first. Each has its own list of all segments that continue its backup. */
   get spans(): ContinuousSpan[] {
-    return this.catalog.backups
-      .filter((backup) => this.isIntact(backup))
-      .map((backup) => this.spanOf(backup));
+    return this.intactBackups.map((backup) => this.spanOf(backup));
   }
 
   /** The periods in which every moment can be restored. */
   get periods(): Period[] {
-    const periods = this.spans.flatMap((span) => span.periods).sort((a, b) => a.from - b.from);
+    // New spans are not kept, because their size together is the product of the numbers of backups and segments.
+    this.#periods ??= this.intactBackups
+      .flatMap((backup) => (this.#spans.get(backup) ?? this.#computeSpan(backup)).periods)
+      .sort((a, b) => a.from - b.from);
     const { clockChanges, lapses } = this.catalog;
-    return withoutUncertain(joinPeriods(periods), [...clockChanges, ...lapses]);
+    return withoutUncertain(joinPeriods(this.#periods), [...clockChanges, ...lapses]);
   }
 
   /** The span that gives the latest state that can be restored. Undefined if no backup is intact. */
@@ -241,7 +253,7 @@ export class Inspection {
   /** Returns the last moment that can be restored and is not after `time`. */
   nearestBefore(time: number): RestorableMoment | undefined {
     const period = this.periods.findLast(({ from }) => from <= time);
-    const backup = this.spans.findLast((span) => span.backup.time <= time)?.backup;
+    const backup = this.intactBackups.findLast((each) => each.time <= time);
     if (period !== undefined && period.until > (backup?.time ?? 0))
       return { time: Math.min(period.until, time), backup: null };
     return backup && { time: backup.time, backup: backup.id };
@@ -250,7 +262,7 @@ export class Inspection {
   /** Returns the first moment after `time` that can be restored and begins a period or is that of a backup. */
   nearestAfter(time: number): RestorableMoment | undefined {
     const period = this.periods.find(({ from }) => from > time);
-    const backup = this.spans.find((span) => span.backup.time > time)?.backup;
+    const backup = this.intactBackups.find((each) => each.time > time);
     if (period !== undefined && period.from < (backup?.time ?? Number.POSITIVE_INFINITY))
       return { time: period.from, backup: null };
     return backup && { time: backup.time, backup: backup.id };
@@ -280,17 +292,14 @@ export class Inspection {
     const anchors = backups
       .filter(({ time }) => time >= archiveFrom)
       .flatMap(({ anchor }) => parseSegmentName(anchor ?? '') ?? []);
-    const named = segments.flatMap(
-      ({ name }) => parseSegmentName(this.#facts.get(name)?.previous ?? '') ?? [],
-    );
-    const missing = [...anchors, ...named]
-      .filter(({ name }) => !this.#predecessors.has(name))
+    const named = segments.map(({ name }) => this.#facts.get(name)?.previous ?? '');
+    const missing = [...anchors.map(({ name }) => name), ...named]
+      .filter((name) => !this.index.has(name))
+      .flatMap((name) => parseSegmentName(name) ?? [])
       .filter(({ name, chain }) => anchors.some((anchor) => anchor.chain === chain && anchor.name <= name))
       .map(({ name }) => missingFile(name));
     const unnamed = segments
-      .filter(
-        (segment) => !this.#facts.has(segment.name) && this.#predecessors.get(segment.name)!.length === 0,
-      )
+      .filter((segment) => !this.#facts.has(segment.name) && this.index.predecessorsOf(segment).length === 0)
       .filter(({ name, chain, sequence }) =>
         anchors.some(
           (anchor) => anchor.chain === chain && anchor.name < name && anchor.sequence + 1 < sequence,

@@ -103,6 +103,7 @@ export function factsOf(segment: ReadSegment, backups: readonly Manifest[]): Seg
       ),
     )
     .map(({ id }) => id);
+  const { openCommits, finishedVotes } = settle(commits, finished);
   return {
     previous,
     until,
@@ -110,6 +111,7 @@ export function factsOf(segment: ReadSegment, backups: readonly Manifest[]): Seg
     latestTimestamp,
     isFull: parts.reduce((sum, part) => sum + part.entries.length, 0) >= BACKUP_FILE_BYTES,
     hasClocks: logAheadMs !== undefined,
-    ...settle(commits, finished),
+    openCommits,
+    finishedVotes,
   };
 }

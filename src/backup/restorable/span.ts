@@ -4,7 +4,6 @@
  * chain, either fork is enough. A segment that has not been read is taken to be intact, and its name tells its predecessor.
  */
 
-import { maxOf } from '../../common/structures/arrays.ts';
 import {
   type DamagedFileError,
   type Manifest,
@@ -14,14 +13,14 @@ import {
   withoutUncertain,
 } from '../files/index.ts';
 import type { SegmentFacts } from './segment-facts.ts';
+import type { SegmentIndex } from './segment-index.ts';
 import { findWrongTimestamps, type WrongTimestamp } from './wrong-timestamps.ts';
 
 /** The segments of a target, with their order, facts and damage as far as they are known. */
 export interface ArchiveKnowledge {
   /** Sorted by name. */
   readonly segments: readonly StoredSegment[];
-  /** For each listed segment, by its name, the listed ones that can be its predecessor. */
-  readonly predecessors: ReadonlyMap<string, readonly string[]>;
+  readonly index: SegmentIndex;
   readonly facts: ReadonlyMap<string, SegmentFacts>;
   readonly damage: ReadonlyMap<string, DamagedFileError>;
 }
@@ -42,31 +41,6 @@ export interface ContinuousSpan extends Span {
   readonly periods: readonly Period[];
 }
 
-/** Infers `ArchiveKnowledge.predecessors` from the sequence numbers. A writer's own segment excludes those of others. */
-export function inferPredecessors(segments: readonly StoredSegment[]): Map<string, string[]> {
-  const bySequence = new Map<string, string[]>();
-  const predecessors = new Map<string, string[]>();
-  for (const { name, chain, sequence } of segments) {
-    const all = bySequence.get(`${chain}-${sequence - 1}`) ?? [];
-    const own = all.filter((other) => other.endsWith(name.slice(name.lastIndexOf('-'))));
-    predecessors.set(name, own.length > 0 ? own : all);
-    const key = `${chain}-${sequence}`;
-    bySequence.set(key, [...(bySequence.get(key) ?? []), name]);
-  }
-  return predecessors;
-}
-
-/** Returns the names of the segments that share their place in a chain with another, as those of two services do. */
-export function findForked(segments: readonly StoredSegment[]): Set<string> {
-  const forked = new Set<string>();
-  for (const chain of Map.groupBy(segments, (segment) => segment.chain).values()) {
-    chain.sort((a, b) => a.sequence - b.sequence);
-    for (const [at, { name, sequence }] of chain.entries())
-      if (chain[at - 1]?.sequence === sequence || chain[at + 1]?.sequence === sequence) forked.add(name);
-  }
-  return forked;
-}
-
 /** Returns a backup with all listed segments of its chain after its anchor, whether they continue it or not. */
 export function listedSpan(backup: Manifest, listed: readonly StoredSegment[]): Span {
   const anchor = parseSegmentName(backup.anchor ?? '');
@@ -83,20 +57,21 @@ function toSpan(backup: Manifest, segments: readonly StoredSegment[]): Span {
 }
 
 /** Returns the span that ends last. Of several, it is the last in the list. */
-export function reachingFurthest<T extends Span>(spans: readonly T[]): T | undefined {
-  const end = maxOf(spans.map(({ until }) => until));
-  return spans.findLast(({ until }) => until === end);
+export function reachingFurthest<T extends Span>(spans: Iterable<T>): T | undefined {
+  let furthest: T | undefined;
+  for (const span of spans) if (furthest === undefined || span.until >= furthest.until) furthest = span;
+  return furthest;
 }
 
 /** Returns whether a segment whose predecessor is not after the anchor has a way back to the cut. */
 function reachesCut(
   backup: Manifest,
   first: SegmentFacts,
-  { predecessors, facts, damage }: ArchiveKnowledge,
+  { index, facts, damage }: ArchiveKnowledge,
 ): boolean {
   for (let read: SegmentFacts | undefined = first; read?.beginsAfter.includes(backup.id);) {
     const previous: string = read.previous ?? '';
-    if (!predecessors.has(previous) || damage.has(previous)) return false;
+    if (!index.has(previous) || damage.has(previous)) return false;
     read = facts.get(previous);
   }
   return true;
@@ -104,20 +79,25 @@ function reachesCut(
 
 /** Returns the segments after a backup's anchor that continue the backup. */
 function findContinuing(backup: Manifest, archive: ArchiveKnowledge): StoredSegment[] {
-  const { predecessors, facts, damage } = archive;
+  const { index, facts, damage } = archive;
   const anchor = parseSegmentName(backup.anchor ?? '');
   const broken = new Set<string>();
-  const continues = ({ name, sequence }: StoredSegment): boolean => {
-    const read = facts.get(name);
+  // Most segments follow the one that is listed `before` them, which saves a search of the index.
+  const continues = (segment: StoredSegment, before: StoredSegment | undefined): boolean => {
+    const read = facts.get(segment.name);
     if (read === undefined)
-      return predecessors.get(name)!.some((other) => !broken.has(other)) || sequence === anchor!.sequence + 1;
+      return (
+        (broken.size === 0 && before?.sequence === segment.sequence - 1) ||
+        index.predecessorsOf(segment).some(({ name }) => !broken.has(name)) ||
+        segment.sequence === anchor!.sequence + 1
+      );
     const previous = read.previous ?? '';
     if (previous <= anchor!.name) return reachesCut(backup, read, archive);
-    return predecessors.has(previous) && !broken.has(previous);
+    return (previous === before?.name || index.has(previous)) && !broken.has(previous);
   };
   const { segments } = listedSpan(backup, archive.segments);
-  for (const segment of segments)
-    if (damage.has(segment.name) || !continues(segment)) broken.add(segment.name);
+  for (const [at, segment] of segments.entries())
+    if (damage.has(segment.name) || !continues(segment, segments[at - 1])) broken.add(segment.name);
   return segments.filter(({ name }) => !broken.has(name));
 }
 

@@ -76,13 +76,15 @@ export function notRestorable(inspection: Inspection, until: number, cause?: str
  */
 function leastDamaged(inspection: Inspection, intended: Span): Span {
   const { time } = intended.backup;
-  const base = inspection.spans.findLast(
-    ({ backup, until }) =>
-      chainOf(backup) === chainOf(intended.backup) && backup.time <= time && until >= time,
+  const base = inspection.intactBackups.findLast(
+    (backup) =>
+      chainOf(backup) === chainOf(intended.backup) &&
+      backup.time <= time &&
+      inspection.spanOf(backup).until >= time,
   );
-  if (base === undefined || base.backup === intended.backup) return intended;
-  const before = base.segments.filter(({ name }) => name <= intended.backup.anchor!);
-  return { ...intended, backup: base.backup, segments: [...before, ...intended.segments] };
+  if (base === undefined || base === intended.backup) return intended;
+  const before = inspection.spanOf(base).segments.filter(({ name }) => name <= intended.backup.anchor!);
+  return { ...intended, backup: base, segments: [...before, ...intended.segments] };
 }
 
 function avoidedBy(inspection: Inspection, base: Manifest, time: number): DamagedFileError[] {
@@ -107,8 +109,11 @@ function chooseBackup({ catalog }: Inspection, id: string): RestorePoint {
 
 function chooseLatest(inspection: Inspection): RestorePoint {
   const { backups, damagedManifests } = inspection.catalog;
+  // The spans are computed one at a time, because each may list most of the archive.
   const intended = reachingFurthest(
-    rightlyDated(backups).map((backup) => inspection.intendedSpanOf(backup)),
+    rightlyDated(backups)
+      .values()
+      .map((backup) => inspection.intendedSpanOf(backup)),
   )!;
   const intact = inspection.latest;
   const last = intended.segments.at(-1);
