@@ -107,7 +107,7 @@ const OPTIONAL = {
   Changes: ['more', 'archive', 'time', 'clock', 'stamp', 'news'],
   WatchSubscription: ['id', 'sequence', 'base', 'logs'],
   WatchedRange: ['after', 'id', 'onlyIn'],
-  WatchNews: ['oldestIndex', 'newestIndex', 'logs', 'isUnknown', 'withheld', 'retryAfterMs'],
+  WatchNews: ['oldestIndex', 'newestIndex', 'joinableIndex', 'logs', 'isUnknown', 'withheld', 'retryAfterMs'],
   SnapshotPartition: ['time', 'modulus'],
   MovesReply: ['avoidsSickNodes'],
   PeerMessage: ['relayed'],

@@ -25,11 +25,26 @@ const RESUMED_PAUSE_MS_MAX = 1_000;
 export interface SweptLog {
   /** The end of the log, by the latest reply. */
   readonly end: number;
-  /** True from a failed request until the next reply. A read then has only one range, which is cheap to repeat. */
+  /** True before the first reply, and from a failed request until the next one. A read then has only one range, which is cheap to repeat. */
   readonly isDoubted: boolean;
   /** Reads from the position of the first watcher, and queues those again that need more. Resolves with the index reached. */
   read(watchers: readonly Watcher[]): Promise<number>;
   pause(ms: number): Promise<void>;
+}
+
+function earliestOf(watchers: ReadonlySet<Watcher>): Watcher {
+  return watchers.values().reduce((one, other) => (other.index < one.index ? other : one));
+}
+
+/** Returns the watchers that a sweep has not passed, in the order of their positions. If it has passed all, the next one begins. */
+function sweepOf(watchers: ReadonlySet<Watcher>, reached: number): Watcher[] {
+  const sorted = [...watchers].sort((one, other) => one.index - other.index);
+  return sorted.slice(
+    Math.max(
+      0,
+      sorted.findIndex(({ index }) => index >= reached),
+    ),
+  );
 }
 
 /** The queued watchers of one log. */
@@ -44,8 +59,9 @@ export class CatchUp {
 
   /** Queues a watcher for a read. */
   add(watcher: Watcher): void {
-    const behind = Math.max(1, (this.#log.end - watcher.index) / NEAR_ENTRIES);
-    const lane = watcher.isResumed ? RESUMED_LANE : Math.ceil(Math.log(behind) / Math.log(LANE_FACTOR));
+    const behind = (this.#log.end - watcher.index) / NEAR_ENTRIES;
+    const far = behind > 1 ? Math.ceil(Math.log(behind) / Math.log(LANE_FACTOR)) : 0;
+    const lane = watcher.isResumed ? RESUMED_LANE : far;
     (this.#lanes.get(lane) ?? this.#start(lane)).add(watcher);
   }
 
@@ -70,15 +86,14 @@ export class CatchUp {
     let reached = 0;
     // Watchers that have just got changes return within the turn, and so stay in their sweep.
     for (await nextTurn(); queued.size > 0; await nextTurn()) {
-      const sorted = [...queued].sort((one, other) => one.index - other.index);
-      // Those that a sweep has passed wait for the next one. In the first lanes, one read is usually the whole sweep.
-      const start = lane > 0 ? sorted.findIndex(({ index }) => index >= reached) : 0;
-      const ahead = sorted.slice(Math.max(0, start));
-      const watchers = this.#log.isDoubted ? ahead.slice(0, 1) : firstRequestOf(ahead);
+      // In the first lanes, one read is usually the whole sweep.
+      const ahead = this.#log.isDoubted ? [earliestOf(queued)] : sweepOf(queued, lane > 0 ? reached : 0);
+      const watchers = firstRequestOf(ahead);
+      const isLast = watchers.length === queued.size;
       for (const watcher of watchers) queued.delete(watcher);
       const startedAt = performance.now();
       reached = await this.#log.read(watchers);
-      if (lane !== RESUMED_LANE || watchers.length < ahead.length) continue;
+      if (lane !== RESUMED_LANE || !isLast) continue;
       await this.#log.pause(
         Math.min(RESUMED_PAUSE_MS_MAX, RESUMED_PAUSE_FACTOR * (performance.now() - startedAt)),
       );

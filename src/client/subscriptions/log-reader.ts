@@ -42,7 +42,7 @@ export class LogReader implements FollowedLog, SweptLog, SubscribedLog {
   readonly slice: Slice;
   index = 0;
   end = 0;
-  isDoubted = false;
+  isDoubted = true;
   readonly ends: LogEnds;
   readonly #host: ReaderHost;
   readonly #catchUp = new CatchUp(this);
@@ -56,6 +56,10 @@ export class LogReader implements FollowedLog, SweptLog, SubscribedLog {
   hasJoining = false;
   /** The number of subscribed watchers that wait. */
   #waitingCount = 0;
+  /** The subscription for which the leader is being checked, or undefined. */
+  #checkedIn: Subscription | undefined;
+  /** False from `#subscribeQueued` until a poll has served the log. If polls keep failing, every watcher must get a read. */
+  #mayJoinUnread = true;
   /** When a poll has last lost the log, in ms on the process's monotonic clock. */
   #lostAt = Number.NEGATIVE_INFINITY;
   /** The number of watchers and open questions. With the last one, `#unused` ends all requests and pauses. */
@@ -159,6 +163,7 @@ export class LogReader implements FollowedLog, SweptLog, SubscribedLog {
     const subscription = listOf(watchers);
     const bytesMax = Math.min(SCAN_BYTES_MAX, subscription.ranges.length * this.#host.pageBytes());
     const watch = { after: watchers[0]!.index, bytesMax, subscription };
+    const wasDoubted = this.isDoubted;
     const { changes, index, more, news } = await this.#send(watch);
     const { withheld = [], retryAfterMs = 0 } = news;
     const members = new Set(watchers.filter(({ state }) => state === 'queued'));
@@ -176,7 +181,21 @@ export class LogReader implements FollowedLog, SweptLog, SubscribedLog {
       }
     }
     if (limited.length > 0) this.#queueAfter(retryAfterMs, limited);
+    if (wasDoubted && !more && this.#mayJoinUnread) this.#subscribeQueued(news, index);
     return index;
+  }
+
+  /**
+   * Subscribes the queued watchers that a poll can serve, once the leader has been found. After a split or a handover, that
+   * is all of them, and its node usually has their ranges already.
+   */
+  #subscribeQueued({ node, joinableIndex = 0 }: WatchNews, end: number): void {
+    this.#mayJoinUnread = false;
+    for (const watcher of this.#catchUp.queued()) {
+      if (watcher.index < joinableIndex || watcher.index > end) continue;
+      this.#catchUp.delete(watcher);
+      this.#subscribe(watcher, node);
+    }
   }
 
   async #onReadFailure(members: readonly Watcher[], error: RingkeepError): Promise<void> {
@@ -204,14 +223,13 @@ export class LogReader implements FollowedLog, SweptLog, SubscribedLog {
     if (error.code === 'CANCELLED' || isTransient(error)) return 0;
     if (error.code === 'DAMAGED') return first.index + 1;
     if (error.code !== 'TOO_OLD') return Number.POSITIVE_INFINITY;
-    const reply = await this.#send({ now: true, subscription: listOf([first]) }).catch(() => null);
-    return Math.max(first.index + 1, reply?.news.oldestIndex ?? 0);
+    return Math.max(first.index + 1, (await this.#askEnd(first))?.oldestIndex ?? 0);
   }
 
   // ------------------------------------------------------------ the subscription
 
   get isAwaited(): boolean {
-    return this.#waitingCount > 0;
+    return this.#waitingCount > 0 && this.#checkedIn !== this.#subscription;
   }
 
   #subscribe(watcher: Watcher, node: string): void {
@@ -253,6 +271,25 @@ export class LogReader implements FollowedLog, SweptLog, SubscribedLog {
 
   refuseJoining(pauseMs: number): void {
     this.#sendBack([...this.#joining], pauseMs);
+  }
+
+  checkLeader(): void {
+    const subscription = this.#subscription!;
+    if (this.#checkedIn === subscription) return;
+    this.#checkedIn = subscription;
+    const [watcher] = this.#current.size > 0 ? this.#current : this.#joining;
+    void this.#askEnd(watcher!).then((news) => {
+      if (this.#checkedIn === subscription) this.#checkedIn = undefined;
+      if (this.#subscription !== subscription) return;
+      if (news?.node === subscription.node) subscription.demand(this);
+      else this.unsubscribe();
+    });
+  }
+
+  /** Resolves with what the leader says about its log, or with null if the request fails. */
+  async #askEnd(watcher: Watcher): Promise<WatchNews | null> {
+    const reply = await this.#send({ now: true, subscription: listOf([watcher]) }).catch(() => null);
+    return reply?.news ?? null;
   }
 
   unsubscribe(): void {
@@ -301,5 +338,6 @@ export class LogReader implements FollowedLog, SweptLog, SubscribedLog {
     this.end = Math.max(this.end, index);
     for (const watcher of full) this.#host.onOverflow(watcher);
     if (hasEnded) this.unsubscribe();
+    else this.#mayJoinUnread = true;
   }
 }

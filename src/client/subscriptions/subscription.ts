@@ -2,7 +2,7 @@
  * Keeps a client's subscription at one node (docs/internals/protocol.md#subscriptions): the ranges of the watchers that are
  * current in the logs that this node leads, and one long poll for all of them.
  * INVARIANT: a poll names a log only together with, or after, the ranges of all its watchers.
- * INVARIANT: no error of a poll reaches a watch. The watchers read their logs instead, where each meets its own error, if any.
+ * INVARIANT: no error of a poll reaches a watch. If it repeats, the watchers read their logs, where each meets its own error, if any.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -14,7 +14,7 @@ import type { Change, PolledLog, WatchedLog, WatchedRange, WatchNews } from '../
 import type { OperationSpec } from '../calls/index.ts';
 import { type OperationRunner, runDetached } from '../engine/index.ts';
 import { firstRequestOf, toWatchedRange } from './interest.ts';
-import { type NewsReply, PAUSE_MS, pause, subscriptionSpec } from './watch-requests.ts';
+import { isTransient, type NewsReply, PAUSE_MS, pause, subscriptionSpec } from './watch-requests.ts';
 import type { Watcher } from './watcher.ts';
 
 /** The maximum time that a poll waits for changes, in ms. */
@@ -32,6 +32,8 @@ export interface SubscribedLog {
   endPoll(polled: PolledLog, changes: readonly Change[], news: WatchNews): void;
   /** Makes the watchers that are not current yet read the log again, after `pauseMs`. */
   refuseJoining(pauseMs: number): void;
+  /** Leaves the polls until the log's leader has been found again, and unsubscribes if that is not the same node. */
+  checkLeader(): void;
   /** Makes all subscribed watchers read the log. */
   unsubscribe(): void;
 }
@@ -70,6 +72,8 @@ export class Subscription {
   #waiting: { readonly spec: OperationSpec; readonly logs: ReadonlySet<SubscribedLog> } | null = null;
   /** True if the last poll has failed. The next one then does not wait, so that nothing cancels it. */
   #hasFailed = false;
+  /** True if the leaders have been checked since the last reply. */
+  #hasCheckedLeaders = false;
   /** When the node has last been found not to know the subscription, in ms on the process's monotonic clock. */
   #unknownAt = Number.NEGATIVE_INFINITY;
   #isRunning = false;
@@ -172,7 +176,8 @@ export class Subscription {
     this.#waiting = null;
     this.#hasFailed = false;
     const { changes, news } = reply;
-    if (news.node !== this.node) return this.#end();
+    if (news.node !== this.node) return this.#checkLeaders();
+    this.#hasCheckedLeaders = false;
     if (news.isUnknown) return this.#beginAgain();
     this.#base = sequence;
     for (const registered of added) this.#added.delete(registered);
@@ -183,11 +188,13 @@ export class Subscription {
   }
 
   /** Continues after a poll has failed. */
-  async #recover({ code, retryAfterMs = 0 }: RingkeepError, hasAdded: boolean): Promise<void> {
+  async #recover(error: RingkeepError, hasAdded: boolean): Promise<void> {
+    const { code, retryAfterMs = 0 } = error;
     this.#waiting = null;
     this.#hasFailed = true;
     if (code === 'CANCELLED') return;
-    if (code !== 'OVERLOADED' && code !== 'RATE_LIMITED') return this.#end();
+    if (!isTransient(error)) return this.#end();
+    if (code !== 'OVERLOADED' && code !== 'RATE_LIMITED') return this.#checkLeaders();
     const pauseMs = Math.max(PAUSE_MS, retryAfterMs);
     if (!hasAdded) return pause(pauseMs, this.#ended.signal);
     // The node may have room for no more ranges. The watchers that it has already must not wait for the others.
@@ -202,6 +209,13 @@ export class Subscription {
     this.#removed = [];
     if (performance.now() < this.#unknownAt + PAUSE_MS) await pause(PAUSE_MS, this.#ended.signal);
     this.#unknownAt = performance.now();
+  }
+
+  /** A poll fails if one of its logs has moved, or a connection has broken. The other logs can then stay subscribed. */
+  #checkLeaders(): void {
+    if (this.#hasCheckedLeaders) return this.#end();
+    this.#hasCheckedLeaders = true;
+    for (const log of this.#logs) log.checkLeader();
   }
 
   #end(): void {

@@ -88,6 +88,11 @@ export class Watcher {
     wake();
   }
 
+  /** True if the log has been split at `index`, and all changes have been taken. */
+  get isAtSplit(): boolean {
+    return this.#changes === null && isSplit(this.#error);
+  }
+
   /** Removes and returns the changes that have arrived. If there are none and the watcher has failed, throws its error. */
   take(): Changes {
     const changes = this.#changes;

@@ -104,7 +104,9 @@ export class WatchBuffer {
   }
 
   #onReady(source: Source): void {
-    if (!this.#signal.aborted) void this.#poll(source);
+    if (this.#signal.aborted) return;
+    if (source.feed.isAtSplit) this.#fork(source);
+    else void this.#poll(source);
   }
 
   async #poll(source: Source): Promise<void> {

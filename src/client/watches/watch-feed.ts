@@ -202,8 +202,15 @@ export class WatchFeed {
     throw new RingkeepError('TOO_OLD', text, 'not_applied', { partition: slice.partition });
   }
 
-  /** Returns the feeds that continue this one, after it has rejected with PARTITION_SPLIT. */
+  /** True if `next` would reject with PARTITION_SPLIT. Asking first is cheaper if thousands of feeds meet a split. */
+  get isAtSplit(): boolean {
+    return this.#watcher?.isAtSplit === true;
+  }
+
+  /** Returns the feeds that continue this one, once it has reached a split. */
   fork(): WatchFeed[] {
+    if (this.isAtSplit) this.#advance(this.#watcher!.index);
+    this.#watcher = null;
     const options = this.#options;
     return halvesIn(options.range, this.slice).map(
       (half) => new WatchFeed(half, options, this.#position, false),

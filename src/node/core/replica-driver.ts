@@ -430,6 +430,7 @@ export class ReplicaDriver {
     this.#keptWrites = null;
     replica.leaderRole = this.leadership.leader;
     replica.isReportDue = true;
+    this.#resources.subscriptions.onLeaderStarted(this.leadership.leader);
     replica.event('info', 'leader_started', { epoch: record.epoch });
   }
 

@@ -1545,17 +1545,19 @@ function writeWatchNews(writer: ProtoWriter, message: wire.WatchNews): void {
   writer.text(3, message.node);
   if (message.oldestIndex) writer.uint(4, message.oldestIndex);
   if (message.newestIndex) writer.uint(5, message.newestIndex);
+  if (message.joinableIndex) writer.uint(10, message.joinableIndex);
   for (const item of message.logs ?? []) { const max = 36, mark = writer.begin(6, max); writePolledLog(writer, item); writer.end(mark); }
   if (message.isUnknown) writer.bool(7, message.isUnknown);
   for (const item of message.withheld ?? []) writer.textElement(8, item);
   if (message.retryAfterMs) writer.uint(9, message.retryAfterMs);
 }
 function readWatchNews(reader: ProtoReader, outer: number): wire.WatchNews {
-  const message: Writable<wire.WatchNews> = { node: '', oldestIndex: 0, newestIndex: 0, logs: [], isUnknown: false, withheld: [], retryAfterMs: 0 };
+  const message: Writable<wire.WatchNews> = { node: '', oldestIndex: 0, newestIndex: 0, joinableIndex: 0, logs: [], isUnknown: false, withheld: [], retryAfterMs: 0 };
   for (let field = reader.next(); field !== 0; field = reader.next())
     if (field === 3) message.node = reader.text();
     else if (field === 4) message.oldestIndex = reader.uint();
     else if (field === 5) message.newestIndex = reader.uint();
+    else if (field === 10) message.joinableIndex = reader.uint();
     else if (field === 6) (message.logs as unknown[]).push(readPolledLog(reader, reader.enter()));
     else if (field === 7) message.isUnknown = reader.bool();
     else if (field === 8) (message.withheld as unknown[]).push(reader.text());

@@ -347,6 +347,7 @@ export interface WatchNews {
   node: string; // The id of the node that has replied.
   oldestIndex?: number; // After a read: the lowest value of WatchOperation.after that the log can serve.
   newestIndex?: number; // After a read: the end of the log.
+  joinableIndex?: number; // After a read: the lowest position from which a watch can join a poll.
   logs?: PolledLog[]; // After a poll: one item for each of its logs, in their order.
   isUnknown?: boolean; // After a poll: the node does not have the subscription as of the poll `base`.
   withheld?: readonly string[]; // The keyspaces whose changes are left out, because they exceed a rate limit.

@@ -212,7 +212,9 @@ export class RangeModel {
     const page = now
       ? { changes: [], index: end }
       : this.read(partition, after, subscription?.ranges ?? [watch!]);
-    const news = subscription ? { node: NODE, oldestIndex: 0, newestIndex: end } : null;
+    const news = subscription
+      ? { node: NODE, oldestIndex: 0, newestIndex: end, joinableIndex: this.random.integer(end + 1) }
+      : null;
     return { id, end: true, result: 'changes', changes: { ...page, more: page.index < end, news } };
   }
 

@@ -20,7 +20,7 @@ import { changesOf, ReusedChanges } from './changes.ts';
 import type { SubscribedRanges } from './subscribed-ranges.ts';
 import { toWallExpiries } from './wall-times.ts';
 import { type Wanted, widen } from './watch-filters.ts';
-import { isInMemory } from './watch-rules.ts';
+import { isInMemory, isLatestSplit, joinableIndexOf } from './watch-rules.ts';
 
 /** A subscription, as a tail sees it. */
 export interface TailOwner {
@@ -96,7 +96,7 @@ export class LogTail<Owner extends TailOwner> {
     cursor.reported = index;
     cursor.isPolled = true;
     if (joinedFrom === 0 || joinedFrom > this.index) return true;
-    if (this.index - joinedFrom >= MEMORY_ENTRIES_MAX || !this.#hasEntry(joinedFrom)) return false;
+    if (joinedFrom <= joinableIndexOf(this.leader.replica)) return false;
     cursor.pending = Math.min(cursor.pending || joinedFrom, joinedFrom);
     return true;
   }
@@ -145,15 +145,12 @@ export class LogTail<Owner extends TailOwner> {
     this.#changes.clear();
   }
 
-  #hasEntry(index: number): boolean {
-    const { replica } = this.leader;
-    return isInMemory(replica, index) && index > replica.machine.outcomes.since;
-  }
-
   /** Returns the effects of a decided entry. Returns null if only a read (watches.ts) can get them, or report their damage. */
   #effectsAt(index: number): readonly KeyEffect[] | null {
-    if (!this.#hasEntry(index)) return null;
-    const { log, machine } = this.leader.replica;
+    const { replica } = this.leader;
+    const { log, machine } = replica;
+    if (isLatestSplit(replica, index)) return [];
+    if (!isInMemory(replica, index) || index <= machine.outcomes.since) return null;
     try {
       return this.#effects.getOrInsertComputed(index, () =>
         decodeEffects(log.read(index).toEntry(), machine.outcomes.get(index)),

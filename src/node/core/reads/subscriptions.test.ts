@@ -226,7 +226,7 @@ describe('a read', () => {
     fixture.evict();
     const subscription = { ranges: [rangeOf('j'), rangeOf('k', { after: after + 2 })], removed: [] };
     const { end } = fixture;
-    const expected = { changes: ['j=v', 'k=v'], index: end, newestIndex: end, node: 'a' };
+    const expected = { changes: ['j=v', 'k=v'], index: end, newestIndex: end, joinableIndex: end, node: 'a' };
     expect(fixture.request({ after, subscription })()).toMatchObject(expected);
   });
 });

@@ -213,6 +213,11 @@ export class Subscriptions {
     this.#bytes.add(subscription.user, -CURSOR_BYTES);
   }
 
+  /** Keeps the entries of a new leader in memory for a while, so that the watches of its predecessor can join polls at once. */
+  onLeaderStarted(leader: Leader): void {
+    if (this.#subscriptions.size > 0) leader.watched.onReply(0, this.#host.now);
+  }
+
   /** Looks up the newly decided entries of a partition, and answers the polls whose ranges they have changed. */
   serve(partition: number): void {
     const tail = this.#tails.get(partition);

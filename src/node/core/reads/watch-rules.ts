@@ -2,7 +2,8 @@
 
 import { WATCH_WAIT_MS_MAX } from '../../../common/limits.ts';
 import type { RequestHandle } from '../host/index.ts';
-import type { Leader, Replica } from '../replication/index.ts';
+import { type Leader, MEMORY_ENTRIES_MAX, type Replica } from '../replication/index.ts';
+import { endOfModulus } from '../state/index.ts';
 
 /** A watch is answered this long before its request's deadline. */
 const DEADLINE_MARGIN_MS = 50;
@@ -20,6 +21,21 @@ export function replyTimeOf({ deadline }: RequestHandle, waitMs: number, now: nu
 /** Returns whether the entries from `index` on, and the records of their changes, are in memory. */
 export function isInMemory({ log, machine }: Replica, index: number): boolean {
   return index >= log.firstInMemory && index > machine.outcomes.evictedIndex;
+}
+
+/** Returns the lowest position from which a watch can join the poll of a subscription, which reads only from memory. */
+export function joinableIndexOf(replica: Replica): number {
+  const { outcomes, decidedIndex } = replica.machine;
+  const inMemory = Math.max(replica.log.firstInMemory - 1, outcomes.evictedIndex, outcomes.since);
+  return Math.max(
+    isLatestSplit(replica, inMemory) ? inMemory - 1 : inMemory,
+    decidedIndex - MEMORY_ENTRIES_MAX,
+  );
+}
+
+/** Returns whether an entry is the split that has begun the replica's modulus. It changes no key, so it need not be in memory. */
+export function isLatestSplit({ machine, modulus }: Replica, index: number): boolean {
+  return index > 0 && index === endOfModulus(machine.ownership, modulus / 2);
 }
 
 /**

@@ -52,7 +52,7 @@ import { type KeyRange, rangeOf } from './key-range.ts';
 import { pageBytes } from './scans.ts';
 import { listFilter, rangeFilter, type WatchFilter } from './watch-filters.ts';
 import type { WatchLimiter } from './watch-limiter.ts';
-import { isInMemory, isProgressUrgent, replyTimeOf } from './watch-rules.ts';
+import { isInMemory, isProgressUrgent, joinableIndexOf, replyTimeOf } from './watch-rules.ts';
 
 /** A request with a list of ranges is answered after this time, even if it could read more of the log. */
 const LIST_READ_MS = 250;
@@ -356,13 +356,21 @@ export class Watches {
       reply.clock = clockAt(watcher.arrivalTime, watcher.handle);
       reply.stamp = this.#stamp(index, watcher.scannedTime, watcher.arrivalTime);
       if (watcher.adds) reply.stamp.hasAdds = true;
-    } else this.#leader.watched.onReply(index, this.#host.now);
+    } else {
+      // Other watches from where a list has begun may join a poll next.
+      this.#leader.watched.onReply(watcher.isList && !reply.more ? watcher.after : index, this.#host.now);
+    }
     this.#host.reply(watcher.handle, { result: 'changes', changes: reply });
   }
 
   #news(): WatchNews {
     const { outcomes, decidedIndex } = this.#machine;
-    return { node: this.#host.options.nodeId, oldestIndex: outcomes.since, newestIndex: decidedIndex };
+    return {
+      node: this.#host.options.nodeId,
+      oldestIndex: outcomes.since,
+      newestIndex: decidedIndex,
+      joinableIndex: joinableIndexOf(this.#replica),
+    };
   }
 
   /** Describes the entry at `index`, which is the last decided one, or was scanned and has the timestamp `scannedTime`. */
