@@ -17,6 +17,7 @@ import {
   GATEWAY_PIPELINED_MAX,
   GATEWAY_TRANSFER_TIMEOUT_MS,
 } from '../common/limits.ts';
+import { TurnBudget } from '../common/time/turn-budget.ts';
 import { type Address, formatAddress, listenError, sendBuffers } from '../wire/dial/index.ts';
 import { Connections } from './connections.ts';
 import { invalid, Problem, rawProblemResponse, writeProblem } from './http/index.ts';
@@ -25,6 +26,8 @@ import type { ServerTls } from './tls.ts';
 const RELOAD_MS = 2_000;
 /** The connections that may wait to be accepted. All streams of a stopped gateway reconnect within a second. */
 const BACKLOG = 4_096;
+/** Beginning this many requests takes up to about 100 ms. */
+const REQUESTS_PER_TURN = 256;
 /** The first byte of a TLS handshake. */
 const TLS_HANDSHAKE = 0x16;
 const LIMITS = {
@@ -94,6 +97,17 @@ function limitPipelining(onRequest: RequestListener): RequestListener {
   };
 }
 
+/** Lets the open streams send their events while thousands of requests arrive at once, as they do after a restart. */
+function spreadOverTurns(onRequest: RequestListener): RequestListener {
+  const turns = new TurnBudget(REQUESTS_PER_TURN);
+  return (request, response) => {
+    const turn = turns.take(1);
+    if (turn === null) return onRequest(request, response);
+    // Nobody would read the response if the connection has closed in the meantime.
+    void turn.then(() => request.socket.destroyed || onRequest(request, response));
+  };
+}
+
 function onClientError(error: NodeJS.ErrnoException, socket: Duplex): void {
   // An earlier request on the connection may have taken effect, so its client must not read a refusal as its answer.
   const pending = responseOf(socket);
@@ -149,7 +163,7 @@ export async function listen(
 ): Promise<Listener> {
   const connections = new Connections();
   const options = { ...LIMITS, keepAliveTimeout: keepAliveMs, ServerResponse: connections.Response };
-  const limited = limitPipelining(onRequest);
+  const limited = limitPipelining(spreadOverTurns(onRequest));
   const server = tls === null ? createServer(options, limited) : createHttpsServer(tls, options, limited);
   server.setTimeout(GATEWAY_TRANSFER_TIMEOUT_MS, onSilence);
   server.on('checkExpectation', (_request, response) =>

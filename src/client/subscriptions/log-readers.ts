@@ -7,15 +7,18 @@
 import { numberOfSlice, type Slice } from '../../common/cluster/partition-map.ts';
 import { assert, RingkeepError } from '../../common/errors.ts';
 import { type IndexedRange, RangeIndex } from '../../common/structures/range-index.ts';
+import { TurnBudget } from '../../common/time/turn-budget.ts';
 import type { Changes } from '../../wire/protocol/index.ts';
 import { AbortListeners } from '../engine/index.ts';
 import { boundsOf, type Interest, orderedKeyOf } from './interest.ts';
 import { type EndAnswer, EndQuestion } from './log-ends.ts';
 import { LogReader, type ReaderHost } from './log-reader.ts';
-import { StartTurns } from './start-turns.ts';
 import { Subscription, type SubscriptionHost } from './subscription.ts';
 import { PAUSE_MS, pause, subscriptionSpec } from './watch-requests.ts';
 import { type FollowedLog, Watcher } from './watcher.ts';
+
+/** The start of a watch takes a few microseconds for each of its partitions. */
+const STARTED_PARTITIONS_PER_TURN = 2_048;
 
 function cancelledError(signal: AbortSignal): RingkeepError {
   return new RingkeepError('CANCELLED', 'aborted by the caller', 'not_applied', { cause: signal.reason });
@@ -23,7 +26,8 @@ function cancelledError(signal: AbortSignal): RingkeepError {
 
 /** The readers of all logs that one client follows. */
 export class LogReaders {
-  readonly startTurns = new StartTurns();
+  /** A program may resume thousands of watches at once, and its running ones and its calls must not wait for all of them. */
+  readonly startTurns = new TurnBudget(STARTED_PARTITIONS_PER_TURN);
   readonly #host: ReaderHost;
   readonly #readers = new Map<number, LogReader>();
   readonly #subscriptions = new Map<string, Subscription>();
