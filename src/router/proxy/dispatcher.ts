@@ -347,6 +347,7 @@ export class Dispatcher {
     // The node refused the request without applying it, so the request counts as unsent again. It has the
     // state `held` until it is queued for a node.
     forward.state = 'held';
+    forward.hasWaited = true;
     if (decision === 'deferred') this.#deferred.push(forward);
     else {
       this.dispatch(forward);

@@ -95,11 +95,14 @@ export interface ForwardedRequest {
   readonly partition: number;
   /** The estimated memory use of the request in bytes. */
   readonly bytes: number;
-  /** When the request arrived, and when it was last sent to a node (0 until then). */
+  /** When the request arrived, when it was admitted, and when it was last sent to a node (0 until then). */
   readonly receivedAt: number;
+  readonly admittedAt: number;
   sentAt: number;
   /** True once the request has had to wait for a leader, or for the connection to its node. */
   hasWaited: boolean;
+  /** For a get that was `joined`: how much of that time the get before it has stated as a wait, in ms. */
+  joinedWaitMs: number;
   /** True once the node that the request was last sent to has replied. */
   hasNodeReplied: boolean;
   /** True if the client has asked for `Reply.timing`. The router asks the node for it in any case. */
@@ -171,8 +174,10 @@ export function createForward(
     partition,
     bytes: REQUEST_BYTES + requestMemoryBytes(request),
     receivedAt: now - queuedMs,
+    admittedAt: now,
     sentAt: 0,
     hasWaited: false,
+    joinedWaitMs: 0,
     hasNodeReplied: false,
     isTimed: request.timed === true,
     deadline: now + timeMs,
@@ -305,12 +310,9 @@ export function unsentReply(
     : answer('UNAVAILABLE', `node ${node} cannot be reached (${pipeline.lastError})`);
 }
 
-/** Returns a final reply whose `waitedMs` includes the time for which the router had no leader to send the request to. */
-export function withRouterWait(
-  { hasWaited, receivedAt, sentAt }: ForwardedRequest,
-  reply: Reply,
-  clock: Clock,
-): Reply {
-  if (!hasWaited) return reply;
-  return { ...reply, waitedMs: (reply.waitedMs ?? 0) + Math.round((sentAt || clock.now()) - receivedAt) };
+/** Returns a final reply whose `waitedMs` includes the request's waits in the router. */
+export function withRouterWait(forward: ForwardedRequest, reply: Reply, clock: Clock): Reply {
+  const { hasWaited, joinedWaitMs, state, admittedAt, sentAt } = forward;
+  const waitedMs = hasWaited ? (state === 'sent' ? sentAt : clock.now()) - admittedAt : joinedWaitMs;
+  return waitedMs === 0 ? reply : { ...reply, waitedMs: (reply.waitedMs ?? 0) + Math.round(waitedMs) };
 }

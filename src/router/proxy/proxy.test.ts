@@ -20,6 +20,7 @@ import type { Request } from '../../wire/protocol/messages.ts';
 import { writePlainRequest } from '../../wire/protocol/plain-requests.ts';
 import { QUORUM_GET } from '../../wire/protocol/reads.ts';
 import { FORWARDS_MAX } from './forwarded-request.ts';
+import { KEY_IN_FLIGHT_MAX } from './single-flight.ts';
 
 let router: ProxyUnderTest;
 afterEach(() => router.stop());
@@ -112,6 +113,17 @@ describe('routing', () => {
     await delay(20);
     router.apply(['n1', 'n1', 'n1', 'n1'], 3);
     expect((await replyTo(client, 2)).waitedMs).toBeGreaterThan(7 + 15);
+  });
+
+  it('states the wait of a get also to those that have waited for it', async () => {
+    const { client } = await start(answer);
+    router.apply([null, null, null, null], 2);
+    const ids = [1, 2, 3, 4, 5, 6, 7];
+    for (const id of ids) client.session.send(get(id, 0));
+    await eventually('the first gets are held', () => router.proxy.stats().held === KEY_IN_FLIGHT_MAX);
+    await delay(20);
+    router.apply(['n1', 'n1', 'n1', 'n1'], 3);
+    for (const id of ids) expect((await replyTo(client, id)).waitedMs).toBeGreaterThan(15);
   });
 
   it('ends waiting watches when it is about to stop', async () => {

@@ -93,7 +93,7 @@ export class RequestProxy implements KeyValueHandler {
     this.#dispatcher = new Dispatcher(this.#options, shared, {
       list: () => this.#listOpen(),
       finish: (forward, reply) => this.#finish(forward, reply),
-      answer: (forward, reply) => this.#answer(forward, reply),
+      answer: (forward, reply) => this.#answer(forward, withRouterWait(forward, reply, this.#options.clock)),
       endJoinedGet: (forward) => this.#endJoinedGet(forward),
       replace: (forward, replacement) => this.#replace(forward, replacement),
       flush: () => this.#flush(),
@@ -312,11 +312,12 @@ export class RequestProxy implements KeyValueHandler {
   }
 
   #finish(forward: ForwardedRequest, reply: Reply): void {
-    this.#answer(forward, reply);
+    const stated = withRouterWait(forward, reply, this.#options.clock);
+    this.#answer(forward, stated);
     forward.state = 'done';
     this.#loadOf(forward.request).release(forward.user, forward.bytes);
     this.#buffers.release(forward.loan);
-    if (forward.sharedKey !== null) this.#endJoinedGet(forward);
+    if (forward.sharedKey !== null) this.#endJoinedGet(forward, stated.waitedMs ?? 0);
   }
 
   #answer(forward: ForwardedRequest, reply: Reply): void {
@@ -329,7 +330,7 @@ export class RequestProxy implements KeyValueHandler {
       this.counters.redirectedReads += redirectedReads(forward, reply);
       this.#options.latency?.onReply(forward, reply, this.#options.clock.now());
     }
-    owner.answer(forward, withRouterWait(forward, reply, this.#options.clock));
+    owner.answer(forward, reply);
   }
 
   /**
@@ -387,24 +388,25 @@ export class RequestProxy implements KeyValueHandler {
    * abandoned. They are only queued for their node here. The caller, or the next periodic call of
    * `Dispatcher.sweep`, sends them.
    */
-  #endJoinedGet(forward: ForwardedRequest): void {
+  #endJoinedGet(forward: ForwardedRequest, waitedMs = 0): void {
     this.#joinedGets.delete(forward);
-    this.#sendWaiters(forward);
+    this.#sendWaiters(forward, waitedMs);
   }
 
   /**
    * Dispatches the gets of the same key that were waiting for the get `forward`. If there are several, one
-   * request is sent for all of them.
+   * request is sent for all of them. They have shared the `waitedMs` that its reply states.
    */
-  #sendWaiters(forward: ForwardedRequest): void {
+  #sendWaiters(forward: ForwardedRequest, waitedMs = 0): void {
     const waiters = this.#stopped ? [] : this.#singleFlight.complete(forward);
     const [first] = waiters;
     if (first === undefined) return;
+    const now = this.#options.clock.now();
+    for (const waiter of waiters) waiter.joinedWaitMs = Math.min(waitedMs, now - waiter.admittedAt);
     if (waiters.length === 1) {
       first.isInFlight = true;
       return this.#dispatcher.dispatch(first);
     }
-    const now = this.#options.clock.now();
     const shared = createForward(null, joinedRequest(waiters, now), first.partition, now);
     shared.owner = new JoinedGet(shared, waiters, (waiter, reply) => this.#finish(waiter, reply));
     this.counters.sharedReads += waiters.length - 1;

@@ -381,6 +381,6 @@ function recordOf(reply: Reply): string | null {
   record.clear();
   // A router adds its own hint about key copies to a value.
   const value = reply.value ? { ...reply.value, salts: null } : null;
-  if (!writePlainReply(record, { ...reply, id: 0, timing: null, waitedMs: null, value })) return null;
+  if (!writePlainReply(record, { ...reply, id: 0, timing: null, waitedMs: 0, value })) return null;
   return record.bytes.toString('latin1', 0, record.length);
 }

@@ -16,6 +16,7 @@ export { PeerActivity, SILENT_MS } from './peer-activity.ts';
 export {
   awaitsOwnDisk,
   awaitsReplication,
+  markAppended,
   markAwaitingQuorum,
   markReplicated,
   type RequestHandle,

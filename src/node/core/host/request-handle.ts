@@ -53,7 +53,7 @@ export interface RequestHandle extends RequestMarks {
   isPlain: boolean;
   /** For a read: how far its partition's log was ahead of the cluster's time on arrival (reads/wall-times.ts). */
   logAheadMs: number;
-  /** When the request last began to wait for a lock, for all voters or for other partitions, or 0 if it never did. */
+  /** When the request began to wait for a lock, for all voters or for other partitions. It is 0 again once it is appended. */
   waitingSince: number;
   /** The buffer that the request's keys and values lie in, or null if the request owns them. */
   loan: BufferLoan | null;
@@ -64,9 +64,8 @@ export function timeoutOf(timeLeftMs: number): number {
   return Math.min(timeLeftMs > 0 ? timeLeftMs : REQUEST_TIMEOUT_MS, REQUEST_TIMEOUT_MS_MAX);
 }
 
-/** Returns whether the request has begun a wait, and has not been appended or confirmed anew since. */
-function isWaiting({ waitingSince, appendedAt }: RequestHandle): boolean {
-  return waitingSince > 0 && waitingSince >= appendedAt;
+function isWaiting({ waitingSince }: RequestHandle): boolean {
+  return waitingSince > 0;
 }
 
 /**
@@ -96,10 +95,16 @@ export function awaitsReplication(handle: RequestHandle): boolean {
   return handle.appendedAt > 0 && !isWaiting(handle);
 }
 
+/** Marks that a request's entry is in the log, which ends any wait before that. */
+export function markAppended(handle: RequestHandle, now: number): void {
+  handle.appendedAt = now;
+  handle.waitingSince = 0;
+}
+
 /** Marks that a read starts to wait for the replies of other replicas. */
-export function markAwaitingQuorum(marks: RequestMarks, now: number): void {
-  marks.appendedAt = now;
-  marks.durableAt = now;
+export function markAwaitingQuorum(handle: RequestHandle, now: number): void {
+  markAppended(handle, now);
+  handle.durableAt = now;
 }
 
 /** Marks that enough replicas have replied. `follower` is the node whose reply was the last one needed. */

@@ -17,7 +17,7 @@ import { LEADER_ACK_LEASE_MS, OVERLOADED_RETRY_AFTER_MS, SESSION_WINDOW_MS } fro
 import { isSampled } from '../../../common/monitoring/trace-parent.ts';
 import { narrowBigInt } from '../../../common/text/text.ts';
 import type { PlainRequests, Receipt, ReceiptItem, Request } from '../../../wire/protocol/index.ts';
-import { type Host, markReplicated, type RequestHandle } from '../host/index.ts';
+import { type Host, markAppended, markReplicated, type RequestHandle } from '../host/index.ts';
 import {
   type Ack,
   describeFullDisk,
@@ -275,7 +275,7 @@ export class WritePath {
 
   #wait(index: number, waiter: Waiter): void {
     const { now } = this.#host;
-    waiter.handle.appendedAt = now;
+    markAppended(waiter.handle, now);
     // A retry can wait for an entry that is already durable or committed.
     if (index <= this.#markedDurable) waiter.handle.durableAt = now;
     if (index <= this.#markedCommitted) waiter.handle.replicatedAt = now;

@@ -71,6 +71,16 @@ it('states no wait for a write whose quorum is slow, because load can cause that
   expect([fixture.outcome('a', id), waitedMsOf(fixture.node('a'), id)]).toEqual(['quorum', undefined]);
 });
 
+it('states no wait for a transaction that is appended on arrival', () => {
+  const fixture = new TransactionFixture();
+  for (const node of fixture.nodes) node.fsyncs = false;
+  const id = fixture.transact([putItem(keysOf(1)[0], 'transaction')]);
+  fixture.advance(100);
+  for (const node of fixture.nodes) node.fsyncs = true;
+  fixture.pump();
+  expect([fixture.summary(id), waitedMsOf(fixture.node('b'), id)]).toEqual(['ok', undefined]);
+});
+
 it('counts a write and a read without their time at a lock', () => {
   const [key] = keysOf(1);
   const fixture = new TransactionFixture();
