@@ -49,7 +49,8 @@ it('runs the examples of docs/operate/backup-copies.md', { timeout: 600_000 }, a
       async run(code) {
         copying = code;
         // A backup is completed after each pass, and the copy must not have a manifest without its files.
-        const backUp = 'ringkeep put passes $((passes += 1)); ringkeep backup create --to target';
+        // Each begins in a later second, because the ids of one second have no order.
+        const backUp = 'ringkeep put passes $((passes += 1)); sleep 1; ringkeep backup create --to target';
         await reader.shell(`${names}rclone() { command rclone "$@"; ${backUp}; }\n${code}`);
         const { status, stdout } = await reader.run(`backup list --from ${inS3} --json`);
         const { backups, problems } = JSON.parse(stdout);
