@@ -1,7 +1,7 @@
 /**
  * Defines the methods of a keyspace and documents their guarantees. A single-key call is turned into an
  * operation spec (calls/specs.ts), which the runner executes (engine/runner.ts). The other calls are
- * implemented in features/ and transactions/.
+ * implemented in the folders of their topics, such as locks/ and transactions/.
  * default-keyspace.ts exposes the same methods on the client.
  */
 // biome-ignore-all lint/complexity/noArguments: counting them refuses surplus ones, which no signature should show

@@ -3,7 +3,7 @@
  * keyspace, both with the hash tag of the lock's name. The lease row exists only as long as it is renewed.
  * The fence row is written once, together with the lease row, so its version serves as the fencing token. A
  * fenced write is a batch that also checks both rows. The partition's leader, not the client, therefore
- * determines whether the lock is still held, at the write's position in the log. features/lock.ts acquires,
+ * determines whether the lock is still held, at the write's position in the log. locks/lock.ts acquires,
  * renews and releases locks.
  * INVARIANT: the last two items of a fenced batch are the checks of the lock's two rows, and callers see
  * their result only as the `fenced` flag of the receipt.

@@ -4,7 +4,7 @@
  * INVARIANT: a value is stored only if nothing has written or deleted the key since `begin`. This does not depend on
  * the lease, so a loader that has lost its lease may still store its value.
  * INVARIANT: a value is stored only if the load's *running row* has existed since `begin`, because `clear` finds the
- * load by it (features/running-loads.ts). Unlike the lease, it needs no renewal, and so outlasts an overload.
+ * load by it (bulk/running-loads.ts). Unlike the lease, it needs no renewal, and so outlasts an overload.
  */
 
 import { detached, NO_BYTES } from '../../common/bytes/bytes.ts';

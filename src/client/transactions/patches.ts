@@ -2,7 +2,7 @@
  * Applies changes that only the client knows to the rows that nodes return: a transaction's own writes, and the
  * transactions and sub-counters that a snapshot must add. Each page is patched separately, so the ordinary scan
  * code merges, orders and limits the result.
- * Keys are named as in features/key-name.ts.
+ * Keys are named as in contention/key-name.ts.
  */
 
 import { asBuffer, fromLatin1, NO_BYTES, ownCopy, toLatin1 } from '../../common/bytes/bytes.ts';
